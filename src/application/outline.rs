@@ -18,30 +18,30 @@ impl Outline {
         let paths = attach.subscriptions.iter().map(|it| it.path.as_slice());
         let mut pending = Vec::from_iter(paths.map(|path| (root, path, Self::default())));
 
-        while let Some((child, path, around)) = pending.pop() {
+        while let Some((child, path, keys_digest)) = pending.pop() {
             match (child, path.split_first()) {
                 (ChildRef::Container(parent), Some((next, rest))) => {
-                    pending.extend(parent.get(*next).map(|child| (child, rest, around)));
+                    pending.extend(parent.get(*next).map(|child| (child, rest, keys_digest)));
                 }
                 (ChildRef::Container(parent), None) if parent.iter().next().is_some() => {
-                    pending.extend(parent.iter().map(|(_, child)| (child, path, around)));
+                    pending.extend(parent.iter().map(|(_, child)| (child, path, keys_digest)));
                 }
                 (ChildRef::List(list), _) => {
                     for (key, entry) in list.iter() {
                         pending.push((
                             ChildRef::Container(entry),
                             path,
-                            around.and(key.as_bytes()),
+                            keys_digest.and(key.as_bytes()),
                         ));
                     }
                 }
                 (ChildRef::LeafList(list), _) => {
                     for (key, _) in list.iter() {
-                        sum = sum.wrapping_add(around.and(key.as_bytes()).0);
+                        sum = sum.wrapping_add(keys_digest.and(key.as_bytes()).0);
                     }
                 }
                 (ChildRef::Container(_) | ChildRef::Leaf(_) | ChildRef::Any(_), _) => {
-                    sum = sum.wrapping_add(around.0 | 1);
+                    sum = sum.wrapping_add(keys_digest.0 | 1);
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! Call home (RFC 8071): this node opens the TCP connection, and then is the server of SSH or TLS as usual.
 
 use super::device::NetworkDevice;
-use super::listener::{Protocol, Surroundings};
+use super::listener::{Protocol, TransportContext};
 use super::stream::{Keepalive, Stream};
 use crate::limits::{CALL_HOME_CONNECT_S, CALL_HOME_PAUSE_S_MAX};
 use crate::runtime::{clock, lock, random};
@@ -145,7 +145,7 @@ impl HomeCaller {
 pub(super) struct HomeCall {
     pub(super) plan: watch::Receiver<Arc<CallPlan>>,
     pub(super) caller: HomeCaller,
-    pub(super) around: Surroundings,
+    pub(super) ctx: TransportContext,
 }
 
 impl HomeCall {
@@ -154,17 +154,17 @@ impl HomeCall {
         manager: String,
         protocol: Arc<dyn Protocol>,
         caller: HomeCaller,
-        around: &Surroundings,
+        ctx: &TransportContext,
     ) {
         let plan = CallPlan::persistent(manager, protocol);
         let (constant, plan) = watch::channel(Arc::new(plan));
-        let calls = Self { plan, caller, around: around.clone() }.run();
-        around.tasks.spawn(async move { (calls.await, constant).0 });
+        let calls = Self { plan, caller, ctx: ctx.clone() }.run();
+        ctx.tasks.spawn(async move { (calls.await, constant).0 });
     }
 
     /// Calls the manager while this node is the caller.
     pub(super) async fn run(mut self) {
-        let mut shutdown = self.around.shutdown.clone();
+        let mut shutdown = self.ctx.shutdown.clone();
         let (mut pause, mut at, mut attempts, mut due) =
             (Duration::ZERO, self.plan.borrow().start(0), 0, None);
         loop {
@@ -230,8 +230,7 @@ impl HomeCall {
         manager: &str,
         protocol: &dyn Protocol,
     ) -> io::Result<()> {
-        let served =
-            protocol.accept(stream.clone(), source, &self.around.tasks, &self.around.shutdown);
+        let served = protocol.accept(stream.clone(), source, &self.ctx.tasks, &self.ctx.shutdown);
         let mut served =
             served.ok_or_else(|| io::Error::other("there are too many connections"))?;
         tracing::info!(manager, "called home");

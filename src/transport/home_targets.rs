@@ -1,7 +1,7 @@
 //! Calls the managers that applications name.
 
 use super::call_home::{CallPlan, CallRules, HomeCall, HomeCaller};
-use super::listener::{Protocol, Surroundings};
+use super::listener::{Protocol, TransportContext};
 use super::stream::Keepalive;
 use crate::service::home_targets::{HomeTarget, HomeTransport, WantedCall};
 use std::collections::BTreeMap;
@@ -18,9 +18,9 @@ pub(super) async fn follow(
     transport: HomeTransport,
     protocol: Arc<dyn Protocol>,
     caller: HomeCaller,
-    around: Surroundings,
+    ctx: TransportContext,
 ) {
-    let mut shutdown = around.shutdown.clone();
+    let mut shutdown = ctx.shutdown.clone();
     let mut targets = caller.targets.watch();
     // A call ends when the sender of its plan is dropped.
     let mut calls: BTreeMap<_, (Arc<WantedCall>, watch::Sender<Arc<CallPlan>>)> = BTreeMap::new();
@@ -42,9 +42,8 @@ pub(super) async fn follow(
                 }
                 None => {
                     let (sender, plan) = watch::channel(plan);
-                    around.tasks.spawn(
-                        HomeCall { plan, caller: caller.clone(), around: around.clone() }.run(),
-                    );
+                    ctx.tasks
+                        .spawn(HomeCall { plan, caller: caller.clone(), ctx: ctx.clone() }.run());
                     calls.insert(key, (wanted, sender));
                 }
             }

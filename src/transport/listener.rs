@@ -48,13 +48,13 @@ pub(crate) fn bind(
 
 /// The things that all listeners and calls of a server need.
 #[derive(Clone)]
-pub(super) struct Surroundings {
+pub(super) struct TransportContext {
     pub(super) admission: AdmissionControl,
     pub(super) tasks: Tasks,
     pub(super) shutdown: Shutdown,
 }
 
-impl Surroundings {
+impl TransportContext {
     /// Accepts connections until the shutdown signal.
     pub(super) fn spawn_listener(&self, listener: TcpListener, protocol: Arc<dyn Protocol>) {
         let (constant, protocol) = watch::channel(protocol);

@@ -7,7 +7,7 @@ use crate::agent::member::applied::AppliedEntry;
 use crate::agent::peers::Peers;
 use crate::agent::peers::claims::Claim;
 use crate::agent::session::candidate::TrialEnd;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::raft::{CommittedEntry, EntryToApply, MembershipChange, SnapshotMeta};
 use crate::replication::apply::{Effect, Position};
@@ -19,24 +19,24 @@ use quorate_model::base::ids::{Incarnation, Revision};
 impl Agent {
     /// Applies committed and durable entries.
     pub(super) fn apply_all(&mut self, committed: &[EntryToApply]) {
-        let revision = self.around.state.revision;
+        let revision = self.ctx.state.revision;
         for entry in committed {
             self.apply_committed(entry);
         }
 
         // Followers keep the validation index current, so that a new leader can validate at once.
         // The index of a leader belongs to its head, which is newer than this revision.
-        let follows = self.around.phase == Phase::Ready && self.around.head.state().is_none();
-        if follows && self.around.state.revision != revision {
-            self.around.follow_with_index();
+        let follows = self.ctx.phase == Phase::Ready && self.ctx.head.state().is_none();
+        if follows && self.ctx.state.revision != revision {
+            self.ctx.follow_with_index();
         }
     }
 
     /// Applies a committed and durable entry, unless an earlier entry could not be applied.
     pub(super) fn apply_committed(&mut self, committed: &EntryToApply) {
-        if !self.around.takes_part()
+        if !self.ctx.takes_part()
             || self.member.holds_back(committed)
-            || self.member.stays_for_others(&self.around, committed)
+            || self.member.stays_for_others(&self.ctx, committed)
         {
             return;
         }
@@ -48,38 +48,38 @@ impl Agent {
                 self.apply_entry(position, bytes, read);
             }
             CommittedEntry::Membership(change) => {
-                apply_role_changes(&mut self.around, change);
+                apply_role_changes(&mut self.ctx, change);
                 self.apply_entry(position, change.context(), None);
-                self.around.peers.members_changed(&mut self.around.context, &mut self.around.pair);
+                self.ctx.peers.members_changed(&mut self.ctx.core, &mut self.ctx.pair);
             }
             // The rank of the served models rises (PROTOCOL K4).
-            CommittedEntry::Empty => self.around.view_is_stale = true,
+            CommittedEntry::Empty => self.ctx.view_is_stale = true,
         }
 
-        if !self.around.takes_part() || self.member.holds_back(committed) {
+        if !self.ctx.takes_part() || self.member.holds_back(committed) {
             return;
         }
 
-        self.around.applied = committed.index;
-        self.around.applied_term = committed.term;
-        self.around.node.advance_applied(committed.index);
+        self.ctx.applied = committed.index;
+        self.ctx.applied_term = committed.term;
+        self.ctx.node.advance_applied(committed.index);
         if committed.entry == CommittedEntry::Empty
-            && committed.term == self.around.node.term()
-            && self.around.node.is_leader()
+            && committed.term == self.ctx.node.term()
+            && self.ctx.node.is_leader()
         {
-            self.look_around();
-            let is_witness = self.around.is_witness(self.around.parameters.incarnation);
-            if !is_witness || !self.around.rules.hold(Rule::WitnessDecidesNothing) {
+            self.check_leader_change();
+            let is_witness = self.ctx.is_witness(self.ctx.parameters.incarnation);
+            if !is_witness || !self.ctx.rules.hold(Rule::WitnessDecidesNothing) {
                 self.begin_to_lead();
             }
         }
 
-        self.member.end_prepared_before(&mut self.around, committed.term);
-        self.session.finish_unchanged(&mut self.around);
+        self.member.end_prepared_before(&mut self.ctx, committed.term);
+        self.session.finish_unchanged(&mut self.ctx);
         self.pass_on();
 
-        self.session.finish_reads(&mut self.around);
-        self.leader.release_barriers(&mut self.around);
+        self.session.finish_reads(&mut self.ctx);
+        self.leader.release_barriers(&mut self.ctx);
         self.pass_on();
     }
 
@@ -87,42 +87,41 @@ impl Agent {
     /// committed, answers them.
     pub(super) fn install(&mut self, meta: &SnapshotMeta) {
         // The entries that it replaces may have taken the vote of this card for a while.
-        self.around.pair.disarm();
+        self.ctx.pair.disarm();
 
-        let was_diverged = self.around.is_diverged;
-        let Some(previous) = self.member.replace_state(&mut self.around, meta) else {
-            return self.around.give_up("installed a snapshot that was not received".to_owned());
+        let was_diverged = self.ctx.is_diverged;
+        let Some(previous) = self.member.replace_state(&mut self.ctx, meta) else {
+            return self.ctx.give_up("installed a snapshot that was not received".to_owned());
         };
-        watch_confirmed(&mut self.around);
-        self.session.finish_decided(&mut self.around, previous);
+        watch_confirmed(&mut self.ctx);
+        self.session.finish_decided(&mut self.ctx, previous);
         self.pass_on();
 
-        let has_other_data = was_diverged || previous != self.around.state.revision;
-        self.member.participants_follow_snapshot(&mut self.around, has_other_data);
+        let has_other_data = was_diverged || previous != self.ctx.state.revision;
+        self.member.participants_follow_snapshot(&mut self.ctx, has_other_data);
         self.pass_on();
 
         self.look_after_own_record();
-        self.member.prepare_early(&mut self.around);
-        self.session.finish_unchanged(&mut self.around);
+        self.member.prepare_early(&mut self.ctx);
+        self.session.finish_unchanged(&mut self.ctx);
         self.pass_on();
 
-        self.session.finish_reads(&mut self.around);
-        self.around.view_is_stale = true;
+        self.session.finish_reads(&mut self.ctx);
+        self.ctx.view_is_stale = true;
     }
 
     /// Does for this node what the entries that the snapshot replaces would have done: closes ended
     /// sessions, takes session-ids, and continues the start.
     fn look_after_own_record(&mut self) {
-        let own = self.around.parameters.incarnation;
-        let record = self.around.state.member(own).cloned();
-        let Some(record) = record.filter(|record| record.boot == self.around.parameters.boot)
-        else {
+        let own = self.ctx.parameters.incarnation;
+        let record = self.ctx.state.member(own).cloned();
+        let Some(record) = record.filter(|record| record.boot == self.ctx.parameters.boot) else {
             return;
         };
-        self.session.close_ended_sessions(&mut self.around);
+        self.session.close_ended_sessions(&mut self.ctx);
         self.pass_on();
 
-        self.session.has_session_ids(&mut self.around);
+        self.session.has_session_ids(&mut self.ctx);
         if record.up {
             self.is_up();
             self.ready_when_started();
@@ -133,7 +132,7 @@ impl Agent {
 
     /// Applies an entry. `read` is the decoded entry, if it was decoded when it arrived.
     fn apply_entry(&mut self, position: Position, bytes: &[u8], read: Option<ReadEntry>) {
-        let applied = self.member.apply_to_state(&mut self.around, position, bytes, read);
+        let applied = self.member.apply_to_state(&mut self.ctx, position, bytes, read);
         self.pass_on();
 
         match applied {
@@ -159,43 +158,42 @@ impl Agent {
         if effect.has_new_models {
             // The entries before this one belong to the earlier YANG modules. After a new snapshot,
             // this node needs neither those entries nor those modules.
-            self.around.effects.snapshot_wanted = true;
-            self.session.candidate_follows(&self.around, true);
-        } else if self.around.state.revision == Revision(0) {
+            self.ctx.effects.snapshot_wanted = true;
+            self.session.candidate_follows(&self.ctx, true);
+        } else if self.ctx.state.revision == Revision(0) {
             // The first access rules make no revision.
-            self.session.candidate_follows(&self.around, false);
+            self.session.candidate_follows(&self.ctx, false);
         }
 
         if let Some((revision, before)) = effect.revision {
             if undoes(&entry.body) {
-                self.leader.overtake_slots(&mut self.around, revision);
+                self.leader.overtake_slots(&mut self.ctx, revision);
                 self.pass_on();
             }
-            self.session.audit(&mut self.around, position.index, &before, &entry.body);
-            self.session.candidate_follows(&self.around, committed_candidate);
+            self.session.audit(&mut self.ctx, position.index, &before, &entry.body);
+            self.session.candidate_follows(&self.ctx, committed_candidate);
             let end = if entry.body.confirms() { TrialEnd::Confirmed } else { TrialEnd::Undone };
-            self.session.candidate_follows_trial(&self.around, end);
-            self.session.note_undone(&self.around, &entry.body);
-            self.member.deliver_revision(&mut self.around, &before, &entry.body);
+            self.session.candidate_follows_trial(&self.ctx, end);
+            self.session.note_undone(&self.ctx, &entry.body);
+            self.member.deliver_revision(&mut self.ctx, &before, &entry.body);
             logging::debug!(revision = revision.0, index = position.index.0, "revision committed");
         }
 
-        if let Some(why) = self.around.state.level.too_new_for(self.around.parameters.newest_level)
-        {
-            return self.around.give_up(why);
+        if let Some(why) = self.ctx.state.level.too_new_for(self.ctx.parameters.newest_level) {
+            return self.ctx.give_up(why);
         }
 
-        self.around.view_is_stale = true;
-        watch_confirmed(&mut self.around);
+        self.ctx.view_is_stale = true;
+        watch_confirmed(&mut self.ctx);
         if let Some(txid) = txid {
             if let Body::Init { .. } = entry.body {
                 self.is_founded(txid);
             }
             self.leader.forget_request(txid);
             if changed_data {
-                self.leader.anticipate_wait(&mut self.around, txid, position.index);
+                self.leader.anticipate_wait(&mut self.ctx, txid, position.index);
             }
-            self.session.committed(&mut self.around, txid, position.index, changed_data);
+            self.session.committed(&mut self.ctx, txid, position.index, changed_data);
             self.pass_on();
         }
 
@@ -211,20 +209,20 @@ impl Agent {
             self.validators_changed();
         }
 
-        self.member.prepare_early(&mut self.around);
-        self.leader.next_work(&mut self.around);
+        self.member.prepare_early(&mut self.ctx);
+        self.leader.next_work(&mut self.ctx);
         self.pass_on();
         self.progress(&entry.body);
     }
 
     /// Handles ended sessions of this node, and starts and losses of members.
     fn look_after_sessions(&mut self, body: &Body) {
-        let own = self.around.parameters.incarnation;
+        let own = self.ctx.parameters.incarnation;
         match body {
             Body::SessionEnd { session, request } if session.incarnation == own => {
-                if session.boot == self.around.parameters.boot.counter {
+                if session.boot == self.ctx.parameters.boot.counter {
                     self.session.ended_by_log(
-                        &mut self.around,
+                        &mut self.ctx,
                         *session,
                         request.session().map(|by| by.id),
                     );
@@ -232,9 +230,9 @@ impl Agent {
                 }
             }
             Body::NodeDown { incarnation, boot, .. }
-                if *incarnation == own && *boot == self.around.parameters.boot.counter =>
+                if *incarnation == own && *boot == self.ctx.parameters.boot.counter =>
             {
-                self.session.close_ended_sessions(&mut self.around);
+                self.session.close_ended_sessions(&mut self.ctx);
                 self.pass_on();
                 logging::warn!(
                     "the cluster had lost contact with this node, so it has released the locks of \
@@ -243,7 +241,7 @@ impl Agent {
                 self.announce();
             }
             Body::NodeUp { incarnation, .. } => {
-                self.around.peers.begin_contact(&self.around.context, *incarnation)
+                self.ctx.peers.begin_contact(&self.ctx.core, *incarnation)
             }
             Body::NodeDown { incarnation, .. } | Body::SessionIds { incarnation, .. } => {
                 logging::debug!(member = incarnation.0, "member is down or has new session-ids");
@@ -273,56 +271,56 @@ impl Agent {
 
     fn look_after_seats(&mut self, body: &Body) {
         if let Body::Seat { change, .. } = body {
-            self.around.pair.arm_by(&self.around.context, change);
+            self.ctx.pair.arm_by(&self.ctx.core, change);
         }
 
         if let Body::Seat { change: Seat::Joined { .. }, .. } = body
-            && self.around.node.is_leader()
+            && self.ctx.node.is_leader()
         {
-            self.around.effects.snapshot_wanted = true;
+            self.ctx.effects.snapshot_wanted = true;
         }
 
         let Body::Seat { change: Seat::Removed { incarnation }, .. } = body else {
             if let Body::NodeUp { .. } | Body::Level { .. } = body {
-                self.around.peers.members_changed(&mut self.around.context, &mut self.around.pair);
+                self.ctx.peers.members_changed(&mut self.ctx.core, &mut self.ctx.pair);
             }
             return;
         };
-        if *incarnation == self.around.parameters.incarnation {
-            return self.session.was_removed(&mut self.around);
+        if *incarnation == self.ctx.parameters.incarnation {
+            return self.session.was_removed(&mut self.ctx);
         }
 
         self.member.hurry_commit_index();
-        if self.around.node.is_leader() {
-            Peers::say_goodbye(&mut self.around.context, *incarnation);
+        if self.ctx.node.is_leader() {
+            Peers::say_goodbye(&mut self.ctx.core, *incarnation);
         }
-        self.around.peers.forget_peer(self.around.now, *incarnation);
+        self.ctx.peers.forget_peer(self.ctx.now, *incarnation);
     }
 
     /// Handles the report of another member that it has diverged. If this node is the leader and
     /// the log is right, tells that member to request a snapshot.
     pub(super) fn heard_divergence(&mut self, from: Incarnation, claim: Claim) {
-        if self.around.state.member(from).is_none() {
+        if self.ctx.state.member(from).is_none() {
             return;
         }
 
-        self.member.note_claim(&mut self.around, from, claim);
+        self.member.note_claim(&mut self.ctx, from, claim);
         self.look_after_divergence();
-        self.member.answer_claim(&mut self.around, from, claim);
+        self.member.answer_claim(&mut self.ctx, from, claim);
     }
 
     /// Checks whether a majority has found the same data, and reports a divergence of this member.
     /// Call it when a report arrives or time has passed.
     pub(super) fn look_after_divergence(&mut self) {
-        if !self.around.takes_part() {
+        if !self.ctx.takes_part() {
             return;
         }
 
-        if let Some(held) = self.member.compare_claims(&mut self.around) {
+        if let Some(held) = self.member.compare_claims(&mut self.ctx) {
             for committed in held {
                 self.apply_committed(&committed);
             }
-            self.member.held_entries_applied(&mut self.around);
+            self.member.held_entries_applied(&mut self.ctx);
         }
         self.pass_on();
     }
@@ -330,8 +328,8 @@ impl Agent {
 
 /// Applies a committed change of the Raft configuration. The records of the members change in
 /// the same step (PROTOCOL A6).
-fn apply_role_changes(around: &mut Surroundings, change: &MembershipChange) {
-    match around.node.apply_membership(change) {
+fn apply_role_changes(ctx: &mut AgentContext, change: &MembershipChange) {
+    match ctx.node.apply_membership(change) {
         Ok(conf) => {
             let (voters, learners) = (conf.voters.len(), conf.learners.len());
             logging::info!(voters, learners, joint = conf.is_joint(), "membership changed");
@@ -342,10 +340,10 @@ fn apply_role_changes(around: &mut Surroundings, change: &MembershipChange) {
 
 /// Starts the timer of a new confirmed commit. Each member counts from the time at which it has
 /// applied the commit.
-fn watch_confirmed(around: &mut Surroundings) {
-    let generation = around.state.confirmed.as_ref().map(|pending| pending.generation);
-    if around.confirmed_since.map(|(watched, _)| watched) != generation {
-        around.confirmed_since = generation.map(|generation| (generation, around.now.monotonic));
+fn watch_confirmed(ctx: &mut AgentContext) {
+    let generation = ctx.state.confirmed.as_ref().map(|pending| pending.generation);
+    if ctx.confirmed_since.map(|(watched, _)| watched) != generation {
+        ctx.confirmed_since = generation.map(|generation| (generation, ctx.now.monotonic));
     }
 }
 

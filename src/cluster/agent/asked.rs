@@ -1,7 +1,7 @@
 //! The requests that an origin sends to the leader, and their form in messages.
 
 use crate::agent::capacity::check_forwarded;
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::fault;
 use crate::agent::head::Head;
 use crate::limits::LOG_ENTRY_BYTES_MAX;
@@ -221,13 +221,13 @@ impl RequestedChange {
 impl LeaderRequest {
     /// Returns a change that the leader decides by itself.
     pub(super) fn of_leader(
-        context: &mut Context,
+        core: &mut Core,
         task: Task,
         comment: &str,
         change: RequestedChange,
     ) -> Self {
         Self {
-            head: context.request_head(Author::Agent(task), SmolStr::default(), context.now.wall),
+            head: core.request_head(Author::Agent(task), SmolStr::default(), core.now.wall),
             identity: Identity::default(),
             held: Vec::new(),
             age: Age::default(),

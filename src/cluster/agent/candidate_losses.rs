@@ -1,7 +1,7 @@
 //! The edits and locks that candidates have lost, as far as the replicated state does not have them
 //! (PROTOCOL Q6, Q8).
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::level::ONE_CANDIDATE;
 use crate::replication::editors::Editors;
 use crate::replication::entry::Body;
@@ -37,7 +37,7 @@ impl CandidateLosses {
     }
 }
 
-impl Context {
+impl Core {
     /// Handles an entry that has changed the state from `before`.
     pub(super) fn follow_candidate(&mut self, before: &State, body: &Body) {
         self.follow_raise(before);

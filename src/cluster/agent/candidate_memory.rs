@@ -1,7 +1,7 @@
 //! Limits the memory that a candidate needs beside its edits (PROTOCOL Q7).
 
 use crate::agent::capacity::smallest_capacity;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::replication::footing::{Footing, Trial};
 use crate::replication::state::State;
 use quorate_model::base::ids::Revision;
@@ -35,7 +35,7 @@ impl OldBaseWatch {
     /// Returns whether the candidate keeps too much that running in `state` no longer has.
     pub(super) fn is_exceeded(
         &mut self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         state: &State,
         WatchedCandidate { member, candidate, footing }: WatchedCandidate<'_>,
     ) -> bool {
@@ -51,7 +51,7 @@ impl OldBaseWatch {
         };
         self.bytes = self.bytes.saturating_add(growth);
 
-        let bytes_max = budget(around, state) / OLD_BASE_DIVISOR;
+        let bytes_max = budget(ctx, state) / OLD_BASE_DIVISOR;
         if self.bytes > bytes_max {
             let running = state.running.view(member);
             let remaining = footing.author().map(|_| footing.shown(candidate, None));
@@ -64,17 +64,17 @@ impl OldBaseWatch {
 
 /// Returns the memory that the edits of a candidate may take, if its base has a pending confirmed commit.
 pub(super) fn limit_on_unconfirmed_base(
-    around: &Surroundings,
+    ctx: &AgentContext,
     state: &State,
     candidate: &Candidate,
 ) -> Option<usize> {
     let pending = state.confirmed.as_ref().map(Trial::of)?;
-    pending.underlies(candidate).then(|| budget(around, state) / UNCONFIRMED_BASE_DIVISOR)
+    pending.underlies(candidate).then(|| budget(ctx, state) / UNCONFIRMED_BASE_DIVISOR)
 }
 
 /// Returns the memory for running of the smallest member. Without `memory-mib`, running may take so much
 /// that only a part of it is safe.
-fn budget(around: &Surroundings, state: &State) -> usize {
-    let (smallest, _) = smallest_capacity(around, state);
-    smallest.min(around.parameters.memory.safe_configuration().unwrap_or(usize::MAX))
+fn budget(ctx: &AgentContext, state: &State) -> usize {
+    let (smallest, _) = smallest_capacity(ctx, state);
+    smallest.min(ctx.parameters.memory.safe_configuration().unwrap_or(usize::MAX))
 }

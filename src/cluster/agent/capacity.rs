@@ -2,7 +2,7 @@
 
 use crate::agent::fault;
 use crate::agent::head::NotProposed;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::replication::candidate::SharedRequest;
 use crate::replication::message::RequestBody;
 use crate::replication::state::State;
@@ -46,16 +46,16 @@ impl Headroom {
 }
 
 /// Returns the least memory that a member has for running, and that member.
-pub(super) fn smallest_capacity(around: &Surroundings, state: &State) -> (usize, Incarnation) {
-    let own = around.memory_for_running();
-    other_capacities(around, state).fold((own, around.parameters.incarnation), Ord::min)
+pub(super) fn smallest_capacity(ctx: &AgentContext, state: &State) -> (usize, Incarnation) {
+    let own = ctx.memory_for_running();
+    other_capacities(ctx, state).fold((own, ctx.parameters.incarnation), Ord::min)
 }
 
 /// Returns the least memory that a member has for replicated state.
-pub(super) fn smallest_state_capacity(around: &Surroundings) -> usize {
-    let members = around.state.members.iter().map(|member| member.incarnation);
-    let stated = members.filter_map(|member| around.peers.settings.state_capacity_of(member));
-    stated.fold(around.parameters.memory.replicated_state(), Ord::min)
+pub(super) fn smallest_state_capacity(ctx: &AgentContext) -> usize {
+    let members = ctx.state.members.iter().map(|member| member.incarnation);
+    let stated = members.filter_map(|member| ctx.peers.settings.state_capacity_of(member));
+    stated.fold(ctx.parameters.memory.replicated_state(), Ord::min)
 }
 
 /// Returns roughly how much memory a member needs to receive a request.
@@ -89,11 +89,11 @@ pub(super) fn check_forwarded(
 /// Refuses a change of so many encoded bytes, if another member could not receive it. That member cannot
 /// refuse it, and has it in memory several times until it is applied.
 pub(super) fn check_replicated(
-    around: &Surroundings,
+    ctx: &AgentContext,
     state: &State,
     bytes: usize,
 ) -> Result<(), NotProposed> {
-    let Some((capacity, member)) = other_capacities(around, state).min() else { return Ok(()) };
+    let Some((capacity, member)) = other_capacities(ctx, state).min() else { return Ok(()) };
     let bytes_max = capacity / 8 * 5;
     if bytes <= bytes_max {
         return Ok(());
@@ -102,10 +102,10 @@ pub(super) fn check_replicated(
 }
 
 fn other_capacities(
-    around: &Surroundings,
+    ctx: &AgentContext,
     state: &State,
 ) -> impl Iterator<Item = (usize, Incarnation)> {
     let members = state.members.iter().map(|member| member.incarnation);
-    let others = members.filter(|member| *member != around.parameters.incarnation);
-    others.filter_map(|member| Some((around.peers.settings.capacity_of(member)?, member)))
+    let others = members.filter(|member| *member != ctx.parameters.incarnation);
+    others.filter_map(|member| Some((ctx.peers.settings.capacity_of(member)?, member)))
 }

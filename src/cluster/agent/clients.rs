@@ -18,15 +18,13 @@ use quorate_model::management::request::ClusterRequest;
 impl Agent {
     /// Handles an event of a session. The answer is among the effects of this step or a later one.
     pub(crate) fn step(&mut self, now: Now, reply: ReplyTo, event: SessionEvent) {
-        self.around.now = now;
-        if self.around.phase == Phase::Quarantined {
+        self.ctx.now = now;
+        if self.ctx.phase == Phase::Quarantined {
             return self.step_quarantined(reply, event);
         }
 
         match event {
-            SessionEvent::Open(client) => {
-                self.session.open_session(&mut self.around, reply, client)
-            }
+            SessionEvent::Open(client) => self.session.open_session(&mut self.ctx, reply, client),
             SessionEvent::Request {
                 session,
                 message_id,
@@ -38,72 +36,69 @@ impl Agent {
                 logging::debug!(session = session.id.0, message_id, "request");
                 self.session.note_request(session, request.name(), message_id, transaction);
                 self.session.note_scope(session, scope, conditions);
-                self.session.request(&mut self.around, Sender { reply, session }, request);
+                self.session.request(&mut self.ctx, Sender { reply, session }, request);
             }
             SessionEvent::Cluster { session, message_id, request, transaction, scope, fresh } => {
                 logging::debug!(session = session.id.0, message_id, "request");
                 self.session.note_request(session, request.name(), message_id, transaction);
                 self.session.note_scope(session, scope, Default::default());
                 self.session.cluster_request(
-                    &mut self.around,
+                    &mut self.ctx,
                     Sender { reply, session },
                     request,
                     fresh,
                 );
             }
             SessionEvent::Read { wait_ms } => self.read(reply, wait_ms),
-            SessionEvent::Join(join) => self.session.join_request(&mut self.around, reply, join),
+            SessionEvent::Join(join) => self.session.join_request(&mut self.ctx, reply, join),
             SessionEvent::Invite(secret, mut invitee, site) => {
                 invitee.is_seed = self.counts_as_seed(invitee.is_seed, site.as_deref());
-                self.session.invite(&mut self.around, reply, secret, invitee)
+                self.session.invite(&mut self.ctx, reply, secret, invitee)
             }
             SessionEvent::Initial { user, edit } => {
-                self.session.first_configuration(&mut self.around, reply, user, edit)
+                self.session.first_configuration(&mut self.ctx, reply, user, edit)
             }
-            SessionEvent::Attend(report) => self.around.peers.attend(
-                &mut self.around.context,
-                &mut self.around.pair,
-                reply,
-                report,
-            ),
+            SessionEvent::Attend(report) => {
+                self.ctx.peers.attend(&mut self.ctx.core, &mut self.ctx.pair, reply, report)
+            }
             SessionEvent::Setting { name, value } => {
-                self.around.parameters.common.insert(name, value);
-                self.around.answer(reply, Answer::Ok);
+                self.ctx.parameters.common.insert(name, value);
+                self.ctx.answer(reply, Answer::Ok);
             }
             SessionEvent::Validator(name, terms) => {
-                self.around.set_validator(name, terms);
+                self.ctx.set_validator(name, terms);
                 self.validators_changed();
-                self.around.answer(reply, Answer::Ok);
+                self.ctx.answer(reply, Answer::Ok);
             }
             SessionEvent::Share(request) => self.share(ShareEvent::Request(reply, request)),
             SessionEvent::Logins(change) => {
-                self.session.change_logins(&mut self.around, reply, change)
+                self.session.change_logins(&mut self.ctx, reply, change)
             }
-            SessionEvent::Earlier(name) => self.session.tell_earlier(&mut self.around, reply, name),
+            SessionEvent::Earlier(name) => self.session.tell_earlier(&mut self.ctx, reply, name),
             SessionEvent::Ended(session) => {
                 self.end_session(session, reply);
                 self.session.free_early_id(session.id);
             }
         }
         self.pass_on();
-        self.look_around();
+        self.check_leader_change();
     }
 
     /// Handles an event of a session while this member is quarantined. Only `rejoin` is accepted.
     fn step_quarantined(&mut self, reply: ReplyTo, event: SessionEvent) {
         let answer = match event {
             SessionEvent::Open(client) => {
-                return self.session.open_session(&mut self.around, reply, client);
+                return self.session.open_session(&mut self.ctx, reply, client);
             }
             SessionEvent::Ended(session) => {
-                self.session.forget_session(&mut self.around, session.id);
+                self.session.forget_session(&mut self.ctx, session.id);
                 Answer::Ok
             }
             SessionEvent::Setting { .. } | SessionEvent::Validator(..) => Answer::Ok,
             SessionEvent::Attend(report) => {
-                return self.around.peers.attend(
-                    &mut self.around.context,
-                    &mut self.around.pair,
+                return self.ctx.peers.attend(
+                    &mut self.ctx.core,
+                    &mut self.ctx.pair,
                     reply,
                     report,
                 );
@@ -123,78 +118,75 @@ impl Agent {
             | SessionEvent::Join(_)
             | SessionEvent::Invite(..) => Answer::Refused(QUARANTINED.to_owned()),
         };
-        self.around.answer(reply, answer);
+        self.ctx.answer(reply, answer);
     }
 
     /// Returns whether a node at this site has the rights of a seed (PROTOCOL G7).
     fn counts_as_seed(&self, is_seed: bool, site: Option<&str>) -> bool {
         // A follower may have acknowledged a flip that the leader has not applied yet.
-        let state = self.around.head.state().unwrap_or(&self.around.state);
+        let state = self.ctx.head.state().unwrap_or(&self.ctx.state);
         let voting = state.voting_site.as_ref();
-        let Some(voting) = voting.filter(|_| self.around.rules.hold(Rule::VotesStayAtSite)) else {
+        let Some(voting) = voting.filter(|_| self.ctx.rules.hold(Rule::VotesStayAtSite)) else {
             return is_seed;
         };
 
         let voters: u64 = state.members.iter().map(|it| u64::from(!it.role.stays_learner)).sum();
-        site == Some(&voting.name) && (is_seed || voters < self.around.parameters.seeds.count)
+        site == Some(&voting.name) && (is_seed || voters < self.ctx.parameters.seeds.count)
     }
 
     /// Handles a linearizable read. It is answered with ok as soon as the published view contains
     /// everything that was acknowledged before.
     fn read(&mut self, reply: ReplyTo, wait_ms: u64) {
         // Such a read only asks for a new view, with the present state of the connections.
-        self.around.view_is_stale |= wait_ms == 0;
-        if !self.around.is_open || !self.member.may_answer_reads() {
+        self.ctx.view_is_stale |= wait_ms == 0;
+        if !self.ctx.is_open || !self.member.may_answer_reads() {
             let why = "this node does not answer reads now".to_owned();
-            return self.around.answer(reply, Answer::Refused(why));
+            return self.ctx.answer(reply, Answer::Refused(why));
         }
-        self.session.await_read_index(&mut self.around, reply, wait_ms);
+        self.session.await_read_index(&mut self.ctx, reply, wait_ms);
     }
 
     /// Ends a session: drops its undecided requests, rolls back its unconfirmed commit, discards
     /// the candidate if the session has locked it, and releases its locks. Answers when this is
     /// durable, or at once if the session has already ended.
     pub(super) fn end_session(&mut self, session: SessionKey, reply: ReplyTo) {
-        let Some(identity) = self.session.close_session(&mut self.around, session.id) else {
-            return self.around.answer(reply, Answer::Ok);
+        let Some(identity) = self.session.close_session(&mut self.ctx, session.id) else {
+            return self.ctx.answer(reply, Answer::Ok);
         };
-        if self.around.leading_term().is_some() {
-            self.leader.drop_undecided(&mut self.around, session);
+        if self.ctx.leading_term().is_some() {
+            self.leader.drop_undecided(&mut self.ctx, session);
             self.pass_on();
         }
 
-        self.around
-            .context
-            .evaluations
-            .stop_candidate_edit(&mut self.around.context.effects, session);
+        self.ctx.core.evaluations.stop_candidate_edit(&mut self.ctx.core.effects, session);
 
-        let holds = self.around.state.holders().any(|holder| holder == session);
+        let holds = self.ctx.state.holders().any(|holder| holder == session);
         let needs_entry = holds || self.session.has_open_request(session);
         if needs_entry {
             let order = Order::of_agent(
-                self.around.now,
+                self.ctx.now,
                 Task::SessionEnd,
                 RequestContent::SessionEnd(session),
             );
-            self.session.order(&mut self.around, Order { identity, reply: Some(reply), ..order });
+            self.session.order(&mut self.ctx, Order { identity, reply: Some(reply), ..order });
             self.pass_on();
         }
 
-        self.session.release_candidate(&mut self.around, session);
+        self.session.release_candidate(&mut self.ctx, session);
         if !needs_entry {
-            self.around.answer(reply, Answer::Ok);
+            self.ctx.answer(reply, Answer::Ok);
         }
     }
 
     /// Handles an event of the connection of an application.
     pub(crate) fn voter_event(&mut self, now: Now, connection: ParticipantId, event: VoterEvent) {
-        self.around.now = now;
+        self.ctx.now = now;
         match event {
             VoterEvent::Present(registration) => {
-                self.member.application_came(&mut self.around, connection, registration);
+                self.member.application_came(&mut self.ctx, connection, registration);
                 self.register_participants();
             }
-            VoterEvent::Gone => self.member.application_left(&mut self.around, connection),
+            VoterEvent::Gone => self.member.application_left(&mut self.ctx, connection),
             VoterEvent::Applying => self.member.application_applies(connection),
             VoterEvent::Applied => self.member.application_has_applied(now, connection),
             VoterEvent::Ready(tenure) => self.member.application_is_ready(connection, tenure),
@@ -204,14 +196,14 @@ impl Agent {
                 self.register_validators();
             }
         }
-        self.member.go_on_asking(&mut self.around);
+        self.member.go_on_asking(&mut self.ctx);
     }
 
     /// Handles the answer of a participant to a call.
     pub(crate) fn hook_answered(&mut self, now: Now, call: CallId, answer: HookAnswer) {
-        self.around.now = now;
-        self.member.participant_started(&mut self.around, call);
+        self.ctx.now = now;
+        self.member.participant_started(&mut self.ctx, call);
         self.pass_on();
-        self.member.participant_answered(&mut self.around, call, answer);
+        self.member.participant_answered(&mut self.ctx, call, answer);
     }
 }

@@ -38,7 +38,7 @@ use std::sync::Arc;
 /// Invariant: `state` is the result of the applied entries, which are committed and durable.
 /// `head.state` also contains the entries that were proposed since. No answer is sent while it
 /// depends on one of these.
-pub(super) struct Context {
+pub(super) struct Core {
     /// The time of the input that is being handled.
     pub(super) now: Now,
     pub(super) schema: Arc<Schema>,
@@ -103,7 +103,7 @@ pub(super) enum Phase {
     Stopped,
 }
 
-impl Context {
+impl Core {
     /// Returns whether the clients of this node use the candidate of the cluster (PROTOCOL Q1).
     pub(super) fn shares_candidate(&self) -> bool {
         self.shares_candidate_in(&self.state)

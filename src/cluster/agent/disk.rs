@@ -2,7 +2,7 @@
 
 use crate::agent::Agent;
 use crate::agent::input::SnapshotContent;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::raft::{LogPosition, ReadyNumber, SnapshotMeta};
 use crate::replication::message::Room;
 use quorate_model::base::ids::{LogIndex, Revision};
@@ -10,85 +10,85 @@ use quorate_model::base::ids::{LogIndex, Revision};
 impl Agent {
     /// Returns whether the state may be stored as a snapshot.
     pub fn has_sound_data(&self) -> bool {
-        !self.around.is_diverged
+        !self.ctx.is_diverged
     }
 
     /// Returns whether the applied data are valid under the models of this node, and need no others.
     pub fn has_own_models(&self) -> bool {
-        let state = &self.around.state;
-        state.former.is_none() && state.schema_id == self.around.schema.schema_id
+        let state = &self.ctx.state;
+        state.former.is_none() && state.schema_id == self.ctx.schema.schema_id
     }
 
     /// Sets the free space on the disk. Entries that have not been written need a part of it.
     pub(crate) fn set_room(&mut self, room: Room) {
-        let room = room.without(self.around.node.unwritten_bytes());
-        self.around.view_is_stale |= self.around.room.is_full() != room.is_full();
-        self.around.room = room;
-        self.around.node.set_room(room.entry);
+        let room = room.without(self.ctx.node.unwritten_bytes());
+        self.ctx.view_is_stale |= self.ctx.room.is_full() != room.is_full();
+        self.ctx.room = room;
+        self.ctx.node.set_room(room.entry);
     }
 
     /// Returns the free space on the disk, as it was last set.
     pub fn room(&self) -> Room {
-        self.around.room
+        self.ctx.room
     }
 
     /// Returns the revision of running that is applied.
     pub fn revision(&self) -> Revision {
-        self.around.state.revision
+        self.ctx.state.revision
     }
 
     /// Returns the index of the last applied entry.
     pub fn applied(&self) -> LogIndex {
-        self.around.applied
+        self.ctx.applied
     }
 
     /// Returns the last applied entry, if this node needs other members to learn that it is committed.
     pub fn applied_in_cluster(&self) -> Option<LogPosition> {
-        let (index, term) = (self.around.applied, self.around.applied_term);
-        (!self.around.peers.alone).then_some(LogPosition { index, term })
+        let (index, term) = (self.ctx.applied, self.ctx.applied_term);
+        (!self.ctx.peers.alone).then_some(LogPosition { index, term })
     }
 
     /// Returns the index of the last entry in the newest snapshot on this node.
     pub fn snapshot_index(&self) -> LogIndex {
-        self.around.facts.snapshot_index
+        self.ctx.facts.snapshot_index
     }
 
     /// Returns the content and the position of a snapshot that is taken now.
     pub fn snapshot(&self) -> SnapshotContent {
-        let position = LogPosition { index: self.around.applied, term: self.around.applied_term };
-        let meta = SnapshotMeta { position, conf_state: self.around.node.conf_state() };
-        SnapshotContent { meta, state: self.around.state.clone() }
+        let position = LogPosition { index: self.ctx.applied, term: self.ctx.applied_term };
+        let meta = SnapshotMeta { position, conf_state: self.ctx.node.conf_state() };
+        SnapshotContent { meta, state: self.ctx.state.clone() }
     }
 
     /// Offers a durable snapshot to members that are behind, and shortens the log in memory.
     pub(crate) fn snapshot_written(&mut self, snapshot: SnapshotMeta) {
         let index = snapshot.position.index;
-        self.around.facts.snapshot_index = index;
-        self.around.node.offer_snapshot(snapshot);
-        compact_log(&mut self.around, index);
+        self.ctx.facts.snapshot_index = index;
+        self.ctx.node.offer_snapshot(snapshot);
+        compact_log(&mut self.ctx, index);
     }
 
     /// Returns the commit index if it is only in memory. A node that runs alone writes it, too: if the
     /// newest part of its log is missing at the next start, the commit index shows this.
     pub fn unwritten_commit_index(&mut self) -> Option<LogPosition> {
-        self.member.unwritten_commit_index(&self.around)
+        self.member.unwritten_commit_index(&self.ctx)
     }
 
     /// Notes that all writes up to `number` are durable.
     pub(crate) fn persisted(&mut self, number: ReadyNumber) {
-        self.member.persisted(&mut self.around, number);
+        self.member.persisted(&mut self.ctx, number);
     }
 }
 
 /// Removes the log before `index` from memory, because a durable snapshot contains it. Keeps
 /// entries that other members still need, as far as the limit for memory allows.
-fn compact_log(around: &mut Surroundings, index: LogIndex) {
-    let conf = around.node.conf_state();
+fn compact_log(ctx: &mut AgentContext, index: LogIndex) {
+    let conf = ctx.node.conf_state();
     let members = conf.voters.iter().chain(&conf.learners);
-    let behind = members.filter_map(|member| around.node.matched(*member)).min();
-    let tail = around.node.log_tail(around.parameters.memory.log_tail()).0;
+    let behind = members.filter_map(|member| ctx.node.matched(*member)).min();
+    let tail = ctx.node.log_tail(ctx.parameters.memory.log_tail()).0;
     // Remove at least the first entry. A new member has no Raft configuration, so it must start
     // with a snapshot and not with the beginning of the log.
     let through = behind.unwrap_or(index).0.max(tail).max(1);
-    around.node.compact(LogIndex(through.min(index.0)));
+    ctx.node.compact(LogIndex(through.min(index.0)));
 }

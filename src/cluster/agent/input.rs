@@ -100,45 +100,41 @@ pub enum Input {
 impl Agent {
     /// Passes an input to the method for it.
     pub fn take_in(&mut self, now: Now, input: Input) {
-        self.around.now = now;
+        self.ctx.now = now;
         match input {
             Input::Start => self.start(now),
             Input::Session(reply, event) => self.step(now, reply, event),
             Input::Peer(from, message) => self.peer(now, from, message),
             Input::PeerConnected { peer, version } => {
-                self.around.facts.versions.insert(peer, version);
+                self.ctx.facts.versions.insert(peer, version);
                 self.peer_connected(now, peer);
             }
             Input::PeerLost(peer) => {
-                self.around.facts.versions.remove(&peer);
+                self.ctx.facts.versions.remove(&peer);
                 self.peer_lost(now, peer);
             }
-            Input::PeerRefused { peer, why } => {
-                Peers::peer_refused(&mut self.around.context, peer, why)
-            }
+            Input::PeerRefused { peer, why } => Peers::peer_refused(&mut self.ctx.core, peer, why),
             Input::TakenOver { by, fork, side } => self.was_taken_over(by, fork, side),
             Input::OtherModels(models) => {
                 self.serve_other_models(ModelsNote { models, ..ModelsNote::default() })
             }
-            Input::DryRun(result) => self.around.switchover.dry_run_ended(now.monotonic, result),
+            Input::DryRun(result) => self.ctx.switchover.dry_run_ended(now.monotonic, result),
             Input::ForeignMember(address, side) => self.met_foreign_member(address, side),
-            Input::SessionlessRead => self.around.peers.note_sessionless_read(&self.around.context),
-            Input::Stranger(peer) => {
-                self.around.peers.stranger_came(&mut self.around.context, peer)
-            }
+            Input::SessionlessRead => self.ctx.peers.note_sessionless_read(&self.ctx.core),
+            Input::Stranger(peer) => self.ctx.peers.stranger_came(&mut self.ctx.core, peer),
             Input::SnapshotSent(to, delivery) => self.snapshot_sent(now, to, delivery),
-            Input::SnapshotProgress { arrived, of } => self.around.snapshot_progress(arrived, of),
+            Input::SnapshotProgress { arrived, of } => self.ctx.snapshot_progress(arrived, of),
             Input::SnapshotWritten(meta) => self.snapshot_written(meta),
             Input::Participant(call, answer) => self.hook_answered(now, call, answer),
             Input::Voter(connection, event) => self.voter_event(now, connection, event),
             Input::Persisted(number) => self.persisted(number),
-            Input::Measured(measured) => self.member.measured(&mut self.around, measured),
+            Input::Measured(measured) => self.member.measured(&mut self.ctx, measured),
             Input::Room(room) => self.set_room(room),
-            Input::SetAside(files) => self.around.set_aside(files),
+            Input::SetAside(files) => self.ctx.set_aside(files),
             Input::Tick => self.tick(now),
             Input::PrepareToEnd => {
                 self.member.prepare_to_end();
-                self.around.pair.prepare_to_end();
+                self.ctx.pair.prepare_to_end();
             }
         }
         self.pass_on();

@@ -39,11 +39,11 @@ impl Agent {
         format!(
             "now {:?}, tick {:?}, rollback {:?}, slot {:?}, participant {:?}, pending {:?}, ack {:?}",
             now.monotonic,
-            self.around.peers.tick_due(&self.around.context),
-            rollback_due(&self.around, now),
+            self.ctx.peers.tick_due(&self.ctx.core),
+            rollback_due(&self.ctx, now),
             self.leader.vote_deadline(),
             self.member.participants_deadline(),
-            self.session.pending_due(&self.around,),
+            self.session.pending_due(&self.ctx,),
             self.ack_due(now)
         )
     }
@@ -53,13 +53,13 @@ impl Agent {
         format!(
             "term {}, leader {:?}, transfers to {:?}, log to {} committed to {} applied to {}, \
              {:?}, waits for {:?}",
-            self.around.node.term(),
-            self.around.node.leader(),
-            self.around.node.transferring_to(),
-            self.around.node.last_index(),
-            self.around.node.committed(),
-            self.around.applied,
-            self.around.node.conf_state(),
+            self.ctx.node.term(),
+            self.ctx.node.leader(),
+            self.ctx.node.transferring_to(),
+            self.ctx.node.last_index(),
+            self.ctx.node.committed(),
+            self.ctx.applied,
+            self.ctx.node.conf_state(),
             self.session.pending_ids()
         )
     }
@@ -67,8 +67,7 @@ impl Agent {
     /// Handles a proposal of an earlier leader as if the `raft` crate had forwarded it
     /// (`Rule::ProposalsStay`).
     pub(crate) fn forwarded(&mut self, entry: Vec<u8>) {
-        if let Err(error) = self.around.context.node.propose(self.around.context.node.term(), entry)
-        {
+        if let Err(error) = self.ctx.core.node.propose(self.ctx.core.node.term(), entry) {
             logging::debug!(%error, "the forwarded proposal was dropped");
         }
     }
@@ -81,17 +80,17 @@ impl Agent {
     /// Returns the current state.
     pub(crate) fn inspect(&self) -> Inspection<'_> {
         Inspection {
-            applied: LogPosition { index: self.around.applied, term: self.around.applied_term },
-            state: &self.around.state,
-            last: self.around.node.last_position(),
-            term: self.around.node.term(),
-            leads: self.around.node.is_leader().then(|| self.around.node.term()),
-            seats: self.around.node.conf_state(),
-            decides: self.around.head.state().is_some(),
-            is_armed: self.around.pair.is_armed(&self.around.context),
+            applied: LogPosition { index: self.ctx.applied, term: self.ctx.applied_term },
+            state: &self.ctx.state,
+            last: self.ctx.node.last_position(),
+            term: self.ctx.node.term(),
+            leads: self.ctx.node.is_leader().then(|| self.ctx.node.term()),
+            seats: self.ctx.node.conf_state(),
+            decides: self.ctx.head.state().is_some(),
+            is_armed: self.ctx.pair.is_armed(&self.ctx.core),
             asked_in: self.member.asked_in(),
             pending: self.session.pending_ids().len(),
-            connected: self.around.peers.connected(),
+            connected: self.ctx.peers.connected(),
         }
     }
 }

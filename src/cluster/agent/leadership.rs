@@ -5,7 +5,7 @@ use crate::agent::leader::duties::roll_back_when_due;
 use crate::agent::leader::level_raise::raise_stored_level;
 use crate::agent::leader::pair::release_partner;
 use crate::agent::leader::proposals::propose_own;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
@@ -13,54 +13,53 @@ use quorate_model::base::ids::Incarnation;
 impl Agent {
     /// Handles a change of the term or of the leader, if there was one since the last call. Sends
     /// all open requests of this node to a new leader.
-    pub(super) fn look_around(&mut self) {
-        let seen = (self.around.node.term(), self.around.node.leader());
+    pub(super) fn check_leader_change(&mut self) {
+        let seen = (self.ctx.node.term(), self.ctx.node.leader());
         if seen == self.watched {
             return;
         }
 
         let previous = std::mem::replace(&mut self.watched, seen);
-        let own = Some(self.around.parameters.incarnation);
+        let own = Some(self.ctx.parameters.incarnation);
         if previous.1 == own {
             self.stop_leading();
-            self.around.peers.vacate_address(&mut self.around.context);
+            self.ctx.peers.vacate_address(&mut self.ctx.core);
         }
 
         if seen.1 == own {
-            self.around.context.head.elected(self.around.context.now.monotonic);
+            self.ctx.core.head.elected(self.ctx.core.now.monotonic);
             self.leader.elected();
         }
 
         if let Some(leader) = seen.1
-            && self.around.facts.last_leader != Some((seen.0, leader))
+            && self.ctx.facts.last_leader != Some((seen.0, leader))
         {
             // The first leader that a node hears of may have been elected long ago.
-            let is_new = self.around.facts.last_leader.is_some() || seen.1 == own;
-            self.around.facts.predecessor = self.around.facts.last_leader.replace((seen.0, leader));
-            if !self.around.peers.alone {
-                let name = self.around.state.member(leader).map(|member| &*member.name);
+            let is_new = self.ctx.facts.last_leader.is_some() || seen.1 == own;
+            self.ctx.facts.predecessor = self.ctx.facts.last_leader.replace((seen.0, leader));
+            if !self.ctx.peers.alone {
+                let name = self.ctx.state.member(leader).map(|member| &*member.name);
                 logging::info!(leader = name, term = seen.0.0, "a leader was elected");
             }
-            self.around.facts.last_leadership_change = is_new.then_some(self.around.now.wall);
-            self.around.facts.leadership_changes =
-                self.around.facts.leadership_changes.saturating_add(1);
+            self.ctx.facts.last_leadership_change = is_new.then_some(self.ctx.now.wall);
+            self.ctx.facts.leadership_changes = self.ctx.facts.leadership_changes.saturating_add(1);
         }
 
-        self.around.leaderless_since = match (seen.1, self.around.leaderless_since) {
+        self.ctx.leaderless_since = match (seen.1, self.ctx.leaderless_since) {
             (Some(_), _) => None,
             (None, Some(since)) => Some(since),
-            (None, None) => Some(self.around.now.monotonic),
+            (None, None) => Some(self.ctx.now.monotonic),
         };
-        self.around.view_is_stale = true;
+        self.ctx.view_is_stale = true;
         self.session.ask_reads_again();
         self.member.forget_long_entry();
-        self.around.peers.end_contacts(&self.around.context);
+        self.ctx.peers.end_contacts(&self.ctx.core);
         if seen.1.is_some() && seen.1 != own {
-            self.session.give_all(&mut self.around);
+            self.session.give_all(&mut self.ctx);
             self.pass_on();
         }
 
-        if seen.1 == own && !self.around.rules.hold(Rule::NoOpFirst) {
+        if seen.1 == own && !self.ctx.rules.hold(Rule::NoOpFirst) {
             self.begin_to_lead();
         }
     }
@@ -68,73 +67,72 @@ impl Agent {
     /// Begins to decide requests, because this node leads and has applied everything before its
     /// term (PROTOCOL L1).
     pub(super) fn begin_to_lead(&mut self) {
-        self.around.context.head.begin(self.around.context.state.clone());
-        self.around.peers.begin_contacts(&self.around.context);
-        if self.around.state.schema_id != self.around.schema.schema_id {
-            let Some(body) = self.member.entry_for_own_models(&mut self.around) else { return };
-            propose_own(&mut self.around, body, self.member.converted_tree());
+        self.ctx.core.head.begin(self.ctx.core.state.clone());
+        self.ctx.peers.begin_contacts(&self.ctx.core);
+        if self.ctx.state.schema_id != self.ctx.schema.schema_id {
+            let Some(body) = self.member.entry_for_own_models(&mut self.ctx) else { return };
+            propose_own(&mut self.ctx, body, self.member.converted_tree());
         }
 
-        self.around.follow_with_index();
-        raise_stored_level(&mut self.around);
-        release_partner(&mut self.around);
+        self.ctx.follow_with_index();
+        raise_stored_level(&mut self.ctx);
+        release_partner(&mut self.ctx);
         // A learner without data needs a snapshot. The leader that added the learner may have
         // failed before it could send one.
         if self
-            .around
+            .ctx
             .node
             .conf_state()
             .learners
             .iter()
-            .any(|it| !self.around.state.role_of(*it).stays_learner)
+            .any(|it| !self.ctx.state.role_of(*it).stays_learner)
         {
-            self.around.effects.snapshot_wanted = true;
+            self.ctx.effects.snapshot_wanted = true;
         }
 
-        if self.around.rules.hold(Rule::AgeBeforeRequests) {
-            roll_back_when_due(&mut self.around);
+        if self.ctx.rules.hold(Rule::AgeBeforeRequests) {
+            roll_back_when_due(&mut self.ctx);
         }
 
-        self.session.give_all(&mut self.around);
+        self.session.give_all(&mut self.ctx);
         self.pass_on();
 
-        self.leader.take_early_requests(&mut self.around);
+        self.leader.take_early_requests(&mut self.ctx);
         self.pass_on();
         self.duties();
     }
 
     /// Discards everything that this node keeps as the leader of this term (PROTOCOL L1).
     pub(super) fn stop_leading(&mut self) {
-        if !self.around.rules.hold(Rule::HeadEnds) {
+        if !self.ctx.rules.hold(Rule::HeadEnds) {
             return;
         }
 
-        self.around.stop_deciding();
-        self.leader.end_term(&mut self.around);
-        self.around.own_votes.clear();
-        self.around.switchover.stop_leading();
+        self.ctx.stop_deciding();
+        self.leader.end_term(&mut self.ctx);
+        self.ctx.own_votes.clear();
+        self.ctx.switchover.stop_leading();
         self.member.forget_transfers();
     }
 
     /// Returns whether the process can end without a transfer of leadership: this node does not
     /// lead, or no other voter can take over.
     pub fn may_end(&self) -> bool {
-        self.member.may_end(&self.around)
-            && !self.around.pair.owes_vote(&self.around.context, &self.around.peers)
+        self.member.may_end(&self.ctx) && !self.ctx.pair.owes_vote(&self.ctx.core, &self.ctx.peers)
     }
 
     /// Returns whether the next leader waits for the news that a hook has returned here (PROTOCOL AO3).
     pub fn owes_release(&self) -> bool {
-        !self.around.peers.connected().is_empty() && self.member.is_releasing()
+        !self.ctx.peers.connected().is_empty() && self.member.is_releasing()
     }
 
     /// Returns whether this node gives up its vote before it ends (PROTOCOL P1).
     pub fn is_card_of_pair(&self) -> bool {
-        self.around.pair.partner_in_pair(&self.around.context).is_some()
+        self.ctx.pair.partner_in_pair(&self.ctx.core).is_some()
     }
 }
 
-impl Surroundings {
+impl AgentContext {
     /// Elects this node if it is the only member, or the only voter of a pair. An entry that was just
     /// applied may have made it so.
     pub(super) fn lead_alone(&mut self) {

@@ -1,7 +1,7 @@
 //! Passes the messages and the connections of other members to the roles.
 
 use crate::agent::asked::{Ack, Conclusion};
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::context::Phase;
 use crate::agent::input::SnapshotContent;
 use crate::agent::member::long_entries::RaftFrame;
@@ -27,237 +27,227 @@ const RESTORED: &str = "the log contains a later boot of this member, so its dis
 impl Agent {
     /// Handles a message. The connection has authenticated `from` as its sender.
     pub(crate) fn peer(&mut self, now: Now, from: Incarnation, message: PeerMessage) {
-        self.around.now = now;
-        if self.around.parameters.was_quarantined {
+        self.ctx.now = now;
+        if self.ctx.parameters.was_quarantined {
             self.quarantine("this node was quarantined before and has not joined again yet");
         }
 
-        if self.around.phase == Phase::Quarantined && message == PeerMessage::Removed {
-            return self.member.end_after_removal(&self.around);
+        if self.ctx.phase == Phase::Quarantined && message == PeerMessage::Removed {
+            return self.member.end_after_removal(&self.ctx);
         }
 
         let follows =
-            self.around.phase == Phase::Quarantined && matches!(message, PeerMessage::Follow(_));
-        if !self.around.takes_part() && !follows {
+            self.ctx.phase == Phase::Quarantined && matches!(message, PeerMessage::Follow(_));
+        if !self.ctx.takes_part() && !follows {
             return;
         }
 
-        if Peers::is_removed_member(&self.around.context, from)
-            && self.around.rules.hold(Rule::SeatsSpeak)
-        {
+        if Peers::is_removed_member(&self.ctx.core, from) && self.ctx.rules.hold(Rule::SeatsSpeak) {
             logging::debug!(%from, "dropped a message of a removed member");
             // Tell it again, because it may not have got the first message about its removal.
-            return Peers::say_goodbye(&mut self.around.context, from);
+            return Peers::say_goodbye(&mut self.ctx.core, from);
         }
 
-        if !self.around.pair.admits(&self.around.context, from, &message) {
+        if !self.ctx.pair.admits(&self.ctx.core, from, &message) {
             return;
         }
 
-        self.around.peers.note_work(&mut self.around.context, from, &message);
-        let own = self.member.condition(&self.around);
-        self.around.peers.wake_up(&mut self.around.context, own, from);
-        self.around.peers.note_clients(from, &message);
+        self.ctx.peers.note_work(&mut self.ctx.core, from, &message);
+        let own = self.member.condition(&self.ctx);
+        self.ctx.peers.wake_up(&mut self.ctx.core, own, from);
+        self.ctx.peers.note_clients(from, &message);
         self.dispatch_peer(from, message);
-        self.around.peers.watch_rival(&self.around.context, &self.around.pair);
+        self.ctx.peers.watch_rival(&self.ctx.core, &self.ctx.pair);
         self.pass_on();
-        self.look_around();
+        self.check_leader_change();
     }
 
     #[expect(clippy::too_many_lines, reason = "one short arm for each message")]
     fn dispatch_peer(&mut self, from: Incarnation, message: PeerMessage) {
-        let around = &mut self.around;
+        let ctx = &mut self.ctx;
         match message {
             PeerMessage::Consensus { frame, lane, large } => {
-                self.member.frame_came(around, from, lane, RaftFrame { bytes: frame, large });
+                self.member.frame_came(ctx, from, lane, RaftFrame { bytes: frame, large });
             }
             PeerMessage::Hello { boot, last, you_acked } => {
-                around.peers.logs.insert(from, last);
-                around.peers.heard_hello(&mut around.context, from, boot, you_acked)
+                ctx.peers.logs.insert(from, last);
+                ctx.peers.heard_hello(&mut ctx.core, from, boot, you_acked)
             }
             PeerMessage::Keepalive(keepalive) => self.heard_keepalive(from, &keepalive),
             PeerMessage::KeepaliveOk(ok) => {
-                around.peers.support_ungated(&around.context, &ok);
-                around.peers.heard_keepalive_ok(&mut around.context, &ok);
+                ctx.peers.support_ungated(&ctx.core, &ok);
+                ctx.peers.heard_keepalive_ok(&mut ctx.core, &ok);
             }
             PeerMessage::GatedKeepaliveOk { ok, is_cleared } => {
-                around.peers.support_gated(&around.context, &ok, is_cleared);
-                around.peers.heard_keepalive_ok(&mut around.context, &ok);
+                ctx.peers.support_gated(&ctx.core, &ok, is_cleared);
+                ctx.peers.heard_keepalive_ok(&mut ctx.core, &ok);
             }
             PeerMessage::Applied { index } => {
-                if around.peers.heard_applied(&around.context, from, index) {
-                    self.leader.look_after_acks(around);
+                if ctx.peers.heard_applied(&ctx.core, from, index) {
+                    self.leader.look_after_acks(ctx);
                 }
             }
             PeerMessage::Received(last) => {
-                if around.peers.heard_receipt(&around.context, from, last) {
-                    self.leader.look_after_acks(around);
+                if ctx.peers.heard_receipt(&ctx.core, from, last) {
+                    self.leader.look_after_acks(ctx);
                 }
             }
-            PeerMessage::Stored(durable) if around.node.leader() == Some(from) => {
-                around.node.heard_stored(durable)
+            PeerMessage::Stored(durable) if ctx.node.leader() == Some(from) => {
+                ctx.node.heard_stored(durable)
             }
             PeerMessage::Stored(_) => {}
-            PeerMessage::Request(request) => self.leader.take_request(around, from, *request, None),
+            PeerMessage::Request(request) => self.leader.take_request(ctx, from, *request, None),
             PeerMessage::RequestFor(member, request) => {
-                self.leader.take_request(around, from, *request, Some(member))
+                self.leader.take_request(ctx, from, *request, Some(member))
             }
             PeerMessage::RequestIf((etags, contents), view, request) => {
                 let conditions = ChangeConditions { etags, contents, exemption: None };
-                self.leader.take_request(around, from, TxRequest { conditions, ..*request }, view)
+                self.leader.take_request(ctx, from, TxRequest { conditions, ..*request }, view)
             }
             PeerMessage::ExemptRequest(conditions, view, request) => {
                 let request = TxRequest { conditions: *conditions, ..*request };
-                self.leader.take_request(around, from, request, view)
+                self.leader.take_request(ctx, from, request, view)
             }
-            PeerMessage::Validator(news) => self.leader.hear_of_validator(around, news),
+            PeerMessage::Validator(news) => self.leader.hear_of_validator(ctx, news),
             PeerMessage::Abort { txid, term, errors } => {
                 let conclusion = Conclusion::Abort(fault::decode(&errors));
-                self.session.concluded(around, txid, term, conclusion);
+                self.session.concluded(ctx, txid, term, conclusion);
             }
             PeerMessage::Unchanged { txid, term, read_index } => {
-                self.session.concluded(around, txid, term, Conclusion::Unchanged(read_index));
+                self.session.concluded(ctx, txid, term, Conclusion::Unchanged(read_index));
             }
             PeerMessage::AckDone { txid, missing } => {
-                self.session.acknowledged(around, txid, Some(&missing))
+                self.session.acknowledged(ctx, txid, Some(&missing))
             }
             PeerMessage::AwaitAck { txid, index, within_ms } => {
-                if around.node.is_leader() && txid.incarnation == from {
-                    let until = around.now.monotonic.plus_ms(within_ms.min(ACK_TIMEOUT_MS));
-                    self.leader.wait_for_members(around, Ack { txid, index, until });
+                if ctx.node.is_leader() && txid.incarnation == from {
+                    let until = ctx.now.monotonic.plus_ms(within_ms.min(ACK_TIMEOUT_MS));
+                    self.leader.wait_for_members(ctx, Ack { txid, index, until });
                 }
             }
             PeerMessage::RetiredPrepare | PeerMessage::RetiredOffer => {}
             PeerMessage::ScopedPrepare(prepare, scope) => {
-                self.member.prepare(around, ArrivedQuestion::new(around.now, from, prepare, *scope))
+                self.member.prepare(ctx, ArrivedQuestion::new(ctx.now, from, prepare, *scope))
             }
             PeerMessage::PrepareFor(member, prepare, scope) => self.member.prepare(
-                around,
-                ArrivedQuestion::new(around.now, from, prepare, *scope).in_view_of(member),
+                ctx,
+                ArrivedQuestion::new(ctx.now, from, prepare, *scope).in_view_of(member),
             ),
             PeerMessage::Vote { term, slot, ask, verdict } => {
-                self.leader.handle_vote(around, from, QuestionId { term, slot, ask }, verdict)
+                self.leader.handle_vote(ctx, from, QuestionId { term, slot, ask }, verdict)
             }
-            PeerMessage::SlotAbort { term, slot } => self.member.slot_aborted(around, term, slot),
-            PeerMessage::Removed => self.session.was_removed(around),
+            PeerMessage::SlotAbort { term, slot } => self.member.slot_aborted(ctx, term, slot),
+            PeerMessage::Removed => self.session.was_removed(ctx),
             PeerMessage::SessionQuery { session } => {
-                self.session.session_queried(around, from, session)
+                self.session.session_queried(ctx, from, session)
             }
             PeerMessage::SessionIs { session, open } => {
-                self.session.session_is(around, from, session, open)
+                self.session.session_is(ctx, from, session, open)
             }
             PeerMessage::Shared(message) => self.share(ShareEvent::Message(from, *message)),
-            PeerMessage::Working => around.node.is_at_work(from),
+            PeerMessage::Working => ctx.node.is_at_work(from),
             PeerMessage::Diverged { index, found } => {
                 self.heard_divergence(from, Claim { index, found });
             }
-            PeerMessage::Rebuild { index } => self.member.may_rebuild(around, from, index),
-            PeerMessage::Restored => Peers::accused(&mut around.context, RESTORED),
-            PeerMessage::Quarantined { token } => self.session.replace_member(around, from, token),
-            PeerMessage::Vacated { term } => around.peers.heard_vacated(term),
+            PeerMessage::Rebuild { index } => self.member.may_rebuild(ctx, from, index),
+            PeerMessage::Restored => Peers::accused(&mut ctx.core, RESTORED),
+            PeerMessage::Quarantined { token } => self.session.replace_member(ctx, from, token),
+            PeerMessage::Vacated { term } => ctx.peers.heard_vacated(term),
             PeerMessage::ExpiryQuery { term } => {
-                around.peers.expiry_queried(&mut around.context, from, term)
+                ctx.peers.expiry_queried(&mut ctx.core, from, term)
             }
             PeerMessage::ExpiryIs { term, within_ms } => {
-                around.peers.heard_expiry(&around.context, from, term, within_ms)
+                ctx.peers.heard_expiry(&ctx.core, from, term, within_ms)
             }
             PeerMessage::Settings(settings) => {
-                around.peers.settings.note_facts(&mut around.context, from, &settings);
-                around.peers.settings.heard(from, settings);
+                ctx.peers.settings.note_facts(&mut ctx.core, from, &settings);
+                ctx.peers.settings.heard(from, settings);
             }
             PeerMessage::TriedOffer { boot, mut offer, prospect } => {
                 offer.prospect = Some(prospect);
-                around.view_is_stale |= around.switchover.hear(from, boot, *offer)
+                ctx.view_is_stale |= ctx.switchover.hear(from, boot, *offer)
             }
-            PeerMessage::DryRun(order) => around.switchover.order_dry_run(order),
+            PeerMessage::DryRun(order) => ctx.switchover.order_dry_run(order),
             PeerMessage::Prefers(preference) => {
-                around.peers.preferences.heard(around.now.monotonic, from, preference)
+                ctx.peers.preferences.heard(ctx.now.monotonic, from, preference)
             }
-            PeerMessage::Pair(report) => around.pair.heard_report(&around.context, from, report),
-            PeerMessage::Activity(report) => {
-                around.peers.turns.heard(&mut around.context, from, report)
-            }
+            PeerMessage::Pair(report) => ctx.pair.heard_report(&ctx.core, from, report),
+            PeerMessage::Activity(report) => ctx.peers.turns.heard(&mut ctx.core, from, report),
             PeerMessage::Follow(secret) => self.follow_survivor(from, secret),
             PeerMessage::SwitchModels(order) => {
-                around.context.switchover.obey(around.context.now.monotonic, order)
+                ctx.core.switchover.obey(ctx.core.now.monotonic, order)
             }
-            PeerMessage::Reaches(members) => around.peers.links.heard(around.now, from, members),
+            PeerMessage::Reaches(members) => ctx.peers.links.heard(ctx.now, from, members),
         }
     }
 
     /// Handles a new connection to a member. Both of its lanes (`Lane`) are open.
     pub(crate) fn peer_connected(&mut self, now: Now, peer: Incarnation) {
-        self.around.now = now;
+        self.ctx.now = now;
         // Tell a removed member again. The first `Removed` message is lost if the removal closes
         // the connection too early.
-        let is_member = |incarnation| self.around.state.member(incarnation).is_some();
-        let had_a_seat = peer.0 < self.around.state.next_incarnation;
-        if is_member(self.around.parameters.incarnation) && had_a_seat && !is_member(peer) {
-            Peers::say_goodbye(&mut self.around.context, peer);
+        let is_member = |incarnation| self.ctx.state.member(incarnation).is_some();
+        let had_a_seat = peer.0 < self.ctx.state.next_incarnation;
+        if is_member(self.ctx.parameters.incarnation) && had_a_seat && !is_member(peer) {
+            Peers::say_goodbye(&mut self.ctx.core, peer);
         }
 
-        self.around.peers.greet(&mut self.around.context, &mut self.around.pair, peer);
-        if let Some(member) = self.around.context.state.member(peer) {
-            self.around.context.facts.foreign.forget(&member.address);
+        self.ctx.peers.greet(&mut self.ctx.core, &mut self.ctx.pair, peer);
+        if let Some(member) = self.ctx.core.state.member(peer) {
+            self.ctx.core.facts.foreign.forget(&member.address);
         }
 
         // Send again what may have been lost.
         self.share(ShareEvent::LinkChanged(peer));
-        self.leader.ask_again_without(&mut self.around, peer);
+        self.leader.ask_again_without(&mut self.ctx, peer);
         self.pass_on();
 
-        if self.around.node.leader() == Some(peer) {
-            self.session.give_all(&mut self.around);
+        if self.ctx.node.leader() == Some(peer) {
+            self.session.give_all(&mut self.ctx);
             self.pass_on();
         }
-        self.look_around();
+        self.check_leader_change();
     }
 
     /// Handles the loss of a connection: it was closed, or no message arrived in time.
     pub(crate) fn peer_lost(&mut self, now: Now, peer: Incarnation) {
-        self.around.now = now;
+        self.ctx.now = now;
         // A new leader does not wait for its predecessor, because that would delay every failover.
         // Nor does it wait for a card that has said that it leaves.
-        let is_expected = self.around.node.leader() != Some(peer)
-            && !self.around.pair.partner_yields(&self.around.context, &self.around.peers);
-        if self.around.peers.connected().contains(&peer) && is_expected {
-            self.leader.await_reconnect(&mut self.around, peer);
+        let is_expected = self.ctx.node.leader() != Some(peer)
+            && !self.ctx.pair.partner_yields(&self.ctx.core, &self.ctx.peers);
+        if self.ctx.peers.connected().contains(&peer) && is_expected {
+            self.leader.await_reconnect(&mut self.ctx, peer);
         }
 
-        self.around.peers.lose(&mut self.around.context, &mut self.around.pair, peer);
-        self.session.audit_for(&mut self.around, peer, 0);
+        self.ctx.peers.lose(&mut self.ctx.core, &mut self.ctx.pair, peer);
+        self.session.audit_for(&mut self.ctx, peer, 0);
 
-        self.leader.ask_again_without(&mut self.around, peer);
+        self.leader.ask_again_without(&mut self.ctx, peer);
         self.pass_on();
 
-        self.session.kill_without(&mut self.around, peer);
+        self.session.kill_without(&mut self.ctx, peer);
         self.pass_on();
 
         self.share(ShareEvent::LinkChanged(peer));
-        self.look_around();
+        self.check_leader_change();
     }
 
     /// Handles the keepalive of a member that asks for a read lease.
     fn heard_keepalive(&mut self, from: Incarnation, keepalive: &Keepalive) {
         // A diverged member sends no keepalives, so the sender is in service.
-        if self.around.peers.serves_again(from) {
-            self.member.may_give_leadership_away(&self.around);
+        if self.ctx.peers.serves_again(from) {
+            self.member.may_give_leadership_away(&self.ctx);
         }
 
-        if !self.around.peers.note_keepalive(&mut self.around.context, from, keepalive) {
+        if !self.ctx.peers.note_keepalive(&mut self.ctx.core, from, keepalive) {
             return;
         }
 
-        let delays_commits = self
-            .leader
-            .delays_ack(self.around.now, self.around.peers.shown_by(&self.around.context, from));
-        self.around.peers.answer_keepalive(
-            &mut self.around.context,
-            from,
-            keepalive,
-            delays_commits,
-        );
-        self.leader.look_after_acks(&mut self.around);
+        let delays_commits =
+            self.leader.delays_ack(self.ctx.now, self.ctx.peers.shown_by(&self.ctx.core, from));
+        self.ctx.peers.answer_keepalive(&mut self.ctx.core, from, keepalive, delays_commits);
+        self.leader.look_after_acks(&mut self.ctx);
     }
 
     /// Handles a snapshot from `from` that is durable here, with its state and the Raft frame that
@@ -269,48 +259,48 @@ impl Agent {
         snapshot: SnapshotContent,
         frame: &[u8],
     ) {
-        self.around.now = now;
-        if self.around.pair.keeps_silence(&self.around.context)
-            || !self.around.pair.accepts_leader(&self.around.context)
+        self.ctx.now = now;
+        if self.ctx.pair.keeps_silence(&self.ctx.core)
+            || !self.ctx.pair.accepts_leader(&self.ctx.core)
         {
             return;
         }
 
-        self.member.consensus_came(&mut self.around, from, frame, Vec::new());
+        self.member.consensus_came(&mut self.ctx, from, frame, Vec::new());
         self.pass_on();
 
         // Keep the state only if Raft will install this snapshot. It may prefer one of an earlier
         // leader, which can be newer.
-        if self.around.node.pending_snapshot() == Some(snapshot.meta.position) {
+        if self.ctx.node.pending_snapshot() == Some(snapshot.meta.position) {
             self.member.received_snapshot(snapshot);
         }
-        self.look_around();
+        self.check_leader_change();
     }
 
     /// Handles the end of the transfer of a snapshot to a member.
     pub(crate) fn snapshot_sent(&mut self, now: Now, to: Incarnation, delivery: Delivery) {
-        self.around.now = now;
+        self.ctx.now = now;
         if delivery == Delivery::Arrived {
-            self.around.facts.refused.remove(&to);
+            self.ctx.facts.refused.remove(&to);
         }
 
-        self.around.node.snapshot_sent(to, delivery);
-        self.look_around();
+        self.ctx.node.snapshot_sent(to, delivery);
+        self.check_leader_change();
     }
 
     /// Quarantines this member, because its disk is an older copy. If there are no other members,
     /// the node ends.
     pub(super) fn quarantine(&mut self, why: &str) {
-        if !self.around.takes_part() || !prepare_rejoin(&mut self.around, why) {
+        if !self.ctx.takes_part() || !prepare_rejoin(&mut self.ctx, why) {
             return;
         }
 
-        self.member.abort_prepared(&mut self.around);
-        self.around.stop_deciding();
-        self.around.pair.disarm();
-        self.around.phase = Phase::Quarantined;
-        self.around.view_is_stale = true;
-        self.session.answer_open_requests(&mut self.around);
+        self.member.abort_prepared(&mut self.ctx);
+        self.ctx.stop_deciding();
+        self.ctx.pair.disarm();
+        self.ctx.phase = Phase::Quarantined;
+        self.ctx.view_is_stale = true;
+        self.session.answer_open_requests(&mut self.ctx);
     }
 
     /// Returns whether a long entry of this member is being read.
@@ -319,7 +309,7 @@ impl Agent {
     }
 }
 
-impl Context {
+impl Core {
     /// Notes how many bytes of a snapshot have arrived, for the status.
     pub(super) fn snapshot_progress(&mut self, arrived: u64, of: u64) {
         self.facts.join_progress = Some(JoinProgress { received_bytes: arrived, size_bytes: of });

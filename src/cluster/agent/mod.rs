@@ -2,7 +2,7 @@
 //! It uses no clock, random numbers, sockets or files.
 //!
 //! Its roles `session`, `leader` and `member` own their state and their behaviour. For each step, a
-//! role borrows the `Surroundings`. Only `Agent` knows more than one role.
+//! role borrows the `AgentContext`. Only `Agent` knows more than one role.
 //!
 //! A node first applies its log. It is `Ready` when its `NodeUp` is applied and a confirmed commit
 //! that the restart ended is rolled back. Then NETCONF opens. A single node decides requests on its
@@ -71,7 +71,7 @@ use crate::agent::member::writes::is_long_write;
 use crate::agent::question::RequiredData;
 use crate::agent::session::SessionRole;
 use crate::agent::sharing::{ShareEvent, Sharing};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::raft::{RaftStartError, Ready};
 pub use fault::UNFOUNDED;
 pub use parameters::{KeptAcrossSwitch, ModelParameters, Parameters, SeedParameters};
@@ -84,12 +84,12 @@ pub use validators::OwnValidators;
 /// The agent. It passes each input to the roles that it concerns, in a fixed order. After a step of a
 /// role that can leave a notice, it calls `pass_on`.
 pub struct Agent {
-    around: Surroundings,
+    ctx: AgentContext,
     session: SessionRole,
     leader: LeaderRole,
     member: MemberRole,
     sharing: Sharing,
-    /// The term and the leader that `look_around` has seen last.
+    /// The term and the leader that `check_leader_change` has seen last.
     watched: (Term, Option<Incarnation>),
     /// True if the last effects have applied stored entries, before any leader was known.
     has_replayed: bool,
@@ -105,16 +105,16 @@ impl Agent {
     pub fn new(mut start: AgentStart) -> Result<Self, RaftStartError> {
         let conversion = start.conversion.take();
         let copies = std::mem::take(&mut start.parameters.models.kept.copies);
-        let around = Surroundings::new(start)?;
-        let parameters = &around.parameters;
+        let ctx = AgentContext::new(start)?;
+        let parameters = &ctx.parameters;
 
         let required = parameters.required.iter().map(|application| {
-            (application.name.clone(), RequiredData::new(&around.schema, &application.paths))
+            (application.name.clone(), RequiredData::new(&ctx.schema, &application.paths))
         });
         let participants = Participants::new(parameters.participants.clone(), required.collect());
 
-        let view = around.own_view();
-        let running = (around.state.revision, &view);
+        let view = ctx.own_view();
+        let running = (ctx.state.revision, &view);
         Ok(Self {
             session: SessionRole::new(parameters.datastores.may_commit().then_some(running)),
             leader: LeaderRole::default(),
@@ -123,53 +123,53 @@ impl Agent {
             watched: (Term(0), None),
             has_replayed: false,
             invitation: None,
-            around,
+            ctx,
         })
     }
 
     /// Handles the passage of time. Call it at the time that `wake_at` returns, or later.
     pub(crate) fn tick(&mut self, now: Now) {
-        self.around.now = now;
-        if !self.around.takes_part() {
-            self.around.peers.ticked_to(now);
-            return self.member.say_quarantined(&mut self.around);
+        self.ctx.now = now;
+        if !self.ctx.takes_part() {
+            self.ctx.peers.ticked_to(now);
+            return self.member.say_quarantined(&mut self.ctx);
         }
 
-        self.session.report_setting(&mut self.around);
+        self.session.report_setting(&mut self.ctx);
         self.pass_on();
 
-        self.around.look_after_witnesses();
-        let own = self.member.condition(&self.around);
-        if self.around.pair.awaits_partner() {
-            self.around.peers.ticked_to(now);
+        self.ctx.look_after_witnesses();
+        let own = self.member.condition(&self.ctx);
+        if self.ctx.pair.awaits_partner() {
+            self.ctx.peers.ticked_to(now);
         }
-        self.around.peers.pass_time(&mut self.around.context, own);
-        self.leader.slot_deadline(&mut self.around);
+        self.ctx.peers.pass_time(&mut self.ctx.core, own);
+        self.leader.slot_deadline(&mut self.ctx);
         self.pass_on();
 
-        self.member.participant_deadline(&mut self.around);
+        self.member.participant_deadline(&mut self.ctx);
         self.pass_on();
 
-        self.look_around();
-        self.session.look_after_pending(&mut self.around);
+        self.check_leader_change();
+        self.session.look_after_pending(&mut self.ctx);
         self.pass_on();
 
-        self.leader.look_after_acks(&mut self.around);
-        self.leader.look_after_late_acks(&mut self.around);
+        self.leader.look_after_acks(&mut self.ctx);
+        self.leader.look_after_late_acks(&mut self.ctx);
         self.pass_on();
 
-        self.session.look_after_kills(&mut self.around);
+        self.session.look_after_kills(&mut self.ctx);
         self.pass_on();
 
-        self.session.look_after_reads(&mut self.around);
+        self.session.look_after_reads(&mut self.ctx);
         self.look_after_divergence();
-        self.member.look_after_shortage(&mut self.around);
-        let own = self.member.condition(&self.around);
-        if let Some(silent) = self.around.peers.poll_links(&mut self.around.context, own) {
+        self.member.look_after_shortage(&mut self.ctx);
+        let own = self.member.condition(&self.ctx);
+        if let Some(silent) = self.ctx.peers.poll_links(&mut self.ctx.core, own) {
             self.leader.note_silent(now.monotonic, silent.into_iter());
         }
 
-        self.member.fall_back_when_due(&mut self.around);
+        self.member.fall_back_when_due(&mut self.ctx);
         self.probe_slow_disk();
         self.register_validators();
         self.share(ShareEvent::Tick);
@@ -178,215 +178,211 @@ impl Agent {
 
     /// Returns the time at which `tick` has something to do.
     pub fn wake_at(&self, now: Now) -> Option<Timestamp> {
-        if !self.around.takes_part() {
+        if !self.ctx.takes_part() {
             return Some(self.member.say_quarantined_at());
         }
 
         let due = [
-            self.around.peers.tick_due(&self.around.context),
-            rollback_due(&self.around, now),
+            self.ctx.peers.tick_due(&self.ctx.core),
+            rollback_due(&self.ctx, now),
             self.leader.vote_deadline(),
             self.member.participants_deadline(),
-            self.member.release_due(&self.around, now.monotonic),
-            self.session.pending_due(&self.around),
+            self.member.release_due(&self.ctx, now.monotonic),
+            self.session.pending_due(&self.ctx),
             self.ack_due(now),
-            self.around.peers.deferred_commit_due(),
+            self.ctx.peers.deferred_commit_due(),
             self.session.kill_due(),
             self.session.reads_due(),
-            self.member.opening_due(&self.around),
-            self.around.switchover.due(now.monotonic).filter(|_| self.around.peers.alone),
-            self.member.own_data_due(&self.around),
+            self.member.opening_due(&self.ctx),
+            self.ctx.switchover.due(now.monotonic).filter(|_| self.ctx.peers.alone),
+            self.member.own_data_due(&self.ctx),
             self.member.commit_index_due(),
-            self.member.active_only_due(&self.around, now.monotonic),
-            self.around.pair.wait_due(now.monotonic),
+            self.member.active_only_due(&self.ctx, now.monotonic),
+            self.ctx.pair.wait_due(now.monotonic),
         ];
         due.into_iter().flatten().min()
     }
 
     /// Returns whether this member had nothing to do after its last step.
     pub fn is_idle(&self) -> bool {
-        self.around.peers.is_idle
+        self.ctx.peers.is_idle
     }
 
     /// Returns whether this member is the leader.
     pub fn is_leader(&self) -> bool {
-        self.around.node.is_leader()
+        self.ctx.node.is_leader()
     }
 
     /// Returns whether this is an idle leader whose next `tick` is not due yet.
     pub fn awaits_beat(&self, now: Now) -> bool {
         let is_early = || self.wake_at(now).is_some_and(|due| now.monotonic < due);
-        self.is_idle() && self.around.node.is_leader() && is_early()
+        self.is_idle() && self.ctx.node.is_leader() && is_early()
     }
 
     /// Returns the effects of all events since the last call.
     pub fn take_effects(&mut self, now: Now) -> Effects {
-        self.around.now = now;
-        debug_assert!(self.around.notices.is_empty(), "each input passes its notices on");
+        self.ctx.now = now;
+        debug_assert!(self.ctx.notices.is_empty(), "each input passes its notices on");
         self.wait_for_leader_after_replay();
-        if self.around.parameters.seeds.is_pair() {
-            let own = self.member.condition(&self.around);
-            self.around.pair.poll(&mut self.around.context, &mut self.around.peers, own);
+        if self.ctx.parameters.seeds.is_pair() {
+            let own = self.member.condition(&self.ctx);
+            self.ctx.pair.poll(&mut self.ctx.core, &mut self.ctx.peers, own);
             self.start_alone_when_due();
-            self.look_around();
+            self.check_leader_change();
         }
         self.go_on_after_events();
         self.ready_after_startup();
-        while self.around.takes_part()
+        while self.ctx.takes_part()
             && !self.member.writes_long()
-            && let Some(ready) = self.around.node.ready()
+            && let Some(ready) = self.ctx.node.ready()
         {
             self.take_ready(ready);
-            self.look_around();
-            self.around.lead_alone();
+            self.check_leader_change();
+            self.ctx.lead_alone();
             self.duties();
             self.ready_when_started();
             self.go_on_after_events();
         }
 
         // A switch ends this agent, so it comes after all entries that Raft has ready.
-        if self.around.takes_part()
+        if self.ctx.takes_part()
             && !self.member.writes_long()
-            && self.around.effects.persist.is_empty()
+            && self.ctx.effects.persist.is_empty()
         {
             self.look_after_models();
             self.pass_on();
         }
 
-        self.member.look_after_active_only(&mut self.around);
+        self.member.look_after_active_only(&mut self.ctx);
         self.pass_on();
 
-        if self.around.node.take_snapshot_wanted() {
-            self.around.effects.snapshot_wanted = true;
+        if self.ctx.node.take_snapshot_wanted() {
+            self.ctx.effects.snapshot_wanted = true;
         }
 
-        self.around.pair.update_state(&mut self.around.context, &self.around.peers);
-        if self.around.view_is_stale {
-            self.around.measure_running();
-            self.around.effects.view = Some(Arc::new(self.view()));
-            self.around.view_is_stale = false;
+        self.ctx.pair.update_state(&mut self.ctx.core, &self.ctx.peers);
+        if self.ctx.view_is_stale {
+            self.ctx.measure_running();
+            self.ctx.effects.view = Some(Arc::new(self.view()));
+            self.ctx.view_is_stale = false;
         }
 
-        self.member.preview_entries(&mut self.around);
-        let own = self.member.condition(&self.around);
-        self.around.peers.publish(&mut self.around.context, &self.around.pair, own);
-        self.member.say_quarantined(&mut self.around);
-        self.around.pair.speak_to_partner(&mut self.around.context, &self.around.peers);
-        self.member.take_finished_effects(&mut self.around)
+        self.member.preview_entries(&mut self.ctx);
+        let own = self.member.condition(&self.ctx);
+        self.ctx.peers.publish(&mut self.ctx.core, &self.ctx.pair, own);
+        self.member.say_quarantined(&mut self.ctx);
+        self.ctx.pair.speak_to_partner(&mut self.ctx.core, &self.ctx.peers);
+        self.member.take_finished_effects(&mut self.ctx)
     }
 
     /// Does the work that waits for the end of an event. A vote can free the candidate, and a commit
     /// of the candidate can begin a vote.
     fn go_on_after_events(&mut self) {
         loop {
-            self.session.look_after_candidate(&mut self.around);
-            while self.session.begin_waiting_request(&mut self.around) {
+            self.session.look_after_candidate(&mut self.ctx);
+            while self.session.begin_waiting_request(&mut self.ctx) {
                 self.pass_on();
             }
-            self.leader.go_on_with_shared(&mut self.around);
+            self.leader.go_on_with_shared(&mut self.ctx);
             self.pass_on();
-            if self.around.own_votes.is_empty() && self.around.own_news.is_empty() {
+            if self.ctx.own_votes.is_empty() && self.ctx.own_news.is_empty() {
                 break;
             }
 
-            for news in std::mem::take(&mut self.around.own_news) {
-                self.leader.hear_of_validator(&mut self.around, news);
+            for news in std::mem::take(&mut self.ctx.own_news) {
+                self.leader.hear_of_validator(&mut self.ctx, news);
                 self.pass_on();
             }
 
             // The answers of this member have waited until now, so that the end of one vote never runs
             // in the middle of the beginning of another.
-            while let Some((question, verdict)) = self.around.own_votes.pop_front() {
-                let own = self.around.parameters.incarnation;
-                self.leader.handle_vote(&mut self.around, own, question, verdict);
+            while let Some((question, verdict)) = self.ctx.own_votes.pop_front() {
+                let own = self.ctx.parameters.incarnation;
+                self.leader.handle_vote(&mut self.ctx, own, question, verdict);
                 self.pass_on();
             }
         }
 
-        self.session.ask_for_reads(&mut self.around);
-        self.leader.ask_for_conclusions(&mut self.around);
+        self.session.ask_for_reads(&mut self.ctx);
+        self.leader.ask_for_conclusions(&mut self.ctx);
     }
 
     fn take_ready(&mut self, ready: Ready) {
         let Ready { number, sync, persist, messages, persisted_messages, .. } = ready;
         for message in messages {
-            self.around.peers.consensus(&mut self.around.context, message, true);
+            self.ctx.peers.consensus(&mut self.ctx.core, message, true);
         }
 
-        let persist = Persist {
-            number,
-            sync,
-            is_long: is_long_write(&self.around, &persist),
-            write: persist,
-        };
-        self.member.write(&mut self.around, persist, persisted_messages);
+        let persist =
+            Persist { number, sync, is_long: is_long_write(&self.ctx, &persist), write: persist };
+        self.member.write(&mut self.ctx, persist, persisted_messages);
         if let Some(meta) = ready.snapshot {
             self.install(&meta);
         }
 
         self.apply_all(&ready.committed);
-        self.has_replayed |= !ready.committed.is_empty() && self.around.facts.last_leader.is_none();
+        self.has_replayed |= !ready.committed.is_empty() && self.ctx.facts.last_leader.is_none();
         for read in &ready.read_states {
-            self.session.read_index_came(&mut self.around, &read.context, read.index);
-            self.leader.leadership_proven(&self.around, &read.context);
+            self.session.read_index_came(&mut self.ctx, &read.context, read.index);
+            self.leader.leadership_proven(&self.ctx, &read.context);
         }
 
-        self.leader.release_barriers(&mut self.around);
-        self.leader.look_after_acks(&mut self.around);
+        self.leader.release_barriers(&mut self.ctx);
+        self.leader.look_after_acks(&mut self.ctx);
         self.pass_on();
     }
 
     /// Carries out the duties that nobody requests (PROTOCOL N2, L8). It is called after each event,
     /// so it must be fast when there is nothing to do.
     fn duties(&mut self) {
-        if !self.around.takes_part() {
+        if !self.ctx.takes_part() {
             return;
         }
 
-        for committed in self.member.take_departure(&self.around) {
+        for committed in self.member.take_departure(&self.ctx) {
             self.apply_committed(&committed);
         }
 
-        self.session.end_leftovers(&mut self.around);
+        self.session.end_leftovers(&mut self.ctx);
         self.pass_on();
 
-        self.member.write_commit_index(&mut self.around);
-        self.member.resync(&mut self.around);
-        self.member.open_netconf_when_due(&mut self.around);
+        self.member.write_commit_index(&mut self.ctx);
+        self.member.resync(&mut self.ctx);
+        self.member.open_netconf_when_due(&mut self.ctx);
         self.pass_on();
 
-        self.member.look_after_own_data(&mut self.around);
+        self.member.look_after_own_data(&mut self.ctx);
         self.pass_on();
 
-        if self.around.leading_term().is_none() {
+        if self.ctx.leading_term().is_none() {
             return;
         }
 
-        if self.member.hand_over_if_overloaded(&mut self.around) {
-            self.look_around();
+        if self.member.hand_over_if_overloaded(&mut self.ctx) {
+            self.check_leader_change();
         }
 
-        self.leader.duties(&mut self.around);
+        self.leader.duties(&mut self.ctx);
         self.pass_on();
     }
 
     /// Handles the end of an evaluation. Call this once for each evaluation that was started.
     pub fn evaluated(&mut self, now: Now, id: EvaluationId, outcome: Result<Outcome, Stopped>) {
-        self.around.now = now;
+        self.ctx.now = now;
         // If there is no outcome, the evaluation has failed, or its session has ended and needs no
         // answer.
         let outcome = outcome.unwrap_or_else(|Stopped| {
             Outcome::Errors(vec![fault::operation_failed("the evaluation of the change failed")])
         });
 
-        match self.around.context.evaluations.end(&mut self.around.context.effects, id) {
+        match self.ctx.core.evaluations.end(&mut self.ctx.core.effects, id) {
             Some(EvaluationPurpose::Leader(purpose)) => {
-                self.leader.evaluation_ended(&mut self.around, id, purpose, outcome)
+                self.leader.evaluation_ended(&mut self.ctx, id, purpose, outcome)
             }
             Some(purpose) => self.use_outcome(purpose, outcome),
             None => {}
         }
         self.pass_on();
-        self.look_around();
+        self.check_leader_change();
     }
 }

@@ -1,7 +1,7 @@
 //! This member as the origin of requests. Every role makes requests, and all are numbered together.
 
 use crate::agent::asked::RequestContent;
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::event::ReplyTo;
 use crate::replication::entry::{Author, RequestHead, Task};
 use quorate_model::base::identity::Identity;
@@ -43,7 +43,7 @@ impl Origin {
     }
 }
 
-impl Context {
+impl Core {
     /// Returns the head for the next request of this boot.
     pub(super) fn request_head(
         &mut self,

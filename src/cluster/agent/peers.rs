@@ -19,7 +19,7 @@ mod trials;
 mod turns;
 
 use crate::agent::access::UnloggedChanges;
-use crate::agent::context::{Context, Phase};
+use crate::agent::context::{Core, Phase};
 use crate::agent::effects::{Lease, MemberList, ToPeer};
 use crate::agent::pair::Pairing;
 use crate::agent::peers::claims::Heard;
@@ -226,34 +226,29 @@ impl Peers {
 
     /// Returns the milliseconds since the last keepalive of each member, as far as this leader
     /// knows.
-    pub(in crate::agent) fn heard_all(&self, context: &Context) -> BTreeMap<Incarnation, u64> {
+    pub(in crate::agent) fn heard_all(&self, core: &Core) -> BTreeMap<Incarnation, u64> {
         let heard = self.contacts.iter().filter(|(_, one)| one.heard > Timestamp::default());
-        let heard = heard.map(|(member, one)| (*member, context.now.monotonic.ms_since(one.heard)));
-        self.long_busy_leader(context).into_iter().chain(heard).collect()
+        let heard = heard.map(|(member, one)| (*member, core.now.monotonic.ms_since(one.heard)));
+        self.long_busy_leader(core).into_iter().chain(heard).collect()
     }
 
     /// Notes whether the leader only computes. It keeps its office meanwhile, but no change succeeds.
-    pub(super) fn note_work(
-        &mut self,
-        context: &mut Context,
-        from: Incarnation,
-        message: &PeerMessage,
-    ) {
+    pub(super) fn note_work(&mut self, core: &mut Core, from: Incarnation, message: &PeerMessage) {
         let earlier = self.busy_leader.filter(|(member, _)| *member == from);
         let is_busy = matches!(message, PeerMessage::Working);
-        if earlier.is_none() && !(is_busy && context.node.leader() == Some(from)) {
+        if earlier.is_none() && !(is_busy && core.node.leader() == Some(from)) {
             return;
         }
 
-        context.view_is_stale |= self.long_busy_leader(context).is_some();
-        self.busy_leader = is_busy.then(|| earlier.unwrap_or((from, context.now.monotonic)));
+        core.view_is_stale |= self.long_busy_leader(core).is_some();
+        self.busy_leader = is_busy.then(|| earlier.unwrap_or((from, core.now.monotonic)));
     }
 
     /// Returns the leader with the milliseconds for which it has only computed, if that is long.
-    fn long_busy_leader(&self, context: &Context) -> Option<(Incarnation, u64)> {
+    fn long_busy_leader(&self, core: &Core) -> Option<(Incarnation, u64)> {
         let (member, since) = self.busy_leader?;
-        let busy_ms = context.now.monotonic.ms_since(since);
-        let is_long = busy_ms >= BUSY_LEADER_MS && context.rules.hold(Rule::BusyLeaderIsShown);
+        let busy_ms = core.now.monotonic.ms_since(since);
+        let is_long = busy_ms >= BUSY_LEADER_MS && core.rules.hold(Rule::BusyLeaderIsShown);
         is_long.then_some((member, busy_ms))
     }
 
@@ -283,12 +278,12 @@ fn lease_is_over_at(leased: Timestamp) -> Timestamp {
 
 impl Peers {
     /// Sends a Raft message.
-    pub(super) fn consensus(&mut self, context: &mut Context, outgoing: Outgoing, early: bool) {
+    pub(super) fn consensus(&mut self, core: &mut Core, outgoing: Outgoing, early: bool) {
         let Outgoing { to, kind, frame, large } = outgoing;
         let lane = match kind {
             MessageKind::Snapshot(index) => {
                 let send = crate::agent::effects::SendSnapshot { to, index, frame };
-                return context.effects.snapshots.push(send);
+                return core.effects.snapshots.push(send);
             }
             // Answers must not wait behind the bulk data that this member sends.
             MessageKind::Heartbeat | MessageKind::Election | MessageKind::Other => Lane::Prompt,
@@ -296,76 +291,73 @@ impl Peers {
             MessageKind::Append | MessageKind::Commit => Lane::Bulk,
         };
         let message = PeerMessage::Consensus { frame, lane, large };
-        let is_known = kind == MessageKind::Commit && self.commits_by_itself(context, to);
-        if is_known && !self.may_lack_ack(context, to) {
+        let is_known = kind == MessageKind::Commit && self.commits_by_itself(core, to);
+        if is_known && !self.may_lack_ack(core, to) {
             return;
         }
         if is_known || kind == MessageKind::Commit && self.has_receipt_of(to) {
-            return self.defer_commit(context, to, message);
+            return self.defer_commit(core, to, message);
         }
         if kind == MessageKind::Append {
             self.receipts.entries_go_to(to);
         }
 
-        let queue = if early { &mut context.effects.early } else { &mut context.effects.sends };
+        let queue = if early { &mut core.effects.early } else { &mut core.effects.sends };
         queue.push(ToPeer { to, message });
     }
 
     /// Begins a new connection with `Hello`.
-    pub(super) fn greet(&mut self, context: &mut Context, pair: &mut Pairing, peer: Incarnation) {
+    pub(super) fn greet(&mut self, core: &mut Core, pair: &mut Pairing, peer: Incarnation) {
         self.connected.insert(peer);
-        pair.meet_partner(context);
-        if context.rules.hold(Rule::SettingsAgain) {
+        pair.meet_partner(core);
+        if core.rules.hold(Rule::SettingsAgain) {
             self.settings.tell_again(peer);
-            self.settings.tell_of_passwords(peer, &mut context.effects.sends);
+            self.settings.tell_of_passwords(peer, &mut core.effects.sends);
         }
-        context.facts.refused.remove(&peer);
+        core.facts.refused.remove(&peer);
         self.strangers = false;
-        context.view_is_stale = true;
-        Self::say_hello(context, peer);
-        let has_majority =
-            context.node.conf_state().is_majority(|voter| self.reaches(context, voter));
-        if context.switchover.is_eager(&context.state, context.node.leader().is_some())
-            && has_majority
-        {
-            context.node.hurry();
+        core.view_is_stale = true;
+        Self::say_hello(core, peer);
+        let has_majority = core.node.conf_state().is_majority(|voter| self.reaches(core, voter));
+        if core.switchover.is_eager(&core.state, core.node.leader().is_some()) && has_majority {
+            core.node.hurry();
         }
-        if context.node.leader() == Some(peer) {
-            self.keepalive_at = context.now.monotonic;
+        if core.node.leader() == Some(peer) {
+            self.keepalive_at = core.now.monotonic;
         }
     }
 
-    fn say_hello(context: &mut Context, to: Incarnation) {
-        let index = context.node.matched(to).unwrap_or_default();
+    fn say_hello(core: &mut Core, to: Incarnation) {
+        let index = core.node.matched(to).unwrap_or_default();
         let (last, you_acked) =
-            (context.node.last_position(), LogPosition { index, term: context.node.term() });
-        let message = PeerMessage::Hello { boot: context.parameters.boot, last, you_acked };
-        context.effects.sends.push(ToPeer { to, message });
+            (core.node.last_position(), LogPosition { index, term: core.node.term() });
+        let message = PeerMessage::Hello { boot: core.parameters.boot, last, you_acked };
+        core.effects.sends.push(ToPeer { to, message });
     }
 
     /// Handles a lost connection. This is a hint that a leader is gone, but never a proof.
-    pub(super) fn lose(&mut self, context: &mut Context, pair: &mut Pairing, peer: Incarnation) {
-        pair.note_stop_of(context, self, peer);
+    pub(super) fn lose(&mut self, core: &mut Core, pair: &mut Pairing, peer: Incarnation) {
+        pair.note_stop_of(core, self, peer);
         self.connected.remove(&peer);
-        context.view_is_stale = true;
+        core.view_is_stale = true;
         self.boots.remove(&peer);
         self.preferences.forget(peer);
-        context.node.unreachable(peer);
-        if context.node.leader() == Some(peer) && !context.node.is_leader() {
-            context.node.forget_leader();
-            context.node.hurry();
+        core.node.unreachable(peer);
+        if core.node.leader() == Some(peer) && !core.node.is_leader() {
+            core.node.forget_leader();
+            core.node.hurry();
         }
     }
 
     pub(super) fn heard_hello(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         peer: Incarnation,
         boot: Boot,
         you_acked: LogPosition,
     ) {
         self.boots.insert(peer, boot.counter);
-        let known = context.state.member(peer).map(|member| member.boot);
+        let known = core.state.member(peer).map(|member| member.boot);
         let restored = known.is_some_and(|known| {
             boot.counter < known.counter || boot.counter == known.counter && boot != known
         });
@@ -374,16 +366,16 @@ impl Peers {
                 peer = peer.0,
                 "a member runs from an older copy of its disk, so it is quarantined"
             );
-            Self::peer_refused(context, peer, "its disk is an older copy".to_owned());
-            context.effects.sends.push(ToPeer { to: peer, message: PeerMessage::Restored });
+            Self::peer_refused(core, peer, "its disk is an older copy".to_owned());
+            core.effects.sends.push(ToPeer { to: peer, message: PeerMessage::Restored });
         }
         // A position from an earlier term does not count: the leader of this term may have replaced
         // those entries.
-        let is_current = you_acked.term >= context.node.term();
-        if is_current && you_acked.index > context.node.last_index() {
-            let (acked, last) = (you_acked.index, context.node.last_index());
+        let is_current = you_acked.term >= core.node.term();
+        if is_current && you_acked.index > core.node.last_index() {
+            let (acked, last) = (you_acked.index, core.node.last_index());
             Self::accused(
-                context,
+                core,
                 &format!(
                     "this member has acknowledged log entry {acked}, but its log ends at {last}: \
                  its disk was replaced or restored"
@@ -394,71 +386,71 @@ impl Peers {
 
     /// Publishes the results of a step: the applied entries to the leader, the lease to readers,
     /// and the members to the transport.
-    pub(super) fn publish(&mut self, context: &mut Context, pair: &Pairing, own: MemberCondition) {
-        if let Some(list) = &mut context.effects.peers {
-            list.at = context.applied;
+    pub(super) fn publish(&mut self, core: &mut Core, pair: &Pairing, own: MemberCondition) {
+        if let Some(list) = &mut core.effects.peers {
+            list.at = core.applied;
         }
-        self.is_idle = Self::may_sleep(context, pair, own);
-        self.keep_alive(context, own);
-        self.announce_stored(context);
-        self.send_deferred_commits(context);
-        self.give_receipt(context, own);
-        let lease = self.lease(context, own);
+        self.is_idle = Self::may_sleep(core, pair, own);
+        self.keep_alive(core, own);
+        self.announce_stored(core);
+        self.send_deferred_commits(core);
+        self.give_receipt(core, own);
+        let lease = self.lease(core, own);
         if self.shown_lease != Some(lease) {
             self.shown_lease = Some(lease);
-            context.effects.lease = Some(lease);
+            core.effects.lease = Some(lease);
         }
         if !self.shown_authority
-            && let Some(cluster_identity) = &context.state.cluster_identity
+            && let Some(cluster_identity) = &core.state.cluster_identity
         {
             self.shown_authority = true;
-            context.effects.authority = Some(cluster_identity.authority.clone());
+            core.effects.authority = Some(cluster_identity.authority.clone());
         }
-        if self.missed.take_if(|missed| context.applied >= *missed).is_some() {
-            context.view_is_stale = true;
+        if self.missed.take_if(|missed| core.applied >= *missed).is_some() {
+            core.view_is_stale = true;
         }
-        self.poll_disks(context);
+        self.poll_disks(core);
         if self.alone {
             return;
         }
-        if context.applied > self.said_applied
-            && context.phase == Phase::Ready
-            && !context.node.is_leader()
-            && let Some(to) = context.node.leader()
+        if core.applied > self.said_applied
+            && core.phase == Phase::Ready
+            && !core.node.is_leader()
+            && let Some(to) = core.node.leader()
         {
-            self.said_applied = context.applied;
-            let message = PeerMessage::Applied { index: context.applied };
-            context.effects.sends.push(ToPeer { to, message });
+            self.said_applied = core.applied;
+            let message = PeerMessage::Applied { index: core.applied };
+            core.effects.sends.push(ToPeer { to, message });
         }
     }
 
     /// Handles a change of the members or of the feature level: finds out whether there are others,
     /// and passes the new list to the transport.
-    pub(super) fn members_changed(&mut self, context: &mut Context, pair: &mut Pairing) {
-        self.doubt_address_expiry(context);
-        let conf = context.node.conf_state();
-        let own = context.parameters.incarnation;
+    pub(super) fn members_changed(&mut self, core: &mut Core, pair: &mut Pairing) {
+        self.doubt_address_expiry(core);
+        let conf = core.node.conf_state();
+        let own = core.parameters.incarnation;
         self.alone = conf.voters == [own] && conf.learners.is_empty() && !conf.is_joint();
-        pair.follow_partner(context);
+        pair.follow_partner(core);
         // `publish` sets the index at the end of this step.
-        let mut list = MemberList::of(&context.state, LogIndex(0));
+        let mut list = MemberList::of(&core.state, LogIndex(0));
         list.learners.extend(conf.learners.iter().filter(|learner| **learner != own));
         // A new incarnation counts only when it has become a member.
         let shown = MemberList { next_incarnation: 0, ..list.clone() };
         if shown != self.shown_peers {
             self.shown_peers = shown;
-            context.effects.peers = Some(list);
+            core.effects.peers = Some(list);
         }
     }
 
     /// Clears what belongs to the earlier leader, because there is another leader or none.
-    pub(super) fn end_contacts(&mut self, context: &Context) {
+    pub(super) fn end_contacts(&mut self, core: &Core) {
         self.contacts.clear();
         self.logs.clear();
         self.preferences = preference::Preferences::default();
         self.unlogged.clear();
         self.disks_full.clear();
-        self.keepalive_at = context.now.monotonic;
+        self.keepalive_at = core.now.monotonic;
         self.said_applied = LogIndex(0);
     }
 

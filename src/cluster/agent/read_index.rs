@@ -5,7 +5,7 @@
 //! answer to any later question serves them too. This module decides when to ask, and which
 //! requests an answer serves. It knows neither the requests nor the members.
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::limits::{READ_INDEX_AGAIN_MS, READ_INDEX_QUESTIONS_MAX};
 use quorate_model::base::time::Timestamp;
 use std::collections::VecDeque;
@@ -128,7 +128,7 @@ pub(super) enum QuestionPurpose {
     Conclusions,
 }
 
-impl Context {
+impl Core {
     /// Asks the leader for a read index. Returns false if there is no leader.
     pub(super) fn ask_read_index(&mut self, purpose: QuestionPurpose, question: u64) -> bool {
         let context = context_of(self, purpose, question);
@@ -144,12 +144,12 @@ impl Context {
 }
 
 /// Returns a context for the question that is unique in the cluster.
-fn context_of(context: &Context, purpose: QuestionPurpose, question: u64) -> Vec<u8> {
+fn context_of(core: &Core, purpose: QuestionPurpose, question: u64) -> Vec<u8> {
     let (purpose, term) = match purpose {
         QuestionPurpose::Reads => (0, 0),
-        QuestionPurpose::Conclusions => (1, context.node.term().0),
+        QuestionPurpose::Conclusions => (1, core.node.term().0),
     };
-    let (incarnation, boot) = (context.parameters.incarnation, context.parameters.boot);
+    let (incarnation, boot) = (core.parameters.incarnation, core.parameters.boot);
     let numbers = [purpose, incarnation.0, boot.counter, term, question];
     numbers.map(u64::to_le_bytes).concat()
 }

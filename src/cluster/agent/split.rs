@@ -1,11 +1,11 @@
 //! A member that meets another lineage (PROTOCOL T8 to T11). It gives up its data by itself only if
 //! the other side has all its changes. Otherwise, it goes on until an operator chooses.
 
-use crate::agent::context::{Context, Phase};
+use crate::agent::context::{Core, Phase};
 use crate::agent::effects::{NextStart, Rejoin, RejoinOrder};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::replay::replay;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::{Agent, Parameters, fault};
 use crate::limits::{COMPARED_TAIL_BYTES_MAX, FOREIGN_MEMBER_MS, OTHER_SIDE_MS};
 use crate::replication::fork::{Fork, is_ahead};
@@ -80,17 +80,16 @@ impl ForeignMembers {
 impl Agent {
     /// Records a contact with a member of another cluster.
     pub(super) fn met_foreign_member(&mut self, address: String, side: Option<OtherSide>) {
-        let around = &mut self.around;
+        let ctx = &mut self.ctx;
 
         // The news can be older than its join.
-        let mut connected =
-            around.peers.connected().iter().filter_map(|id| around.state.member(*id));
+        let mut connected = ctx.peers.connected().iter().filter_map(|id| ctx.state.member(*id));
         if connected.any(|member| member.address == address) {
             return;
         }
 
-        around.context.facts.foreign.met(around.context.now.monotonic, address, side);
-        around.view_is_stale = true;
+        ctx.core.facts.foreign.met(ctx.core.now.monotonic, address, side);
+        ctx.view_is_stale = true;
     }
 
     /// Handles the token of a connected member that takes over (T9). With a newer log, this member
@@ -98,14 +97,14 @@ impl Agent {
     pub(super) fn follow_survivor(&mut self, by: Incarnation, secret: [u8; 16]) {
         self.invitation = Some((by, secret));
 
-        let around = &self.around;
-        let loses_nothing = if around.phase == Phase::Quarantined {
-            !around.parameters.keeps_data
+        let ctx = &self.ctx;
+        let loses_nothing = if ctx.phase == Phase::Quarantined {
+            !ctx.parameters.keeps_data
         } else {
-            let own = around.node.last_position();
-            around.peers.logs.get(&by).is_some_and(|last| !is_ahead(own, *last))
+            let own = ctx.node.last_position();
+            ctx.peers.logs.get(&by).is_some_and(|last| !is_ahead(own, *last))
         };
-        if loses_nothing || !around.rules.hold(Rule::OwnChangesStay) {
+        if loses_nothing || !ctx.rules.hold(Rule::OwnChangesStay) {
             self.leave_for_survivor(by);
         }
     }
@@ -118,14 +117,13 @@ impl Agent {
         fork: Option<Fork>,
         side: Option<OtherSide>,
     ) {
-        let around = &self.around;
-        let Some(survivor) = around.state.member(by).filter(|_| around.effects.fatal.is_none())
-        else {
+        let ctx = &self.ctx;
+        let Some(survivor) = ctx.state.member(by).filter(|_| ctx.effects.fatal.is_none()) else {
             return;
         };
 
-        let loses_nothing = fork.is_some_and(|fork| has_all_changes(around, &fork));
-        if loses_nothing || !around.rules.hold(Rule::OwnChangesStay) {
+        let loses_nothing = fork.is_some_and(|fork| has_all_changes(ctx, &fork));
+        if loses_nothing || !ctx.rules.hold(Rule::OwnChangesStay) {
             self.leave_for_survivor(by);
         } else {
             self.met_foreign_member(survivor.address.to_string(), side);
@@ -135,71 +133,69 @@ impl Agent {
     /// Ends this agent. Its next start joins the survivor, if it has a token (T9) or seeds (T10).
     fn leave_for_survivor(&mut self, by: Incarnation) {
         let token = self.token_of(by);
-        let around = &mut self.around;
-        let Some(survivor) = around.state.member(by) else { return };
+        let ctx = &mut self.ctx;
+        let Some(survivor) = ctx.state.member(by) else { return };
         let by = survivor.name.to_string();
         let address = survivor.address.to_string();
 
-        self.session.answer_pending(around);
+        self.session.answer_pending(ctx);
         if let Some(token) = token {
-            let former = around.parameters.incarnation;
-            around.effects.rejoin = Some(Rejoin { former, token, members: vec![address.clone()] });
-            around.give_up(format!("{by} takes over the cluster"));
-        } else if around.parameters.seeds.count > 0 {
-            around.give_up(format!("{by} has taken over the cluster"));
+            let former = ctx.parameters.incarnation;
+            ctx.effects.rejoin = Some(Rejoin { former, token, members: vec![address.clone()] });
+            ctx.give_up(format!("{by} takes over the cluster"));
+        } else if ctx.parameters.seeds.count > 0 {
+            ctx.give_up(format!("{by} has taken over the cluster"));
         } else {
-            around.give_up(superseded(&by, &address));
-            around.effects.removed = true;
+            ctx.give_up(superseded(&by, &address));
+            ctx.effects.removed = true;
         }
 
-        let lineage = around.parameters.lineage;
-        around.effects.next_start = Some(NextStart::Superseded { lineage, by, address });
+        let lineage = ctx.parameters.lineage;
+        ctx.effects.next_start = Some(NextStart::Superseded { lineage, by, address });
     }
 
     fn token_of(&self, survivor: Incarnation) -> Option<JoinToken> {
         let (_, secret) = self.invitation.filter(|(by, _)| *by == survivor)?;
-        let certificate = &self.around.state.cluster_identity.as_ref()?.authority.certificate;
+        let certificate = &self.ctx.state.cluster_identity.as_ref()?.authority.certificate;
         Some(JoinToken { secret, authority: Digest(Sha256::digest(certificate).into()) })
     }
 
     /// Carries out the operation `rejoin`: an operator gives up the data of this member.
     pub(super) fn rejoin(&mut self, reply: ReplyTo, is_test: bool) {
-        let next = match start_for_rejoin(&self.around) {
+        let next = match start_for_rejoin(&self.ctx) {
             Ok(next) => next,
             Err(why) => {
-                return self
-                    .around
-                    .answer(reply, Answer::Errors(vec![fault::operation_failed(why)]));
+                return self.ctx.answer(reply, Answer::Errors(vec![fault::operation_failed(why)]));
             }
         };
 
         if !is_test {
-            self.session.end_for(&mut self.around, next, "the rejoin is prepared");
+            self.session.end_for(&mut self.ctx, next, "the rejoin is prepared");
         }
-        self.around.answer(reply, Answer::Ok);
+        self.ctx.answer(reply, Answer::Ok);
     }
 }
 
 /// Returns the task with which the next start joins the other side, or why it could not.
-fn start_for_rejoin(around: &Surroundings) -> Result<NextStart, &'static str> {
-    let now = around.now.monotonic;
-    let foreign = &around.facts.foreign;
+fn start_for_rejoin(ctx: &AgentContext) -> Result<NextStart, &'static str> {
+    let now = ctx.now.monotonic;
+    let foreign = &ctx.facts.foreign;
     let is_split = !foreign.addresses(now).is_empty();
-    if !is_split && around.phase != Phase::Quarantined {
+    if !is_split && ctx.phase != Phase::Quarantined {
         return Err("this node has no contact with a second cluster, so there is nothing to join");
     }
-    if around.parameters.seeds.count == 0 {
+    if ctx.parameters.seeds.count == 0 {
         return Err(
             "this node has no seeds, so it needs a token: start it with --join, --token and \
                     --discard-local-data. See `man quorate-lost-majority`",
         );
     }
 
-    let Parameters { lineage, incarnation, .. } = around.parameters;
+    let Parameters { lineage, incarnation, .. } = ctx.parameters;
     let address = if is_split {
         foreign.with_leader(now)
     } else {
-        let other = around.state.members.iter().find(|member| member.incarnation != incarnation);
+        let other = ctx.state.members.iter().find(|member| member.incarnation != incarnation);
         other.map(|member| member.address.to_string())
     };
     let address = address.ok_or(
@@ -210,30 +206,30 @@ fn start_for_rejoin(around: &Surroundings) -> Result<NextStart, &'static str> {
 }
 
 /// Returns whether a survivor has every change in the log of this member.
-fn has_all_changes(around: &Surroundings, fork: &Fork) -> bool {
+fn has_all_changes(ctx: &AgentContext, fork: &Fork) -> bool {
     // A member that is catching up must not leave a side that has gone on.
-    let own = around.node.last_position();
-    let mut logs = around.peers.connected().iter().filter_map(|peer| around.peers.logs.get(peer));
+    let own = ctx.node.last_position();
+    let mut logs = ctx.peers.connected().iter().filter_map(|peer| ctx.peers.logs.get(peer));
     if logs.any(|last| is_ahead(*last, own) && is_ahead(*last, fork.last)) {
         return false;
     }
 
     // Positions prove nothing about a log that contradicts others.
-    if !is_ahead(own, fork.last) && !around.parameters.keeps_data {
+    if !is_ahead(own, fork.last) && !ctx.parameters.keeps_data {
         return true;
     }
 
     // The later entries may be only those of starts, elections and fences.
-    state_after_log(around).is_some_and(|state| fork.has_content_of(&state, &around.schema))
+    state_after_log(ctx).is_some_and(|state| fork.has_content_of(&state, &ctx.schema))
 }
 
 /// Applies the rest of the log to a copy of the state, because any entry may have been acknowledged.
 /// Returns `None` if that fails, or would take long.
-pub(super) fn state_after_log(around: &Context) -> Option<State> {
+pub(super) fn state_after_log(ctx: &Core) -> Option<State> {
     let mut tail = Vec::new();
     let mut bytes: usize = 0;
-    for index in around.applied.0.saturating_add(1)..=around.node.last_index().0 {
-        let entry = around.node.entry(LogIndex(index))?;
+    for index in ctx.applied.0.saturating_add(1)..=ctx.node.last_index().0 {
+        let entry = ctx.node.entry(LogIndex(index))?;
         bytes = bytes.saturating_add(entry.data.len());
         if bytes > COMPARED_TAIL_BYTES_MAX {
             return None;
@@ -241,5 +237,5 @@ pub(super) fn state_after_log(around: &Context) -> Option<State> {
         tail.push(entry.clone());
     }
 
-    replay(around.state.clone(), &tail, &around.schema).ok()
+    replay(ctx.state.clone(), &tail, &ctx.schema).ok()
 }

@@ -7,7 +7,7 @@ use crate::agent::context::Phase;
 use crate::agent::leader::candidate::discard_unsaved;
 use crate::agent::member::feed::feed;
 use crate::agent::origin::Order;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::{Agent, asked};
 use crate::level::OLDEST;
 use crate::replication::entry::{Body, Task};
@@ -24,16 +24,16 @@ use quorate_model::datastore::store::Datastore;
 impl Agent {
     /// Starts the agent. The only member of a cluster elects itself, others wait for a leader.
     pub(crate) fn start(&mut self, now: Now) {
-        self.around.now = now;
-        let applied = self.around.applied;
-        feed(&mut self.around, applied, None);
-        self.member.load_provisional(&mut self.around);
-        self.around.peers.members_changed(&mut self.around.context, &mut self.around.pair);
-        let own = self.member.condition(&self.around);
-        self.around.peers.pass_time(&mut self.around.context, own);
-        self.around.leaderless_since = Some(now.monotonic);
-        self.around.pair.begin_wait(&self.around.context);
-        self.around.lead_alone();
+        self.ctx.now = now;
+        let applied = self.ctx.applied;
+        feed(&mut self.ctx, applied, None);
+        self.member.load_provisional(&mut self.ctx);
+        self.ctx.peers.members_changed(&mut self.ctx.core, &mut self.ctx.pair);
+        let own = self.member.condition(&self.ctx);
+        self.ctx.peers.pass_time(&mut self.ctx.core, own);
+        self.ctx.leaderless_since = Some(now.monotonic);
+        self.ctx.pair.begin_wait(&self.ctx.core);
+        self.ctx.lead_alone();
         self.announce();
     }
 
@@ -41,33 +41,33 @@ impl Agent {
     /// hear nobody (PROTOCOL U0).
     pub(super) fn wait_for_leader_after_replay(&mut self) {
         if std::mem::take(&mut self.has_replayed)
-            && !self.around.is_open
-            && let Some(since) = &mut self.around.context.leaderless_since
+            && !self.ctx.is_open
+            && let Some(since) = &mut self.ctx.core.leaderless_since
         {
-            *since = self.around.context.now.monotonic;
+            *since = self.ctx.core.now.monotonic;
         }
     }
 
     /// Requests the `NodeUp` of this boot.
     pub(super) fn announce(&mut self) {
         let body = Control::NodeUp {
-            boot: self.around.parameters.boot,
-            name: self.around.parameters.name.clone(),
-            address: self.around.parameters.address.clone(),
-            participants: self.member.registered_participants(&self.around),
-            schema_id: self.around.schema.schema_id,
-            key: self.around.parameters.key,
-            newest_level: self.around.parameters.newest_level,
+            boot: self.ctx.parameters.boot,
+            name: self.ctx.parameters.name.clone(),
+            address: self.ctx.parameters.address.clone(),
+            participants: self.member.registered_participants(&self.ctx),
+            schema_id: self.ctx.schema.schema_id,
+            key: self.ctx.parameters.key,
+            newest_level: self.ctx.parameters.newest_level,
         };
-        self.session.order_control(&mut self.around, body);
+        self.session.order_control(&mut self.ctx, body);
         self.pass_on();
     }
 
     /// Repeats the `NodeUp` of a card with a slow disk, because only a flush shows its speed (P1).
     pub(super) fn probe_slow_disk(&mut self) {
-        if self.around.pair.disk_speed.take_probe(self.around.now.monotonic)
-            && self.around.phase == Phase::Ready
-            && !self.around.node.is_voter()
+        if self.ctx.pair.disk_speed.take_probe(self.ctx.now.monotonic)
+            && self.ctx.phase == Phase::Ready
+            && !self.ctx.node.is_voter()
             && !self.session.has_pending(RequestContent::announces_boot)
         {
             self.announce();
@@ -79,14 +79,11 @@ impl Agent {
     pub(super) fn register_participants(&mut self) {
         self.register_validators();
 
-        let is_up = matches!(self.around.phase, Phase::Starting | Phase::Ready);
+        let is_up = matches!(self.ctx.phase, Phase::Starting | Phase::Ready);
         let is_announced = self.session.has_pending(RequestContent::announces_boot);
-        let own = self.member.registered_participants(&self.around);
-        let logged = self
-            .around
-            .state
-            .member(self.around.parameters.incarnation)
-            .map(|it| &*it.participants);
+        let own = self.member.registered_participants(&self.ctx);
+        let logged =
+            self.ctx.state.member(self.ctx.parameters.incarnation).map(|it| &*it.participants);
         // Requests do not wait for applications, which vote only when the log lists them.
         let is_linked = |it: &&RegisteredParticipant| it.is_linked();
         let is_known =
@@ -96,10 +93,10 @@ impl Agent {
         }
 
         if self.member.has_delivered()
-            && !std::mem::replace(&mut self.around.origin.are_participants_known, is_known)
+            && !std::mem::replace(&mut self.ctx.origin.are_participants_known, is_known)
             && is_known
         {
-            self.session.give_all(&mut self.around);
+            self.session.give_all(&mut self.ctx);
             self.pass_on();
         }
     }
@@ -107,56 +104,54 @@ impl Agent {
     /// Requests a log entry with the validators of this node and the ends of their releases, unless the
     /// log has them already or such a request is pending.
     pub(super) fn register_validators(&mut self) {
-        if !matches!(self.around.phase, Phase::Starting | Phase::Ready) {
+        if !matches!(self.ctx.phase, Phase::Starting | Phase::Ready) {
             return;
         }
 
-        self.member.end_unlogged_releases(&mut self.around);
-        if let Some(update) = self.member.validator_update(&self.around)
+        self.member.end_unlogged_releases(&mut self.ctx);
+        if let Some(update) = self.member.validator_update(&self.ctx)
             && !self.session.has_pending(RequestContent::updates_validators)
         {
             let body = Control::Validators(ValidatorChange::Update(update));
-            self.session.order_control(&mut self.around, body);
+            self.session.order_control(&mut self.ctx, body);
             self.pass_on();
         }
     }
 
     /// Handles a validator that is new, withdrawn or released, on any member.
     pub(super) fn validators_changed(&mut self) {
-        self.around.view_is_stale = true;
+        self.ctx.view_is_stale = true;
         self.register_validators();
-        self.leader.retry_waiting_changes(&mut self.around);
+        self.leader.retry_waiting_changes(&mut self.ctx);
         self.pass_on();
     }
 
     /// Requests that running gets the content of startup (RFC 6241, 8.7).
     fn load_startup(&mut self, startup: Edit) {
-        let tree = tree_of(&self.around.schema, self.around.state.running.shared.seed, &startup);
+        let tree = tree_of(&self.ctx.schema, self.ctx.state.running.shared.seed, &startup);
         drop(startup);
 
         match tree {
             Ok(tree) => {
                 let content =
                     RequestContent::of(asked::RequestedChange::Replace(tree, Stated::Everything));
-                let order = Order::of_agent(self.around.now, Task::InitialConfiguration, content);
+                let order = Order::of_agent(self.ctx.now, Task::InitialConfiguration, content);
                 self.session.order(
-                    &mut self.around,
+                    &mut self.ctx,
                     Order { comment: Some("loaded startup".to_owned()), ..order },
                 );
                 self.pass_on();
                 self.ready_when_started();
             }
-            Err(error) => {
-                self.around.give_up(format!("startup cannot be loaded: {}", error.message))
-            }
+            Err(error) => self.ctx.give_up(format!("startup cannot be loaded: {}", error.message)),
         }
     }
 
     /// Goes on with the start if startup has changed nothing, because no log entry follows then.
     pub(super) fn ready_after_startup(&mut self) {
-        if self.around.phase == Phase::Starting
-            && self.around.peers.alone
-            && self.around.parameters.datastores.has(Datastore::Startup)
+        if self.ctx.phase == Phase::Starting
+            && self.ctx.peers.alone
+            && self.ctx.parameters.datastores.has(Datastore::Startup)
         {
             self.ready_when_started();
         }
@@ -165,8 +160,8 @@ impl Agent {
     /// Continues the start after each applied entry: takes over new session-ids, and changes to the
     /// phase `Ready` when all steps are complete.
     pub(super) fn progress(&mut self, body: &Body) {
-        let own = self.around.parameters.incarnation;
-        let boot = self.around.parameters.boot.counter;
+        let own = self.ctx.parameters.incarnation;
+        let boot = self.ctx.parameters.boot.counter;
         match body {
             Body::NodeUp { incarnation, boot: up, .. }
                 if *incarnation == own && up.counter == boot =>
@@ -176,7 +171,7 @@ impl Agent {
             Body::SessionIds { incarnation, boot: up, .. }
                 if *incarnation == own && *up == boot =>
             {
-                self.session.has_session_ids(&mut self.around);
+                self.session.has_session_ids(&mut self.ctx);
             }
             Body::NodeUp { .. }
             | Body::NodeDown { .. }
@@ -207,40 +202,40 @@ impl Agent {
 
     /// Handles the `NodeUp` of this boot. This node has now applied all entries before it.
     pub(super) fn is_up(&mut self) {
-        self.session.forget_pending(&mut self.around, RequestContent::announces_boot);
-        let is_new = self.around.phase == Phase::Recovering;
+        self.session.forget_pending(&mut self.ctx, RequestContent::announces_boot);
+        let is_new = self.ctx.phase == Phase::Recovering;
         if is_new {
-            self.session.take_session_ids(&self.around);
-            let founds = self.around.parameters.seeds.founds.take();
+            self.session.take_session_ids(&self.ctx);
+            let founds = self.ctx.parameters.seeds.founds.take();
             if let Some(cluster_identity) =
-                founds.filter(|_| self.around.state.cluster_identity.is_none())
+                founds.filter(|_| self.ctx.state.cluster_identity.is_none())
             {
-                self.around.phase = Phase::Unfounded;
-                self.session.order_first_host_keys(&mut self.around);
+                self.ctx.phase = Phase::Unfounded;
+                self.session.order_first_host_keys(&mut self.ctx);
                 self.pass_on();
                 let body = Control::Init {
                     cluster_identity,
-                    address: self.around.parameters.address.clone(),
+                    address: self.ctx.parameters.address.clone(),
                 };
-                self.session.order_control(&mut self.around, body);
+                self.session.order_control(&mut self.ctx, body);
                 return self.pass_on();
             }
-            if self.around.is_unfounded() {
-                self.around.phase = Phase::Unfounded;
-                self.around.effects.unfounded = true;
-                self.around.view_is_stale = true;
+            if self.ctx.is_unfounded() {
+                self.ctx.phase = Phase::Unfounded;
+                self.ctx.effects.unfounded = true;
+                self.ctx.view_is_stale = true;
                 return;
             }
-            self.around.phase = Phase::Starting;
+            self.ctx.phase = Phase::Starting;
         }
 
         // Register the participants before this node requests changes, so that the leader asks
         // them.
         self.register_participants();
         if is_new {
-            self.session.order_initial(&mut self.around);
+            self.session.order_initial(&mut self.ctx);
             self.pass_on();
-            self.session.give_all(&mut self.around);
+            self.session.give_all(&mut self.ctx);
             self.pass_on();
         }
     }
@@ -248,68 +243,68 @@ impl Agent {
     /// Handles the foundation of the cluster on this node. The client that requested it gets its
     /// answer when the initial configuration is in force.
     pub(super) fn is_founded(&mut self, txid: TxId) {
-        if self.around.phase != Phase::Unfounded {
+        if self.ctx.phase != Phase::Unfounded {
             return;
         }
 
         self.member.set_founder(self.session.take_reply(txid));
-        self.around.phase = Phase::Starting;
+        self.ctx.phase = Phase::Starting;
         self.register_participants();
-        self.session.order_initial(&mut self.around);
+        self.session.order_initial(&mut self.ctx);
         self.pass_on();
 
-        self.session.give_all(&mut self.around);
+        self.session.give_all(&mut self.ctx);
         self.pass_on();
     }
 
     /// Changes to the phase `Ready` when this boot is up, a confirmed commit that the restart ends
     /// is rolled back, the feature level can be served, and the initial configuration is committed.
     pub(super) fn ready_when_started(&mut self) {
-        if self.around.awaits_configuration() {
+        if self.ctx.awaits_configuration() {
             // The founder of the cluster may have to start the application first.
-            return self.member.answer_founder(&mut self.around);
+            return self.member.answer_founder(&mut self.ctx);
         }
 
         let undecided =
-            self.around.state.confirmed.as_ref().is_some_and(|pending| pending.alive.is_empty());
+            self.ctx.state.confirmed.as_ref().is_some_and(|pending| pending.alive.is_empty());
         let initial = |content: &RequestContent| {
             matches!(
                 content.change(),
                 Some(asked::RequestedChange::Initial(_) | asked::RequestedChange::Replace(..))
             )
         };
-        if self.around.phase != Phase::Starting
+        if self.ctx.phase != Phase::Starting
             || undecided
-            || self.around.state.level < OLDEST
-            || self.around.peers.alone && self.around.head.has_proposed()
+            || self.ctx.state.level < OLDEST
+            || self.ctx.peers.alone && self.ctx.head.has_proposed()
             || self.session.has_pending(initial)
         {
             return;
         }
 
         // The start goes on when the entry is applied.
-        if self.around.parameters.forgets_unsaved && self.around.state.candidate.is_some() {
-            if !discard_unsaved(&mut self.around) {
-                self.around.give_up("the changes in the candidate cannot be discarded".to_owned());
+        if self.ctx.parameters.forgets_unsaved && self.ctx.state.candidate.is_some() {
+            if !discard_unsaved(&mut self.ctx) {
+                self.ctx.give_up("the changes in the candidate cannot be discarded".to_owned());
             }
             return;
         }
 
-        if let Some(startup) = self.around.parameters.startup.take() {
+        if let Some(startup) = self.ctx.parameters.startup.take() {
             return self.load_startup(startup);
         }
 
-        self.around.phase = Phase::Ready;
-        self.around.view_is_stale = true;
+        self.ctx.phase = Phase::Ready;
+        self.ctx.view_is_stale = true;
         if !self.member.has_delivered() {
-            self.member.start_participants(&mut self.around);
+            self.member.start_participants(&mut self.ctx);
             self.pass_on();
         }
         self.duties();
     }
 }
 
-impl Surroundings {
+impl AgentContext {
     /// Returns whether this node serves nobody until an application has written the first configuration.
     pub(super) fn awaits_configuration(&self) -> bool {
         self.parameters.awaits_configuration

@@ -4,7 +4,7 @@ mod cluster_state;
 
 use crate::agent::Agent;
 use crate::agent::capacity::Headroom;
-use crate::agent::context::{Context, Phase};
+use crate::agent::context::{Core, Phase};
 use crate::agent::session::candidate::NodeCandidate;
 use crate::agent::split::ForeignMembers;
 use crate::limits::REFUSAL_COUNTS_MS;
@@ -66,38 +66,38 @@ impl Facts {
 
 impl Agent {
     pub(super) fn view(&mut self) -> View {
-        let (sessions, running) = (self.session.states(), self.member.in_force(&self.around));
-        let shares_candidate = self.around.shares_candidate();
+        let (sessions, running) = (self.session.states(), self.member.in_force(&self.ctx));
+        let shares_candidate = self.ctx.shares_candidate();
         // Data of earlier YANG modules are not shown before they are converted.
-        let shown = |tree: &Tree| match self.around.state.former {
+        let shown = |tree: &Tree| match self.ctx.state.former {
             None => tree.clone(),
             Some(_) => Tree::empty(tree.seed),
         };
         let edited = self.candidate_content();
         // The node-local data in the candidate may be those of another member (PROTOCOL Q5).
-        let logged = self.around.state.candidate.as_ref().filter(|_| shares_candidate);
-        let is_foreign = logged.is_some_and(|shared| shared.member != self.around.own_name());
+        let logged = self.ctx.state.candidate.as_ref().filter(|_| shares_candidate);
+        let is_foreign = logged.is_some_and(|shared| shared.member != self.ctx.own_name());
         let shown_here = |tree: &Tree| match is_foreign {
-            true => shown(&with_local_data_of(&self.around.state.running, tree, &running)),
+            true => shown(&with_local_data_of(&self.ctx.state.running, tree, &running)),
             false => shown(tree),
         };
         View {
             running: shown(&running),
-            has_member_applications: self.around.peers.devices.has_others(),
-            oldest_revision: self.around.state.oldest_revision(),
-            changed_bytes: self.around.state.kept.newest().map_or(0, |kept| kept.weight()),
-            replaced_bytes: self.around.facts.replaced_bytes,
+            has_member_applications: self.ctx.peers.devices.has_others(),
+            oldest_revision: self.ctx.state.oldest_revision(),
+            changed_bytes: self.ctx.state.kept.newest().map_or(0, |kept| kept.weight()),
+            replaced_bytes: self.ctx.facts.replaced_bytes,
             provisional: self
                 .member
                 .is_provisional()
-                .then(|| shown(&self.member.with_provisional(&self.around, running.clone()))),
+                .then(|| shown(&self.member.with_provisional(&self.ctx, running.clone()))),
             members: self
-                .around
+                .ctx
                 .state
                 .running
                 .layout()
-                .filter(|_| self.around.state.former.is_none())
-                .map(|_| self.around.state.running.clone()),
+                .filter(|_| self.ctx.state.former.is_none())
+                .map(|_| self.ctx.state.running.clone()),
             candidate: match edited {
                 Some((edited, footing, _)) => Some(shown_here(footing.shown(edited, None).tree())),
                 None => shares_candidate.then(|| shown(&running)),
@@ -106,54 +106,54 @@ impl Agent {
                 Some((footing.author()?, shown_here(edited.tree())))
             }),
             shares_candidate,
-            host_keys: self.around.state.shared_host_keys(),
-            web_logins: self.around.state.web_logins.clone(),
-            unlogged_releases: self.around.parameters.validators.unlogged_releases.clone(),
+            host_keys: self.ctx.state.shared_host_keys(),
+            web_logins: self.ctx.state.web_logins.clone(),
+            unlogged_releases: self.ctx.parameters.validators.unlogged_releases.clone(),
             startup: None,
             web_origin: None,
-            is_open: self.around.is_open,
-            misses_commits: self.around.peers.misses_commits(),
-            is_recovering: self.around.phase == Phase::Recovering,
+            is_open: self.ctx.is_open,
+            misses_commits: self.ctx.peers.misses_commits(),
+            is_recovering: self.ctx.phase == Phase::Recovering,
             // Without a leader, readers may see another revision.
             versions: self
                 .member
-                .before_unconfirmed(&self.around)
+                .before_unconfirmed(&self.ctx)
                 .is_none()
-                .then(|| self.around.versions_of(&self.around.state)),
-            partial_locks: self.around.state.partial_locks.clone(),
+                .then(|| self.ctx.versions_of(&self.ctx.state)),
+            partial_locks: self.ctx.state.partial_locks.clone(),
             sessions,
             locks: self.lock_states(),
             cluster: Arc::new(self.cluster_view()),
             copies: self.sharing.copies(),
             leader_term: self
-                .around
+                .ctx
                 .node
                 .leader()
                 .filter(|it| {
-                    self.around.state.members.len() > 1 && self.around.state.member(*it).is_some()
+                    self.ctx.state.members.len() > 1 && self.ctx.state.member(*it).is_some()
                 })
-                .map(|_| self.around.node.term().0),
-            leads: self.around.node.is_leader(),
+                .map(|_| self.ctx.node.term().0),
+            leads: self.ctx.node.is_leader(),
         }
     }
 
     /// Returns the candidate that the clients of this node use. That of the cluster exists only with edits.
     fn candidate_content(&self) -> Option<(&Candidate, &Footing, &Editors)> {
-        if !self.around.shares_candidate() {
+        if !self.ctx.shares_candidate() {
             return self.session.candidate().map(NodeCandidate::content);
         }
-        let shared = self.around.state.candidate.as_deref()?;
+        let shared = self.ctx.state.candidate.as_deref()?;
         Some((&shared.candidate, &shared.footing, &shared.editors))
     }
 
     fn lock_states(&self) -> Vec<LockState> {
         let logged = |target, datastore| {
-            self.around
+            self.ctx
                 .state
                 .lock(target)
-                .map(|lock| LockState { datastore, holder: lock_holder(&self.around.state, lock) })
+                .map(|lock| LockState { datastore, holder: lock_holder(&self.ctx.state, lock) })
         };
-        let candidate = match self.around.shares_candidate() {
+        let candidate = match self.ctx.shares_candidate() {
             true => logged(LockTarget::Candidate, Datastore::Candidate),
             false => self.session.candidate().and_then(NodeCandidate::lock_state),
         };
@@ -165,7 +165,7 @@ impl Agent {
     }
 }
 
-impl Context {
+impl Core {
     /// Returns the bytes that this member has for running.
     pub(super) fn memory_for_running(&self) -> usize {
         self.parameters.memory.configuration()

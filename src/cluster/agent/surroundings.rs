@@ -1,6 +1,6 @@
 //! Everything that the roles of the agent have in common.
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::input::AgentStart;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
@@ -10,35 +10,35 @@ use std::ops::{Deref, DerefMut};
 /// The parts of the agent that a role borrows for one step. No role can be reached from here.
 ///
 /// It dereferences to the context, which nearly every step uses. A step that borrows two parts at
-/// once names the field `context`. New behaviour belongs to the part that owns its state.
-pub(super) struct Surroundings {
-    pub(super) context: Context,
+/// once names the field `core`. New behaviour belongs to the part that owns its state.
+pub(super) struct AgentContext {
+    pub(super) core: Core,
     pub(super) peers: Peers,
     pub(super) pair: Pairing,
 }
 
-impl Surroundings {
+impl AgentContext {
     /// Returns the state before the log is applied.
     ///
     /// # Errors
     /// If the log contradicts itself.
     pub(super) fn new(start: AgentStart) -> Result<Self, RaftStartError> {
         let vacated = start.parameters.models.note.and_then(|note| note.vacated);
-        let context = Context::new(start)?;
-        Ok(Self { context, peers: Peers::new(vacated), pair: Pairing::default() })
+        let core = Core::new(start)?;
+        Ok(Self { core, peers: Peers::new(vacated), pair: Pairing::default() })
     }
 }
 
-impl Deref for Surroundings {
-    type Target = Context;
+impl Deref for AgentContext {
+    type Target = Core;
 
-    fn deref(&self) -> &Context {
-        &self.context
+    fn deref(&self) -> &Core {
+        &self.core
     }
 }
 
-impl DerefMut for Surroundings {
-    fn deref_mut(&mut self) -> &mut Context {
-        &mut self.context
+impl DerefMut for AgentContext {
+    fn deref_mut(&mut self) -> &mut Core {
+        &mut self.core
     }
 }

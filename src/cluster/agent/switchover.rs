@@ -12,7 +12,7 @@ mod plan;
 use crate::agent::asked::LeaderRequest;
 use crate::agent::context::Phase;
 use crate::agent::effects::ModelsNote;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::switchover::dry_runs::{DryRunFacts, DryRunSchedule};
 use crate::agent::switchover::offers::OfferExchange;
 use crate::agent::switchover::plan::SwitchPlan;
@@ -197,21 +197,21 @@ impl Switchover {
 impl Agent {
     /// Makes the offer of this member, and takes the next step of a switch.
     pub(super) fn look_after_models(&mut self) {
-        self.around.context.switchover.others.keep_of(self.around.peers.boots());
-        if let Some((order, until)) = self.around.switchover.ordered {
-            if self.around.applied >= order.last.index || self.around.now.monotonic >= until {
+        self.ctx.core.switchover.others.keep_of(self.ctx.peers.boots());
+        if let Some((order, until)) = self.ctx.switchover.ordered {
+            if self.ctx.applied >= order.last.index || self.ctx.now.monotonic >= until {
                 self.switch_models(order, false);
             }
             return;
         }
-        let Some(schema_id) = self.around.switchover.offer.as_ref().map(|offer| offer.schema_id)
+        let Some(schema_id) = self.ctx.switchover.offer.as_ref().map(|offer| offer.schema_id)
         else {
             return;
         };
 
-        make_offer(&mut self.around);
+        make_offer(&mut self.ctx);
         self.lead_switch(schema_id);
-        begin_dry_run_when_due(&mut self.around);
+        begin_dry_run_when_due(&mut self.ctx);
     }
 
     /// Returns the data that the next agent of this process needs after a switch.
@@ -219,8 +219,8 @@ impl Agent {
         let is_modified = self.session.candidate().is_some_and(|candidate| candidate.is_modified());
         KeptAcrossSwitch {
             copies: self.sharing.kept_copies(now),
-            had_edits: is_modified || self.around.losses.own_edits.cause().is_some(),
-            arming: self.around.pair.kept_arming(&self.around.context, now),
+            had_edits: is_modified || self.ctx.losses.own_edits.cause().is_some(),
+            arming: self.ctx.pair.kept_arming(&self.ctx.core, now),
         }
     }
 
@@ -230,72 +230,62 @@ impl Agent {
         SwitchOrder { models, last, vacated }: SwitchOrder,
         was_leader: bool,
     ) {
-        let is_applied =
-            self.around.applied >= last.index || !self.around.rules.hold(Rule::SwitchDrains);
-        if is_applied && self.around.node.term() == last.term {
-            self.session.settle_pending(&mut self.around, &fault::switching());
+        let is_applied = self.ctx.applied >= last.index || !self.ctx.rules.hold(Rule::SwitchDrains);
+        if is_applied && self.ctx.node.term() == last.term {
+            self.session.settle_pending(&mut self.ctx, &fault::switching());
         }
-        let on_loss = self.around.switchover.dry_runs.on_loss_at(last.index);
+        let on_loss = self.ctx.switchover.dry_runs.on_loss_at(last.index);
         self.serve_other_models(ModelsNote { models, vacated, was_leader, on_loss });
     }
 
     /// Ends this agent for a start with the models of the note, if they are later than the served ones (PROTOCOL K4).
     pub(super) fn serve_other_models(&mut self, note: ModelsNote) {
-        self.around.switchover.ordered = None;
-        let is_usable = self.around.switchover.unusable != Some(note.models.schema_id);
+        self.ctx.switchover.ordered = None;
+        let is_usable = self.ctx.switchover.unusable != Some(note.models.schema_id);
         if is_usable
-            && self.around.effects.fatal.is_none()
-            && self
-                .around
-                .switchover
-                .served(&self.around.state, self.around.applied)
-                .yield_to(note.models)
+            && self.ctx.effects.fatal.is_none()
+            && self.ctx.switchover.served(&self.ctx.state, self.ctx.applied).yield_to(note.models)
         {
-            self.session.answer_pending(&mut self.around);
-            self.around.effects.models = Some(note);
-            self.around.give_up("the cluster uses other YANG modules from now on".to_owned());
+            self.session.answer_pending(&mut self.ctx);
+            self.ctx.effects.models = Some(note);
+            self.ctx.give_up("the cluster uses other YANG modules from now on".to_owned());
         }
     }
 }
 
-fn make_offer(around: &mut Surroundings) {
-    let Switchover { offer: Some(offer), others, dry_runs, .. } = &mut around.context.switchover
-    else {
+fn make_offer(ctx: &mut AgentContext) {
+    let Switchover { offer: Some(offer), others, dry_runs, .. } = &mut ctx.core.switchover else {
         unreachable!("this member has an offer")
     };
 
-    let is_manual = around.context.parameters.models.is_manual;
-    let prospect = Some(SwitchProspect { is_manual, ..dry_runs.prospect(around.context.room) });
+    let is_manual = ctx.core.parameters.models.is_manual;
+    let prospect = Some(SwitchProspect { is_manual, ..dry_runs.prospect(ctx.core.room) });
     if offer.prospect != prospect {
         offer.prospect = prospect;
         others.tell_again();
-        around.context.view_is_stale = true;
+        ctx.core.view_is_stale = true;
     }
 
-    let boot = around.context.parameters.boot.counter;
-    let receivers = around.peers.started_members(&around.context.state);
-    around.context.effects.sends.extend(others.tell(
-        around.context.now.monotonic,
-        (boot, offer),
-        receivers,
-    ));
+    let boot = ctx.core.parameters.boot.counter;
+    let receivers = ctx.peers.started_members(&ctx.core.state);
+    ctx.core.effects.sends.extend(others.tell(ctx.core.now.monotonic, (boot, offer), receivers));
 }
 
-fn begin_dry_run_when_due(around: &mut Surroundings) {
-    let state = &around.context.state;
-    if !around.takes_part() || state.schema_id != around.schema.schema_id {
+fn begin_dry_run_when_due(ctx: &mut AgentContext) {
+    let state = &ctx.core.state;
+    if !ctx.takes_part() || state.schema_id != ctx.schema.schema_id {
         return;
     }
 
-    let awaits_data = state.revision == Revision(0) && around.phase != Phase::Recovering;
+    let awaits_data = state.revision == Revision(0) && ctx.phase != Phase::Recovering;
     let facts = DryRunFacts {
-        applied: around.applied,
+        applied: ctx.applied,
         revision: state.revision,
-        has_started: around.phase == Phase::Ready || around.is_open || awaits_data,
-        expects_order: !around.parameters.models.is_manual
-            && around.switchover.dissenter(state, |_| true).is_none(),
+        has_started: ctx.phase == Phase::Ready || ctx.is_open || awaits_data,
+        expects_order: !ctx.parameters.models.is_manual
+            && ctx.switchover.dissenter(state, |_| true).is_none(),
     };
-    if around.context.switchover.dry_runs.begin(around.context.now.monotonic, facts) {
-        around.effects.dry_run = Some(Box::new(state.clone()));
+    if ctx.core.switchover.dry_runs.begin(ctx.core.now.monotonic, facts) {
+        ctx.effects.dry_run = Some(Box::new(state.clone()));
     }
 }

@@ -5,7 +5,7 @@ use crate::agent::effects::{MemberList, NextStart, PeerAddress, ToPeer};
 use crate::agent::event::Answer;
 use crate::agent::input::SnapshotContent;
 use crate::agent::replay::replay;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::{Agent, fault};
 use crate::limits::TAKEOVER_WAIT_MS;
 use crate::logging;
@@ -97,60 +97,59 @@ impl Agent {
         operator: Option<SmolStr>,
         random: [u8; 16],
     ) -> Result<Answer, RequestError> {
-        may_go_on_alone(&self.around)?;
-        if let Some(unknown) =
-            lost.iter().find(|name| self.around.state.member_named(name).is_none())
+        may_go_on_alone(&self.ctx)?;
+        if let Some(unknown) = lost.iter().find(|name| self.ctx.state.member_named(name).is_none())
         {
-            return Err(fault::no_member(unknown, &self.around.state));
+            return Err(fault::no_member(unknown, &self.ctx.state));
         }
         let is_lost = |member: &Member| lost.iter().any(|name| *name == member.name);
         for member in
-            self.around.state.members.iter().filter(|_| self.around.rules.hold(Rule::LostAreNamed))
+            self.ctx.state.members.iter().filter(|_| self.ctx.rules.hold(Rule::LostAreNamed))
         {
-            check_naming(&self.around, member, is_lost(member)).map_err(fault::operation_failed)?;
+            check_naming(&self.ctx, member, is_lost(member)).map_err(fault::operation_failed)?;
         }
-        if self.around.room.is_full() {
+        if self.ctx.room.is_full() {
             return Err(fault::storage_full());
         }
-        let mut output = vec![("revision", self.around.state.revision.to_string())];
+        let mut output = vec![("revision", self.ctx.state.revision.to_string())];
         let others = self
-            .around
+            .ctx
             .state
             .members
             .iter()
-            .filter(|it| self.around.peers.connected().contains(&it.incarnation));
+            .filter(|it| self.ctx.peers.connected().contains(&it.incarnation));
         output.extend(others.clone().map(|member| ("connected", member.name.to_string())));
         output.push(("members-follow", "true".to_owned()));
         let runs = |it: &&Member| {
-            self.around.facts.refusal_of(it.incarnation, self.around.now.monotonic).is_some()
+            self.ctx.facts.refusal_of(it.incarnation, self.ctx.now.monotonic).is_some()
                 && is_lost(it)
         };
-        let unheard = self.around.state.members.iter().filter(runs).map(|Member { name, .. }| {
+        let unheard = self.ctx.state.members.iter().filter(runs).map(|Member { name, .. }| {
             format!("{name} runs, and its log may be newer. Compare them: see the end of `man quorate-lost-majority`.")
         });
         let warnings = others
-            .filter_map(|member| warning_about(&self.around, member))
+            .filter_map(|member| warning_about(&self.ctx, member))
             .chain(unheard)
             .chain(self.own_warnings());
         output.extend(warnings.map(|warning| ("warning", warning)));
         if let Some(user) = operator {
-            let followers = invite_followers(&mut self.around, random);
+            let followers = invite_followers(&mut self.ctx, random);
             let (survivor, name) =
-                (self.around.parameters.incarnation, SmolStr::new(self.around.own_name()));
+                (self.ctx.parameters.incarnation, SmolStr::new(self.ctx.own_name()));
             let comment = new_beginning(&format!("takeover by {name}"), lost);
             let random = number_of(random);
             let takeover = Takeover {
                 survivor,
                 name,
                 user,
-                at: self.around.now.wall,
+                at: self.ctx.now.wall,
                 comment,
                 random,
                 followers,
                 absent_partner: None,
             };
             self.session.end_for(
-                &mut self.around,
+                &mut self.ctx,
                 NextStart::TakeOver(takeover),
                 "the takeover is prepared",
             );
@@ -160,23 +159,23 @@ impl Agent {
 
     /// Lets a card lead, or take over by itself, after it has waited for its partner (P10).
     pub(super) fn start_alone_when_due(&mut self) {
-        let around = &mut self.around;
-        if around.pair.end_wait(&around.context, &around.peers) {
-            around.lead_alone();
+        let ctx = &mut self.ctx;
+        if ctx.pair.end_wait(&ctx.core, &ctx.peers) {
+            ctx.lead_alone();
         }
-        let Some(partner) = around.pair.poll_absence(&mut around.context, &around.peers) else {
+        let Some(partner) = ctx.pair.poll_absence(&mut ctx.core, &ctx.peers) else {
             return;
         };
 
         // The secret is the only random number that the agent has. It is new at each start.
-        let hash = Sha256::new().chain_update("jump").chain_update(around.parameters.rejoin_secret);
-        let name = SmolStr::new(around.own_name());
+        let hash = Sha256::new().chain_update("jump").chain_update(ctx.parameters.rejoin_secret);
+        let name = SmolStr::new(ctx.own_name());
         let takeover = Takeover {
-            survivor: around.parameters.incarnation,
+            survivor: ctx.parameters.incarnation,
             comment: new_beginning(&format!("lone start of {name}"), &[partner.to_string()]),
             name,
             user: SmolStr::default(),
-            at: around.now.wall,
+            at: ctx.now.wall,
             random: number_of(hash.finalize().first_chunk().copied().unwrap_or_default()),
             followers: Vec::new(),
             absent_partner: Some(partner.clone()),
@@ -186,11 +185,11 @@ impl Agent {
             partner = partner.as_str(),
             "the partner is absent, so this card takes over"
         );
-        self.session.end_for(around, NextStart::TakeOver(takeover), "the takeover is prepared");
+        self.session.end_for(ctx, NextStart::TakeOver(takeover), "the takeover is prepared");
     }
 
     fn own_warnings(&self) -> impl Iterator<Item = String> {
-        let pending = self.around.state.confirmed.as_ref().map(|pending| {
+        let pending = self.ctx.state.confirmed.as_ref().map(|pending| {
             format!(
                 "A commit that is not confirmed is undone: it was made on revision {}.",
                 pending.base_revision
@@ -198,7 +197,7 @@ impl Agent {
         });
         let others = [
             (
-                self.around.state.revision == Revision(0),
+                self.ctx.state.revision == Revision(0),
                 "This node has no configuration yet. Unless its log has one, revisions begin at 1, and \
                  the lost members may have used these numbers.",
             ),
@@ -207,11 +206,11 @@ impl Agent {
                 "The provisional change or `fall-back` of this node is taken back.",
             ),
             (
-                !self.around.node.conf_state().voters.contains(&self.around.parameters.incarnation),
+                !self.ctx.node.conf_state().voters.contains(&self.ctx.parameters.incarnation),
                 "This node is a learner, so the voters may have gone on without it for a long time.",
             ),
             (
-                self.around.parameters.models.offer.is_some(),
+                self.ctx.parameters.models.offer.is_some(),
                 "The files of this node have other YANG modules than those in force. Once it is \
                  alone, it can switch to them: update its firmware first if they are older.",
             ),
@@ -225,22 +224,21 @@ fn number_of(random: [u8; 16]) -> u64 {
 }
 
 /// Sends each connected member the secret of a token for the new lineage, while it still trusts this one (T9).
-fn invite_followers(around: &mut Surroundings, random: [u8; 16]) -> Vec<Follower> {
-    let may_follow = around.rules.hold(Rule::SurvivorsFollow);
-    let connected = around
-        .context
+fn invite_followers(ctx: &mut AgentContext, random: [u8; 16]) -> Vec<Follower> {
+    let may_follow = ctx.rules.hold(Rule::SurvivorsFollow);
+    let connected = ctx
+        .core
         .state
         .members
         .iter()
-        .filter(|it| may_follow && around.peers.connected().contains(&it.incarnation));
+        .filter(|it| may_follow && ctx.peers.connected().contains(&it.incarnation));
     let invite = |member: &Member| {
         let hash = Sha256::new()
             .chain_update(random)
             .chain_update(member.incarnation.0.to_le_bytes())
             .finalize();
         let secret = hash.first_chunk().copied().unwrap_or_default();
-        around
-            .context
+        ctx.core
             .effects
             .sends
             .push(ToPeer { to: member.incarnation, message: PeerMessage::Follow(secret) });
@@ -250,24 +248,23 @@ fn invite_followers(around: &mut Surroundings, random: [u8; 16]) -> Vec<Follower
 }
 
 /// Returns whether a member is connected, and can help to form a majority. One that is quarantined cannot.
-fn takes_part_here(around: &Surroundings, member: Incarnation) -> bool {
-    around.peers.reaches(around, member)
-        && around.facts.refusal_of(member, around.now.monotonic).is_none()
+fn takes_part_here(ctx: &AgentContext, member: Incarnation) -> bool {
+    ctx.peers.reaches(ctx, member) && ctx.facts.refusal_of(member, ctx.now.monotonic).is_none()
 }
 
 /// Checks that this member has sound data, and has heard neither a leader nor a majority for a while (T2).
-fn may_go_on_alone(around: &Surroundings) -> Result<(), RequestError> {
-    let has_majority = around.node.conf_state().is_majority(|voter| takes_part_here(around, voter));
-    let message = if around.state.member(around.parameters.incarnation).is_none() {
+fn may_go_on_alone(ctx: &AgentContext) -> Result<(), RequestError> {
+    let has_majority = ctx.node.conf_state().is_majority(|voter| takes_part_here(ctx, voter));
+    let message = if ctx.state.member(ctx.parameters.incarnation).is_none() {
         "this node has no data of a cluster, so it cannot take over"
-    } else if around.is_diverged {
+    } else if ctx.is_diverged {
         "the data of this node differ from its log: restart it, or take over on another member"
-    } else if !around.rules.hold(Rule::NoMajorityHeard) {
+    } else if !ctx.rules.hold(Rule::NoMajorityHeard) {
         return Ok(());
-    } else if has_majority || around.leaderless_since.is_none() {
+    } else if has_majority || ctx.leaderless_since.is_none() {
         "this node has contact with a leader or with a majority, so no takeover is needed. \
          `quorate cluster status` shows what to do instead"
-    } else if around.leaderless_ms() < TAKEOVER_WAIT_MS {
+    } else if ctx.leaderless_ms() < TAKEOVER_WAIT_MS {
         "this node has just started, or has just lost its leader, so other members may still \
          connect: try again in a few seconds"
     } else {
@@ -277,18 +274,18 @@ fn may_go_on_alone(around: &Surroundings) -> Result<(), RequestError> {
 }
 
 /// Checks that a member is named as lost if and only if there is no sign of it (T1).
-fn check_naming(around: &Surroundings, member: &Member, is_lost: bool) -> Result<(), String> {
+fn check_naming(ctx: &AgentContext, member: &Member, is_lost: bool) -> Result<(), String> {
     let (name, member) = (&member.name, member.incarnation);
     let flag = shell_flag("--lost", name);
-    match (around.peers.reaches(around, member), is_lost, around.peers.links.reacher_of(member)) {
+    match (ctx.peers.reaches(ctx, member), is_lost, ctx.peers.links.reacher_of(member)) {
         (true, false, _) => Ok(()),
-        (true, true, _) if !takes_part_here(around, member) => Ok(()),
+        (true, true, _) if !takes_part_here(ctx, member) => Ok(()),
         (true, true, _) => Err(format!("{name} is not lost: it is this node, or connected to it")),
         (false, _, Some(other)) => Err(format!(
             "{name} is not lost: {} is connected to it. Look at the status there, or stop {name}",
-            around.state.name_of(other)
+            ctx.state.name_of(other)
         )),
-        (false, false, None) => Err(match around.facts.refusal_of(member, around.now.monotonic) {
+        (false, false, None) => Err(match ctx.facts.refusal_of(member, ctx.now.monotonic) {
             Some(why) => {
                 format!("{name} runs, but is not connected: {why}. To go on without it, add {flag}")
             }
@@ -300,9 +297,9 @@ fn check_naming(around: &Surroundings, member: &Member, is_lost: bool) -> Result
     }
 }
 
-fn warning_about(around: &Surroundings, member: &Member) -> Option<String> {
-    let (name, own) = (&member.name, around.node.last_position());
-    match around.peers.logs.get(&member.incarnation) {
+fn warning_about(ctx: &AgentContext, member: &Member) -> Option<String> {
+    let (name, own) = (&member.name, ctx.node.last_position());
+    match ctx.peers.logs.get(&member.incarnation) {
         Some(last) if !is_ahead(*last, own) => None,
         Some(_) => Some(format!(
             "{name} has a newer log than this node, so it may have acknowledged changes that are \

@@ -4,7 +4,7 @@
 use crate::agent::effects::ToPeer;
 use crate::agent::fault;
 use crate::agent::notice::Notice;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::level::KNOWN_VALIDATORS;
 use crate::replication::message::{PeerMessage, ValidatorNews};
 use crate::replication::state::{Member, State};
@@ -80,7 +80,7 @@ impl OwnValidators {
     }
 }
 
-impl Surroundings {
+impl AgentContext {
     /// Returns whether absent validators stop changes in this state, and can be released.
     pub(super) fn knows_validators(&self, state: &State) -> bool {
         state.level >= KNOWN_VALIDATORS || self.peers.alone

@@ -4,13 +4,13 @@
 //! an acknowledged entry. Then it only passes its log on, and transfers leadership. If no other voter
 //! may lead, the setting has no effect, because nobody could decide anything.
 
-use crate::agent::context::Context;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::context::Core;
+use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 
-impl Context {
+impl Core {
     /// Returns whether a member leaves leadership to others. A restart without the setting has effect
     /// at once, so that an operator can get a leader in this way.
     pub(super) fn is_witness(&self, member: Incarnation) -> bool {
@@ -22,7 +22,7 @@ impl Context {
     }
 }
 
-impl Surroundings {
+impl AgentContext {
     /// Lets this member take its part in elections.
     pub(super) fn look_after_witnesses(&mut self) {
         let members = self.state.members.iter().filter(|member| member.role.is_witness);
@@ -50,12 +50,12 @@ impl Surroundings {
     }
 }
 
-fn hand_over_when_equal(around: &mut Surroundings, to: Incarnation) {
-    if around.node.matched(to) == Some(around.node.last_index())
-        && around.rules.hold(Rule::WitnessHandsOver)
-        && around.node.transfer_leader(to).is_ok()
+fn hand_over_when_equal(ctx: &mut AgentContext, to: Incarnation) {
+    if ctx.node.matched(to) == Some(ctx.node.last_index())
+        && ctx.rules.hold(Rule::WitnessHandsOver)
+        && ctx.node.transfer_leader(to).is_ok()
     {
-        let to = around.state.name_of(to);
+        let to = ctx.state.name_of(to);
         logging::info!(to, "this witness has passed its log on: leadership is handed over");
     }
 }

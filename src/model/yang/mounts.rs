@@ -102,7 +102,11 @@ impl Mounts {
     }
 
     /// Returns the mount point of a mounted node, and the schema that is mounted there.
-    pub(crate) fn around(&self, schema: &Schema, node: NodeId) -> Option<(NodeId, &MountedSchema)> {
+    pub(crate) fn enclosing(
+        &self,
+        schema: &Schema,
+        node: NodeId,
+    ) -> Option<(NodeId, &MountedSchema)> {
         self.schemas.first()?;
         let (root, at) =
             schema.ancestors(node).chain([node]).find_map(|id| self.roots.get_key_value(&id))?;

@@ -6,7 +6,7 @@ mod plan;
 use self::plan::{Plan, Planner, ProtocolKind};
 use super::call_home::{CallPlan, HomeCall, HomeCaller};
 use super::device::{NetworkDevice, NetworkDevices};
-use super::listener::{BACKLOG, Protocol, Surroundings, bind};
+use super::listener::{BACKLOG, Protocol, TransportContext, bind};
 use super::ssh::{Acceptor, SshServer};
 use super::tls::connection::TlsContext;
 use crate::credentials::private_keys::KeyLeafs;
@@ -64,19 +64,19 @@ impl<S: Service> ConfiguredEndpoints<S> {
     /// Follows running until the shutdown signal. Then waits for the sessions to end.
     pub(crate) async fn serve(mut self, mut shutdown: Shutdown) {
         let (tasks, running) = tasks::channel();
-        let around = Surroundings {
+        let ctx = TransportContext {
             admission: self.protocols.1.admission.clone(),
             tasks,
             shutdown: shutdown.clone(),
         };
         tokio::select! {
             () = shutdown.requested() => {}
-            () = self.follow(around) => {}
+            () = self.follow(ctx) => {}
         }
         running.ended().await;
     }
 
-    async fn follow(&mut self, around: Surroundings) {
+    async fn follow(&mut self, ctx: TransportContext) {
         let schema = Arc::clone(&self.sessions.server().schema);
         let (leafs, mut plan, mut planned) =
             (KeyLeafs::of(&schema), Plan::default(), Tree::default());
@@ -106,12 +106,12 @@ impl<S: Service> ConfiguredEndpoints<S> {
                 plan.state.faults.iter().for_each(|reason| {
                     tracing::warn!(reason, "cannot use an endpoint of /netconf-server")
                 });
-                self.follow_calls(&plan, &around);
+                self.follow_calls(&plan, &ctx);
             }
             drop(running);
             self.review_clients(&plan).await;
             let mut state = plan.state.clone();
-            state.faults.extend(self.follow_listeners(&plan, &around).await);
+            state.faults.extend(self.follow_listeners(&plan, &ctx).await);
             self.sessions.report_transport(TransportSource::Configuration, state);
         }
     }
@@ -126,7 +126,7 @@ impl<S: Service> ConfiguredEndpoints<S> {
         }
     }
 
-    fn follow_calls(&mut self, plan: &Plan, around: &Surroundings) {
+    fn follow_calls(&mut self, plan: &Plan, ctx: &TransportContext) {
         self.calls.retain(|name, _| plan.calls.contains_key(name));
         for (name, call) in &plan.calls {
             if let Some(known) = self.calls.get(name) {
@@ -134,15 +134,13 @@ impl<S: Service> ConfiguredEndpoints<S> {
                 continue;
             }
             let (sender, plan) = watch::channel(Arc::clone(call));
-            around.tasks.spawn(
-                HomeCall { plan, caller: self.caller.clone(), around: around.clone() }.run(),
-            );
+            ctx.tasks.spawn(HomeCall { plan, caller: self.caller.clone(), ctx: ctx.clone() }.run());
             self.calls.insert(name.clone(), sender);
         }
     }
 
     /// Returns the reasons why addresses cannot be used.
-    async fn follow_listeners(&mut self, plan: &Plan, around: &Surroundings) -> Vec<String> {
+    async fn follow_listeners(&mut self, plan: &Plan, ctx: &TransportContext) -> Vec<String> {
         let (mut faults, count) = (Vec::new(), self.listeners.len());
         let devices = &self.devices;
         let device_of = |kind: ProtocolKind| match kind {
@@ -171,7 +169,7 @@ impl<S: Service> ConfiguredEndpoints<S> {
                 Ok(listener) => {
                     tracing::info!(%address, "listening as /netconf-server says");
                     let (sender, protocol) = watch::channel(Arc::clone(protocol));
-                    around.tasks.spawn(around.clone().listen(listener, protocol));
+                    ctx.tasks.spawn(ctx.clone().listen(listener, protocol));
                     self.listeners.insert(*address, OpenListener { device, protocol: sender });
                 }
                 Err(error) => faults.push(format!("cannot listen on {address}: {error}")),

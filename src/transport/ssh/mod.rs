@@ -19,7 +19,7 @@ use self::presented::{PresentedKeys, SharedKeys};
 use super::call_home::{HomeCall, HomeCaller};
 use super::device::NetworkDevice;
 use super::home_targets;
-use super::listener::{BACKLOG, Protocol, Served, Surroundings, bind};
+use super::listener::{BACKLOG, Protocol, Served, TransportContext, bind};
 use super::stream::{READ_AHEAD_BYTES, Stream};
 use crate::limits::ADDRESS_FAREWELL_MS;
 use crate::limits::{
@@ -204,23 +204,23 @@ impl<S: Service> SshServer<S> {
     pub(crate) async fn serve(self, shutdown: Shutdown) {
         let (tasks, running) = tasks::channel();
         let Self { listeners, calls, acceptor } = self;
-        let around = Surroundings { admission: acceptor.admission.clone(), tasks, shutdown };
+        let ctx = TransportContext { admission: acceptor.admission.clone(), tasks, shutdown };
         let protocol: Arc<dyn Protocol> = Arc::new(acceptor);
         if let Some((managers, caller)) = calls {
             for manager in managers {
-                HomeCall::spawn(manager, Arc::clone(&protocol), caller.clone(), &around);
+                HomeCall::spawn(manager, Arc::clone(&protocol), caller.clone(), &ctx);
             }
-            around.tasks.spawn(home_targets::follow(
+            ctx.tasks.spawn(home_targets::follow(
                 HomeTransport::Ssh,
                 Arc::clone(&protocol),
                 caller,
-                around.clone(),
+                ctx.clone(),
             ));
         }
         for (listener, _) in listeners {
-            around.spawn_listener(listener, Arc::clone(&protocol));
+            ctx.spawn_listener(listener, Arc::clone(&protocol));
         }
-        drop(around);
+        drop(ctx);
         running.ended().await;
     }
 

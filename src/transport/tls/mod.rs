@@ -13,7 +13,7 @@ use self::files::{TlsFileNames, TlsFiles};
 use super::call_home::{HomeCall, HomeCaller};
 use super::device::NetworkDevice;
 use super::home_targets;
-use super::listener::{BACKLOG, Surroundings, bind};
+use super::listener::{BACKLOG, TransportContext, bind};
 use crate::runtime::connection::Service;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
@@ -115,25 +115,25 @@ impl ReservedTls {
         }
         Ok(async move {
             let (tasks, running) = tasks::channel();
-            let around = Surroundings {
+            let ctx = TransportContext {
                 admission: context.admission.clone(),
                 tasks,
                 shutdown: shutdown.clone(),
             };
             let protocol = context.for_endpoint(IdentitySource::Files(Arc::clone(&files)), None);
-            listeners.into_iter().for_each(|it| around.spawn_listener(it, Arc::clone(&protocol)));
+            listeners.into_iter().for_each(|it| ctx.spawn_listener(it, Arc::clone(&protocol)));
             managers
                 .into_iter()
-                .for_each(|it| HomeCall::spawn(it, Arc::clone(&protocol), caller.clone(), &around));
+                .for_each(|it| HomeCall::spawn(it, Arc::clone(&protocol), caller.clone(), &ctx));
             if context.web.is_none() {
-                around.tasks.spawn(home_targets::follow(
+                ctx.tasks.spawn(home_targets::follow(
                     HomeTransport::Tls,
                     Arc::clone(&protocol),
                     caller,
-                    around.clone(),
+                    ctx.clone(),
                 ));
             }
-            drop(around);
+            drop(ctx);
             while !shutdown.is_requested() {
                 let files = Arc::clone(&files);
                 let now = context.time.now();

@@ -1,6 +1,6 @@
 //! Runs long evaluations on threads of their own, so that nobody else has to wait for them.
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::effects::{Effects, StartedEvaluation};
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::{Evaluation, Outcome, Subject};
@@ -128,7 +128,7 @@ pub(in crate::agent) fn refused_outcome() -> Outcome {
     Outcome::Errors(vec![fault::queue_full()])
 }
 
-impl Context {
+impl Core {
     /// Runs an evaluation on a thread of its own, at once or when a thread is free.
     pub(in crate::agent) fn evaluate_beside(
         &mut self,

@@ -5,7 +5,7 @@ use crate::agent::fault;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::unchecked::MissingValidators;
 use crate::agent::leader::votes::BlockedRequest;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::TX_QUEUE_MAX;
 use crate::replication::message::ValidatorNews;
 use quorate_model::base::ids::{SessionKey, TxId};
@@ -49,11 +49,11 @@ impl LeaderRole {
     /// Lets a change wait for these validators, or refuses it if their time is over.
     pub(super) fn await_validators(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         mut attempt: Attempt,
         missing: MissingValidators,
     ) {
-        let now = around.now.monotonic;
+        let now = ctx.now.monotonic;
         let absences = &mut self.decisions.absences;
 
         // A validator that restarts in a loop must not hold a change for ever.
@@ -66,44 +66,44 @@ impl LeaderRole {
 
         if until <= now || absences.waiting.len() >= TX_QUEUE_MAX {
             let error = fault::validators_missing(missing.keys());
-            return self.abort(around, attempt.asked.txid(), vec![error]);
+            return self.abort(ctx, attempt.asked.txid(), vec![error]);
         }
         absences.waiting.push(WaitingChange { attempt, missing, until });
     }
 
     /// Refuses the changes whose validators have not returned in time.
-    pub(super) fn refuse_overdue_changes(&mut self, around: &mut Surroundings) {
-        let is_overdue = |change: &mut WaitingChange| change.until <= around.now.monotonic;
+    pub(super) fn refuse_overdue_changes(&mut self, ctx: &mut AgentContext) {
+        let is_overdue = |change: &mut WaitingChange| change.until <= ctx.now.monotonic;
         let overdue = Vec::from_iter(self.decisions.absences.waiting.extract_if(.., is_overdue));
         for WaitingChange { attempt, missing, .. } in overdue {
             let error = fault::validators_missing(missing.keys());
-            self.abort(around, attempt.asked.txid(), vec![error]);
+            self.abort(ctx, attempt.asked.txid(), vec![error]);
         }
     }
 
     /// Handles the news of a member about one of its validators.
     pub(in crate::agent) fn hear_of_validator(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         ValidatorNews { name, is_back }: ValidatorNews,
     ) {
-        let head = around.head.state();
-        if !head.is_some_and(|head| around.validator_copies(head).any(|copy| copy.name == name)) {
+        let head = ctx.head.state();
+        if !head.is_some_and(|head| ctx.validator_copies(head).any(|copy| copy.name == name)) {
             return;
         }
 
         let awaited_until = &mut self.decisions.absences.awaited_until;
         if is_back {
             awaited_until.remove(&name);
-            self.retry_waiting_changes(around);
+            self.retry_waiting_changes(ctx);
         } else {
             // A change has just waited for its whole deadline.
-            awaited_until.insert(name, around.now.monotonic);
+            awaited_until.insert(name, ctx.now.monotonic);
         }
     }
 
     /// Evaluates the waiting changes again, because a validator may be back, released or withdrawn.
-    pub(in crate::agent) fn retry_waiting_changes(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn retry_waiting_changes(&mut self, ctx: &mut AgentContext) {
         let waiting = std::mem::take(&mut self.decisions.absences.waiting);
         if waiting.is_empty() {
             return;
@@ -112,6 +112,6 @@ impl LeaderRole {
         for WaitingChange { attempt, .. } in waiting {
             self.votes.push_blocked(BlockedRequest { attempt, voters: Some(Arc::default()) });
         }
-        self.next_work(around);
+        self.next_work(ctx);
     }
 }

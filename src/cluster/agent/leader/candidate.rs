@@ -11,7 +11,7 @@ use crate::agent::leader::proposals::propose;
 use crate::agent::leader::subjects::undone;
 use crate::agent::leader::transactions::{Decided, decide};
 use crate::agent::status::lock_holder;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::level::{FeatureLevel, ONE_CANDIDATE};
 use crate::limits::TX_QUEUE_MAX;
 use crate::logging;
@@ -68,7 +68,7 @@ impl CandidateTurns {
 /// Returns the candidate on the head in the view of the origin, unless it has node-local changes of
 /// another member (Q5).
 pub(super) fn candidate_for(
-    around: &Surroundings,
+    ctx: &AgentContext,
     head: &State,
     request: &LeaderRequest,
 ) -> SharedCandidate {
@@ -80,8 +80,8 @@ pub(super) fn candidate_for(
 
     let stays = shared.member == member
         || head.running.layout().is_none()
-        || shared.has_local_changes(&around.schema, head, request.session())
-        || !around.rules.hold(Rule::EditStaysLocal);
+        || shared.has_local_changes(&ctx.schema, head, request.session())
+        || !ctx.rules.hold(Rule::EditStaysLocal);
     if stays { shared.clone() } else { shared.moved_to(&head.running, member) }
 }
 
@@ -103,47 +103,47 @@ pub(super) fn is_out_of_use(head: &State) -> bool {
 }
 
 /// Decides on the logged candidate, for the entry that raises the feature level to `level` (Q8).
-pub(super) fn candidate_at_raise(around: &Surroundings, level: FeatureLevel) -> CandidateAtRaise {
-    let head = around.head.deciding();
+pub(super) fn candidate_at_raise(ctx: &AgentContext, level: FeatureLevel) -> CandidateAtRaise {
+    let head = ctx.head.deciding();
     if head.level >= ONE_CANDIDATE || level < ONE_CANDIDATE {
         return CandidateAtRaise::default();
     }
 
     let raised = State { level, ..head.clone() };
     CandidateAtRaise {
-        stays: around.shares_candidate_in(head) && around.shares_candidate_in(&raised),
-        lost_edits: around.losses.logged_in(head),
+        stays: ctx.shares_candidate_in(head) && ctx.shares_candidate_in(&raised),
+        lost_edits: ctx.losses.logged_in(head),
     }
 }
 
 /// Empties the logged candidate at the start of a single node. Returns whether that is proposed.
-pub(in crate::agent) fn discard_unsaved(around: &mut Surroundings) -> bool {
-    let Some(mut unchanged) = undone(around) else { return false };
+pub(in crate::agent) fn discard_unsaved(ctx: &mut AgentContext) -> bool {
+    let Some(mut unchanged) = undone(ctx) else { return false };
     let nothing = Tree::default();
     Arc::make_mut(&mut unchanged).difference.bytes =
-        encode_difference(&nothing, &nothing, &*around.schema);
+        encode_difference(&nothing, &nothing, &*ctx.schema);
 
     // Only a decision can empty the candidate without a session at every feature level.
     let change = RequestedChange::Replace(unchanged.after.clone(), Stated::Everything);
     let comment = "discarded the changes in the candidate at the start";
-    let request = LeaderRequest::of_leader(around, Task::InitialConfiguration, comment, change);
+    let request = LeaderRequest::of_leader(ctx, Task::InitialConfiguration, comment, change);
     let request = LeaderRequest { empties_candidate: true, ..request };
-    matches!(decide(around, &request, unchanged, None, None), Decided::Proposed)
+    matches!(decide(ctx, &request, unchanged, None, None), Decided::Proposed)
 }
 
 /// Proposes an update that no client has requested.
-fn propose_update(around: &mut Surroundings, update: CandidateUpdate) -> Result<(), NotProposed> {
-    let (author, at) = (Author::Agent(Task::Candidate), around.now.wall);
-    let request = around.request_head(author, SmolStr::default(), at);
-    propose(around, Body::CandidateUpdate { request, update }).map(drop)
+fn propose_update(ctx: &mut AgentContext, update: CandidateUpdate) -> Result<(), NotProposed> {
+    let (author, at) = (Author::Agent(Task::Candidate), ctx.now.wall);
+    let request = ctx.request_head(author, SmolStr::default(), at);
+    propose(ctx, Body::CandidateUpdate { request, update }).map(drop)
 }
 
 /// Lets the next edit begin a whole change, because a client is about to learn of the loss (Q6).
-fn report_loss(around: &mut Surroundings) {
-    around.losses.logged_edits.notice();
+fn report_loss(ctx: &mut AgentContext) {
+    ctx.losses.logged_edits.notice();
 
-    let is_unnoticed = matches!(around.head.deciding().lost_edits, LostEdits::Unnoticed(_));
-    if is_unnoticed && let Err(error) = propose_update(around, CandidateUpdate::LossReported) {
+    let is_unnoticed = matches!(ctx.head.deciding().lost_edits, LostEdits::Unnoticed(_));
+    if is_unnoticed && let Err(error) = propose_update(ctx, CandidateUpdate::LossReported) {
         // The next commit then gets the same error.
         logging::debug!(%error, "could not record that a client knows of discarded edits");
     }
@@ -151,23 +151,23 @@ fn report_loss(around: &mut Surroundings) {
 
 impl LeaderRole {
     /// Begins the requests on the candidate of the cluster whose turn it is.
-    pub(in crate::agent) fn go_on_with_shared(&mut self, around: &mut Surroundings) {
-        self.limit_old_base(around);
-        while let Some(request) = self.next_on_candidate(&around.head) {
+    pub(in crate::agent) fn go_on_with_shared(&mut self, ctx: &mut AgentContext) {
+        self.limit_old_base(ctx);
+        while let Some(request) = self.next_on_candidate(&ctx.head) {
             let txid = request.txid();
-            if let Err(error) = self.begin_on_candidate(around, request) {
-                self.abort(around, txid, vec![error]);
+            if let Err(error) = self.begin_on_candidate(ctx, request) {
+                self.abort(ctx, txid, vec![error]);
             }
         }
     }
 
     fn begin_on_candidate(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         request: LeaderRequest,
     ) -> Result<(), RequestError> {
         let (Some(head), RequestContent::Shared(content)) =
-            (around.head.state(), request.content.clone())
+            (ctx.head.state(), request.content.clone())
         else {
             return Ok(());
         };
@@ -176,42 +176,42 @@ impl LeaderRole {
         let commits =
             matches!(content, SharedRequest::Commit { .. } | SharedRequest::CopyToRunning);
         let needs_edits = commits || content == SharedRequest::Validate;
-        if let Some(cause) = around.losses.logged_in(head).cause().filter(|_| needs_edits) {
+        if let Some(cause) = ctx.losses.logged_in(head).cause().filter(|_| needs_edits) {
             if commits {
                 permission?;
             }
-            report_loss(around);
+            report_loss(ctx);
             return Err(fault::candidate_discarded(cause));
         }
 
         match content {
             // Only the raise of the feature level ends the lock of an open session (Q8).
             SharedRequest::Unlock if has_lost_candidate_lock(head, &request) => {
-                self.unchanged(around, request.txid());
+                self.unchanged(ctx, request.txid());
             }
-            SharedRequest::Unlock => self.evaluate_unlock(around, &request, LockTarget::Candidate),
+            SharedRequest::Unlock => self.evaluate_unlock(ctx, &request, LockTarget::Candidate),
             SharedRequest::Discard => {
                 permission?;
-                self.propose_discard(around, &request);
+                self.propose_discard(ctx, &request);
             }
             _ if is_out_of_use(head) => {
                 return Err(fault::candidate_discarded(LossCause::Replaced));
             }
-            SharedRequest::Lock => self.evaluate_lock(around, &request, LockTarget::Candidate),
+            SharedRequest::Lock => self.evaluate_lock(ctx, &request, LockTarget::Candidate),
             SharedRequest::Edit { .. } => {
                 permission?;
-                self.edit_shared(around, request);
+                self.edit_shared(ctx, request);
             }
-            SharedRequest::Validate => self.submit_candidate(around, request, |candidate| {
+            SharedRequest::Validate => self.submit_candidate(ctx, request, |candidate| {
                 let (tree, stated) = (candidate.tree().clone(), candidate.stated().clone());
                 RequestedChange::Validate(ValidatedContent::Tree(tree, stated))
             }),
-            SharedRequest::CopyToRunning => self.submit_candidate(around, request, |candidate| {
+            SharedRequest::CopyToRunning => self.submit_candidate(ctx, request, |candidate| {
                 RequestedChange::Replace(candidate.tree().clone(), candidate.stated().clone())
             }),
             SharedRequest::Commit { parameters, confirms } => {
                 permission?;
-                self.submit_candidate(around, request, |candidate| RequestedChange::Candidate {
+                self.submit_candidate(ctx, request, |candidate| RequestedChange::Candidate {
                     candidate: Box::new(candidate),
                     parameters,
                     confirms,
@@ -224,14 +224,13 @@ impl LeaderRole {
     /// Submits a change of running that is made from the candidate.
     fn submit_candidate(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         request: LeaderRequest,
         change: impl FnOnce(Candidate) -> RequestedChange,
     ) {
-        let head = around.head.deciding();
-        let SharedCandidate { member, candidate, footing, .. } =
-            candidate_for(around, head, &request);
-        let candidate = footing.to_commit(&around.schema, &candidate, request.session());
+        let head = ctx.head.deciding();
+        let SharedCandidate { member, candidate, footing, .. } = candidate_for(ctx, head, &request);
+        let candidate = footing.to_commit(&ctx.schema, &candidate, request.session());
 
         let request = LeaderRequest {
             empties_candidate: !request.test_only && may_change(head, &request).is_ok(),
@@ -239,25 +238,25 @@ impl LeaderRole {
             content: RequestContent::of(change(candidate)),
             ..request
         };
-        self.submit(around, request);
+        self.submit(ctx, request);
     }
 
     /// Proposes the end of the changes, if there are any.
-    pub(super) fn propose_discard(&mut self, around: &mut Surroundings, request: &LeaderRequest) {
+    pub(super) fn propose_discard(&mut self, ctx: &mut AgentContext, request: &LeaderRequest) {
         let is_empty = |head: &State| {
-            head.candidate.is_none() && around.losses.logged_in(head) == LostEdits::None
+            head.candidate.is_none() && ctx.losses.logged_in(head) == LostEdits::None
         };
-        if around.head.state().is_some_and(is_empty) {
-            return self.unchanged(around, request.txid());
+        if ctx.head.state().is_some_and(is_empty) {
+            return self.unchanged(ctx, request.txid());
         }
 
         let body = Body::Candidate { request: request.head.clone(), step: None };
-        self.propose_asked(around, request, body);
+        self.propose_asked(ctx, request, body);
     }
 
     /// Empties the candidate if it keeps too much of an old revision in memory (Q7).
-    fn limit_old_base(&mut self, around: &mut Surroundings) {
-        let Some(head) = around.head.state() else { return };
+    fn limit_old_base(&mut self, ctx: &mut AgentContext) {
+        let Some(head) = ctx.head.state() else { return };
         let turns = self.candidate_turns();
         let Some(SharedCandidate { member, candidate, footing, .. }) = head.candidate.as_deref()
         else {
@@ -266,12 +265,12 @@ impl LeaderRole {
         };
 
         let watched = WatchedCandidate { member, candidate, footing };
-        let may_evict = head.level >= ONE_CANDIDATE && around.rules.hold(Rule::OldBaseIsEvicted);
-        if !may_evict || !turns.old_base.is_exceeded(around, head, watched) {
+        let may_evict = head.level >= ONE_CANDIDATE && ctx.rules.hold(Rule::OldBaseIsEvicted);
+        if !may_evict || !turns.old_base.is_exceeded(ctx, head, watched) {
             return;
         }
 
-        match propose_update(around, CandidateUpdate::Evict) {
+        match propose_update(ctx, CandidateUpdate::Evict) {
             Ok(()) => logging::warn!(
                 "discarded the changes in the candidate to free memory: running has changed too \
                  much since their first edit"

@@ -8,7 +8,7 @@ use crate::agent::evaluation::{CandidateEdit, Outcome, Subject};
 use crate::agent::fault;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::candidate::{candidate_for, is_out_of_use, may_change};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::views::Views;
 use crate::level::ONE_CANDIDATE;
 use crate::replication::candidate::{CandidateUpdate, SharedCandidate, SharedRequest};
@@ -56,12 +56,12 @@ impl EditStart {
 /// # Errors
 /// The edit would change the node-local data of another member than its origin (Q5).
 fn candidate_to_edit(
-    around: &Surroundings,
+    ctx: &AgentContext,
     request: &LeaderRequest,
     edit: &Edit,
 ) -> Result<SharedCandidate, RequestError> {
-    let head = around.head.deciding();
-    let local = head.running.layout().and_then(|layout| layout.local_part_of(&around.schema, edit));
+    let head = ctx.head.deciding();
+    let local = head.running.layout().and_then(|layout| layout.local_part_of(&ctx.schema, edit));
 
     // Below this level, a move to another view logs all edits again.
     let may_stay = head.level < ONE_CANDIDATE && local.is_none() && !request.test_only;
@@ -69,9 +69,9 @@ fn candidate_to_edit(
         return Ok(shared.clone());
     }
 
-    let shared = candidate_for(around, head, request);
+    let shared = candidate_for(ctx, head, request);
     let is_foreign = shared.member != request.member(head);
-    match local.filter(|_| is_foreign && around.rules.hold(Rule::EditStaysLocal)) {
+    match local.filter(|_| is_foreign && ctx.rules.hold(Rule::EditStaysLocal)) {
         Some(path) => Err(fault::other_local_changes(&shared.member, &path)),
         None => Ok(shared),
     }
@@ -102,11 +102,11 @@ fn earlier_candidate(
 /// # Errors
 /// A member lacks the memory or the disk space for it.
 fn entry_for(
-    around: &mut Surroundings,
+    ctx: &mut AgentContext,
     request: &LeaderRequest,
     edited: SharedCandidate,
 ) -> Result<Option<Body>, RequestError> {
-    let head = around.head.deciding();
+    let head = ctx.head.deciding();
     let earlier = earlier_candidate(head, request, &edited);
 
     // Without the lock, nothing shows that a candidate without changes is still in use.
@@ -119,21 +119,21 @@ fn entry_for(
     }
 
     let form = if head.level >= ONE_CANDIDATE { StatedForm::Difference } else { StatedForm::Tree };
-    let (schema, running) = (&*around.schema, &head.running);
+    let (schema, running) = (&*ctx.schema, &head.running);
     let base = StepBase { schema, running, earlier: earlier.as_ref(), form };
     let step = Box::new(CandidateStep::between(base, &edited));
 
-    check_replicated(around, head, step.weight(base, &edited))
+    check_replicated(ctx, head, step.weight(base, &edited))
         .map_err(|error| fault::not_proposed(&error))?;
-    if edited.candidate.stated_exceeds(smallest_capacity(around, head).0) {
+    if edited.candidate.stated_exceeds(smallest_capacity(ctx, head).0) {
         return Err(NoMemory.into());
     }
     let bytes = u64::try_from(step.bytes()).unwrap_or(u64::MAX);
-    if !around.peers.disks_have(around, |room: Room| bytes < room.change.max(room.removal)) {
+    if !ctx.peers.disks_have(ctx, |room: Room| bytes < room.change.max(room.removal)) {
         return Err(fault::storage_full());
     }
 
-    around.room = around.room.without(step.bytes());
+    ctx.room = ctx.room.without(step.bytes());
     let request = request.head.clone();
     Ok(Some(match form {
         StatedForm::Tree => Body::Candidate { request, step: Some(step) },
@@ -146,18 +146,18 @@ fn entry_for(
 
 impl LeaderRole {
     /// Evaluates an edit of the candidate on the head.
-    pub(super) fn edit_shared(&mut self, around: &mut Surroundings, request: LeaderRequest) {
+    pub(super) fn edit_shared(&mut self, ctx: &mut AgentContext, request: LeaderRequest) {
         let RequestContent::Shared(SharedRequest::Edit { edit, is_tested }) =
             request.content.clone()
         else {
             unreachable!("the caller has matched the content")
         };
-        let shared = match candidate_to_edit(around, &request, &edit) {
+        let shared = match candidate_to_edit(ctx, &request, &edit) {
             Ok(shared) => shared,
-            Err(error) => return self.abort(around, request.txid(), vec![error]),
+            Err(error) => return self.abort(ctx, request.txid(), vec![error]),
         };
 
-        let head = around.context.head.deciding();
+        let head = ctx.core.head.deciding();
         let turns = self.candidate_turns();
         turns.edit_start = EditStart {
             member: shared.member.clone(),
@@ -169,21 +169,21 @@ impl LeaderRole {
         let mut candidate = Box::new(shared.shown(request.session()).clone());
         candidate.index.clone_from(&turns.index);
         let subject = Subject::Candidate(CandidateEdit {
-            bytes_max: smallest_capacity(around, head).0,
-            unconfirmed_bytes_max: limit_on_unconfirmed_base(around, head, &candidate),
+            bytes_max: smallest_capacity(ctx, head).0,
+            unconfirmed_bytes_max: limit_on_unconfirmed_base(ctx, head, &candidate),
             candidate,
             edit,
             is_tested,
         });
         let views = Views::of(head, &shared.member);
-        let mut evaluation = around.evaluation_on(head.revision, views, subject);
-        evaluation.requester = around.rights.requester(&request.identity);
+        let mut evaluation = ctx.evaluation_on(head.revision, views, subject);
+        evaluation.requester = ctx.rights.requester(&request.identity);
 
-        match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
-            Ok(outcome) => self.shared_was_edited(around, &request, outcome),
+        match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
+            Ok(outcome) => self.shared_was_edited(ctx, &request, outcome),
             Err(Stopped) => {
                 let purpose = LeaderPurpose::Shared(Box::new(request));
-                self.evaluate_request_beside(around, purpose, evaluation);
+                self.evaluate_request_beside(ctx, purpose, evaluation);
             }
         }
     }
@@ -191,35 +191,35 @@ impl LeaderRole {
     /// Proposes the result of an edit.
     pub(super) fn shared_was_edited(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         request: &LeaderRequest,
         outcome: Outcome,
     ) {
         // A leader that was quarantined during the evaluation has no head.
-        let Some(head) = around.context.head.state() else { return };
+        let Some(head) = ctx.core.head.state() else { return };
         let txid = request.txid();
 
         // The session may have lost its lock during a long evaluation, and the earlier edits with it.
         if let Err(error) = may_change(head, request) {
-            return self.abort(around, txid, vec![error]);
+            return self.abort(ctx, txid, vec![error]);
         }
         if is_out_of_use(head) {
-            return self.abort(around, txid, vec![fault::candidate_discarded(LossCause::Replaced)]);
+            return self.abort(ctx, txid, vec![fault::candidate_discarded(LossCause::Replaced)]);
         }
         if self.candidate_turns().edit_start.is_outdated(head) {
-            return self.edit_shared(around, request.clone());
+            return self.edit_shared(ctx, request.clone());
         }
 
         match outcome {
-            Outcome::Errors(errors) => self.abort(around, txid, errors),
+            Outcome::Errors(errors) => self.abort(ctx, txid, errors),
             Outcome::Candidate(candidate, rights) => {
-                let bytes_max = around.parameters.memory.rights();
-                around.context.rights.keep(&request.identity, rights.as_ref(), bytes_max);
+                let bytes_max = ctx.parameters.memory.rights();
+                ctx.core.rights.keep(&request.identity, rights.as_ref(), bytes_max);
 
                 if request.test_only || rights.is_some_and(|rights| rights.are_read_only()) {
-                    self.unchanged(around, txid);
+                    self.unchanged(ctx, txid);
                 } else {
-                    self.propose_edit(around, request, *candidate);
+                    self.propose_edit(ctx, request, *candidate);
                 }
             }
             Outcome::Change(_)
@@ -233,23 +233,23 @@ impl LeaderRole {
 
     fn propose_edit(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         request: &LeaderRequest,
         mut candidate: Candidate,
     ) {
         let index = candidate.index.take();
         let edited =
             SharedCandidate::new(self.candidate_turns().edit_start.member.clone(), candidate);
-        match entry_for(around, request, edited) {
-            Ok(Some(body)) => self.propose_asked(around, request, body),
-            Ok(None) => self.propose_discard(around, request),
-            Err(error) => return self.abort(around, request.txid(), vec![error]),
+        match entry_for(ctx, request, edited) {
+            Ok(Some(body)) => self.propose_asked(ctx, request, body),
+            Ok(None) => self.propose_discard(ctx, request),
+            Err(error) => return self.abort(ctx, request.txid(), vec![error]),
         }
 
         // The head has built the edit again from its entry, and the index must not keep the first copy.
-        let logged = around.head.state().and_then(|head| head.candidate.as_deref());
+        let logged = ctx.head.state().and_then(|head| head.candidate.as_deref());
         let update = |(index, shared): (Index, &SharedCandidate)| {
-            index.at(&around.schema, shared.candidate.tree())
+            index.at(&ctx.schema, shared.candidate.tree())
         };
         self.candidate_turns().index = index.zip(logged).map(update);
     }

@@ -6,7 +6,7 @@ use crate::agent::fault;
 use crate::agent::leader::partial;
 use crate::agent::leader::proposals::to_decide_on;
 use crate::agent::status::{lock_holder, pending_commit};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::replication::confirmed::{ConfirmedStep, NotYours, cancel_step, commit_step};
 use crate::replication::entry::Author;
 use crate::replication::message::Room;
@@ -21,47 +21,47 @@ use quorate_model::management::member_changes::check_idle_rollback;
 
 /// Checks that a change may be made now. Returns its effect on a confirmed commit.
 pub(super) fn check_change(
-    around: &Surroundings,
+    ctx: &AgentContext,
     asked: &LeaderRequest,
     change: &RequestedChange,
 ) -> Result<Option<ConfirmedStep>, Vec<RequestError>> {
-    all_members_are_connected(around).map_err(|error| vec![error])?;
-    let head = to_decide_on(around).ok_or_else(|| vec![fault::no_leader()])?;
-    check_conditions(around, head, asked).map_err(|error| vec![error])?;
-    admit(head, asked, change, around.rules)
+    all_members_are_connected(ctx).map_err(|error| vec![error])?;
+    let head = to_decide_on(ctx).ok_or_else(|| vec![fault::no_leader()])?;
+    check_conditions(ctx, head, asked).map_err(|error| vec![error])?;
+    admit(head, asked, change, ctx.rules)
 }
 
 /// Checks the conditions on which a change depends (PROTOCOL L17).
 pub(super) fn check_conditions(
-    around: &Surroundings,
+    ctx: &AgentContext,
     head: &State,
     asked: &LeaderRequest,
 ) -> Result<(), RequestError> {
-    if asked.conditions.is_empty() || !around.rules.hold(Rule::ConditionsHold) {
+    if asked.conditions.is_empty() || !ctx.rules.hold(Rule::ConditionsHold) {
         return Ok(());
     }
 
-    check_etags(&around.schema, &around.versions_of(head), &asked.conditions.etags)?;
+    check_etags(&ctx.schema, &ctx.versions_of(head), &asked.conditions.etags)?;
     let member = asked.view.as_deref().unwrap_or_else(|| head.name_of(asked.txid().incarnation));
-    check_contents(&around.schema, &head.running.view(member), &asked.conditions.contents)
+    check_contents(&ctx.schema, &head.running.view(member), &asked.conditions.contents)
 }
 
 /// Checks that a change leaves the partial locks of others alone. A `<validate>` changes nothing.
 pub(super) fn check_partial_locks(
-    around: &Surroundings,
+    ctx: &AgentContext,
     asked: &LeaderRequest,
     change: &Evaluated,
 ) -> Result<(), RequestError> {
     let is_validation = matches!(asked.content.change(), Some(RequestedChange::Validate(_)));
-    let head = to_decide_on(around)
-        .filter(|_| !is_validation && around.rules.hold(Rule::PartialLocksHold));
-    head.map_or(Ok(()), |head| partial::check_change(&around.schema, head, asked, change))
+    let head =
+        to_decide_on(ctx).filter(|_| !is_validation && ctx.rules.hold(Rule::PartialLocksHold));
+    head.map_or(Ok(()), |head| partial::check_change(&ctx.schema, head, asked, change))
 }
 
 /// Returns whether the disks have space for an evaluated change. A change that only ends a
 /// confirmed commit is made even if there is no space, and a test needs none.
 pub(super) fn has_space_for(
-    around: &Surroundings,
+    ctx: &AgentContext,
     asked: &LeaderRequest,
     evaluated: &Evaluated,
     step: Option<&ConfirmedStep>,
@@ -72,12 +72,12 @@ pub(super) fn has_space_for(
     let Difference { bytes, only_removes, .. } = &evaluated.difference;
     let bytes = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
     let is_enough = |room: Room| bytes < room.change || *only_removes && bytes < room.removal;
-    ends || asked.test_only || around.peers.disks_have(around, is_enough)
+    ends || asked.test_only || ctx.peers.disks_have(ctx, is_enough)
 }
 
 /// Checks that ok is a true answer to a change without an effect.
 pub(super) fn check_unchanged(
-    around: &Surroundings,
+    ctx: &AgentContext,
     head: &State,
     asked: &LeaderRequest,
 ) -> Result<(), RequestError> {
@@ -85,35 +85,34 @@ pub(super) fn check_unchanged(
         // Without node-local data, the view is the whole revision.
         && head.running.layout().is_some()
         && let Some(recall) = head.recall(*revision)
-        && let Ok(Ok(earlier)) = recall.compute(&around.schema, &Steps::only(u64::MAX))
+        && let Ok(Ok(earlier)) = recall.compute(&ctx.schema, &Steps::only(u64::MAX))
     {
         let member = asked.member(head);
-        return check_idle_rollback(&around.schema, revision.0, &earlier, &head.running, member);
+        return check_idle_rollback(&ctx.schema, revision.0, &earlier, &head.running, member);
     }
     Ok(())
 }
 
 /// Checks the condition of the policy `fully-synchronous`: every member is connected and has
 /// not diverged.
-fn all_members_are_connected(around: &Surroundings) -> Result<(), RequestError> {
-    let Some(head) = around.head.state() else { return Ok(()) };
+fn all_members_are_connected(ctx: &AgentContext) -> Result<(), RequestError> {
+    let Some(head) = ctx.head.state() else { return Ok(()) };
     if head.policy != Policy::FullySynchronous {
         return Ok(());
     }
 
-    absent_member(around, head)
-        .map_or(Ok(()), |member| Err(fault::member_unreachable(&member.name)))
+    absent_member(ctx, head).map_or(Ok(()), |member| Err(fault::member_unreachable(&member.name)))
 }
 
 /// Returns a member that is not connected, or has diverged.
-pub(super) fn absent_member<'a>(around: &Surroundings, head: &'a State) -> Option<&'a Member> {
-    let own = around.parameters.incarnation;
+pub(super) fn absent_member<'a>(ctx: &AgentContext, head: &'a State) -> Option<&'a Member> {
+    let own = ctx.parameters.incarnation;
     head.members.iter().find(|member| {
         // The connection to a fenced card may not have timed out yet.
-        let is_fenced = !member.up && around.pair.partner_in_pair(around).is_some();
+        let is_fenced = !member.up && ctx.pair.partner_in_pair(ctx).is_some();
         member.incarnation != own
-            && (!around.peers.contact_is_fresh(member.incarnation)
-                || around.peers.has_diverged(member.incarnation)
+            && (!ctx.peers.contact_is_fresh(member.incarnation)
+                || ctx.peers.has_diverged(member.incarnation)
                 || is_fenced)
     })
 }

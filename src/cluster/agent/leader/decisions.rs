@@ -17,7 +17,7 @@ use crate::agent::leader::queue::WaitingRequest;
 use crate::agent::leader::subjects::view_at;
 use crate::agent::notice::Notice;
 use crate::agent::read_index::{QuestionPurpose, ReadIndex};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{ACK_TIMEOUT_MS, LEASE_MS, RAFT_LARGE_BYTES, TX_QUEUE_MAX};
 use crate::logging;
 use crate::replication::message::{Control, PeerMessage, TxRequest};
@@ -105,69 +105,67 @@ impl LeaderRole {
     /// names another one.
     pub(in crate::agent) fn take_request(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Incarnation,
         request: TxRequest,
         view: Option<SmolStr>,
     ) {
         let txid = request.head.txid;
         let is_for_this_term =
-            request.to_term == around.node.term() || !around.rules.hold(Rule::ToOneTerm);
+            request.to_term == ctx.node.term() || !ctx.rules.hold(Rule::ToOneTerm);
         if !is_for_this_term || txid.incarnation != from {
             return;
         }
-        if around.head.state().is_none() {
+        if ctx.head.state().is_none() {
             // Without a head, this node does not lead, or has not applied the first entry of its
             // term yet.
             let is_copy = self.decisions.early.iter().any(|(_, early, _)| early.head.txid == txid);
-            if around.node.is_leader() && !is_copy && self.decisions.early.len() < TX_QUEUE_MAX {
+            if ctx.node.is_leader() && !is_copy && self.decisions.early.len() < TX_QUEUE_MAX {
                 self.decisions.early.push((from, request, view));
             }
             return;
         }
-        if self.is_working_on(around, txid) {
+        if self.is_working_on(ctx, txid) {
             // Do not decode a copy: that takes time if the request is long.
             return;
         }
         if let Some(Known::Concluded(conclusion)) = self.decisions.known.get(&txid) {
             let conclusion = conclusion.clone();
-            return self.deliver(around, txid, conclusion);
+            return self.deliver(ctx, txid, conclusion);
         }
-        let (asked, body) = LeaderRequest::from_wire(around.now, &around.head, request, view);
-        let base = match asked.test_only && !around.rules.hold(Rule::ValidatesOnBase) {
-            true => Some(around.head.deciding().revision),
+        let (asked, body) = LeaderRequest::from_wire(ctx.now, &ctx.head, request, view);
+        let base = match asked.test_only && !ctx.rules.hold(Rule::ValidatesOnBase) {
+            true => Some(ctx.head.deciding().revision),
             false => body.base(),
         };
-        let base = base.and_then(|base| view_at(around, base, &asked, Rule::ConflictsInOwnView));
+        let base = base.and_then(|base| view_at(ctx, base, &asked, Rule::ConflictsInOwnView));
         let conflicts = body.candidate().is_some_and(|change| change.conflicts);
         if body.encoded_bytes() >= RAFT_LARGE_BYTES {
             self.decisions.known.insert(txid, Known::Working);
             return self.read_request_beside(
-                around,
+                ctx,
                 ForwardedRequest { asked, conflicts },
                 body,
                 base,
             );
         }
-        let content = read_body(body, base, &around.schema, around.state.running.shared.seed);
-        self.take_content(around, ForwardedRequest { asked, conflicts }, content);
+        let content = read_body(body, base, &ctx.schema, ctx.state.running.shared.seed);
+        self.take_content(ctx, ForwardedRequest { asked, conflicts }, content);
     }
 
     /// Handles the content of a request from another member.
     pub(super) fn take_content(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         ForwardedRequest { asked, conflicts }: ForwardedRequest,
         content: Result<Option<RequestContent>, String>,
     ) {
         let txid = asked.txid();
         match content {
-            Ok(Some(content)) => self.lead(around, LeaderRequest { content, ..asked }),
+            Ok(Some(content)) => self.lead(ctx, LeaderRequest { content, ..asked }),
             Ok(None) | Err(_)
-                if self.decisions.known.contains_key(&txid) || around.head.has_outcome(txid) => {}
-            Ok(None) if conflicts => {
-                self.abort(around, txid, vec![fault::conflict_with_forgotten()])
-            }
+                if self.decisions.known.contains_key(&txid) || ctx.head.has_outcome(txid) => {}
+            Ok(None) if conflicts => self.abort(ctx, txid, vec![fault::conflict_with_forgotten()]),
             // This node does not know the base revision of the candidate yet, or does not keep it
             // any more. The origin sends the candidate again, on a newer revision.
             Ok(None) => {
@@ -180,29 +178,29 @@ impl LeaderRole {
                     "rejected a forwarded change: it was made on other data"
                 );
                 let message = format!("the change does not fit the data of the leader: {reason}");
-                self.abort(around, txid, vec![fault::operation_failed(message)]);
+                self.abort(ctx, txid, vec![fault::operation_failed(message)]);
             }
         }
     }
 
-    fn is_working_on(&self, around: &Surroundings, txid: TxId) -> bool {
+    fn is_working_on(&self, ctx: &AgentContext, txid: TxId) -> bool {
         matches!(self.decisions.known.get(&txid), Some(Known::Working))
-            && around.rules.hold(Rule::RequestsKnown)
+            && ctx.rules.hold(Rule::RequestsKnown)
     }
 
     /// Handles the requests that arrived before the first entry of this term was applied.
-    pub(in crate::agent) fn take_early_requests(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn take_early_requests(&mut self, ctx: &mut AgentContext) {
         for (from, request, view) in std::mem::take(&mut self.decisions.early) {
-            self.take_request(around, from, request, view);
+            self.take_request(ctx, from, request, view);
         }
     }
 
     /// Evaluates a request, unless the leader knows it already (PROTOCOL L2).
-    pub(in crate::agent) fn lead(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
-        let Some(head) = around.context.head.state() else { return };
-        let Some(asked) = around.context.switchover.let_pass(asked) else { return };
+    pub(in crate::agent) fn lead(&mut self, ctx: &mut AgentContext, asked: LeaderRequest) {
+        let Some(head) = ctx.core.head.state() else { return };
+        let Some(asked) = ctx.core.switchover.let_pass(asked) else { return };
         let txid = asked.txid();
-        if self.is_working_on(around, txid) {
+        if self.is_working_on(ctx, txid) {
             return;
         }
         if head.outcomes.contains_key(&txid) || head.applied_requests.contains(&txid) {
@@ -219,23 +217,23 @@ impl LeaderRole {
         let closed =
             member.is_none_or(|member| member.boot.counter != txid.boot || txid.seq < member.floor);
         if closed && !begins {
-            return self.conclude(around, txid, Conclusion::Abort(vec![fault::expired(txid)]));
+            return self.conclude(ctx, txid, Conclusion::Abort(vec![fault::expired(txid)]));
         }
         self.forget_below(txid, asked.head.low);
         self.decisions.known.insert(txid, Known::Working);
         match &asked.content {
             RequestContent::SessionEnd(session) => {
                 let session = *session;
-                self.drop_undecided(around, session);
-                self.evaluate_session_end(around, asked, session);
+                self.drop_undecided(ctx, session);
+                self.evaluate_session_end(ctx, asked, session);
             }
-            RequestContent::Control(_) => self.evaluate_control(around, asked),
+            RequestContent::Control(_) => self.evaluate_control(ctx, asked),
             RequestContent::Change(_) | RequestContent::Lock(_) | RequestContent::Unlock(_) => {
-                self.submit(around, asked)
+                self.submit(ctx, asked)
             }
             RequestContent::Shared(_) => {
                 if !self.decisions.shared.add(asked) {
-                    self.abort(around, txid, vec![fault::queue_full()]);
+                    self.abort(ctx, txid, vec![fault::queue_full()]);
                 }
             }
             RequestContent::Logged => {}
@@ -244,44 +242,44 @@ impl LeaderRole {
 
     /// Ends a request without a log entry. The conclusion is sent when nothing that it depends on
     /// can be lost any more.
-    fn conclude(&mut self, around: &mut Surroundings, txid: TxId, conclusion: Conclusion) {
+    fn conclude(&mut self, ctx: &mut AgentContext, txid: TxId, conclusion: Conclusion) {
         let question = self.decisions.asked_ahead.remove(&txid);
-        let seen = around.head.last_index();
-        let proven = around.rules.hold(Rule::ProvenConclusions);
-        if (around.peers.alone || !proven) && seen.is_none() {
-            return self.deliver(around, txid, conclusion);
+        let seen = ctx.head.last_index();
+        let proven = ctx.rules.hold(Rule::ProvenConclusions);
+        if (ctx.peers.alone || !proven) && seen.is_none() {
+            return self.deliver(ctx, txid, conclusion);
         }
-        let after = seen.unwrap_or(around.applied);
+        let after = seen.unwrap_or(ctx.applied);
         let barrier = Barrier { txid, conclusion, after };
         let Some(question) = question else { return self.decisions.barriers.add_request(barrier) };
 
         self.decisions.barriers.add_asked_ahead(question, barrier);
-        self.release_barriers(around);
+        self.release_barriers(ctx);
     }
 
     /// Ends a request with errors. This leader does not write it to the log.
     pub(in crate::agent) fn abort(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         txid: TxId,
         errors: Vec<RequestError>,
     ) {
-        self.conclude(around, txid, Conclusion::Abort(errors));
+        self.conclude(ctx, txid, Conclusion::Abort(errors));
     }
 
     /// Ends a request that changes nothing. The client gets ok when the data that the request was
     /// compared with are durable (PROTOCOL F5).
-    pub(in crate::agent) fn unchanged(&mut self, around: &mut Surroundings, txid: TxId) {
-        let index = around.head.last_index().unwrap_or(around.applied);
-        self.conclude(around, txid, Conclusion::Unchanged(index));
+    pub(in crate::agent) fn unchanged(&mut self, ctx: &mut AgentContext, txid: TxId) {
+        let index = ctx.head.last_index().unwrap_or(ctx.applied);
+        self.conclude(ctx, txid, Conclusion::Unchanged(index));
     }
 
-    fn deliver(&mut self, around: &mut Surroundings, txid: TxId, conclusion: Conclusion) {
-        let term = around.node.term();
-        let own = txid.incarnation == around.parameters.incarnation;
+    fn deliver(&mut self, ctx: &mut AgentContext, txid: TxId, conclusion: Conclusion) {
+        let term = ctx.node.term();
+        let own = txid.incarnation == ctx.parameters.incarnation;
         if own {
             self.decisions.known.remove(&txid);
-            return around.notices.push(Notice::Concluded { txid, term, conclusion });
+            return ctx.notices.push(Notice::Concluded { txid, term, conclusion });
         }
         let message = match &conclusion {
             Conclusion::Abort(errors) => {
@@ -292,111 +290,110 @@ impl LeaderRole {
             }
         };
         self.decisions.known.insert(txid, Known::Concluded(conclusion));
-        around.effects.sends.push(ToPeer { to: txid.incarnation, message });
+        ctx.effects.sends.push(ToPeer { to: txid.incarnation, message });
     }
 
     /// Asks for the read index that waiting conclusions need.
-    pub(in crate::agent) fn ask_for_conclusions(&mut self, around: &mut Surroundings) {
-        if around.head.state().is_none() || around.peers.alone {
+    pub(in crate::agent) fn ask_for_conclusions(&mut self, ctx: &mut AgentContext) {
+        if ctx.head.state().is_none() || ctx.peers.alone {
             return;
         }
 
-        let Some(question) = self.decisions.barriers.question(around.now.monotonic) else { return };
-        if around.ask_read_index(QuestionPurpose::Conclusions, question) {
-            self.decisions.barriers.asked(around.now.monotonic, question);
+        let Some(question) = self.decisions.barriers.question(ctx.now.monotonic) else { return };
+        if ctx.ask_read_index(QuestionPurpose::Conclusions, question) {
+            self.decisions.barriers.asked(ctx.now.monotonic, question);
         } else {
             self.decisions.barriers.leader_changed();
         }
     }
 
     /// Handles a read index, which proves that this node still led at the time of its question.
-    pub(in crate::agent) fn leadership_proven(&mut self, around: &Surroundings, context: &[u8]) {
-        if around.head.state().is_some()
-            && let Some(question) = around.question_in(QuestionPurpose::Conclusions, context)
+    pub(in crate::agent) fn leadership_proven(&mut self, ctx: &AgentContext, context: &[u8]) {
+        if ctx.head.state().is_some()
+            && let Some(question) = ctx.question_in(QuestionPurpose::Conclusions, context)
         {
             self.decisions.barriers.received(question);
         }
     }
 
     /// Sends the conclusions that depend on nothing that can be lost any more, in their order.
-    pub(in crate::agent) fn release_barriers(&mut self, around: &mut Surroundings) {
-        if around.peers.alone {
+    pub(in crate::agent) fn release_barriers(&mut self, ctx: &mut AgentContext) {
+        if ctx.peers.alone {
             self.decisions.barriers.received_all();
         }
-        let applied = around.applied;
+        let applied = ctx.applied;
         while let Some(barrier) = self.decisions.barriers.advance(|first| first.after <= applied) {
-            self.deliver(around, barrier.txid, barrier.conclusion);
+            self.deliver(ctx, barrier.txid, barrier.conclusion);
         }
     }
 
     /// Waits until the members have applied a commit, and then reports this to its origin (PROTOCOL
     /// ACK).
-    pub(in crate::agent) fn wait_for_members(&mut self, around: &mut Surroundings, ack: Ack) {
+    pub(in crate::agent) fn wait_for_members(&mut self, ctx: &mut AgentContext, ack: Ack) {
         self.decisions.acks.insert(ack);
-        self.look_after_acks(around);
+        self.look_after_acks(ctx);
     }
 
     /// Does the same for a change of another member that was just committed, before that member asks.
     /// So its client saves a round trip.
     pub(in crate::agent) fn anticipate_wait(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         txid: TxId,
         index: LogIndex,
     ) {
-        let is_awaited = around.state.policy != Policy::Majority;
-        let is_forwarded = txid.incarnation != around.parameters.incarnation;
-        if is_awaited && is_forwarded && around.leading_term().is_some() {
-            let until = around.now.monotonic.plus_ms(ACK_TIMEOUT_MS);
-            self.wait_for_members(around, Ack { txid, index, until });
+        let is_awaited = ctx.state.policy != Policy::Majority;
+        let is_forwarded = txid.incarnation != ctx.parameters.incarnation;
+        if is_awaited && is_forwarded && ctx.leading_term().is_some() {
+            let until = ctx.now.monotonic.plus_ms(ACK_TIMEOUT_MS);
+            self.wait_for_members(ctx, Ack { txid, index, until });
         }
     }
 
     /// Reports each commit that all members have applied, as far as the policy waits for them.
-    pub(in crate::agent) fn look_after_acks(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn look_after_acks(&mut self, ctx: &mut AgentContext) {
         // Before the first entry of the term is applied, this leader does not know which members
         // may answer reads.
-        if self.decisions.acks.is_empty() || around.leading_term().is_none() {
+        if self.decisions.acks.is_empty() || ctx.leading_term().is_none() {
             return;
         }
         while let Some(ack) = self.decisions.acks.first().copied()
-            && around.peers.awaited_for(around, ack).next().is_none()
+            && ctx.peers.awaited_for(ctx, ack).next().is_none()
         {
-            self.acknowledge(around, ack);
+            self.acknowledge(ctx, ack);
         }
     }
 
     /// Reports the commits whose waiting time is over, with the members that have not applied them.
-    pub(in crate::agent) fn look_after_late_acks(&mut self, around: &mut Surroundings) {
-        let now = around.now.monotonic;
-        if around.leading_term().is_none() {
+    pub(in crate::agent) fn look_after_late_acks(&mut self, ctx: &mut AgentContext) {
+        let now = ctx.now.monotonic;
+        if ctx.leading_term().is_none() {
             return;
         }
         let is_late = |ack: &&Ack| ack.until <= now;
         while let Some(ack) = self.decisions.acks.iter().find(is_late).copied() {
-            self.acknowledge(around, ack);
+            self.acknowledge(ctx, ack);
         }
     }
 
-    fn acknowledge(&mut self, around: &mut Surroundings, ack: Ack) {
+    fn acknowledge(&mut self, ctx: &mut AgentContext, ack: Ack) {
         self.decisions.acks.remove(&ack);
         let txid = ack.txid;
-        let missing = around.peers.awaited_for(around, ack).collect();
+        let missing = ctx.peers.awaited_for(ctx, ack).collect();
         let to = txid.incarnation;
-        if to == around.parameters.incarnation {
-            around.notices.push(Notice::Acknowledged { txid, missing });
+        if to == ctx.parameters.incarnation {
+            ctx.notices.push(Notice::Acknowledged { txid, missing });
         } else {
             let message = PeerMessage::AckDone { txid, missing };
-            around.effects.sends.push(ToPeer { to, message });
+            ctx.effects.sends.push(ToPeer { to, message });
         }
     }
 
     /// Discards the decisions of this term, because this node has lost leadership and the next
     /// leader decides the requests. What this member has prepared is released when the first entry
     /// of that leader is applied.
-    pub(in crate::agent) fn end_term(&mut self, around: &mut Surroundings) {
-        self.votes
-            .stop_evaluations(around, |purpose| matches!(purpose, EvaluationPurpose::Leader(_)));
+    pub(in crate::agent) fn end_term(&mut self, ctx: &mut AgentContext) {
+        self.votes.stop_evaluations(ctx, |purpose| matches!(purpose, EvaluationPurpose::Leader(_)));
         self.decisions = Decisions::default();
         self.votes.end_term();
     }

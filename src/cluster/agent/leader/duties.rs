@@ -6,7 +6,7 @@ use crate::agent::leader::level_raise::raise_stored_level;
 use crate::agent::leader::proposals::propose;
 use crate::agent::leader::subjects::undone;
 use crate::agent::leader::transactions::decide;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::START_WAIT_MS;
 use crate::logging;
 use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
@@ -17,14 +17,14 @@ use quorate_model::base::time::{Now, Timestamp};
 
 impl LeaderRole {
     /// Carries out the duties that are due (PROTOCOL L8).
-    pub(in crate::agent) fn duties(&mut self, around: &mut Surroundings) {
-        raise_stored_level(around);
-        roll_back_when_due(around);
-        self.take_confirmations(around);
-        self.adopt_marks(around);
-        for (incarnation, boot) in around.peers.lost_members(around) {
-            let body = Body::NodeDown { incarnation, boot, at: around.now.wall };
-            match propose(around, body) {
+    pub(in crate::agent) fn duties(&mut self, ctx: &mut AgentContext) {
+        raise_stored_level(ctx);
+        roll_back_when_due(ctx);
+        self.take_confirmations(ctx);
+        self.adopt_marks(ctx);
+        for (incarnation, boot) in ctx.peers.lost_members(ctx) {
+            let body = Body::NodeDown { incarnation, boot, at: ctx.now.wall };
+            match propose(ctx, body) {
                 Ok(_) => logging::warn!(
                     member = incarnation.0,
                     "no contact with a member, releasing the locks of its sessions and undoing \
@@ -34,90 +34,90 @@ impl LeaderRole {
                 Err(error) => logging::debug!(%error, "did not propose the loss of a member"),
             }
         }
-        self.look_after_partner(around);
-        self.look_after_votes(around);
-        self.stuck.look(around);
+        self.look_after_partner(ctx);
+        self.look_after_votes(ctx);
+        self.stuck.look(ctx);
     }
 
     /// Evaluates the commits that wait for the age of the confirmed commit, if it is known now.
-    fn take_confirmations(&mut self, around: &mut Surroundings) {
-        if self.decisions.confirmations.is_empty() || !judge_confirmed(around) {
+    fn take_confirmations(&mut self, ctx: &mut AgentContext) {
+        if self.decisions.confirmations.is_empty() || !judge_confirmed(ctx) {
             return;
         }
         for asked in std::mem::take(&mut self.decisions.confirmations) {
-            self.submit(around, asked);
+            self.submit(ctx, asked);
         }
     }
 }
 
 /// Returns the time at which the pending confirmed commit times out, if this node is the
 /// leader.
-pub(in crate::agent) fn rollback_due(around: &Surroundings, now: Now) -> Option<Timestamp> {
-    if around.node.transferring_to().is_some() {
+pub(in crate::agent) fn rollback_due(ctx: &AgentContext, now: Now) -> Option<Timestamp> {
+    if ctx.node.transferring_to().is_some() {
         return None;
     }
     // If this node has just applied the commit, only others may know its age.
-    let pending = around.head.state()?.confirmed.as_ref()?;
+    let pending = ctx.head.state()?.confirmed.as_ref()?;
     let timeout_ms = u64::from(pending.timeout_s).saturating_mul(1000);
-    let age_ms = around.peers.age_of_confirmed(around, now, pending.generation);
+    let age_ms = ctx.peers.age_of_confirmed(ctx, now, pending.generation);
     Some(now.monotonic.plus_ms(timeout_ms.saturating_sub(age_ms)))
 }
 
 /// Returns whether the age of the confirmed commit is lost: no member that has counted it is
 /// left, or this leader has no contact with any of them (PROTOCOL F29).
-fn nobody_knows_its_age(around: &Surroundings) -> bool {
-    let Some(pending) = around.head.state().and_then(|head| head.confirmed.as_ref()) else {
+fn nobody_knows_its_age(ctx: &AgentContext) -> bool {
+    let Some(pending) = ctx.head.state().and_then(|head| head.confirmed.as_ref()) else {
         return false;
     };
-    let own = (around.parameters.incarnation, around.parameters.boot.counter);
+    let own = (ctx.parameters.incarnation, ctx.parameters.boot.counter);
     let is_heard = |(member, _): &(Incarnation, u64)| {
-        around.peers.heard_at(*member).is_some_and(|at| at > around.head.since())
+        ctx.peers.heard_at(*member).is_some_and(|at| at > ctx.head.since())
     };
     let silent = !pending.alive.iter().any(|alive| *alive == own || is_heard(alive));
-    let waited = around.now.monotonic.ms_since(around.head.since()) >= START_WAIT_MS;
+    let waited = ctx.now.monotonic.ms_since(ctx.head.since()) >= START_WAIT_MS;
     pending.alive.is_empty() || silent && waited
 }
 
 /// Rolls the pending confirmed commit back if it has timed out. Returns false if its age is
 /// unknown, because no member that has counted it from the beginning has reported in this term.
 /// Until then, requests that may confirm it have to wait (PROTOCOL U1).
-pub(super) fn judge_confirmed(around: &mut Surroundings) -> bool {
-    if !around.rules.hold(Rule::AgeBeforeRequests) {
+pub(super) fn judge_confirmed(ctx: &mut AgentContext) -> bool {
+    if !ctx.rules.hold(Rule::AgeBeforeRequests) {
         return true;
     }
-    roll_back_when_due(around);
-    let own = (around.parameters.incarnation, around.parameters.boot.counter);
-    around.head.state().and_then(|head| head.confirmed.as_ref()).is_none_or(|pending| {
+    roll_back_when_due(ctx);
+    let own = (ctx.parameters.incarnation, ctx.parameters.boot.counter);
+    ctx.head.state().and_then(|head| head.confirmed.as_ref()).is_none_or(|pending| {
         let knows = |alive: &(Incarnation, u64)| {
-            *alive == own || around.peers.has_reported_age(alive.0, pending.generation)
+            *alive == own || ctx.peers.has_reported_age(alive.0, pending.generation)
         };
         pending.alive.iter().any(knows)
     })
 }
 
-pub(in crate::agent) fn roll_back_when_due(around: &mut Surroundings) {
-    let Some(pending) = around.head.state().and_then(|head| head.confirmed.as_ref()) else {
+pub(in crate::agent) fn roll_back_when_due(ctx: &mut AgentContext) {
+    let Some(pending) = ctx.head.state().and_then(|head| head.confirmed.as_ref()) else {
         return;
     };
     // The commit is an orphan if the boot of its session is over. In all other cases, the entry
     // that ends the session also rolls the commit back (PROTOCOL A5).
     let is_orphan = pending.ends_with(pending.owner)
-        && around.head.state().is_some_and(|head| !head.is_alive(pending.owner));
-    let cause = if nobody_knows_its_age(around) {
+        && ctx.head.state().is_some_and(|head| !head.is_alive(pending.owner));
+    let cause = if nobody_knows_its_age(ctx) {
         RollbackCause::Restart
     } else if is_orphan {
         RollbackCause::SessionEnd
-    } else if rollback_due(around, around.now).is_some_and(|due| around.now.monotonic >= due) {
+    } else if rollback_due(ctx, ctx.now).is_some_and(|due| ctx.now.monotonic >= due) {
         RollbackCause::Timeout
     } else {
         return;
     };
-    roll_back(around, cause);
+    roll_back(ctx, cause);
 }
 
 /// Proposes the rollback of the pending confirmed commit, if there is one.
-pub(super) fn roll_back(around: &mut Surroundings, cause: RollbackCause) {
-    let Some(pending) = around.head.state().and_then(|head| head.confirmed.as_ref()) else {
+pub(super) fn roll_back(ctx: &mut AgentContext, cause: RollbackCause) {
+    let Some(pending) = ctx.head.state().and_then(|head| head.confirmed.as_ref()) else {
         return;
     };
     let step = ConfirmedStep::Rollback { generation: pending.generation, cause };
@@ -132,9 +132,9 @@ pub(super) fn roll_back(around: &mut Surroundings, cause: RollbackCause) {
         RollbackCause::SessionEnd => "rollback: the session of the confirmed commit ended",
     };
     let change = RequestedChange::Rollback(step.clone());
-    let asked = LeaderRequest::of_leader(around, Task::Rollback, comment, change);
-    if let Some(undone) = undone(around) {
+    let asked = LeaderRequest::of_leader(ctx, Task::Rollback, comment, change);
+    if let Some(undone) = undone(ctx) {
         // If the entry cannot be proposed now, the leader tries again later.
-        decide(around, &asked, undone, Some(step), None);
+        decide(ctx, &asked, undone, Some(step), None);
     }
 }

@@ -10,7 +10,7 @@ use crate::agent::evaluation::queue::{EvaluationId, refused_outcome};
 use crate::agent::evaluation::{Evaluation, Outcome, Subject};
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::queue::WaitingRequest;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::replication::message::RequestBody;
 use quorate_model::base::ids::{SessionKey, TxId};
@@ -20,7 +20,7 @@ impl LeaderRole {
     /// Evaluates a request on a thread of its own. Refuses it if too many evaluations wait.
     pub(super) fn evaluate_request_beside(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         purpose: LeaderPurpose,
         evaluation: Evaluation,
     ) {
@@ -31,46 +31,42 @@ impl LeaderRole {
         }
 
         if let Err(EvaluationPurpose::Leader(purpose)) =
-            self.votes.start_evaluation(around, purpose, evaluation)
+            self.votes.start_evaluation(ctx, purpose, evaluation)
         {
-            self.use_result(around, purpose, refused_outcome());
+            self.use_result(ctx, purpose, refused_outcome());
         }
     }
 
     /// Reads the content of a long request of another member.
     pub(super) fn read_request_beside(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         request: ForwardedRequest,
         body: RequestBody,
         base: Option<Tree>,
     ) {
         let subject = Subject::FromMember { body: Box::new(body), base };
-        let evaluation = around.evaluation_here(subject);
-        self.evaluate_request_beside(
-            around,
-            LeaderPurpose::FromMember(Box::new(request)),
-            evaluation,
-        );
+        let evaluation = ctx.evaluation_here(subject);
+        self.evaluate_request_beside(ctx, LeaderPurpose::FromMember(Box::new(request)), evaluation);
     }
 
     fn request_was_read(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         request: ForwardedRequest,
         outcome: Outcome,
     ) {
         self.decisions.forget(request.asked.txid());
         // Without an outcome, the member sends the request again.
         if let Outcome::Content(content) = outcome {
-            self.take_content(around, request, content);
+            self.take_content(ctx, request, content);
         }
     }
 
     /// Uses the result of an evaluation, and goes on with the requests that have waited for it.
     pub(in crate::agent) fn evaluation_ended(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         id: EvaluationId,
         purpose: LeaderPurpose,
         outcome: Outcome,
@@ -82,11 +78,11 @@ impl LeaderRole {
                 self.decisions.waiting.push_front(WaitingRequest::Evaluated(*attempt, outcome));
             }
             LeaderPurpose::Change(_) | LeaderPurpose::Vote(_) => {
-                self.use_result(around, purpose, outcome);
-                self.next_work(around);
+                self.use_result(ctx, purpose, outcome);
+                self.next_work(ctx);
             }
             LeaderPurpose::Shared(_) | LeaderPurpose::FromMember(_) => {
-                self.use_result(around, purpose, outcome)
+                self.use_result(ctx, purpose, outcome)
             }
         }
     }
@@ -94,21 +90,21 @@ impl LeaderRole {
     /// Goes on with the request or the vote that has waited for an evaluation.
     pub(in crate::agent) fn use_result(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         purpose: LeaderPurpose,
         outcome: Outcome,
     ) {
         match purpose {
-            LeaderPurpose::Change(attempt) => self.take_outcome(around, *attempt, outcome),
+            LeaderPurpose::Change(attempt) => self.take_outcome(ctx, *attempt, outcome),
             LeaderPurpose::Vote(VotePurpose::Amendment { slot, member }) => {
-                self.votes.amended(around, slot, member, outcome)
+                self.votes.amended(ctx, slot, member, outcome)
             }
             LeaderPurpose::Vote(VotePurpose::Merge { slot, .. }) => {
-                let end = self.votes.merged(around, slot, outcome);
-                self.finish_vote(around, end);
+                let end = self.votes.merged(ctx, slot, outcome);
+                self.finish_vote(ctx, end);
             }
-            LeaderPurpose::Shared(asked) => self.shared_was_edited(around, &asked, outcome),
-            LeaderPurpose::FromMember(request) => self.request_was_read(around, *request, outcome),
+            LeaderPurpose::Shared(asked) => self.shared_was_edited(ctx, &asked, outcome),
+            LeaderPurpose::FromMember(request) => self.request_was_read(ctx, *request, outcome),
         }
     }
 
@@ -116,21 +112,21 @@ impl LeaderRole {
     /// true for a revision that was current while the client waited (PROTOCOL L11).
     pub(super) fn take_outcome(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         attempt: Attempt,
         outcome: Outcome,
     ) {
         match outcome {
-            Outcome::Errors(errors) => self.abort(around, attempt.asked.txid(), errors),
+            Outcome::Errors(errors) => self.abort(ctx, attempt.asked.txid(), errors),
             Outcome::Change(evaluated) => {
-                around.context.rights.keep(
+                ctx.core.rights.keep(
                     &attempt.asked.identity,
                     evaluated.rights.as_ref(),
-                    around.context.parameters.memory.rights(),
+                    ctx.core.parameters.memory.rights(),
                 );
                 let times = attempt.times.saturating_add(1);
                 let earlier = Some(evaluated);
-                self.evaluate(around, Attempt { times, earlier, ..attempt });
+                self.evaluate(ctx, Attempt { times, earlier, ..attempt });
             }
             Outcome::Candidate(..)
             | Outcome::ForLeader(_)
@@ -142,14 +138,14 @@ impl LeaderRole {
     /// Stops the changes of a session that has ended. Returns their transaction ids.
     pub(super) fn stop_changes_of(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         session: SessionKey,
     ) -> Vec<TxId> {
         let is_its = |asked: &LeaderRequest| asked.session() == Some(session);
-        let changes = around.evaluations.purposes().filter_map(EvaluationPurpose::change);
+        let changes = ctx.evaluations.purposes().filter_map(EvaluationPurpose::change);
         let stopped = changes.filter(|asked| is_its(asked)).map(LeaderRequest::txid).collect();
 
-        self.votes.stop_evaluations(around, |purpose| purpose.change().is_some_and(is_its));
+        self.votes.stop_evaluations(ctx, |purpose| purpose.change().is_some_and(is_its));
         stopped
     }
 }

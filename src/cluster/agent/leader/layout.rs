@@ -6,7 +6,7 @@ use crate::agent::leader::LeaderRole;
 use crate::agent::leader::conditions::{absent_member, nobody_blocks};
 use crate::agent::leader::proposals::propose;
 use crate::agent::status::pending_commit;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::replication::entry::{Author, Body, LayoutChange, Task};
 use crate::replication::state::State;
 use quorate_model::datastore::layout::{Layout, LayoutPaths, initial_paths};
@@ -16,25 +16,25 @@ use smol_str::SmolStr;
 impl LeaderRole {
     /// Makes the nodes node-local that the YANG modules mark, once in each term. This only copies data,
     /// so it does not wait for members.
-    pub(super) fn adopt_marks(&mut self, around: &mut Surroundings) {
-        let Some(head) = around.head.state().filter(|_| !self.decisions.has_marks) else {
+    pub(super) fn adopt_marks(&mut self, ctx: &mut AgentContext) {
+        let Some(head) = ctx.head.state().filter(|_| !self.decisions.has_marks) else {
             return;
         };
         let is_up = head
-            .member(around.parameters.incarnation)
-            .is_some_and(|it| it.boot == around.parameters.boot);
+            .member(ctx.parameters.incarnation)
+            .is_some_and(|it| it.boot == ctx.parameters.boot);
         if !is_up || head.confirmed.is_some() {
             return;
         }
         let current = head.running.layout_paths();
-        let paths = Layout::fitted(&around.schema, &current).paths().clone();
+        let paths = Layout::fitted(&ctx.schema, &current).paths().clone();
         self.decisions.has_marks = paths == current || {
-            let request = around.context.request_head(
+            let request = ctx.core.request_head(
                 Author::Agent(Task::Membership),
                 SmolStr::default(),
-                around.context.now.wall,
+                ctx.core.now.wall,
             );
-            propose(around, Body::Layout { request, change: LayoutChange::Paths(paths) }).is_ok()
+            propose(ctx, Body::Layout { request, change: LayoutChange::Paths(paths) }).is_ok()
         };
     }
 }
@@ -44,18 +44,18 @@ impl LeaderRole {
 ///
 /// # Errors
 /// The layout cannot change now, so nobody may join.
-pub(super) fn adopt_initial_layout(around: &mut Surroundings) -> Result<(), RequestError> {
-    let head = around.head.deciding();
+pub(super) fn adopt_initial_layout(ctx: &mut AgentContext) -> Result<(), RequestError> {
+    let head = ctx.head.deciding();
     if head.next_incarnation > 2 {
         return Ok(());
     }
 
     let current = head.running.layout_paths();
-    let wanted = [current.clone(), initial_paths(&around.schema)].concat();
+    let wanted = [current.clone(), initial_paths(&ctx.schema)].concat();
     if wanted == current {
         return Ok(());
     }
-    let paths = Layout::fitted(&around.schema, &wanted).paths().clone();
+    let paths = Layout::fitted(&ctx.schema, &wanted).paths().clone();
     if paths == current {
         return Ok(());
     }
@@ -66,8 +66,8 @@ pub(super) fn adopt_initial_layout(around: &mut Surroundings) -> Result<(), Requ
     }
 
     let author = Author::Agent(Task::Membership);
-    let request = around.context.request_head(author, SmolStr::default(), around.context.now.wall);
-    match propose(around, Body::Layout { request, change: LayoutChange::Paths(paths) }) {
+    let request = ctx.core.request_head(author, SmolStr::default(), ctx.core.now.wall);
+    match propose(ctx, Body::Layout { request, change: LayoutChange::Paths(paths) }) {
         Ok(_) => Ok(()),
         Err(error) => Err(fault::not_proposed(&error)),
     }
@@ -75,16 +75,16 @@ pub(super) fn adopt_initial_layout(around: &mut Surroundings) -> Result<(), Requ
 
 /// Returns the change for the log, or `None` if the request would change nothing.
 pub(super) fn layout_change(
-    around: &Surroundings,
+    ctx: &AgentContext,
     asked: &LeaderRequest,
     change: LayoutChange,
 ) -> Result<Option<LayoutChange>, RequestError> {
-    let head = around.head.state().ok_or_else(fault::no_leader)?;
+    let head = ctx.head.state().ok_or_else(fault::no_leader)?;
     // The end of an unconfirmed commit would restore the earlier layout.
     nobody_blocks(head, asked.session())?;
     match change {
         LayoutChange::Paths(paths) => {
-            Ok(changed_layout(around, head, &paths)?.map(LayoutChange::Paths))
+            Ok(changed_layout(ctx, head, &paths)?.map(LayoutChange::Paths))
         }
         LayoutChange::Forget(name) if head.member_named(&name).is_some() => Err(
             fault::invalid_value(format!("{name} is a member, so its node-local data are in use")),
@@ -97,27 +97,27 @@ pub(super) fn layout_change(
 }
 
 fn changed_layout(
-    around: &Surroundings,
+    ctx: &AgentContext,
     head: &State,
     changes: &LayoutPaths,
 ) -> Result<Option<LayoutPaths>, RequestError> {
-    let layout = Layout::changed(&around.schema, head.running.layout(), changes)
+    let layout = Layout::changed(&ctx.schema, head.running.layout(), changes)
         .map_err(fault::invalid_value)?;
     let paths = layout.paths().clone();
     if paths == head.running.layout_paths() {
         return Ok(None);
     }
     // Edits must reach the members for which they were accepted.
-    if let Some(shared) = head.candidate.as_ref().filter(|_| around.shares_candidate()) {
+    if let Some(shared) = head.candidate.as_ref().filter(|_| ctx.shares_candidate()) {
         let footprint = shared.candidate.footprint();
         let mut layouts = head.running.layout().into_iter().chain([&layout]);
-        if layouts.any(|one| one.has_local_data_in(&around.schema, footprint)) {
-            return Err(fault::in_use(shared.editors.changes_at(around.now.wall).lock_refusal()));
+        if layouts.any(|one| one.has_local_data_in(&ctx.schema, footprint)) {
+            return Err(fault::in_use(shared.editors.changes_at(ctx.now.wall).lock_refusal()));
         }
     }
     // A member that is away may be using provisional data.
-    if let Some(member) = absent_member(around, head) {
-        let why = if around.peers.has_diverged(member.incarnation) {
+    if let Some(member) = absent_member(ctx, head) {
+        let why = if ctx.peers.has_diverged(member.incarnation) {
             "has other data than the leader"
         } else {
             "is not connected"
@@ -129,7 +129,7 @@ fn changed_layout(
         return Err(fault::resource_denied("quorate:member-unreachable", message));
     }
     head.running
-        .with_layout(&around.schema, layout, &head.member_names())
+        .with_layout(&ctx.schema, layout, &head.member_names())
         .map_err(fault::operation_failed)?;
     Ok(Some(paths))
 }

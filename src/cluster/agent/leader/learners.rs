@@ -11,7 +11,7 @@
 
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::proposals::propose_membership;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{SECOND_LEARNER_WAIT_MS, VOTE_SILENCE_MS};
 use crate::logging;
 use crate::raft::{ConfState, MembershipChange, RoleChange};
@@ -29,48 +29,44 @@ const CAUGHT_UP_BYTES: u64 = 1 << 20;
 impl LeaderRole {
     /// Leaves a joint configuration, or gives their votes to learners that are up and have caught
     /// up (PROTOCOL L8). Removes learners that stay silent (G3).
-    pub(super) fn look_after_votes(&mut self, around: &mut Surroundings) {
-        if around.peers.alone
-            || around.head.state().is_none()
-            || around.node.has_pending_membership()
-        {
+    pub(super) fn look_after_votes(&mut self, ctx: &mut AgentContext) {
+        if ctx.peers.alone || ctx.head.state().is_none() || ctx.node.has_pending_membership() {
             return;
         }
-        let conf = around.node.conf_state();
+        let conf = ctx.node.conf_state();
         if conf.is_joint() {
             let leave = |context| MembershipChange::LeaveJoint { context };
-            return propose_votes(around, leave, Seat::Settled);
+            return propose_votes(ctx, leave, Seat::Settled);
         }
         let may_go = |it: &Incarnation| {
-            conf.learners.contains(it) || conf.contains(*it) && !around.rules.hold(Rule::VotersStay)
+            conf.learners.contains(it) || conf.contains(*it) && !ctx.rules.hold(Rule::VotersStay)
         };
         // The card of a pair may stay away for as long as it takes (P5).
-        let seeds = &around.parameters.seeds;
+        let seeds = &ctx.parameters.seeds;
         let timeout_ms = seeds.learner_timeout_ms.filter(|_| !seeds.is_pair());
         if let Some(silent) =
-            timeout_ms.and_then(|ms| self.silence.lasting(around.now.monotonic, ms).find(may_go))
+            timeout_ms.and_then(|ms| self.silence.lasting(ctx.now.monotonic, ms).find(may_go))
         {
-            return remove_silent(around, silent);
+            return remove_silent(ctx, silent);
         }
-        let members = self.next_voters(around, &conf);
+        let members = self.next_voters(ctx, &conf);
         let roles: Vec<RoleChange> = members.iter().copied().map(RoleChange::Voter).collect();
         let change = |context| match *roles {
             [role] => MembershipChange::Simple { role, context },
             _ => MembershipChange::EnterJoint { roles, context },
         };
         if !members.is_empty() {
-            propose_votes(around, change, Seat::Promoted { members });
+            propose_votes(ctx, change, Seat::Promoted { members });
         }
     }
 
     /// Returns the learners that get their votes with the next change.
-    fn next_voters(&mut self, around: &Surroundings, conf: &ConfState) -> Vec<Incarnation> {
+    fn next_voters(&mut self, ctx: &AgentContext, conf: &ConfState) -> Vec<Incarnation> {
         let stays = |learner| {
-            around.state.role_of(learner).stays_learner && around.rules.hold(Rule::LearnersStay)
+            ctx.state.role_of(learner).stays_learner && ctx.rules.hold(Rule::LearnersStay)
         };
         let waiting = conf.learners.iter().copied().filter(|learner| !stays(*learner));
-        let mut ready: Vec<Incarnation> =
-            waiting.clone().filter(|it| may_vote(around, *it)).collect();
+        let mut ready: Vec<Incarnation> = waiting.clone().filter(|it| may_vote(ctx, *it)).collect();
         let is_odd = conf.voters.len() % 2 == 1;
         let second_may_come = is_odd && ready.len() < 2 && waiting.count() > 1;
         ready.truncate(if is_odd && ready.len() > 1 { ready.len() / 2 * 2 } else { 1 });
@@ -80,8 +76,8 @@ impl LeaderRole {
         if !second_may_come || ready.is_empty() {
             return ready;
         }
-        let since = *self.decisions.waits_for_second.get_or_insert(around.now.monotonic);
-        let is_over = around.now.monotonic.ms_since(since) >= SECOND_LEARNER_WAIT_MS;
+        let since = *self.decisions.waits_for_second.get_or_insert(ctx.now.monotonic);
+        let is_over = ctx.now.monotonic.ms_since(since) >= SECOND_LEARNER_WAIT_MS;
         if is_over { ready } else { Vec::new() }
     }
 }
@@ -89,44 +85,44 @@ impl LeaderRole {
 /// Returns whether the learner is up and connected, has sent a keepalive lately, has accepted
 /// entries in this term, and has nearly the whole log. If a learner that is gone got a vote,
 /// this could be the last change that the cluster can commit.
-fn may_vote(around: &Surroundings, learner: Incarnation) -> bool {
-    let last_keepalive = around.peers.heard_at(learner);
-    let member = around.head.state().and_then(|head| head.member(learner));
-    let matched = around.node.matched(learner).map_or(0, |matched| matched.0);
+fn may_vote(ctx: &AgentContext, learner: Incarnation) -> bool {
+    let last_keepalive = ctx.peers.heard_at(learner);
+    let member = ctx.head.state().and_then(|head| head.member(learner));
+    let matched = ctx.node.matched(learner).map_or(0, |matched| matched.0);
 
     // In a pair, each commit needs this card from then on, and a long silence resets it.
-    let applied = around.peers.applied_by(learner).0;
-    let is_busy = around.parameters.seeds.is_pair()
-        && applied.saturating_add(CAUGHT_UP_ENTRIES) <= around.applied.0;
+    let applied = ctx.peers.applied_by(learner).0;
+    let is_busy = ctx.parameters.seeds.is_pair()
+        && applied.saturating_add(CAUGHT_UP_ENTRIES) <= ctx.applied.0;
 
     member.is_some_and(|member| member.up)
         && !is_busy
-        && around.peers.connected().contains(&learner)
-        && !around.pair.withholds_vote(around, &around.peers)
+        && ctx.peers.connected().contains(&learner)
+        && !ctx.pair.withholds_vote(ctx, &ctx.peers)
         && matched > 0
-        && matched.saturating_add(CAUGHT_UP_ENTRIES) > around.node.last_index().0
-        && last_keepalive.is_some_and(|at| around.now.monotonic.ms_since(at) < VOTE_SILENCE_MS)
-        && matched >= around.node.log_tail(CAUGHT_UP_BYTES).0
+        && matched.saturating_add(CAUGHT_UP_ENTRIES) > ctx.node.last_index().0
+        && last_keepalive.is_some_and(|at| ctx.now.monotonic.ms_since(at) < VOTE_SILENCE_MS)
+        && matched >= ctx.node.log_tail(CAUGHT_UP_BYTES).0
 }
 
 /// Proposes the removal at once or not at all, because the member may come back.
-pub(super) fn remove_silent(around: &mut Surroundings, incarnation: Incarnation) {
+pub(super) fn remove_silent(ctx: &mut AgentContext, incarnation: Incarnation) {
     let change =
         |context| MembershipChange::Simple { role: RoleChange::Removed(incarnation), context };
-    propose_votes(around, change, Seat::Removed { incarnation });
+    propose_votes(ctx, change, Seat::Removed { incarnation });
 }
 
 pub(super) fn propose_votes(
-    around: &mut Surroundings,
+    ctx: &mut AgentContext,
     change: impl FnOnce(Vec<u8>) -> MembershipChange,
     seat: Seat,
 ) {
-    let request = around.context.request_head(
+    let request = ctx.core.request_head(
         Author::Agent(Task::Membership),
         SmolStr::default(),
-        around.context.now.wall,
+        ctx.core.now.wall,
     );
-    if let Err(error) = propose_membership(around, change, Body::Seat { request, change: seat }) {
+    if let Err(error) = propose_membership(ctx, change, Body::Seat { request, change: seat }) {
         logging::debug!(%error, "could not propose a change of voters yet");
     }
 }

@@ -3,7 +3,7 @@
 use crate::agent::leader::candidate::candidate_at_raise;
 use crate::agent::leader::duties::roll_back;
 use crate::agent::leader::proposals::propose;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::level::OLDEST;
 use crate::logging;
 use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
@@ -13,27 +13,27 @@ use smol_str::SmolStr;
 
 /// Proposes the raise if it is needed. Unlike `finish-upgrade`, this waits for no lock and for no
 /// member, because nobody is served before it.
-pub(in crate::agent) fn raise_stored_level(around: &mut Surroundings) {
-    let Some(head) = around.head.state().filter(|head| head.level < OLDEST) else { return };
+pub(in crate::agent) fn raise_stored_level(ctx: &mut AgentContext) {
+    let Some(head) = ctx.head.state().filter(|head| head.level < OLDEST) else { return };
     let stored = head.level;
 
     // The entries of a boot are void before its `NodeUp`.
-    let own = head.member(around.parameters.incarnation);
-    let is_up = own.is_some_and(|own| own.boot == around.parameters.boot);
-    if !is_up || !around.rules.hold(Rule::StoredLevelRises) {
+    let own = head.member(ctx.parameters.incarnation);
+    let is_up = own.is_some_and(|own| own.boot == ctx.parameters.boot);
+    if !is_up || !ctx.rules.hold(Rule::StoredLevelRises) {
         return;
     }
 
     // A later rollback could restore a configuration without the first access rules.
-    roll_back(around, RollbackCause::Restart);
-    if around.head.deciding().confirmed.is_some() {
+    roll_back(ctx, RollbackCause::Restart);
+    if ctx.head.deciding().confirmed.is_some() {
         return;
     }
 
     let author = Author::Agent(Task::Membership);
-    let request = around.context.request_head(author, SmolStr::default(), around.context.now.wall);
-    let candidate = candidate_at_raise(around, OLDEST);
-    if propose(around, Body::Level { request, level: OLDEST, candidate }).is_ok() {
+    let request = ctx.core.request_head(author, SmolStr::default(), ctx.core.now.wall);
+    let candidate = candidate_at_raise(ctx, OLDEST);
+    if propose(ctx, Body::Level { request, level: OLDEST, candidate }).is_ok() {
         logging::info!(
             from = stored.0,
             to = OLDEST.0,

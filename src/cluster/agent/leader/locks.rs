@@ -5,7 +5,7 @@ use crate::agent::fault;
 use crate::agent::leader::proposals::to_decide_on;
 use crate::agent::leader::{LeaderRole, partial};
 use crate::agent::status::{lock_holder, pending_commit};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::replication::entry::Body;
 use crate::replication::state::{LockTarget, State};
 use quorate_model::base::ids::SessionKey;
@@ -17,62 +17,60 @@ use quorate_model::yang::tree::KeyPath;
 impl LeaderRole {
     pub(super) fn evaluate_lock(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: &LeaderRequest,
         target: LockTarget,
     ) {
-        if let Err(error) = may_lock(around, asked, target) {
-            return self.abort(around, asked.txid(), vec![error]);
+        if let Err(error) = may_lock(ctx, asked, target) {
+            return self.abort(ctx, asked.txid(), vec![error]);
         }
         let body = Body::Lock { request: asked.head.clone(), target };
-        self.propose_asked(around, asked, body);
+        self.propose_asked(ctx, asked, body);
     }
 
     /// Handles a request to unlock a datastore (RFC 6241, 7.6).
     pub(super) fn evaluate_unlock(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: &LeaderRequest,
         target: LockTarget,
     ) {
-        let held = to_decide_on(around).and_then(|head| head.lock(target));
+        let held = to_decide_on(ctx).and_then(|head| head.lock(target));
         if held.is_none_or(|lock| Some(lock.session) != asked.session()) {
             let error = fault::operation_failed("this session does not hold the lock");
-            return self.abort(around, asked.txid(), vec![error]);
+            return self.abort(ctx, asked.txid(), vec![error]);
         }
         let body = Body::Unlock { request: asked.head.clone(), target };
-        self.propose_asked(around, asked, body);
+        self.propose_asked(ctx, asked, body);
     }
 
     pub(super) fn evaluate_partial(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: &LeaderRequest,
         step: PartialStep<KeyPath>,
     ) {
         let may_ask = match step {
-            PartialStep::Lock(_) => locking_session(around, asked),
-            PartialStep::Unlock(_) => living_session(around, asked),
+            PartialStep::Lock(_) => locking_session(ctx, asked),
+            PartialStep::Unlock(_) => living_session(ctx, asked),
         };
         match may_ask
-            .and_then(|(head, session)| partial::step_for(&around.schema, head, session, step))
+            .and_then(|(head, session)| partial::step_for(&ctx.schema, head, session, step))
         {
-            Ok(step) => self.propose_asked(
-                around,
-                asked,
-                Body::Partial { request: asked.head.clone(), step },
-            ),
-            Err(error) => self.abort(around, asked.txid(), vec![error]),
+            Ok(step) => {
+                self.propose_asked(ctx, asked, Body::Partial { request: asked.head.clone(), step })
+            }
+            Err(error) => self.abort(ctx, asked.txid(), vec![error]),
         }
     }
 }
 
 /// Returns the head and the session of a request, unless that has ended.
 fn living_session<'a>(
-    around: &'a Surroundings,
+    ctx: &'a AgentContext,
     asked: &LeaderRequest,
 ) -> Result<(&'a State, SessionKey), RequestError> {
-    let Some(head) = to_decide_on(around) else { return Err(fault::no_leader()) };
+    let Some(head) = to_decide_on(ctx) else { return Err(fault::no_leader()) };
     let Some(session) = asked.session().filter(|session| head.is_alive(*session)) else {
         return Err(fault::operation_failed("the session is over"));
     };
@@ -81,16 +79,16 @@ fn living_session<'a>(
 
 /// Does the same, if the session may get a lock now.
 fn locking_session<'a>(
-    around: &'a Surroundings,
+    ctx: &'a AgentContext,
     asked: &LeaderRequest,
 ) -> Result<(&'a State, SessionKey), RequestError> {
-    let (head, session) = living_session(around, asked)?;
+    let (head, session) = living_session(ctx, asked)?;
     if !head.is_up(session) {
         return Err(fault::not_ready());
     }
     // Space for removals is enough, because a client may lock the datastore before it removes
     // data.
-    if !around.peers.disks_have(around, |room| room.removal > 0) {
+    if !ctx.peers.disks_have(ctx, |room| room.removal > 0) {
         return Err(fault::storage_full());
     }
     Ok((head, session))
@@ -98,11 +96,11 @@ fn locking_session<'a>(
 
 /// Checks that a session may lock a datastore (RFC 6241, 7.5).
 fn may_lock(
-    around: &Surroundings,
+    ctx: &AgentContext,
     asked: &LeaderRequest,
     target: LockTarget,
 ) -> Result<(), RequestError> {
-    let (head, session) = locking_session(around, asked)?;
+    let (head, session) = locking_session(ctx, asked)?;
     let is_candidate = target == LockTarget::Candidate;
     if let Some(lock) = head.lock(target) {
         let message = if lock.session == session {
@@ -114,7 +112,7 @@ fn may_lock(
     }
     let shared = head.candidate.as_ref().filter(|_| is_candidate);
     if let Some(shared) = shared.filter(|it| it.footing.is_modified(&it.candidate, Some(session))) {
-        let changes = shared.changes_at(&around.schema, head, around.now.wall);
+        let changes = shared.changes_at(&ctx.schema, head, ctx.now.wall);
         return Err(fault::candidate_has_changes(&changes));
     }
     if target != LockTarget::Running {
@@ -125,7 +123,7 @@ fn may_lock(
         Some(pending) if pending.owner != session => {
             // 0 stands for no session: the session that started a persistent confirmed commit
             // may have ended.
-            let owner = if is_open(around, pending.owner) { pending.owner.id.0 } else { 0 };
+            let owner = if is_open(ctx, pending.owner) { pending.owner.id.0 } else { 0 };
             let why = pending_commit(head).map(|it| fault::pending_commit(&it, Some(session)));
             let error = fault::lock_denied(owner, why.unwrap_or_default());
             Err(error.tagged(AppTag::ConfirmedCommitPending))
@@ -135,7 +133,7 @@ fn may_lock(
 }
 
 /// Returns whether a session is open, as far as this node knows.
-fn is_open(around: &Surroundings, session: SessionKey) -> bool {
-    let own = session.incarnation == around.parameters.incarnation;
-    !around.head.is_over(session) && (!own || around.origin.is_open(session.id))
+fn is_open(ctx: &AgentContext, session: SessionKey) -> bool {
+    let own = session.incarnation == ctx.parameters.incarnation;
+    !ctx.head.is_over(session) && (!own || ctx.origin.is_open(session.id))
 }

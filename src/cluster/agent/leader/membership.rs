@@ -14,7 +14,7 @@ use crate::agent::leader::proposals::{propose, propose_membership};
 use crate::agent::leader::silence::Place;
 use crate::agent::notice::Notice;
 use crate::agent::status::pending_commit;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::level::FeatureLevel;
 use crate::limits::LEADER_STAYS_MS;
 use crate::logging;
@@ -45,137 +45,137 @@ struct StartedMember {
 impl LeaderRole {
     /// Decides a request that does not depend on the data.
     #[expect(clippy::too_many_lines, reason = "one short arm for each request")]
-    pub(super) fn evaluate_control(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
+    pub(super) fn evaluate_control(&mut self, ctx: &mut AgentContext, asked: LeaderRequest) {
         let RequestContent::Control(body) = &asked.content else {
             unreachable!("the caller has matched the content")
         };
         let request = asked.head.clone();
-        let keys = around.head.state().and_then(|it| it.host_keys.as_ref());
+        let keys = ctx.head.state().and_then(|it| it.host_keys.as_ref());
         let body = match (**body).clone() {
             Control::NodeUp { boot, name, address, participants, schema_id, key, newest_level } => {
                 let arrival =
                     StartedMember { boot, name, address, participants, key, newest_level };
-                return self.evaluate_node_up(around, &asked, schema_id, arrival);
+                return self.evaluate_node_up(ctx, &asked, schema_id, arrival);
             }
-            Control::Partial(step) => return self.evaluate_partial(around, &asked, step),
+            Control::Partial(step) => return self.evaluate_partial(ctx, &asked, step),
             Control::SessionIds { lowest } => {
                 let TxId { incarnation, boot, .. } = request.txid;
                 Body::SessionIds { incarnation, boot, lowest }
             }
             Control::Init { cluster_identity, address } => {
-                if let Err(error) = may_init(around, &cluster_identity.name, &address) {
-                    return self.abort(around, request.txid, vec![error]);
+                if let Err(error) = may_init(ctx, &cluster_identity.name, &address) {
+                    return self.abort(ctx, request.txid, vec![error]);
                 }
                 Body::Init { request, cluster_identity, address }
             }
             Control::Token(_) | Control::LearnerToken(_)
-                if around.state.cluster_identity.is_none() =>
+                if ctx.state.cluster_identity.is_none() =>
             {
-                return self.abort(around, request.txid, vec![fault::not_founded()]);
+                return self.abort(ctx, request.txid, vec![fault::not_founded()]);
             }
             Control::HostKeys(it) if keys == Some(&it) => {
-                return self.unchanged(around, request.txid);
+                return self.unchanged(ctx, request.txid);
             }
             Control::HostKeys(keys) => Body::HostKeys { request, keys },
-            Control::Logins(change) if !around.head.has_room_for(&change, request.at) => {
-                return self.abort(around, request.txid, vec![fault::too_many_ended_logins()]);
+            Control::Logins(change) if !ctx.head.has_room_for(&change, request.at) => {
+                return self.abort(ctx, request.txid, vec![fault::too_many_ended_logins()]);
             }
             Control::Logins(change) => Body::Logins { request, change },
             Control::Validators(change) => {
                 if let ValidatorChange::Release { name, may_release_required } = &change
                     && let Err(error) =
-                        around.check_release(around.head.deciding(), name, *may_release_required)
+                        ctx.check_release(ctx.head.deciding(), name, *may_release_required)
                 {
-                    return self.abort(around, request.txid, vec![error]);
+                    return self.abort(ctx, request.txid, vec![error]);
                 }
                 Body::Validators { request, change }
             }
             Control::Token(token) => Body::Token { request, token },
             Control::LearnerToken(token) => Body::LearnerToken { request, token },
-            Control::Invite(_, invitee) if !self.has_place(around, request.txid, &invitee) => {
+            Control::Invite(_, invitee) if !self.has_place(ctx, request.txid, &invitee) => {
                 return;
             }
-            Control::Invite(token, it) if around.head.has_vote_for(&it) => {
+            Control::Invite(token, it) if ctx.head.has_vote_for(&it) => {
                 Body::Token { request, token }
             }
             Control::Invite(token, _) => Body::LearnerToken { request, token },
-            Control::Site(site, left_addresses) if around.head.knows(&site, &left_addresses) => {
-                return self.unchanged(around, request.txid);
+            Control::Site(site, left_addresses) if ctx.head.knows(&site, &left_addresses) => {
+                return self.unchanged(ctx, request.txid);
             }
             Control::Site(site, left_addresses) => {
                 Body::Site { request, site: site.into(), left_addresses }
             }
             Control::Policy(policy) => {
-                if around.head.state().is_some_and(|head| head.policy == policy) {
-                    return self.unchanged(around, request.txid);
+                if ctx.head.state().is_some_and(|head| head.policy == policy) {
+                    return self.unchanged(ctx, request.txid);
                 }
                 Body::Policy { request, policy }
             }
-            Control::FinishUpgrade => match next_level(around) {
+            Control::FinishUpgrade => match next_level(ctx) {
                 Ok(Some(level)) => {
-                    Body::Level { request, level, candidate: candidate_at_raise(around, level) }
+                    Body::Level { request, level, candidate: candidate_at_raise(ctx, level) }
                 }
-                Ok(None) => return self.force_switch(around, request.txid, OnLoss::Refuse),
-                Err(error) => return self.abort(around, request.txid, vec![error]),
+                Ok(None) => return self.force_switch(ctx, request.txid, OnLoss::Refuse),
+                Err(error) => return self.abort(ctx, request.txid, vec![error]),
             },
             Control::SwitchModels(on_loss) => {
-                return self.force_switch(around, request.txid, on_loss);
+                return self.force_switch(ctx, request.txid, on_loss);
             }
-            Control::Layout(change) => match layout_change(around, &asked, change) {
+            Control::Layout(change) => match layout_change(ctx, &asked, change) {
                 Ok(Some(change)) => Body::Layout { request, change },
-                Ok(None) => return self.unchanged(around, request.txid),
-                Err(error) => return self.abort(around, request.txid, vec![error]),
+                Ok(None) => return self.unchanged(ctx, request.txid),
+                Err(error) => return self.abort(ctx, request.txid, vec![error]),
             },
-            Control::Switch(switch) => match around.head.changes(request.txid, switch) {
+            Control::Switch(switch) => match ctx.head.changes(request.txid, switch) {
                 Ok(true) => Body::Switch { request, switch },
-                Ok(false) => return self.unchanged(around, request.txid),
-                Err(error) => return self.abort(around, request.txid, vec![error]),
+                Ok(false) => return self.unchanged(ctx, request.txid),
+                Err(error) => return self.abort(ctx, request.txid, vec![error]),
             },
             Control::Role { member, stays_learner } => {
-                return self.evaluate_role(around, &asked, member, stays_learner);
+                return self.evaluate_role(ctx, &asked, member, stays_learner);
             }
-            Control::Join(applicant) => return self.evaluate_join(around, &asked, applicant),
-            Control::Remove(member) => return self.evaluate_remove(around, &asked, member),
-            Control::Transfer(to) => return self.evaluate_transfer(around, &asked, to),
+            Control::Join(applicant) => return self.evaluate_join(ctx, &asked, applicant),
+            Control::Remove(member) => return self.evaluate_remove(ctx, &asked, member),
+            Control::Transfer(to) => return self.evaluate_transfer(ctx, &asked, to),
         };
-        self.propose_control(around, &asked, body);
+        self.propose_control(ctx, &asked, body);
     }
 
-    fn force_switch(&mut self, around: &mut Surroundings, txid: TxId, on_loss: OnLoss) {
-        match around.command_switch(txid, on_loss) {
-            Some(Ok(())) => self.unchanged(around, txid),
-            Some(Err(error)) => self.abort(around, txid, vec![error]),
+    fn force_switch(&mut self, ctx: &mut AgentContext, txid: TxId, on_loss: OnLoss) {
+        match ctx.command_switch(txid, on_loss) {
+            Some(Ok(())) => self.unchanged(ctx, txid),
+            Some(Err(error)) => self.abort(ctx, txid, vec![error]),
             None => {}
         }
     }
 
-    fn propose_control(&mut self, around: &mut Surroundings, asked: &LeaderRequest, body: Body) {
+    fn propose_control(&mut self, ctx: &mut AgentContext, asked: &LeaderRequest, body: Body) {
         let asks_ids = asked.content.asks_session_ids();
-        match propose(around, body) {
+        match propose(ctx, body) {
             // Forget the request now, because its entry does not contain its id. A repeated request
             // only assigns one more block of session-ids.
             Ok(_) if asks_ids => self.decisions.forget(asked.txid()),
             Ok(_) => {}
             Err(NotProposed::NoLeader) => self.decisions.forget(asked.txid()),
-            Err(NotProposed::Void) => self.unchanged(around, asked.txid()),
+            Err(NotProposed::Void) => self.unchanged(ctx, asked.txid()),
             // Only the node itself waits for the session-ids, and it asks again.
             Err(_) if asks_ids => self.decisions.forget(asked.txid()),
-            Err(error) => self.abort(around, asked.txid(), vec![fault::not_proposed(&error)]),
+            Err(error) => self.abort(ctx, asked.txid(), vec![fault::not_proposed(&error)]),
         }
     }
 
     fn evaluate_node_up(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: &LeaderRequest,
         schema_id: Digest,
         arrival: StartedMember,
     ) {
         let txid = asked.txid();
-        let head = around.head.deciding();
-        let seat = around.node.conf_state().contains(txid.incarnation);
-        let removed = head.member(txid.incarnation).is_none()
-            && around.state.member(txid.incarnation).is_some();
+        let head = ctx.head.deciding();
+        let seat = ctx.node.conf_state().contains(txid.incarnation);
+        let removed =
+            head.member(txid.incarnation).is_none() && ctx.state.member(txid.incarnation).is_some();
         if !seat || removed {
             return self.decisions.forget(txid);
         }
@@ -185,7 +185,7 @@ impl LeaderRole {
                  {}): start it with the same modules, revisions, features and deviations",
                 head.schema_id
             );
-            return self.abort(around, txid, vec![fault::operation_failed(message)]);
+            return self.abort(ctx, txid, vec![fault::operation_failed(message)]);
         }
         let StartedMember { boot, name, address, participants, key, newest_level } = arrival;
         let incarnation = txid.incarnation;
@@ -200,30 +200,30 @@ impl LeaderRole {
             key,
             newest_level,
         };
-        match propose(around, body) {
+        match propose(ctx, body) {
             // A repeated `NodeUp` has no effect.
             Ok(_) | Err(NotProposed::NoLeader | NotProposed::Void | NotProposed::Refused(_)) => {
                 self.decisions.forget(txid);
-                raise_stored_level(around);
-                self.adopt_marks(around);
+                raise_stored_level(ctx);
+                self.adopt_marks(ctx);
             }
-            Err(error) => self.abort(around, txid, vec![fault::not_proposed(&error)]),
+            Err(error) => self.abort(ctx, txid, vec![fault::not_proposed(&error)]),
         }
     }
 
     /// Returns whether the name and the address of the node are free. If a silent member has them, removes it, and
     /// the origin asks again (PROTOCOL G2).
-    fn has_place(&mut self, around: &mut Surroundings, txid: TxId, invitee: &Invitee) -> bool {
-        let members = around.head.state().map_or(&[][..], |head| &head.members);
-        let node = Invitee { is_seed: around.head.has_vote_for(invitee), ..invitee.clone() };
-        match self.silence.place_of(around.now.monotonic, members, &node) {
-            Place::Free => match check_free_slot(around) {
+    fn has_place(&mut self, ctx: &mut AgentContext, txid: TxId, invitee: &Invitee) -> bool {
+        let members = ctx.head.state().map_or(&[][..], |head| &head.members);
+        let node = Invitee { is_seed: ctx.head.has_vote_for(invitee), ..invitee.clone() };
+        match self.silence.place_of(ctx.now.monotonic, members, &node) {
+            Place::Free => match check_free_slot(ctx) {
                 Ok(()) => return true,
-                Err(error) => self.abort(around, txid, vec![error]),
+                Err(error) => self.abort(ctx, txid, vec![error]),
             },
-            Place::Taken(why) => self.abort(around, txid, vec![fault::operation_failed(why)]),
+            Place::Taken(why) => self.abort(ctx, txid, vec![fault::operation_failed(why)]),
             Place::Left(member) => {
-                remove_silent(around, member);
+                remove_silent(ctx, member);
                 self.decisions.forget(txid);
             }
         }
@@ -232,63 +232,63 @@ impl LeaderRole {
 
     fn evaluate_join(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: &LeaderRequest,
         applicant: Applicant,
     ) {
-        if let Some(earlier) = around.head.joined_without_start(&applicant) {
+        if let Some(earlier) = ctx.head.joined_without_start(&applicant) {
             // The origin sends the request again until the earlier member is removed.
-            around.notices.push(Notice::JoinRepeated(earlier));
+            ctx.notices.push(Notice::JoinRepeated(earlier));
             return self.decisions.forget(asked.txid());
         }
-        let may_join = around.head.may_join(around.now, &applicant);
-        let may_join = may_join.and_then(|()| check_free_slot(around));
-        if let Err(error) = may_join.and_then(|()| adopt_initial_layout(around)) {
-            return self.abort(around, asked.txid(), vec![error]);
+        let may_join = ctx.head.may_join(ctx.now, &applicant);
+        let may_join = may_join.and_then(|()| check_free_slot(ctx));
+        if let Err(error) = may_join.and_then(|()| adopt_initial_layout(ctx)) {
+            return self.abort(ctx, asked.txid(), vec![error]);
         }
         let Applicant { token, name, address, key, .. } = applicant;
-        let head = around.head.deciding();
+        let head = ctx.head.deciding();
         let incarnation = Incarnation(head.next_incarnation);
         let change = Seat::Joined { incarnation, name, address, token, key };
-        self.propose_seat(around, asked, RoleChange::Learner(incarnation), change);
+        self.propose_seat(ctx, asked, RoleChange::Learner(incarnation), change);
     }
 
     fn evaluate_remove(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: &LeaderRequest,
         member: Incarnation,
     ) {
         let txid = asked.txid();
-        if !around.head.has_member(member) {
+        if !ctx.head.has_member(member) {
             // An origin that is behind may have taken the name of a present member for an earlier
             // one. So ok could be wrong.
             return match asked.session() {
-                Some(_) => self.abort(around, txid, vec![fault::member_gone()]),
-                None => self.unchanged(around, txid),
+                Some(_) => self.abort(ctx, txid, vec![fault::member_gone()]),
+                None => self.unchanged(ctx, txid),
             };
         }
         let change = Seat::Removed { incarnation: member };
-        self.propose_without_vote(around, asked, RoleChange::Removed(member), change);
+        self.propose_without_vote(ctx, asked, RoleChange::Removed(member), change);
     }
 
     /// Sets the role of a member. For Raft, it is a learner in both cases. If it may have a vote
     /// again, `learners.rs` gives it one.
     fn evaluate_role(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: &LeaderRequest,
         member: Incarnation,
         stays_learner: bool,
     ) {
-        match around.head.state().and_then(|head| head.member(member)) {
-            None => self.abort(around, asked.txid(), vec![fault::member_gone()]),
+        match ctx.head.state().and_then(|head| head.member(member)) {
+            None => self.abort(ctx, asked.txid(), vec![fault::member_gone()]),
             Some(known) if known.role.stays_learner == stays_learner => {
-                self.unchanged(around, asked.txid())
+                self.unchanged(ctx, asked.txid())
             }
             Some(_) => {
                 let change = Seat::Role { incarnation: member, stays_learner };
-                self.propose_without_vote(around, asked, RoleChange::Learner(member), change);
+                self.propose_without_vote(ctx, asked, RoleChange::Learner(member), change);
             }
         }
     }
@@ -296,7 +296,7 @@ impl LeaderRole {
     /// Proposes a change after which a member has no vote, if the others can go on without it.
     fn propose_without_vote(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: &LeaderRequest,
         role: RoleChange,
         change: Seat,
@@ -305,69 +305,69 @@ impl LeaderRole {
         // Without a session, this is the removal of a quarantined member. That member does not vote
         // any more, so no majority depends on it.
         if asked.session().is_some()
-            && let Some(error) = majority_lost_without(around, member)
+            && let Some(error) = majority_lost_without(ctx, member)
         {
-            return self.abort(around, txid, vec![error]);
+            return self.abort(ctx, txid, vec![error]);
         }
-        if member == around.parameters.incarnation {
-            if around.head.leads_lately(around.now) {
+        if member == ctx.parameters.incarnation {
+            if ctx.head.leads_lately(ctx.now) {
                 return self.decisions.forget(txid);
             }
             // A leader never proposes its own removal. It transfers leadership, and the next leader
             // proposes the removal (PROTOCOL L9, F37).
-            let Some(best) = around.best_successor() else {
+            let Some(best) = ctx.best_successor() else {
                 let message =
                     "no other voter can become the leader: add one, or stop the node instead";
-                return self.abort(around, txid, vec![fault::operation_failed(message)]);
+                return self.abort(ctx, txid, vec![fault::operation_failed(message)]);
             };
-            if let Err(error) = around.node.transfer_leader(best) {
-                return self.abort(around, txid, vec![fault::operation_failed(error.to_string())]);
+            if let Err(error) = ctx.node.transfer_leader(best) {
+                return self.abort(ctx, txid, vec![fault::operation_failed(error.to_string())]);
             }
             return self.decisions.forget(txid);
         }
-        self.propose_seat(around, asked, role, change);
+        self.propose_seat(ctx, asked, role, change);
     }
 
     fn evaluate_transfer(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: &LeaderRequest,
         to: Incarnation,
     ) {
         let txid = asked.txid();
-        if to == around.parameters.incarnation {
-            return self.unchanged(around, txid);
+        if to == ctx.parameters.incarnation {
+            return self.unchanged(ctx, txid);
         }
-        if !around.head.has_member(to) {
-            return self.abort(around, txid, vec![fault::member_gone()]);
+        if !ctx.head.has_member(to) {
+            return self.abort(ctx, txid, vec![fault::member_gone()]);
         }
-        if !around.peers.connected().contains(&to) {
+        if !ctx.peers.connected().contains(&to) {
             let name =
-                around.state.member(to).map_or_else(String::new, |member| member.name.to_string());
-            return self.abort(around, txid, vec![fault::member_unreachable(&name)]);
+                ctx.state.member(to).map_or_else(String::new, |member| member.name.to_string());
+            return self.abort(ctx, txid, vec![fault::member_unreachable(&name)]);
         }
-        if around.is_witness(to) || around.state.role_of(to).stays_learner {
-            let name = around.state.name_of(to);
+        if ctx.is_witness(to) || ctx.state.role_of(to).stays_learner {
+            let name = ctx.state.name_of(to);
             let message =
                 format!("{name} is a learner or a witness, so it cannot become the leader");
-            return self.abort(around, txid, vec![fault::operation_failed(message)]);
+            return self.abort(ctx, txid, vec![fault::operation_failed(message)]);
         }
-        if !around.peers.can_store(around, to) {
+        if !ctx.peers.can_store(ctx, to) {
             let message = "the disk of this member is full, so it cannot become the leader now";
-            return self.abort(around, txid, vec![fault::operation_failed(message)]);
+            return self.abort(ctx, txid, vec![fault::operation_failed(message)]);
         }
-        if around.peers.has_diverged(to) {
+        if ctx.peers.has_diverged(to) {
             let message = "this member has diverged, so it cannot become the leader now";
-            return self.abort(around, txid, vec![fault::operation_failed(message)]);
+            return self.abort(ctx, txid, vec![fault::operation_failed(message)]);
         }
-        if around.head.leads_lately(around.now) {
+        if ctx.head.leads_lately(ctx.now) {
             return self.decisions.forget(txid);
         }
-        match around.node.transfer_leader(to) {
+        match ctx.node.transfer_leader(to) {
             // The request is done when the new leader receives it again.
             Ok(()) => self.decisions.forget(txid),
             Err(error) => {
-                self.abort(around, txid, vec![fault::operation_failed(error.to_string())]);
+                self.abort(ctx, txid, vec![fault::operation_failed(error.to_string())]);
             }
         }
     }
@@ -376,31 +376,31 @@ impl LeaderRole {
     /// is pending, the origin has to ask again (PROTOCOL L9, F38).
     fn propose_seat(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: &LeaderRequest,
         seat: RoleChange,
         change: Seat,
     ) {
         let body = Body::Seat { request: asked.head.clone(), change };
         let change = |context| MembershipChange::Simple { role: seat, context };
-        match propose_membership(around, change, body) {
+        match propose_membership(ctx, change, body) {
             Ok(_) => {}
             Err(error @ (NotProposed::NoLeader | NotProposed::Refused(_))) => {
                 logging::debug!(%error, "change of members must wait");
                 self.decisions.forget(asked.txid());
             }
-            Err(error) => self.abort(around, asked.txid(), vec![fault::not_proposed(&error)]),
+            Err(error) => self.abort(ctx, asked.txid(), vec![fault::not_proposed(&error)]),
         }
     }
 }
 
-fn may_init(around: &Surroundings, name: &str, address: &str) -> Result<(), RequestError> {
-    let Some(head) = around.head.state() else { return Err(fault::no_leader()) };
+fn may_init(ctx: &AgentContext, name: &str, address: &str) -> Result<(), RequestError> {
+    let Some(head) = ctx.head.state() else { return Err(fault::no_leader()) };
     if let Some(cluster_identity) = &head.cluster_identity {
         let message = format!("this node is already a member of cluster {}", cluster_identity.name);
         return Err(fault::operation_failed(message));
     }
-    if !around.parameters.listens || address.is_empty() {
+    if !ctx.parameters.listens || address.is_empty() {
         return Err(fault::operation_failed(format!(
             "this node does not listen for members: {LISTEN_LINE}, start it again, and repeat \
              this command"
@@ -415,8 +415,8 @@ fn may_init(around: &Surroundings, name: &str, address: &str) -> Result<(), Requ
 /// Returns the newest feature level that all members support, or `None` if no member supports a
 /// newer one than the cluster uses. A member that is away counts too: it must find formats that
 /// it can read.
-fn next_level(around: &Surroundings) -> Result<Option<FeatureLevel>, RequestError> {
-    let Some(head) = around.head.state() else { return Err(fault::no_leader()) };
+fn next_level(ctx: &AgentContext) -> Result<Option<FeatureLevel>, RequestError> {
+    let Some(head) = ctx.head.state() else { return Err(fault::no_leader()) };
     let next = head.level.next();
     let is_older = |member: &&Member| member.newest_level < next;
     let older: Vec<&str> =
@@ -424,7 +424,7 @@ fn next_level(around: &Surroundings) -> Result<Option<FeatureLevel>, RequestErro
     if older.len() == head.members.len() {
         return Ok(None);
     }
-    if !older.is_empty() && around.rules.hold(Rule::LevelOfAll) {
+    if !older.is_empty() && ctx.rules.hold(Rule::LevelOfAll) {
         let names = older.join(", ");
         let newest = head.members.iter().map(|member| member.newest_level).max().unwrap_or(next);
         return Err(fault::operation_failed(format!(
@@ -439,17 +439,17 @@ fn next_level(around: &Surroundings) -> Result<Option<FeatureLevel>, RequestErro
 /// `member`, because then no member could be removed or admitted any more. While another change
 /// of members is pending, returns no error: the result is not known yet, and nothing is
 /// proposed.
-fn majority_lost_without(around: &Surroundings, member: Incarnation) -> Option<RequestError> {
-    let mut voters = around.node.conf_state().voters;
-    if !voters.contains(&member) || around.node.has_pending_membership() {
+fn majority_lost_without(ctx: &AgentContext, member: Incarnation) -> Option<RequestError> {
+    let mut voters = ctx.node.conf_state().voters;
+    if !voters.contains(&member) || ctx.node.has_pending_membership() {
         return None;
     }
     voters.retain(|voter| *voter != member);
-    let is_missing = |voter: &&Incarnation| !around.peers.can_store(around, **voter);
+    let is_missing = |voter: &&Incarnation| !ctx.peers.can_store(ctx, **voter);
     let missing: Vec<Incarnation> = voters.iter().filter(is_missing).copied().collect();
     let is_majority = voters.is_empty() || missing.len() < voters.len().div_ceil(2);
     let name = |member: &Incarnation| {
-        let known = around.state.member(*member);
+        let known = ctx.state.member(*member);
         known.map_or_else(|| member.to_string(), |known| known.name.to_string())
     };
     let names: Vec<String> = missing.iter().map(name).collect();

@@ -3,7 +3,7 @@
 use crate::agent::access::is_for_access;
 use crate::agent::capacity::smallest_capacity;
 use crate::agent::head::NotProposed;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{ACCESS_CHANGE_BYTES_MAX, ACCESS_RESERVE_BYTES};
 use crate::replication::state::State;
 use quorate_model::datastore::running::Running;
@@ -12,11 +12,11 @@ use quorate_model::yang::tree::Tree;
 
 /// Refuses a change that lets running outgrow the memory of a member.
 pub(super) fn check_memory(
-    around: &Surroundings,
+    ctx: &AgentContext,
     before: &State,
     after: &mut State,
 ) -> Result<(), NotProposed> {
-    let (bytes_max, member) = smallest_capacity(around, before);
+    let (bytes_max, member) = smallest_capacity(ctx, before);
     if after.memory_bound <= bytes_max {
         return Ok(());
     }
@@ -27,7 +27,7 @@ pub(super) fn check_memory(
     }
 
     // A full device must stay manageable: it can shrink, undo a mistake, and lock a user out.
-    let schema = &around.schema;
+    let schema = &ctx.schema;
     let growth = after.memory_bound.saturating_sub(before.measure_memory());
     let is_small = growth <= ACCESS_CHANGE_BYTES_MAX;
     // The pages of lists depend on the seed, so the export of a full device can be a little larger here.

@@ -4,7 +4,7 @@
 use crate::agent::asked::LeaderRequest;
 use crate::agent::fault;
 use crate::agent::status::pending_commit;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::replication::confirmed::{ConfirmedCommit, NotYours};
 use crate::replication::message::Age;
 use crate::rules::Rule;
@@ -27,8 +27,8 @@ pub(super) enum ByName {
 }
 
 /// Looks up a change by its name among all committed and proposed changes.
-pub(super) fn look_up(around: &Surroundings, asked: &LeaderRequest) -> ByName {
-    let (Some(head), Some(named)) = (around.head.state(), &asked.head.transaction) else {
+pub(super) fn look_up(ctx: &AgentContext, asked: &LeaderRequest) -> ByName {
+    let (Some(head), Some(named)) = (ctx.head.state(), &asked.head.transaction) else {
         return ByName::New;
     };
     if asked.test_only {
@@ -51,10 +51,10 @@ pub(super) fn look_up(around: &Surroundings, asked: &LeaderRequest) -> ByName {
             None => ByName::TookPlace,
         };
     }
-    let time = around.head.log_time(around.now);
-    let Age { ms, on_way_ms, .. } = asked.age_at(around.now.monotonic);
+    let time = ctx.head.log_time(ctx.now);
+    let Age { ms, on_way_ms, .. } = asked.age_at(ctx.now.monotonic);
     let is_new = head.names.knows_since(time, ms.saturating_add(on_way_ms));
-    if is_new || !around.rules.hold(Rule::AgeOfNames) {
+    if is_new || !ctx.rules.hold(Rule::AgeOfNames) {
         ByName::New
     } else if head.names.knows_since(time, ms) {
         ByName::Late

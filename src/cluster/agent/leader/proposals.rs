@@ -4,7 +4,7 @@ use crate::agent::capacity::check_replicated;
 use crate::agent::head::{InFlight, NotProposed};
 use crate::agent::leader::level_raise::may_precede_raise;
 use crate::agent::leader::memory::check_memory;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::level::OLDEST;
 use crate::limits::LOG_ENTRY_BYTES_MAX;
 use crate::raft::{MembershipChange, MembershipError, ProposeError, RaftNode};
@@ -18,24 +18,24 @@ use quorate_model::yang::tree::Tree;
 
 /// Returns the state on which changes and locks are decided, if this node is the leader and may
 /// decide. Unless the simulator disables the rule, this is the head.
-pub(super) fn to_decide_on(around: &Surroundings) -> Option<&State> {
-    let on_head = around.rules.hold(Rule::DecidesOnHead);
-    around.head.state().map(|head| if on_head { head } else { &around.state })
+pub(super) fn to_decide_on(ctx: &AgentContext) -> Option<&State> {
+    let on_head = ctx.rules.hold(Rule::DecidesOnHead);
+    ctx.head.state().map(|head| if on_head { head } else { &ctx.state })
 }
 
 /// Proposes an entry, if it takes effect on the head, and moves the head on to the result
 /// (PROTOCOL L7, F8).
 pub(in crate::agent) fn propose(
-    around: &mut Surroundings,
+    ctx: &mut AgentContext,
     body: Body,
 ) -> Result<LogIndex, NotProposed> {
-    propose_knowing(around, body, None)
+    propose_knowing(ctx, body, None)
 }
 
 /// Proposes an entry as `propose` does. `result` is running after the entry, if the caller has
 /// already computed it.
 pub(super) fn propose_knowing(
-    around: &mut Surroundings,
+    ctx: &mut AgentContext,
     body: Body,
     result: Option<&Tree>,
 ) -> Result<LogIndex, NotProposed> {
@@ -45,17 +45,17 @@ pub(super) fn propose_knowing(
             ProposeError::Dropped => NotProposed::Refused(error.to_string()),
         })
     };
-    propose_with(around, body, result, propose)
+    propose_with(ctx, body, result, propose)
 }
 
 /// Proposes a change of the Raft configuration together with `body`, which changes the records
 /// of the members (PROTOCOL A6).
 pub(super) fn propose_membership(
-    around: &mut Surroundings,
+    ctx: &mut AgentContext,
     change: impl FnOnce(Vec<u8>) -> MembershipChange,
     body: Body,
 ) -> Result<LogIndex, NotProposed> {
-    propose_with(around, body, None, |node, term, context| {
+    propose_with(ctx, body, None, |node, term, context| {
         node.propose_membership(term, &change(context)).map_err(|error| match error {
             MembershipError::NotLeader => NotProposed::NoLeader,
             MembershipError::Pending
@@ -67,14 +67,14 @@ pub(super) fn propose_membership(
 }
 
 fn propose_with(
-    around: &mut Surroundings,
+    ctx: &mut AgentContext,
     body: Body,
     result: Option<&Tree>,
     append: impl FnOnce(&mut RaftNode, Term, Vec<u8>) -> Result<LogIndex, NotProposed>,
 ) -> Result<LogIndex, NotProposed> {
-    let term: Term = around.node.term();
-    let state = around.head.state().ok_or(NotProposed::NoLeader)?;
-    if !around.node.is_leader() || around.node.transferring_to().is_some() {
+    let term: Term = ctx.node.term();
+    let state = ctx.head.state().ok_or(NotProposed::NoLeader)?;
+    if !ctx.node.is_leader() || ctx.node.transferring_to().is_some() {
         return Err(NotProposed::NoLeader);
     }
 
@@ -84,14 +84,13 @@ fn propose_with(
     }
 
     let mut entry = Entry { level: state.level, term, body };
-    let next = LogIndex(around.node.last_index().0.saturating_add(1));
+    let next = LogIndex(ctx.node.last_index().0.saturating_add(1));
     let expected = Position { index: next, term };
-    let knowledge =
-        Knowledge { schema: &around.schema, result, settled: None, rules: around.rules };
+    let knowledge = Knowledge { schema: &ctx.schema, result, settled: None, rules: ctx.rules };
     let (mut after, applied) = apply(state, expected, &entry, knowledge);
     let takes_effect = matches!(applied, Applied::Done(_));
     let decides = matches!(entry.body, Body::Decision(_) | Body::Lock { .. } | Body::Unlock { .. });
-    if !takes_effect && (!decides || around.rules.hold(Rule::DecidesOnHead)) {
+    if !takes_effect && (!decides || ctx.rules.hold(Rule::DecidesOnHead)) {
         return Err(NotProposed::Void);
     }
 
@@ -100,9 +99,9 @@ fn propose_with(
         && !decision.diff.is_empty()
         && decision.request.author != Author::Agent(Task::InitialConfiguration)
     {
-        check_memory(around, state, &mut after)?;
+        check_memory(ctx, state, &mut after)?;
         if !decision.restores() {
-            check_replicated(around, state, decision.diff.len())?;
+            check_replicated(ctx, state, decision.diff.len())?;
         }
     }
 
@@ -111,19 +110,19 @@ fn propose_with(
         return Err(NotProposed::TooBig);
     }
 
-    let index = append(&mut around.node, term, bytes)?;
+    let index = append(&mut ctx.node, term, bytes)?;
     assert_eq!(index, next, "a proposal must become the next entry of the leader's log");
     if !takes_effect {
         return Ok(index);
     }
 
-    around.head.push(InFlight { position: expected, entry, state: after, applied });
+    ctx.head.push(InFlight { position: expected, entry, state: after, applied });
     Ok(index)
 }
 
 /// Proposes an entry without which this node cannot start.
-pub(in crate::agent) fn propose_own(around: &mut Surroundings, body: Body, result: Option<&Tree>) {
-    if let Err(error) = propose_knowing(around, body, result) {
-        around.give_up(format!("the node cannot start: {error}"));
+pub(in crate::agent) fn propose_own(ctx: &mut AgentContext, body: Body, result: Option<&Tree>) {
+    if let Err(error) = propose_knowing(ctx, body, result) {
+        ctx.give_up(format!("the node cannot start: {error}"));
     }
 }

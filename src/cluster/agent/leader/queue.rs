@@ -11,7 +11,7 @@ use crate::agent::leader::unchecked::missing_validators;
 use crate::agent::leader::votes::concerned::{Concern, Voters};
 use crate::agent::leader::votes::placement::Placement;
 use crate::agent::leader::votes::{BlockedRequest, Participation};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::validators::ValidatorCopy;
 use crate::limits::TX_QUEUE_MAX;
 use crate::replication::confirmed::ConfirmedStep;
@@ -38,26 +38,26 @@ impl WaitingRequest {
 
 impl LeaderRole {
     /// Evaluates a request now, or queues it if the queue is closed.
-    pub(super) fn submit(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
+    pub(super) fn submit(&mut self, ctx: &mut AgentContext, asked: LeaderRequest) {
         if !self.votes.is_closed() && self.decisions.waiting.is_empty() {
-            return self.begin(around, asked);
+            return self.begin(ctx, asked);
         }
 
         if self.queue_length() >= TX_QUEUE_MAX {
-            return self.abort(around, asked.txid(), vec![fault::queue_full()]);
+            return self.abort(ctx, asked.txid(), vec![fault::queue_full()]);
         }
         self.decisions.waiting.push_back(WaitingRequest::New(asked));
     }
 
     /// Begins a request whose turn has come. A lock waits for all votes.
-    pub(super) fn begin(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
+    pub(super) fn begin(&mut self, ctx: &mut AgentContext, asked: LeaderRequest) {
         match &asked.content {
             RequestContent::Lock(_) if !self.votes.is_idle() => {
-                self.block(around, BlockedRequest { attempt: Attempt::first(asked), voters: None });
+                self.block(ctx, BlockedRequest { attempt: Attempt::first(asked), voters: None });
             }
-            RequestContent::Lock(target) => self.evaluate_lock(around, &asked, *target),
-            RequestContent::Unlock(target) => self.evaluate_unlock(around, &asked, *target),
-            RequestContent::Change(_) => self.evaluate(around, Attempt::first(asked)),
+            RequestContent::Lock(target) => self.evaluate_lock(ctx, &asked, *target),
+            RequestContent::Unlock(target) => self.evaluate_unlock(ctx, &asked, *target),
+            RequestContent::Change(_) => self.evaluate(ctx, Attempt::first(asked)),
             RequestContent::SessionEnd(_)
             | RequestContent::Shared(_)
             | RequestContent::Control(_)
@@ -69,30 +69,30 @@ impl LeaderRole {
     /// `evaluated` is its result on the head.
     pub(super) fn place_change(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         mut attempt: Attempt,
         evaluated: Arc<Evaluated>,
         step: Option<ConfirmedStep>,
     ) {
         let asked = &attempt.asked;
-        if !has_space_for(around, asked, &evaluated, step.as_ref()) {
+        if !has_space_for(ctx, asked, &evaluated, step.as_ref()) {
             // A new snapshot can free space, because it does not contain what was deleted since the
             // last one.
-            let is_newer = around.facts.snapshot_index < around.applied;
-            around.effects.snapshot_wanted |= is_newer && !around.room.is_full();
-            return self.abort(around, asked.txid(), vec![fault::storage_full()]);
+            let is_newer = ctx.facts.snapshot_index < ctx.applied;
+            ctx.effects.snapshot_wanted |= is_newer && !ctx.room.is_full();
+            return self.abort(ctx, asked.txid(), vec![fault::storage_full()]);
         }
 
-        if let Err(error) = check_partial_locks(around, asked, &evaluated) {
-            return self.abort(around, asked.txid(), vec![error]);
+        if let Err(error) = check_partial_locks(ctx, asked, &evaluated) {
+            return self.abort(ctx, asked.txid(), vec![error]);
         }
 
-        let head = around.head.deciding();
+        let head = ctx.head.deciding();
         let undoes = asked.content.change().is_some_and(RequestedChange::undoes);
         let concerned = if undoes || evaluated.is_unchecked {
             Vec::new()
         } else {
-            self.votes.concerned(around, &evaluated.difference.paths)
+            self.votes.concerned(ctx, &evaluated.difference.paths)
         };
         let starting = concerned.iter().find(|concern| !concern.participant.has_started);
         if let Some(Concern { member, participant }) = starting
@@ -100,62 +100,62 @@ impl LeaderRole {
         {
             let reason = "it is starting, and the policy requires every participant";
             let error = fault::refused(&member.name, &participant.name, reason);
-            return self.abort(around, asked.txid(), vec![error]);
+            return self.abort(ctx, asked.txid(), vec![error]);
         }
 
         // The vote shows whether the registered ones are present. It would be in vain without the others.
         let is_registered = |copy: &ValidatorCopy<'_>| {
             concerned.iter().any(|concern| concern.participant.name == copy.name)
         };
-        let missing = missing_validators(around, asked, &evaluated, is_registered);
+        let missing = missing_validators(ctx, asked, &evaluated, is_registered);
         if !missing.is_empty() {
             attempt.earlier = attempt.is_costly().then_some(evaluated);
-            return self.await_validators(around, attempt, missing);
+            return self.await_validators(ctx, attempt, missing);
         }
 
         let voters: Voters = concerned.iter().filter_map(Concern::voter).collect();
         if !evaluated.faults.is_empty() && !voters.iter().any(|it| it.may_amend(&evaluated)) {
-            self.abort(around, asked.txid(), evaluated.faults.clone());
+            self.abort(ctx, asked.txid(), evaluated.faults.clone());
         } else if voters.is_empty() {
-            self.decide_change(around, attempt.asked, evaluated, (step, &Participation::default()));
+            self.decide_change(ctx, attempt.asked, evaluated, (step, &Participation::default()));
         } else {
             if asked.test_only {
                 self.decisions.prove_beside_vote(asked.txid());
             }
-            match self.votes.place_vote(around, attempt, evaluated, Arc::new(voters)) {
-                Placement::Opened(end) => self.finish_vote(around, end),
-                Placement::Blocked(request) => self.block(around, *request),
+            match self.votes.place_vote(ctx, attempt, evaluated, Arc::new(voters)) {
+                Placement::Opened(end) => self.finish_vote(ctx, end),
+                Placement::Blocked(request) => self.block(ctx, *request),
             }
         }
     }
 
-    fn block(&mut self, around: &mut Surroundings, request: BlockedRequest) {
+    fn block(&mut self, ctx: &mut AgentContext, request: BlockedRequest) {
         let attempt = &request.attempt;
         if !attempt.has_waited && self.queue_length() >= TX_QUEUE_MAX {
-            return self.abort(around, attempt.asked.txid(), vec![fault::queue_full()]);
+            return self.abort(ctx, attempt.asked.txid(), vec![fault::queue_full()]);
         }
         self.votes.push_blocked(request);
     }
 
     /// Decides the votes that are complete, and then handles the requests that need not wait any
     /// longer.
-    pub(in crate::agent) fn next_work(&mut self, around: &mut Surroundings) {
-        self.advance_slots(around);
+    pub(in crate::agent) fn next_work(&mut self, ctx: &mut AgentContext) {
+        self.advance_slots(ctx);
         for blocked in self.votes.take_blocked() {
-            if !self.votes.may_go_on(around, &blocked) {
+            if !self.votes.may_go_on(ctx, &blocked) {
                 self.votes.push_blocked(blocked);
             } else if blocked.voters.is_some() {
-                self.evaluate(around, Attempt { has_waited: true, ..blocked.attempt });
+                self.evaluate(ctx, Attempt { has_waited: true, ..blocked.attempt });
             } else {
-                self.begin(around, blocked.attempt.asked);
+                self.begin(ctx, blocked.attempt.asked);
             }
         }
 
         while !self.votes.is_closed() {
             match self.decisions.waiting.pop_front() {
-                Some(WaitingRequest::New(asked)) => self.begin(around, asked),
+                Some(WaitingRequest::New(asked)) => self.begin(ctx, asked),
                 Some(WaitingRequest::Evaluated(attempt, outcome)) => {
-                    self.take_outcome(around, attempt, outcome);
+                    self.take_outcome(ctx, attempt, outcome);
                 }
                 None => return,
             }
@@ -163,19 +163,15 @@ impl LeaderRole {
     }
 
     /// Drops the undecided changes of a session that has ended.
-    pub(in crate::agent) fn drop_undecided(
-        &mut self,
-        around: &mut Surroundings,
-        session: SessionKey,
-    ) {
+    pub(in crate::agent) fn drop_undecided(&mut self, ctx: &mut AgentContext, session: SessionKey) {
         let is_its = |asked: &LeaderRequest| asked.session() == Some(session);
         let over = || fault::operation_failed("the session is over");
         for number in self.votes.slots_of(session).into_iter().rev() {
-            let end = self.votes.fail_slot(around, number, vec![over()]);
-            self.finish_vote(around, Some(end));
+            let end = self.votes.fail_slot(ctx, number, vec![over()]);
+            self.finish_vote(ctx, Some(end));
         }
 
-        let mut dropped = self.stop_changes_of(around, session);
+        let mut dropped = self.stop_changes_of(ctx, session);
         dropped.extend(self.decisions.absences.drop_changes_of(session));
         let mut goes = |asked: &LeaderRequest| {
             let goes = is_its(asked);
@@ -186,8 +182,8 @@ impl LeaderRole {
         self.decisions.waiting.retain(|waiting| !goes(waiting.asked()));
         self.decisions.confirmations.retain(|asked| !goes(asked));
         for txid in dropped {
-            self.abort(around, txid, vec![over()]);
+            self.abort(ctx, txid, vec![over()]);
         }
-        self.next_work(around);
+        self.next_work(ctx);
     }
 }

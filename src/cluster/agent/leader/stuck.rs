@@ -1,6 +1,6 @@
 //! A leader whose required application is stuck hands over to a voter that lacks less (PROTOCOL L18).
 
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{KEEPALIVE_MS, LEAD_AT_LEAST_MS, LESSER_LACK_MS};
 use crate::logging;
 use crate::rules::Rule;
@@ -32,16 +32,15 @@ struct Search {
 impl StuckLeader {
     /// Transfers leadership if that can help. Unlike a slow leader, this one never steps down: without a
     /// successor, its device is still the best one.
-    pub(super) fn look(&mut self, around: &mut Surroundings) {
-        let (own, now, term) =
-            (around.parameters.incarnation, around.now.monotonic, around.node.term());
-        let Some((application, _)) = around.peers.devices.stuck(own).next() else {
+    pub(super) fn look(&mut self, ctx: &mut AgentContext) {
+        let (own, now, term) = (ctx.parameters.incarnation, ctx.now.monotonic, ctx.node.term());
+        let Some((application, _)) = ctx.peers.devices.stuck(own).next() else {
             self.search = None;
             return;
         };
 
         // A moving address would cut the session that must confirm. And a rollback may remove the cause.
-        let Some(head) = around.head.state() else { return };
+        let Some(head) = ctx.head.state() else { return };
         if head.confirmed.is_some() {
             self.next_handover = now.plus_ms(LEAD_AT_LEAST_MS);
         }
@@ -55,24 +54,24 @@ impl StuckLeader {
         }
         search.look_at = look_at;
 
-        let Some(best) = search.successor(around) else {
-            return search.explain_stay(around, application);
+        let Some(best) = search.successor(ctx) else {
+            return search.explain_stay(ctx, application);
         };
         if now < self.next_handover
-            || around.peers.trials.is_paused(now)
-            || around.node.transferring_to().is_some()
-            || around.pair.partner_yields(around, &around.peers)
+            || ctx.peers.trials.is_paused(now)
+            || ctx.node.transferring_to().is_some()
+            || ctx.pair.partner_yields(ctx, &ctx.peers)
         {
             return;
         }
 
         let application = application.to_owned();
         self.next_handover = now.plus_ms(LEAD_AT_LEAST_MS);
-        if around.node.transfer_leader(best).is_ok() {
+        if ctx.node.transfer_leader(best).is_ok() {
             logging::warn!(
                 application,
                 to = best.0,
-                successor = around.state.name_of(best),
+                successor = ctx.state.name_of(best),
                 "a required application does not follow the configuration: leadership is handed over"
             );
         }
@@ -80,45 +79,43 @@ impl StuckLeader {
 }
 
 impl Search {
-    fn successor(&mut self, around: &Surroundings) -> Option<Incarnation> {
-        let (peers, own, now) =
-            (&around.peers, around.parameters.incarnation, around.now.monotonic);
+    fn successor(&mut self, ctx: &AgentContext) -> Option<Incarnation> {
+        let (peers, own, now) = (&ctx.peers, ctx.parameters.incarnation, ctx.now.monotonic);
         let is_better = |voter| {
-            !peers.devices.is_unsettled(voter)
-                && peers.compare(around, voter, own).is_clearly_better()
+            !peers.devices.is_unsettled(voter) && peers.compare(ctx, voter, own).is_clearly_better()
         };
-        let is_outdone = around.node.best_voter_of(is_better).is_some();
+        let is_outdone = ctx.node.best_voter_of(is_better).is_some();
         self.outdone_since = is_outdone.then(|| self.outdone_since.unwrap_or(now));
 
         // A restart, or a change that the other member has yet to answer, makes a short difference.
         let is_lasting =
             self.outdone_since.is_some_and(|since| now.ms_since(since) >= LESSER_LACK_MS)
-                && around.rules.hold(Rule::LesserLackLeads);
+                && ctx.rules.hold(Rule::LesserLackLeads);
         let can_help = |voter| {
-            if !peers.expected_lacks(around, voter).is_flawless() {
+            if !peers.expected_lacks(ctx, voter).is_flawless() {
                 return is_lasting;
             }
             peers.devices.has_applied_beyond(voter, own)
-                || !around.rules.hold(Rule::SuccessorHasApplied)
+                || !ctx.rules.hold(Rule::SuccessorHasApplied)
         };
-        peers.best_voter(around, |it| peers.is_fit_now(around, it) && is_better(it) && can_help(it))
+        peers.best_voter(ctx, |it| peers.is_fit_now(ctx, it) && is_better(it) && can_help(it))
     }
 
-    fn explain_stay(&mut self, around: &Surroundings, application: &str) {
-        let peers = &around.peers;
+    fn explain_stay(&mut self, ctx: &AgentContext, application: &str) {
+        let peers = &ctx.peers;
         let only_looks_well =
             |voter| peers.trials.expected(voter).is_some() && !peers.devices.has_trouble(voter);
         if self.has_explained_stay || self.outdone_since.is_some() {
             return;
         }
 
-        if let Some(tried) = around.node.best_voter_of(only_looks_well) {
+        if let Some(tried) = ctx.node.best_voter_of(only_looks_well) {
             self.has_explained_stay = true;
             logging::warn!(
                 application,
                 "a required application does not follow the configuration, but this node remains the leader, \
                  because {} did no better when it led. To try it again: quorate applications --retry {}",
-                around.state.name_of(tried),
+                ctx.state.name_of(tried),
                 shell_operand(application)
             );
         }

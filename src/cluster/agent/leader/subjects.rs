@@ -6,7 +6,7 @@ use crate::agent::evaluation::owners::Author;
 use crate::agent::evaluation::{Evaluation, Subject};
 use crate::agent::fault;
 use crate::agent::leader::proposals::to_decide_on;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::views::Views;
 use crate::replication::state::{FIRST_APPLICATION, State};
 use crate::rules::Rule;
@@ -18,40 +18,38 @@ use std::sync::Arc;
 /// Returns whether an earlier result can be used on the head. For a test, a result on an
 /// earlier revision is good enough, unless participants have to be asked: they know only the
 /// current data.
-pub(super) fn stands(around: &Surroundings, test_only: bool, earlier: &Evaluated) -> bool {
-    let Some(head) = to_decide_on(around) else { return false };
+pub(super) fn stands(ctx: &AgentContext, test_only: bool, earlier: &Evaluated) -> bool {
+    let Some(head) = to_decide_on(ctx) else { return false };
     let has_participants = head.members.iter().any(|member| !member.participants.is_empty());
     earlier.base == head.revision && earlier.views.hold_for(head) || test_only && !has_participants
 }
 
 /// Returns the change that restores running as it was before the pending confirmed commit. That
 /// configuration was valid, and nothing can refuse this change.
-pub(super) fn undone(around: &Surroundings) -> Option<Arc<Evaluated>> {
-    let head = to_decide_on(around)?;
-    let restored = head.confirmed.as_ref().map(|it| it.restored(&head.running, around.rules));
-    let (views, after) = (
-        Views::of(head, &around.parameters.name),
-        restored.unwrap_or_else(|| head.running.clone()),
-    );
-    Some(Arc::new(Evaluated::restored(&around.schema, head.revision, views, after)))
+pub(super) fn undone(ctx: &AgentContext) -> Option<Arc<Evaluated>> {
+    let head = to_decide_on(ctx)?;
+    let restored = head.confirmed.as_ref().map(|it| it.restored(&head.running, ctx.rules));
+    let (views, after) =
+        (Views::of(head, &ctx.parameters.name), restored.unwrap_or_else(|| head.running.clone()));
+    Some(Arc::new(Evaluated::restored(&ctx.schema, head.revision, views, after)))
 }
 
 pub(super) fn subject(
-    around: &Surroundings,
+    ctx: &AgentContext,
     asked: &LeaderRequest,
     change: &Arc<RequestedChange>,
     earlier: Option<Arc<Evaluated>>,
 ) -> Result<Subject, RequestError> {
     let mut restored = None;
     if let RequestedChange::Restore(revision) = &**change {
-        let head = around.head.state().unwrap_or(&around.state);
+        let head = ctx.head.state().unwrap_or(&ctx.state);
         let newest = head.revision;
         let message = || match *revision > newest {
             true => format!("there is no revision {revision}: the newest one is {newest}"),
             false => format!("revision {revision} is not kept any more"),
         };
         let kept = head.recall(*revision).ok_or_else(|| fault::invalid_value(message()))?;
-        restored = Some((kept, member_for(around, head, asked, Rule::RollbackOfOwn).to_owned()));
+        restored = Some((kept, member_for(ctx, head, asked, Rule::RollbackOfOwn).to_owned()));
     }
     Ok(Subject::Change { change: Arc::clone(change), restored, earlier })
 }
@@ -59,57 +57,57 @@ pub(super) fn subject(
 /// Returns the input for evaluating a change on the head once more, or `None` if that is not
 /// possible any more.
 pub(super) fn evaluation_of(
-    around: &Surroundings,
+    ctx: &AgentContext,
     asked: &LeaderRequest,
     earlier: Option<Arc<Evaluated>>,
 ) -> Option<Evaluation> {
     let RequestContent::Change(change) = &asked.content else { return None };
     Some(Evaluation {
         is_amendable: false,
-        ..evaluation_on_head(around, asked, subject(around, asked, change, earlier).ok()?)?
+        ..evaluation_on_head(ctx, asked, subject(ctx, asked, change, earlier).ok()?)?
     })
 }
 
 /// Returns the input for evaluating a change on the head, or `None` if this node does not lead.
 pub(super) fn evaluation_on_head(
-    around: &Surroundings,
+    ctx: &AgentContext,
     asked: &LeaderRequest,
     subject: Subject,
 ) -> Option<Evaluation> {
-    let head = to_decide_on(around)?;
-    let views = Views::of(head, member_for(around, head, asked, Rule::ViewOfOrigin));
-    let requester = asked.session().and_then(|_| around.rights.requester(&asked.identity));
+    let head = to_decide_on(ctx)?;
+    let views = Views::of(head, member_for(ctx, head, asked, Rule::ViewOfOrigin));
+    let requester = asked.session().and_then(|_| ctx.rights.requester(&asked.identity));
     let is_amendable = head
         .members
         .iter()
         .flat_map(|it| it.participants.iter())
         .any(|it| it.rewrites && it.number >= FIRST_APPLICATION)
-        || around.validator_copies(head).any(|copy| copy.terms.amends);
+        || ctx.validator_copies(head).any(|copy| copy.terms.amends);
     Some(Evaluation {
         requester,
-        author: Author::of(&around.schema, head, asked),
+        author: Author::of(&ctx.schema, head, asked),
         is_amendable,
-        ..around.evaluation_on(head.revision, views, subject)
+        ..ctx.evaluation_on(head.revision, views, subject)
     })
 }
 
 /// Returns the name of the member whose view a request is for. The simulator can break `rule`.
 fn member_for<'a>(
-    around: &'a Surroundings,
+    ctx: &'a AgentContext,
     head: &'a State,
     asked: &'a LeaderRequest,
     rule: Rule,
 ) -> &'a str {
-    if around.rules.hold(rule) { asked.member(head) } else { &around.parameters.name }
+    if ctx.rules.hold(rule) { asked.member(head) } else { &ctx.parameters.name }
 }
 
 /// Returns the view that a request is for as it was at a revision, if that revision is in memory.
 pub(super) fn view_at(
-    around: &Surroundings,
+    ctx: &AgentContext,
     revision: Revision,
     asked: &LeaderRequest,
     rule: Rule,
 ) -> Option<Tree> {
-    let head = around.head.state().unwrap_or(&around.state);
-    Some(head.running_at(revision)?.view(member_for(around, head, asked, rule)))
+    let head = ctx.head.state().unwrap_or(&ctx.state);
+    Some(head.running_at(revision)?.view(member_for(ctx, head, asked, rule)))
 }

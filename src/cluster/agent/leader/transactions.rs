@@ -16,7 +16,7 @@ use crate::agent::leader::subjects::{evaluation_on_head, stands, subject, undone
 use crate::agent::leader::unchecked::unchecked_validators;
 use crate::agent::leader::votes::Participation;
 use crate::agent::notice::Notice;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::replication::confirmed::ConfirmedStep;
 use crate::replication::entry::{Body, Decision};
@@ -50,60 +50,60 @@ impl LeaderRole {
     /// Evaluates a change on the head, or uses the result of an earlier evaluation. If the
     /// evaluation would delay other requests for too long, it runs on a thread of its own (PROTOCOL
     /// L11).
-    pub(super) fn evaluate(&mut self, around: &mut Surroundings, mut attempt: Attempt) {
+    pub(super) fn evaluate(&mut self, ctx: &mut AgentContext, mut attempt: Attempt) {
         let txid = attempt.asked.txid();
         let RequestContent::Change(change) = &attempt.asked.content else {
             unreachable!("only changes are evaluated")
         };
         let change = Arc::clone(change);
-        if matches!(*change, RequestedChange::Candidate { .. }) && !judge_confirmed(around) {
+        if matches!(*change, RequestedChange::Candidate { .. }) && !judge_confirmed(ctx) {
             return self.decisions.confirmations.push_back(attempt.asked);
         }
-        match look_up(around, &attempt.asked) {
+        match look_up(ctx, &attempt.asked) {
             ByName::New => {}
-            ByName::TookPlace => return self.unchanged(around, txid),
-            ByName::Refused(error) => return self.abort(around, txid, vec![error]),
+            ByName::TookPlace => return self.unchanged(ctx, txid),
+            ByName::Refused(error) => return self.abort(ctx, txid, vec![error]),
             ByName::Late => return self.decisions.forget(txid),
         }
-        let step = match check_change(around, &attempt.asked, &change) {
+        let step = match check_change(ctx, &attempt.asked, &change) {
             Ok(step) => step,
-            Err(errors) => return self.abort(around, txid, errors),
+            Err(errors) => return self.abort(ctx, txid, errors),
         };
         if change.undoes() {
-            let Some(undone) = undone(around) else {
+            let Some(undone) = undone(ctx) else {
                 unreachable!("a change is allowed only on a head")
             };
-            return self.place_change(around, attempt, undone, step);
+            return self.place_change(ctx, attempt, undone, step);
         }
         let test_only = attempt.asked.test_only;
-        if let Some(earlier) = attempt.earlier.take_if(|known| stands(around, test_only, known)) {
-            return self.place_change(around, attempt, earlier, step);
+        if let Some(earlier) = attempt.earlier.take_if(|known| stands(ctx, test_only, known)) {
+            return self.place_change(ctx, attempt, earlier, step);
         }
-        if let Some((stacked, below)) = self.votes.evaluate_on_newest_stack(around, &attempt) {
-            around.context.rights.keep(
+        if let Some((stacked, below)) = self.votes.evaluate_on_newest_stack(ctx, &attempt) {
+            ctx.core.rights.keep(
                 &attempt.asked.identity,
                 stacked.rights.as_ref(),
-                around.context.parameters.memory.rights(),
+                ctx.core.parameters.memory.rights(),
             );
-            return self.votes.stack(around, attempt, stacked, below);
+            return self.votes.stack(ctx, attempt, stacked, below);
         }
-        let subject = match subject(around, &attempt.asked, &change, attempt.earlier.clone()) {
+        let subject = match subject(ctx, &attempt.asked, &change, attempt.earlier.clone()) {
             Ok(subject) => subject,
-            Err(error) => return self.abort(around, txid, vec![error]),
+            Err(error) => return self.abort(ctx, txid, vec![error]),
         };
-        let Some(evaluation) = evaluation_on_head(around, &attempt.asked, subject) else {
+        let Some(evaluation) = evaluation_on_head(ctx, &attempt.asked, subject) else {
             unreachable!("a change is allowed only on a head")
         };
-        match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
+        match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
             Ok(Outcome::Change(evaluated)) => {
-                around.context.rights.keep(
+                ctx.core.rights.keep(
                     &attempt.asked.identity,
                     evaluated.rights.as_ref(),
-                    around.context.parameters.memory.rights(),
+                    ctx.core.parameters.memory.rights(),
                 );
-                self.place_change(around, attempt, evaluated, step);
+                self.place_change(ctx, attempt, evaluated, step);
             }
-            Ok(Outcome::Errors(errors)) => self.abort(around, txid, errors),
+            Ok(Outcome::Errors(errors)) => self.abort(ctx, txid, errors),
             Ok(
                 Outcome::Candidate(..)
                 | Outcome::ForLeader(_)
@@ -111,7 +111,7 @@ impl LeaderRole {
                 | Outcome::Arrived(_),
             ) => unreachable!("a change leads to a change or to errors"),
             Err(Stopped) => self.evaluate_request_beside(
-                around,
+                ctx,
                 LeaderPurpose::Change(Box::new(attempt)),
                 evaluation,
             ),
@@ -122,36 +122,36 @@ impl LeaderRole {
     /// accept the entry.
     pub(super) fn propose_asked(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: &LeaderRequest,
         body: Body,
     ) {
-        match propose(around, body) {
+        match propose(ctx, body) {
             Ok(_) => {}
             Err(NotProposed::NoLeader) => self.decisions.forget(asked.txid()),
             Err(error) => {
                 let txid = asked.txid();
                 logging::warn!(%error, %txid, "could not propose a request, so it was refused");
-                self.abort(around, txid, vec![fault::not_proposed(&error)]);
+                self.abort(ctx, txid, vec![fault::not_proposed(&error)]);
             }
         }
     }
 
     pub(super) fn evaluate_session_end(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: LeaderRequest,
         session: SessionKey,
     ) {
-        let known = around.head.state().and_then(|head| head.member(session.incarnation));
+        let known = ctx.head.state().and_then(|head| head.member(session.incarnation));
         if known.is_none_or(|member| member.boot.counter != session.boot) {
-            return self.session_is_over(around, &asked, session);
+            return self.session_is_over(ctx, &asked, session);
         }
         let LeaderRequest { ref head, .. } = asked;
         let body = Body::SessionEnd { request: head.clone(), session };
-        match propose(around, body) {
+        match propose(ctx, body) {
             Ok(_) => {}
-            Err(NotProposed::Void) => self.session_is_over(around, &asked, session),
+            Err(NotProposed::Void) => self.session_is_over(ctx, &asked, session),
             Err(error) => {
                 logging::warn!(
                     %error,
@@ -167,14 +167,14 @@ impl LeaderRole {
     /// ok. A `<kill-session>` fails, because there is nothing to end.
     fn session_is_over(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: &LeaderRequest,
         session: SessionKey,
     ) {
         if asked.session().is_some() {
-            self.abort(around, asked.txid(), vec![fault::no_session(session.id)]);
+            self.abort(ctx, asked.txid(), vec![fault::no_session(session.id)]);
         } else {
-            self.unchanged(around, asked.txid());
+            self.unchanged(ctx, asked.txid());
         }
     }
 
@@ -182,25 +182,25 @@ impl LeaderRole {
     /// proposed.
     pub(super) fn decide_change(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         asked: LeaderRequest,
         evaluated: Arc<Evaluated>,
         (step, voted): (Option<ConfirmedStep>, &Participation),
     ) -> bool {
         let txid = asked.txid();
         if asked.test_only {
-            self.unchanged(around, txid);
+            self.unchanged(ctx, txid);
             return false;
         }
-        match decide(around, &asked, evaluated, step, Some(voted)) {
+        match decide(ctx, &asked, evaluated, step, Some(voted)) {
             Decided::Proposed => {
-                around.notices.push(Notice::Proposed(txid));
+                ctx.notices.push(Notice::Proposed(txid));
                 return true;
             }
-            Decided::Unchanged if asked.empties_candidate => self.propose_discard(around, &asked),
-            Decided::Unchanged => self.unchanged(around, txid),
-            Decided::Refused(error) => self.abort(around, txid, vec![error]),
-            Decided::HeadMoved => self.begin(around, asked),
+            Decided::Unchanged if asked.empties_candidate => self.propose_discard(ctx, &asked),
+            Decided::Unchanged => self.unchanged(ctx, txid),
+            Decided::Refused(error) => self.abort(ctx, txid, vec![error]),
+            Decided::HeadMoved => self.begin(ctx, asked),
             Decided::Lost => self.decisions.forget(txid),
         }
         false
@@ -210,26 +210,26 @@ impl LeaderRole {
 /// Proposes an evaluated change, if the head has not changed since the evaluation. `voted` has the
 /// applications that have taken part in its vote, if it could be refused.
 pub(super) fn decide(
-    around: &mut Surroundings,
+    ctx: &mut AgentContext,
     asked: &LeaderRequest,
     evaluated: Arc<Evaluated>,
     step: Option<ConfirmedStep>,
     voted: Option<&Participation>,
 ) -> Decided {
     assert!(evaluated.faults.is_empty(), "only valid changes are decided");
-    let Some(head) = to_decide_on(around) else { return Decided::Lost };
+    let Some(head) = to_decide_on(ctx) else { return Decided::Lost };
     if head.revision != evaluated.base || !evaluated.views.hold_for(head) {
         return Decided::HeadMoved;
     }
     // A lock may have been granted during the vote.
-    if let Err(error) = check_partial_locks(around, asked, &evaluated) {
+    if let Err(error) = check_partial_locks(ctx, asked, &evaluated) {
         return Decided::Refused(error);
     }
     let is_first = head.revision == Revision(0)
         && matches!(asked.content.change(), Some(RequestedChange::Initial(_)));
     // Even an empty first configuration ends the wait for one.
     let is_unchanged = evaluated.difference.is_empty() && !is_first;
-    if is_unchanged && let Err(error) = check_unchanged(around, head, asked) {
+    if is_unchanged && let Err(error) = check_unchanged(ctx, head, asked) {
         return Decided::Refused(error);
     }
     // A reader must neither block others by a confirmed commit, nor fill the history.
@@ -247,7 +247,7 @@ pub(super) fn decide(
     }
 
     // Applications are never asked about the first configuration.
-    let comment = marked_comment(around, (head, asked), &evaluated, voted.filter(|_| !is_first));
+    let comment = marked_comment(ctx, (head, asked), &evaluated, voted.filter(|_| !is_first));
     let origin = SmolStr::new(head.name_of(asked.txid().incarnation));
     let has_layout = head.running.layout().is_some();
     // Avoid a copy if nothing else needs the result any more: it is large if the change is
@@ -260,10 +260,10 @@ pub(super) fn decide(
         base,
         base_digest: difference.base_digest,
         result_digest: difference.result_digest,
-        schema_id: around.schema.schema_id,
+        schema_id: ctx.schema.schema_id,
         held: asked.held.clone(),
         confirmed: step,
-        time: around.head.log_time(around.now),
+        time: ctx.head.log_time(ctx.now),
         view: member.clone().filter(|member| *member != origin),
         origin,
         comment,
@@ -272,14 +272,14 @@ pub(super) fn decide(
     };
     let bytes = decision.diff.len();
     let body = Body::Decision(Box::new(decision));
-    match propose_knowing(around, body, Some(&after)) {
+    match propose_knowing(ctx, body, Some(&after)) {
         Ok(_) => {
-            around.room = around.room.without(bytes);
+            ctx.room = ctx.room.without(bytes);
             let indexes = other_indexes.into_iter().map(|(member, index)| (Some(member), index));
             for (member, index) in indexes.chain(index.map(|index| (member, index))) {
-                match member.filter(|member| *member != around.parameters.name) {
-                    Some(other) => drop(around.indexes.others.insert(other, index)),
-                    None => around.indexes.own = index,
+                match member.filter(|member| *member != ctx.parameters.name) {
+                    Some(other) => drop(ctx.indexes.others.insert(other, index)),
+                    None => ctx.indexes.own = index,
                 }
             }
             Decided::Proposed
@@ -298,7 +298,7 @@ pub(super) fn decide(
 
 /// Returns the comment of a decision, which also names the validators that have not voted (PROTOCOL L19).
 fn marked_comment(
-    around: &Surroundings,
+    ctx: &AgentContext,
     (head, asked): (&State, &LeaderRequest),
     evaluated: &Evaluated,
     voted: Option<&Participation>,
@@ -308,6 +308,6 @@ fn marked_comment(
     let voted = voted.filter(|_| !is_undone && asked.session().is_some());
 
     let changed = &evaluated.difference.paths;
-    let unchecked = voted.map(|voted| unchecked_validators(around, head, changed, voted));
+    let unchecked = voted.map(|voted| unchecked_validators(ctx, head, changed, voted));
     with_unchecked(asked.comment.as_deref(), &unchecked.unwrap_or_default())
 }

@@ -4,7 +4,7 @@ use crate::agent::asked::{LeaderRequest, RequestedChange};
 use crate::agent::evaluated::Evaluated;
 use crate::agent::leader::votes::Participation;
 use crate::agent::question::concerns;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::validators::ValidatorCopy;
 use crate::agent::views::ChangedPaths;
 use crate::replication::state::{Member, RegisteredParticipant, State};
@@ -21,7 +21,7 @@ pub(super) type MissingValidators = BTreeMap<String, u64>;
 
 /// Returns the known validators that must see a change, except those for which `has_seen` is true.
 pub(super) fn missing_validators(
-    around: &Surroundings,
+    ctx: &AgentContext,
     asked: &LeaderRequest,
     evaluated: &Evaluated,
     has_seen: impl Fn(&ValidatorCopy<'_>) -> bool,
@@ -33,18 +33,17 @@ pub(super) fn missing_validators(
             .content
             .change()
             .is_some_and(|change| change.undoes() || matches!(change, RequestedChange::Initial(_)));
-    if is_free || !around.rules.hold(Rule::ValidatorIsAwaited) {
+    if is_free || !ctx.rules.hold(Rule::ValidatorIsAwaited) {
         return MissingValidators::new();
     }
 
-    let head = around.head.deciding();
+    let head = ctx.head.deciding();
     let exemption = asked.conditions.exemption.as_ref();
-    around
-        .validator_copies(head)
+    ctx.validator_copies(head)
         .filter(|copy| !has_seen(copy))
         .filter(|copy| !exemption.is_some_and(|exemption| exemption.covers(copy.name)))
-        .filter(|copy| !around.is_released(head, copy.member.incarnation, copy.name))
-        .filter(|copy| is_concerned_copy(&around.schema, copy, &evaluated.difference.paths))
+        .filter(|copy| !ctx.is_released(head, copy.member.incarnation, copy.name))
+        .filter(|copy| is_concerned_copy(&ctx.schema, copy, &evaluated.difference.paths))
         .map(|copy| (copy.name.to_owned(), copy.terms.deadline_ms))
         .collect()
 }
@@ -52,23 +51,23 @@ pub(super) fn missing_validators(
 /// Returns the names of the validators that a change has passed: advisory and released ones, and those
 /// from which it is exempt.
 pub(super) fn unchecked_validators<'a>(
-    around: &'a Surroundings,
+    ctx: &'a AgentContext,
     head: &'a State,
     changed: &ChangedPaths,
     participation: &Participation,
 ) -> BTreeSet<&'a str> {
     let mut names = BTreeSet::new();
-    if !around.rules.hold(Rule::UncheckedNamed) {
+    if !ctx.rules.hold(Rule::UncheckedNamed) {
         return names;
     }
 
-    let (schema, devices, asked) = (&*around.schema, &around.peers.devices, &participation.voted);
-    let skipped = around.validator_copies(head).filter(|copy| !participation.has_seen(copy));
+    let (schema, devices, asked) = (&*ctx.schema, &ctx.peers.devices, &participation.voted);
+    let skipped = ctx.validator_copies(head).filter(|copy| !participation.has_seen(copy));
     names.extend(skipped.filter(|it| is_concerned_copy(schema, it, changed)).map(|it| it.name));
 
     for Member { incarnation, name: member, participants, .. } in head.members.iter() {
         let changed = changed.in_view_of(member);
-        let is_reached = around.peers.reaches(around, *incarnation);
+        let is_reached = ctx.peers.reaches(ctx, *incarnation);
         if is_reached {
             let is_missed = |it: &&ApplicationReport| {
                 !asked.contains(&it.name)
@@ -79,7 +78,7 @@ pub(super) fn unchecked_validators<'a>(
 
         // A member that is down has no report, but the log has the validators that it had.
         let counts = |it: &&RegisteredParticipant| match it.is_linked() || it.is_requirement() {
-            true => around.is_released(head, *incarnation, &it.name),
+            true => ctx.is_released(head, *incarnation, &it.name),
             false => !is_reached,
         };
         let missed = participants.iter().filter(|it| !asked.contains(&it.name)).filter(counts);

@@ -2,7 +2,7 @@
 
 use crate::agent::member::MemberRole;
 use crate::agent::peers::tenure::Tenure;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{KEEPALIVE_MS, PARTICIPANTS_MAX, PERMIT_STEP_MS};
 use crate::replication::activity::Hooks;
 use crate::rules::Rule;
@@ -73,9 +73,9 @@ impl ActiveOnly {
 
 impl Instance {
     /// Takes the next step, if one is due.
-    fn step(&mut self, around: &Surroundings, name: &str, is_disturbed: bool) -> Option<RoleStep> {
-        let now = around.now.monotonic;
-        let (stage, step) = match (self.stage, around.peers.tenures.present) {
+    fn step(&mut self, ctx: &AgentContext, name: &str, is_disturbed: bool) -> Option<RoleStep> {
+        let now = ctx.now.monotonic;
+        let (stage, step) = match (self.stage, ctx.peers.tenures.present) {
             (Stage::Active(known), Some(tenure)) if known.number == tenure.number => {
                 if self.repeat_at.take_if(|at| *at <= now).is_some() || is_disturbed {
                     return Some(RoleStep::Repeat);
@@ -85,7 +85,7 @@ impl Instance {
                 is_news.then_some((Stage::Active(tenure), RoleStep::Extend(tenure.until)))?
             }
             (Stage::Active(_), _) => (Stage::Releasing, RoleStep::Standby),
-            (Stage::New | Stage::Standby, Some(tenure)) if self.has_turn(around, name, tenure) => {
+            (Stage::New | Stage::Standby, Some(tenure)) if self.has_turn(ctx, name, tenure) => {
                 let Tenure { number, until, .. } = tenure;
                 (Stage::Active(tenure), RoleStep::Activate { tenure: number, until })
             }
@@ -97,38 +97,38 @@ impl Instance {
         Some(step)
     }
 
-    fn has_turn(&self, around: &Surroundings, name: &str, tenure: Tenure) -> bool {
-        around.now.monotonic.ms_since(tenure.since) >= self.deadline_ms
-            || !around.peers.may_run_elsewhere(around, name, self.deadline_ms)
-            || !around.rules.hold(Rule::HookReturnsFirst)
+    fn has_turn(&self, ctx: &AgentContext, name: &str, tenure: Tenure) -> bool {
+        ctx.now.monotonic.ms_since(tenure.since) >= self.deadline_ms
+            || !ctx.peers.may_run_elsewhere(ctx, name, self.deadline_ms)
+            || !ctx.rules.hold(Rule::HookReturnsFirst)
     }
 }
 
 impl MemberRole {
     /// Follows the role of this member. It is fast if no member has an active-only application.
-    pub(in crate::agent) fn look_after_active_only(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn look_after_active_only(&mut self, ctx: &mut AgentContext) {
         let has_any = !self.active_only.all.is_empty();
-        if !has_any && around.peers.turns.is_unused() {
+        if !has_any && ctx.peers.turns.is_unused() {
             return;
         }
 
         if has_any {
-            around.peers.renew_tenure(&mut around.context, &around.pair);
-            for connection in self.give_orders(around) {
-                self.stand_by(around, connection);
+            ctx.peers.renew_tenure(&mut ctx.core, &ctx.pair);
+            for connection in self.give_orders(ctx) {
+                self.stand_by(ctx, connection);
             }
         }
-        if !around.node.is_leader() {
+        if !ctx.node.is_leader() {
             self.participants.applications.end_waits();
         }
-        around.peers.report_hooks(&mut around.context, self.active_only.hooks());
+        ctx.peers.report_hooks(&mut ctx.core, self.active_only.hooks());
     }
 
     /// Returns the connections that have become standby.
-    fn give_orders(&mut self, around: &mut Surroundings) -> Vec<ParticipantId> {
-        let now = around.now.monotonic;
-        let rested = around.peers.take_rested(now);
-        let is_contested = around.facts.foreign.are_near(now);
+    fn give_orders(&mut self, ctx: &mut AgentContext) -> Vec<ParticipantId> {
+        let now = ctx.now.monotonic;
+        let rested = ctx.peers.take_rested(now);
+        let is_contested = ctx.facts.foreign.are_near(now);
         let meets_rival =
             !std::mem::replace(&mut self.active_only.is_contested, is_contested) && is_contested;
 
@@ -139,16 +139,16 @@ impl MemberRole {
                 it.repeat_at = Some(now.plus_ms(it.deadline_ms));
             }
 
-            let is_late = rested.contains(name) && around.rules.hold(Rule::LateHookIsRepaired);
-            let Some(step) = it.step(around, name, is_late || meets_rival) else { continue };
+            let is_late = rested.contains(name) && ctx.rules.hold(Rule::LateHookIsRepaired);
+            let Some(step) = it.step(ctx, name, is_late || meets_rival) else { continue };
             if it.stage == Stage::Releasing {
                 it.repeat_at = None;
                 retired.push(participant);
             }
 
-            let (lineage, term) = (around.parameters.lineage, around.node.term());
+            let (lineage, term) = (ctx.parameters.lineage, ctx.node.term());
             let call = Hook::Role(RoleOrder { lineage, term, step });
-            around.effects.hooks.push(HookCall { participant, call });
+            ctx.effects.hooks.push(HookCall { participant, call });
         }
         retired
     }
@@ -156,12 +156,12 @@ impl MemberRole {
     /// Returns when a member without others, which has no ticks, must look at its role again.
     pub(in crate::agent) fn active_only_due(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         now: Timestamp,
     ) -> Option<Timestamp> {
         let ActiveOnly { all, is_contested } = &self.active_only;
-        let is_open = around.peers.tenures.present.is_none() || *is_contested;
-        (around.peers.alone && !all.is_empty() && is_open).then(|| now.plus_ms(KEEPALIVE_MS))
+        let is_open = ctx.peers.tenures.present.is_none() || *is_contested;
+        (ctx.peers.alone && !all.is_empty() && is_open).then(|| now.plus_ms(KEEPALIVE_MS))
     }
 
     /// Lets an application vote that has got the whole content of this tenure.
@@ -199,21 +199,20 @@ impl MemberRole {
     }
 
     /// Returns whether an application is active only. Until it has attached here, the other members know that.
-    pub(super) fn is_active_only(&self, around: &Surroundings, name: &String) -> bool {
+    pub(super) fn is_active_only(&self, ctx: &AgentContext, name: &String) -> bool {
         self.active_only.all.contains_key(name)
             || self.participants.applications.unseen.contains(name)
-                && around.peers.turns.is_active_only(name)
+                && ctx.peers.turns.is_active_only(name)
     }
 
     /// Returns what this member tells a second cluster (PROTOCOL T11).
-    pub(in crate::agent) fn claim(&self, around: &Surroundings) -> AddressClaim {
-        let leads = around.leading_term().is_some();
-        let active_since = around.peers.tenures.present.map(|it| it.since);
+    pub(in crate::agent) fn claim(&self, ctx: &AgentContext) -> AddressClaim {
+        let leads = ctx.leading_term().is_some();
+        let active_since = ctx.peers.tenures.present.map(|it| it.since);
 
         // A card may meet its partner before its applications have attached.
-        let shares_hardware =
-            !self.active_only.all.is_empty() || around.pair.may_start_alone(around);
+        let shares_hardware = !self.active_only.all.is_empty() || ctx.pair.may_start_alone(ctx);
         let hardware = shares_hardware.then_some(HardwareClaim { leads, active_since });
-        AddressClaim { hardware, ..around.peers.address.claim(leads) }
+        AddressClaim { hardware, ..ctx.peers.address.claim(leads) }
     }
 }

@@ -6,7 +6,7 @@
 use crate::agent::member::MemberRole;
 use crate::agent::notice::Notice;
 use crate::agent::question::RequiredData;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{APPLYING_GRACE_MS, PARTICIPANTS_MAX, VOTER_AWAY_MS, VOTER_QUICK_MS};
 use crate::replication::state::FIRST_APPLICATION;
 use crate::rules::Rule;
@@ -269,36 +269,36 @@ impl MemberRole {
     }
 
     /// Takes an application out of the votes, because this member is no longer active.
-    pub(super) fn stand_by(&mut self, around: &mut Surroundings, connection: ParticipantId) {
+    pub(super) fn stand_by(&mut self, ctx: &mut AgentContext, connection: ParticipantId) {
         let mut all = self.participants.applications.attached.iter_mut();
         let Some((&number, it)) = all.find(|(_, it)| it.connection == connection) else { return };
 
         it.presence = Attendance::Standby;
         it.calls.clear();
-        self.withdraw_all(around, |question| question.voters.contains(&number));
+        self.withdraw_all(ctx, |question| question.voters.contains(&number));
     }
 
     /// Adds an application, in place of an earlier connection with its name.
     pub(in crate::agent) fn application_came(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         connection: ParticipantId,
         registration: Attached,
     ) {
-        self.disconnect(around, |known| known.registration.name == registration.name);
+        self.disconnect(ctx, |known| known.registration.name == registration.name);
         self.active_only.attach(connection, &registration);
-        around.view_is_stale |= registration.is_active_only;
-        self.participants.applications.attach(around.now, connection, registration);
+        ctx.view_is_stale |= registration.is_active_only;
+        self.participants.applications.attach(ctx.now, connection, registration);
     }
 
     /// Handles the end of the connection of an application.
     pub(in crate::agent) fn application_left(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         connection: ParticipantId,
     ) {
         self.active_only_left(connection);
-        self.disconnect(around, |known| known.connection == connection);
+        self.disconnect(ctx, |known| known.connection == connection);
     }
 
     /// Notes that an application is busy with a commit, so that its votes have to wait.
@@ -327,16 +327,16 @@ impl MemberRole {
         }
     }
 
-    fn disconnect(&mut self, around: &mut Surroundings, is_it: impl Fn(&Application) -> bool) {
+    fn disconnect(&mut self, ctx: &mut AgentContext, is_it: impl Fn(&Application) -> bool) {
         let mut all = self.participants.applications.attached.iter_mut();
         let Some((&number, it)) = all.find(|(_, it)| it.presence != Attendance::Gone && is_it(it))
         else {
             return;
         };
-        (it.presence, it.since) = (Attendance::Gone, around.now.monotonic);
+        (it.presence, it.since) = (Attendance::Gone, ctx.now.monotonic);
         it.calls.clear();
-        if around.rules.hold(Rule::DeadIsNo) {
-            self.refuse_for(around, number, "it disconnected before it answered");
+        if ctx.rules.hold(Rule::DeadIsNo) {
+            self.refuse_for(ctx, number, "it disconnected before it answered");
         } else {
             self.participants.forget_calls_to(number);
         }
@@ -344,12 +344,12 @@ impl MemberRole {
 
     /// Lets the applications vote whose registration is applied, unless a vote that concerns them
     /// has begun without them (PROTOCOL M7).
-    pub(super) fn admit_newcomers(&mut self, around: &mut Surroundings) {
+    pub(super) fn admit_newcomers(&mut self, ctx: &mut AgentContext) {
         let participants = &self.participants;
         let waits = |number: u32| {
-            !is_in_log(around, number)
-                || !around.is_logged_validator(participants.name_of(number))
-                || participants.has_begun_with(number) && around.rules.hold(Rule::NewcomersWait)
+            !is_in_log(ctx, number)
+                || !ctx.is_logged_validator(participants.name_of(number))
+                || participants.has_begun_with(number) && ctx.rules.hold(Rule::NewcomersWait)
         };
         let all = participants.applications.attached.iter();
         let admitted: Vec<u32> = all
@@ -366,18 +366,18 @@ impl MemberRole {
             unseen.retain(|name| *name != it.registration.name);
             let is_on_trial = it.registration.is_on_trial;
             it.presence = if is_on_trial { Attendance::OnTrial } else { Attendance::Voting };
-            it.on_probation_since = Some(around.now.monotonic);
-            around.view_is_stale = true;
-            around.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Voting });
+            it.on_probation_since = Some(ctx.now.monotonic);
+            ctx.view_is_stale = true;
+            ctx.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Voting });
             if !is_on_trial {
-                around.report_validator(&it.registration.name, true);
+                ctx.report_validator(&it.registration.name, true);
             }
         }
     }
 
     /// Handles applications that have missed a deadline, or have been gone for long.
-    pub(super) fn application_deadlines(&mut self, around: &mut Surroundings) {
-        let now = around.now.monotonic;
+    pub(super) fn application_deadlines(&mut self, ctx: &mut AgentContext) {
+        let now = ctx.now.monotonic;
         let is_due = |it: &Application| it.deadline().is_some_and(|due| now >= due);
         loop {
             let attached = &mut self.participants.applications.attached;
@@ -388,24 +388,24 @@ impl MemberRole {
                 it.presence = Attendance::Late;
                 let reason = format!("it did not answer within {} ms", it.allowed_ms());
                 let call = HookCall { participant: it.connection, call: Hook::Late { of } };
-                around.effects.hooks.push(call);
-                around.report_validator(&it.registration.name, false);
-                self.refuse_for(around, number, &reason);
+                ctx.effects.hooks.push(call);
+                ctx.report_validator(&it.registration.name, false);
+                self.refuse_for(ctx, number, &reason);
             } else if it.presence == Attendance::Standby {
                 it.is_given_up = true;
-                around.report_validator(&it.registration.name, false);
+                ctx.report_validator(&it.registration.name, false);
             } else {
                 attached.remove(&number);
-                around.notices.push(Notice::ParticipantsChanged);
+                ctx.notices.push(Notice::ParticipantsChanged);
             }
         }
     }
 }
 
 /// Returns whether the applied log lists this number for this boot.
-pub(super) fn is_in_log(around: &Surroundings, number: u32) -> bool {
-    around.state.member(around.parameters.incarnation).is_some_and(|record| {
-        record.boot == around.parameters.boot
+pub(super) fn is_in_log(ctx: &AgentContext, number: u32) -> bool {
+    ctx.state.member(ctx.parameters.incarnation).is_some_and(|record| {
+        record.boot == ctx.parameters.boot
             && record.participants.iter().any(|participant| participant.number == number)
     })
 }

@@ -3,7 +3,7 @@
 use crate::agent::member::MemberRole;
 use crate::agent::question::{Question, RequiredData};
 use crate::agent::sharing::KnownReports;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::replication::turnout::stand_ins;
 use crate::rules::Rule;
 use quorate_model::base::policy::Policy;
@@ -13,55 +13,54 @@ impl MemberRole {
     /// Returns whether this member leaves the vote of a missing application to the other members.
     pub(super) fn may_abstain(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         name: &String,
         data: &RequiredData,
         question: &Question,
     ) -> bool {
         let policy = question.scope.policy;
-        if !self.unseen_applications().contains(name) || !allows_stand_ins(around, policy) {
+        if !self.unseen_applications().contains(name) || !allows_stand_ins(ctx, policy) {
             return false;
         }
 
         // No application on another member sees the node-local data of this one.
-        let before = around.state.running.local(around.own_name());
-        let after = question.result.local(around.own_name());
-        !data.is_altered(&around.schema, [&before, &after])
+        let before = ctx.state.running.local(ctx.own_name());
+        let after = question.result.local(ctx.own_name());
+        !data.is_altered(&ctx.schema, [&before, &after])
     }
 
     /// Returns whether the application needs no stand-in, so that scaling out fails no change (M7).
-    pub(super) fn is_new_learner_without(&self, around: &Surroundings, name: &String) -> bool {
-        around.parameters.seeds.count > 0
-            && around.state.role_of(around.parameters.incarnation).stays_learner
+    pub(super) fn is_new_learner_without(&self, ctx: &AgentContext, name: &String) -> bool {
+        ctx.parameters.seeds.count > 0
+            && ctx.state.role_of(ctx.parameters.incarnation).stays_learner
             && self.unseen_applications().contains(name)
     }
 
     /// Returns the required applications whose absence blocks no change of shared data.
     pub(in crate::agent) fn excused_applications(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         reports: &KnownReports,
     ) -> Vec<String> {
         let is_excused = |name: &&String| {
-            self.is_new_learner_without(around, name)
-                || allows_stand_ins(around, around.state.policy)
-                    && runs_elsewhere(around, reports, name)
+            self.is_new_learner_without(ctx, name)
+                || allows_stand_ins(ctx, ctx.state.policy) && runs_elsewhere(ctx, reports, name)
         };
         let required = self.participants.applications.required.values().map(|(name, _)| name);
         let standby =
-            required.filter(|name| !around.node.is_leader() && self.is_active_only(around, name));
+            required.filter(|name| !ctx.node.is_leader() && self.is_active_only(ctx, name));
         self.unseen_applications().iter().filter(is_excused).chain(standby).cloned().collect()
     }
 
     /// Returns the required applications because of which clients should use another member.
     pub(in crate::agent) fn applications_elsewhere(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         reports: &KnownReports,
     ) -> Vec<String> {
         self.unseen_applications()
             .iter()
-            .filter(|name| runs_elsewhere(around, reports, name))
+            .filter(|name| runs_elsewhere(ctx, reports, name))
             .cloned()
             .collect()
     }
@@ -71,16 +70,14 @@ impl MemberRole {
     }
 }
 
-fn allows_stand_ins(around: &Surroundings, policy: Policy) -> bool {
-    policy != Policy::FullySynchronous
-        && !around.peers.alone
-        && around.rules.hold(Rule::StartersAbstain)
+fn allows_stand_ins(ctx: &AgentContext, policy: Policy) -> bool {
+    policy != Policy::FullySynchronous && !ctx.peers.alone && ctx.rules.hold(Rule::StartersAbstain)
 }
 
 /// The reports can be late, so no vote depends on this.
-fn runs_elsewhere(around: &Surroundings, reports: &KnownReports, name: &str) -> bool {
-    stand_ins(&around.state, around.parameters.incarnation, name).any(|other| {
-        around.peers.connected().contains(&other.incarnation)
+fn runs_elsewhere(ctx: &AgentContext, reports: &KnownReports, name: &str) -> bool {
+    stand_ins(&ctx.state, ctx.parameters.incarnation, name).any(|other| {
+        ctx.peers.connected().contains(&other.incarnation)
             && !reports.has_alarm(other.incarnation, APPLICATION_MISSING, name)
     })
 }

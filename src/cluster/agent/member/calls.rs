@@ -12,7 +12,7 @@ use crate::agent::member::participants::{
 };
 use crate::agent::member::questions::send_verdict;
 use crate::agent::notice::Notice;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, VOTER_QUICK_MS};
 use crate::replication::message::{DetailedRefusal, PrepareAsk, Verdict};
 use crate::rules::Rule;
@@ -73,29 +73,29 @@ impl Participants {
 
 impl MemberRole {
     /// Makes all calls that are due, and answers the questions for which none is left.
-    pub(in crate::agent) fn go_on_asking(&mut self, around: &mut Surroundings) {
-        self.admit_newcomers(around);
+    pub(in crate::agent) fn go_on_asking(&mut self, ctx: &mut AgentContext) {
+        self.admit_newcomers(ctx);
         let all = self.participants.answering.iter();
         let idle = all.filter(|(_, it)| it.progress != AskingStage::Agreed && it.asked.is_none());
         let idle: Vec<SlotId> = idle.map(|(slot, _)| *slot).collect();
         let count = self.participants.answering.len();
         for slot in idle {
-            while self.take_step(around, slot) {}
+            while self.take_step(ctx, slot) {}
         }
         if self.participants.answering.len() < count {
             // A voter may have waited for the end of these questions.
-            self.go_on_asking(around);
+            self.go_on_asking(ctx);
         }
     }
 
     /// Takes the next step for a question. Returns whether another one may follow at once.
-    fn take_step(&mut self, around: &mut Surroundings, slot: SlotId) -> bool {
+    fn take_step(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
         let participants = &self.participants;
         let Some(answering) = participants.answering.get(&slot) else { return false };
         if answering.progress == AskingStage::NotBegun {
-            return self.may_begin(around, answering)
-                && !self.awaits_activation(around, slot)
-                && self.begin_asking(around, slot);
+            return self.may_begin(ctx, answering)
+                && !self.awaits_activation(ctx, slot)
+                && self.begin_asking(ctx, slot);
         }
         if participants.waits_for_below(answering) {
             return false;
@@ -104,29 +104,28 @@ impl MemberRole {
             unreachable!("the question was just read")
         };
         if let Some((kind, voter)) = answering.to_ask.pop_front() {
-            return !self.call_voter(around, slot, kind, voter)
-                && !self.refuse_for_missing(around, slot);
+            return !self.call_voter(ctx, slot, kind, voter) && !self.refuse_for_missing(ctx, slot);
         }
         answering.progress = AskingStage::Agreed;
-        answering.until = around.now.monotonic.plus_ms(PREPARE_LEASE_MS);
+        answering.until = ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS);
         let (leader, question) = (answering.leader, answering.question.id());
-        let verdict = answering.agreement(around);
+        let verdict = answering.agreement(ctx);
         if question.ask != PrepareAsk::Prepare {
             self.participants.answering.remove(&slot);
         }
-        send_verdict(around, leader, question, verdict);
+        send_verdict(ctx, leader, question, verdict);
         false
     }
 
     /// Returns false if a voter is about to take part. A linked one starts, or the log says soon
     /// that it is starting. An application waits for the end of earlier votes.
-    fn may_begin(&self, around: &Surroundings, answering: &Answering) -> bool {
+    fn may_begin(&self, ctx: &AgentContext, answering: &Answering) -> bool {
         let participants = &self.participants;
         let comes = |voter: &u32| match participants.applications.attached.get(voter) {
             Some(it) => {
                 it.presence == Attendance::Waiting
-                    && is_in_log(around, *voter)
-                    && around.is_logged_validator(&it.registration.name)
+                    && is_in_log(ctx, *voter)
+                    && ctx.is_logged_validator(&it.registration.name)
             }
             None => participants.linked(*voter).is_some_and(|it| !participants.has_started(it.id)),
         };
@@ -134,16 +133,16 @@ impl MemberRole {
             && !answering.voters.iter().any(comes)
     }
 
-    fn awaits_activation(&mut self, around: &Surroundings, slot: SlotId) -> bool {
+    fn awaits_activation(&mut self, ctx: &AgentContext, slot: SlotId) -> bool {
         let Participants { answering, applications, .. } = &mut self.participants;
         answering.get(&slot).is_some_and(|it| {
-            it.leader == around.parameters.incarnation
-                && applications.await_standby(around.now, &it.voters)
+            it.leader == ctx.parameters.incarnation
+                && applications.await_standby(ctx.now, &it.voters)
         })
     }
 
     /// Returns false if the change is refused at once.
-    fn begin_asking(&mut self, around: &mut Surroundings, slot: SlotId) -> bool {
+    fn begin_asking(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
         let participants = &mut self.participants;
         let calls = participants.answering.get(&slot).map(|it| participants.calls_for(it));
         if let Some((answering, calls)) = participants.answering.get_mut(&slot).zip(calls) {
@@ -152,38 +151,37 @@ impl MemberRole {
             answering.turnout.present = applications.present_among(&answering.voters);
             answering.turnout.present.extend(applications.voting_among(&answering.voters));
         }
-        !self.refuse_for_missing(around, slot)
+        !self.refuse_for_missing(ctx, slot)
     }
 
     /// Refuses a change if it needs a required application that is away, and returns true then. The
     /// initial configuration and startup, which have no session, need none.
-    fn refuse_for_missing(&mut self, around: &mut Surroundings, slot: SlotId) -> bool {
+    fn refuse_for_missing(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
         let participants = &self.participants;
         let Some(Answering { question, leader, .. }) = participants.answering.get(&slot) else {
             unreachable!("only open questions are refused")
         };
-        let is_first =
-            around.state.revision == Revision(0) || around.peers.alone && !around.is_open;
-        if is_first && question.session.is_none() || !around.rules.hold(Rule::RequiredBlocks) {
+        let is_first = ctx.state.revision == Revision(0) || ctx.peers.alone && !ctx.is_open;
+        if is_first && question.session.is_none() || !ctx.rules.hold(Rule::RequiredBlocks) {
             return false;
         }
 
         let mut starting = Vec::new();
         let missing: Vec<_> = participants.applications.missing().collect();
         for (name, data) in missing {
-            let is_standby = *leader != around.parameters.incarnation;
-            if around.is_released_here(name)
-                || self.is_new_learner_without(around, name)
-                || is_standby && self.is_active_only(around, name)
-                || !data.is_altered(&around.schema, [&question.before, &question.after])
+            let is_standby = *leader != ctx.parameters.incarnation;
+            if ctx.is_released_here(name)
+                || self.is_new_learner_without(ctx, name)
+                || is_standby && self.is_active_only(ctx, name)
+                || !data.is_altered(&ctx.schema, [&question.before, &question.after])
             {
                 continue;
             }
-            if !self.may_abstain(around, name, data, question) {
+            if !self.may_abstain(ctx, name, data, question) {
                 let reason =
                     if participants.applications.is_on_trial(name) { ON_TRIAL } else { AWAY };
                 let verdict = Verdict::No { participant: name.clone(), reason: reason.to_owned() };
-                self.end_question(around, slot, verdict);
+                self.end_question(ctx, slot, verdict);
                 return true;
             }
             starting.push(name.clone());
@@ -198,12 +196,12 @@ impl MemberRole {
     /// Calls a participant. Returns false if it is away.
     fn call_voter(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         slot: SlotId,
         kind: CallKind,
         voter: u32,
     ) -> bool {
-        if self.skips_released(around, slot, voter) {
+        if self.skips_released(ctx, slot, voter) {
             return false;
         }
 
@@ -212,7 +210,7 @@ impl MemberRole {
         let linked = participants.linked(voter).map(|it| it.id);
         let participant = match participants.applications.attached.get_mut(&voter) {
             Some(application) if application.presence == Attendance::Voting => {
-                application.called(around.now, id);
+                application.called(ctx.now, id);
                 Some(application.connection)
             }
             Some(_) | None => linked,
@@ -227,7 +225,7 @@ impl MemberRole {
             return false;
         };
         let question = &answering.question;
-        let origin = around.state.member(question.scope.txid.incarnation);
+        let origin = ctx.state.member(question.scope.txid.incarnation);
         let change = Proposed {
             before: question.before.clone(),
             after: question.after.clone(),
@@ -244,29 +242,29 @@ impl MemberRole {
                 Hook::Prepare { id, change }
             }
         };
-        answering.asked = Some(OpenCall { id, voter, made_at: around.now.monotonic });
-        around.effects.hooks.push(HookCall { participant, call });
+        answering.asked = Some(OpenCall { id, voter, made_at: ctx.now.monotonic });
+        ctx.effects.hooks.push(HookCall { participant, call });
         true
     }
 
     /// Handles the answer of a participant.
     pub(in crate::agent) fn participant_answered(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         call: CallId,
         answer: HookAnswer,
     ) {
         let participants = &mut self.participants;
         let asked = participants.answering.iter_mut().find_map(|(slot, answering)| {
             let open = answering.asked.take_if(|open| open.id == call)?;
-            answering.until = around.now.monotonic.plus_ms(PREPARE_LEASE_MS);
+            answering.until = ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS);
             Some((*slot, open))
         });
-        participants.applications.answered(around.now, call, asked.map(|_| call));
+        participants.applications.answered(ctx.now, call, asked.map(|_| call));
         if let Some((slot, open @ OpenCall { voter, .. })) = asked {
-            participants.note_pace(around.now, open);
+            participants.note_pace(ctx.now, open);
             if participants.failures.late_linked.remove(&voter) {
-                around.notices.push(Notice::LinkedRecovered);
+                ctx.notices.push(Notice::LinkedRecovered);
             }
             let name = || participants.name_of(voter).to_owned();
             let verdict = match answer {
@@ -285,31 +283,30 @@ impl MemberRole {
             if let Some(it) =
                 application.filter(|_| !matches!(verdict, None | Some(Verdict::Amend(_))))
             {
-                around
-                    .effects
+                ctx.effects
                     .hooks
                     .push(HookCall { participant: it.connection, call: Hook::Refused });
             }
-            verdict.into_iter().for_each(|verdict| self.end_question(around, slot, verdict));
+            verdict.into_iter().for_each(|verdict| self.end_question(ctx, slot, verdict));
         }
-        self.go_on_asking(around);
+        self.go_on_asking(ctx);
     }
 
     /// Handles timeouts. A participant that does not answer in time has refused. If calls for other
     /// changes have used up the time of a question, or if no decision arrives, the member withdraws.
-    pub(in crate::agent) fn participant_deadline(&mut self, around: &mut Surroundings) {
-        let now = around.now.monotonic;
+    pub(in crate::agent) fn participant_deadline(&mut self, ctx: &mut AgentContext) {
+        let now = ctx.now.monotonic;
         let is_due = |deadline: Option<_>| deadline.is_some_and(|due| now >= due);
         if !is_due(self.participants.deadline()) {
             return;
         }
-        self.application_deadlines(around);
+        self.application_deadlines(ctx);
         loop {
             let participants = &self.participants;
             let mut all = participants.answering.iter();
             let Some((&slot, due)) = all.find(|(_, it)| is_due(participants.deadline_of(it)))
             else {
-                return self.go_on_asking(around);
+                return self.go_on_asking(ctx);
             };
             match due.asked {
                 Some(call @ OpenCall { voter, .. })
@@ -318,41 +315,37 @@ impl MemberRole {
                     let waited = participants.linked(voter).map_or(0, |it| it.deadline_ms);
                     self.participants.paces.remove(&voter);
                     self.participants.failures.late_linked.insert(voter);
-                    self.refuse_for(
-                        around,
-                        voter,
-                        &format!("it did not answer within {waited} ms"),
-                    );
+                    self.refuse_for(ctx, voter, &format!("it did not answer within {waited} ms"));
                 }
-                Some(_) | None => self.withdraw(around, slot),
+                Some(_) | None => self.withdraw(ctx, slot),
             }
         }
     }
 
     /// Refuses the changes that wait for an answer of this voter, in its name, unless it is released.
-    pub(super) fn refuse_for(&mut self, around: &mut Surroundings, voter: u32, reason: &str) {
-        if around.is_released_here(self.participants.name_of(voter)) {
-            return self.ask_again_without_released(around, voter);
+    pub(super) fn refuse_for(&mut self, ctx: &mut AgentContext, voter: u32, reason: &str) {
+        if ctx.is_released_here(self.participants.name_of(voter)) {
+            return self.ask_again_without_released(ctx, voter);
         }
 
         let (name, mut reason) = (self.participants.name_of(voter).to_owned(), reason.to_owned());
-        if around.needs_release(&around.state, &name) {
+        if ctx.needs_release(&ctx.state, &name) {
             reason += &release_advice(&name);
         }
 
         let waits = |it: &Answering| it.asked.is_some_and(|call| call.voter == voter);
         while let Some((&slot, _)) = self.participants.answering.iter().find(|(_, it)| waits(it)) {
             let verdict = Verdict::No { participant: name.clone(), reason: reason.clone() };
-            self.end_question(around, slot, verdict);
+            self.end_question(ctx, slot, verdict);
         }
     }
 
     /// Releases a question and answers it. The leader must ask again about the changes on top of it.
-    fn end_question(&mut self, around: &mut Surroundings, slot: SlotId, verdict: Verdict) {
+    fn end_question(&mut self, ctx: &mut AgentContext, slot: SlotId, verdict: Verdict) {
         let mut verdict = Some(verdict);
-        for it in self.release_question(around, slot).iter().rev() {
+        for it in self.release_question(ctx, slot).iter().rev() {
             let verdict = verdict.take().unwrap_or(Verdict::Stale);
-            send_verdict(around, it.leader, it.question.id(), verdict);
+            send_verdict(ctx, it.leader, it.question.id(), verdict);
         }
     }
 }

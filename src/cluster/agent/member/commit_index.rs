@@ -5,7 +5,7 @@
 //! would not know that its last entries are committed.
 
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::COMMIT_INDEX_MS;
 use crate::raft::{LogPosition, LogWrite, WaitForSync};
 use crate::rules::Rule;
@@ -22,12 +22,12 @@ pub(in crate::agent) struct CommitIndex {
 
 impl MemberRole {
     /// Writes the commit index separately if no write to the log has contained it in time.
-    pub(in crate::agent) fn write_commit_index(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn write_commit_index(&mut self, ctx: &mut AgentContext) {
         let is_urgent = self.commit_index.is_urgent;
         let is_due =
-            |since: Timestamp| is_urgent || around.now.monotonic.ms_since(since) >= COMMIT_INDEX_MS;
+            |since: Timestamp| is_urgent || ctx.now.monotonic.ms_since(since) >= COMMIT_INDEX_MS;
         if self.commit_index.in_memory_since.is_some_and(is_due) {
-            around.effects.committed = self.unwritten_commit_index(around);
+            ctx.effects.committed = self.unwritten_commit_index(ctx);
         }
     }
 
@@ -35,12 +35,12 @@ impl MemberRole {
     /// newest part of its log is missing at the next start, the commit index shows this.
     pub(in crate::agent) fn unwritten_commit_index(
         &mut self,
-        around: &Surroundings,
+        ctx: &AgentContext,
     ) -> Option<LogPosition> {
         self.commit_index.in_memory_since.take()?;
         self.commit_index.is_urgent = false;
-        let is_needed = around.rules.hold(Rule::CommitIndexWritten);
-        is_needed.then_some(LogPosition { index: around.applied, term: around.applied_term })
+        let is_needed = ctx.rules.hold(Rule::CommitIndexWritten);
+        is_needed.then_some(LogPosition { index: ctx.applied, term: ctx.applied_term })
     }
 
     /// Notes whether the commit index becomes durable with this write to the log.

@@ -8,7 +8,7 @@
 //! Until then it answers no reads and applies nothing.
 
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::raft::{CommittedEntry, EntryToApply, MembershipChange, RoleChange};
 use quorate_model::base::ids::LogIndex;
 use std::collections::VecDeque;
@@ -18,16 +18,16 @@ impl MemberRole {
     /// whether the entry was kept.
     pub(in crate::agent) fn stays_for_others(
         &mut self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         committed: &EntryToApply,
     ) -> bool {
-        let own = RoleChange::Removed(around.parameters.incarnation);
+        let own = RoleChange::Removed(ctx.parameters.incarnation);
         let removes_own = matches!(
             &committed.entry,
             CommittedEntry::Membership(MembershipChange::Simple { role, .. }) if *role == own
         );
         let begins =
-            removes_own && around.node.is_leader() && !another_voter_has(around, committed.index);
+            removes_own && ctx.node.is_leader() && !another_voter_has(ctx, committed.index);
         if !begins && self.departure.is_empty() {
             return false;
         }
@@ -39,10 +39,10 @@ impl MemberRole {
     /// after each event.
     pub(in crate::agent) fn take_departure(
         &mut self,
-        around: &Surroundings,
+        ctx: &AgentContext,
     ) -> VecDeque<EntryToApply> {
         let is_known =
-            self.departure.front().is_some_and(|first| another_voter_has(around, first.index));
+            self.departure.front().is_some_and(|first| another_voter_has(ctx, first.index));
         if is_known { std::mem::take(&mut self.departure) } else { VecDeque::new() }
     }
 
@@ -52,8 +52,8 @@ impl MemberRole {
     }
 }
 
-fn another_voter_has(around: &Surroundings, index: LogIndex) -> bool {
-    let voters = around.node.conf_state().voters;
-    let own = around.parameters.incarnation;
-    voters.iter().any(|voter| *voter != own && around.peers.applied_by(*voter) >= index)
+fn another_voter_has(ctx: &AgentContext, index: LogIndex) -> bool {
+    let voters = ctx.node.conf_state().voters;
+    let own = ctx.parameters.incarnation;
+    voters.iter().any(|voter| *voter != own && ctx.peers.applied_by(*voter) >= index)
 }

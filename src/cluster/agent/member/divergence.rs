@@ -18,7 +18,7 @@ use crate::agent::effects::{DivergedData, ToPeer};
 use crate::agent::member::MemberRole;
 use crate::agent::notice::Notice;
 use crate::agent::peers::claims::{Claim, Heard};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{DIVERGED_AGAIN_MS, DIVERGED_COUNTS_MS, REBUILD_PAUSE_MS};
 use crate::logging;
 use crate::raft::{CommittedEntry, EntryToApply};
@@ -46,7 +46,7 @@ impl MemberRole {
     /// get the report with the next tick.
     pub(super) fn diverge(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         index: LogIndex,
         stated: Digest,
         found: Digest,
@@ -58,18 +58,18 @@ impl MemberRole {
             "diverged: the data differ from the log, so this member answers no reads until the \
              members have found out which data are right"
         );
-        around.effects.diverged = Some(DivergedData {
+        ctx.effects.diverged = Some(DivergedData {
             index,
-            revision: around.state.revision,
+            revision: ctx.state.revision,
             stated,
             found,
-            running: around.state.view(around.parameters.incarnation).clone(),
+            running: ctx.state.view(ctx.parameters.incarnation).clone(),
         });
-        self.hold_from(around, Claim { index, found }, None);
+        self.hold_from(ctx, Claim { index, found }, None);
     }
 
     /// Handles an entry at `index` that was made under YANG modules that this member does not have.
-    pub(super) fn lack_models(&mut self, around: &mut Surroundings, index: LogIndex, reason: &str) {
+    pub(super) fn lack_models(&mut self, ctx: &mut AgentContext, index: LogIndex, reason: &str) {
         logging::warn!(
             %index,
             reason,
@@ -77,43 +77,43 @@ impl MemberRole {
              majority runs with the modules of this member, and then gets the data from the leader. \
              If no member has the modules of the entry, start all members with them"
         );
-        let found = around.state.running.digest(around.state.models(&around.schema));
-        self.hold_from(around, Claim { index, found }, Some(around.schema.schema_id));
+        let found = ctx.state.running.digest(ctx.state.models(&ctx.schema));
+        self.hold_from(ctx, Claim { index, found }, Some(ctx.schema.schema_id));
     }
 
     /// Applies no entries from now on, until a snapshot or the other members have settled the data.
     fn hold_from(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         claim: Claim,
         lacks_others_than: Option<Digest>,
     ) {
-        self.abort_prepared(around);
-        around.notices.push(Notice::Diverged(claim.index));
+        self.abort_prepared(ctx);
+        ctx.notices.push(Notice::Diverged(claim.index));
         self.divergence = Some(Divergence {
             claim,
             held: VecDeque::new(),
-            say_at: around.now.monotonic,
+            say_at: ctx.now.monotonic,
             lacks_others_than,
             may_resync: false,
         });
-        around.is_diverged = true;
-        around.previews.clear();
-        around.view_is_stale = true;
+        ctx.is_diverged = true;
+        ctx.previews.clear();
+        ctx.view_is_stale = true;
     }
 
     /// Records the report of another member that it has diverged.
     pub(in crate::agent) fn note_claim(
         &self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Incarnation,
         claim: Claim,
     ) {
         // A member that repeats the claim of the majority is in service again. Do not treat it as
         // diverged.
         let stands = self.passed.is_none_or(|(passed, _)| passed != claim);
-        let heard = Heard { claim, at: around.now.monotonic, stands };
-        let previous = around.peers.claims.insert(from, heard);
+        let heard = Heard { claim, at: ctx.now.monotonic, stands };
+        let previous = ctx.peers.claims.insert(from, heard);
         if previous.is_none_or(|known| known.claim != claim) {
             let Claim { index, found } = claim;
             logging::error!(
@@ -128,49 +128,49 @@ impl MemberRole {
     /// Tells a diverged member how to go on, if this member knows that.
     pub(in crate::agent) fn answer_claim(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Incarnation,
         claim: Claim,
     ) {
         if self.divergence.is_none()
             && let Some((passed, said)) = self.passed
             && passed == claim
-            && around.now.monotonic.ms_since(said) >= DIVERGED_AGAIN_MS / 2
+            && ctx.now.monotonic.ms_since(said) >= DIVERGED_AGAIN_MS / 2
         {
             // The member does not know yet that others have found the same data. Members with other
             // data may not know it either, so repeat the report to all.
-            self.passed = Some((claim, around.now.monotonic));
-            say_claim(around, claim);
+            self.passed = Some((claim, ctx.now.monotonic));
+            say_claim(ctx, claim);
         }
-        let decides = around.leading_term().is_some() && self.divergence.is_none();
-        if decides && claim.index <= around.applied && self.log_prevails(around, claim.index) {
+        let decides = ctx.leading_term().is_some() && self.divergence.is_none();
+        if decides && claim.index <= ctx.applied && self.log_prevails(ctx, claim.index) {
             let message = PeerMessage::Rebuild { index: claim.index };
-            around.effects.sends.push(ToPeer { to: from, message });
+            ctx.effects.sends.push(ToPeer { to: from, message });
         }
     }
 
     /// Allows a snapshot to replace the data, because the leader has confirmed that the log is right.
     pub(in crate::agent) fn may_rebuild(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Incarnation,
         index: LogIndex,
     ) {
-        let again = |at: Timestamp| around.now.monotonic.ms_since(at) >= REBUILD_PAUSE_MS;
-        if around.node.leader() == Some(from)
+        let again = |at: Timestamp| ctx.now.monotonic.ms_since(at) >= REBUILD_PAUSE_MS;
+        if ctx.node.leader() == Some(from)
             && self.rebuilt_at.is_none_or(again)
             && let Some(own) = self.divergence.as_mut().filter(|own| own.claim.index == index)
         {
             own.may_resync = true;
-            self.resync(around);
+            self.resync(ctx);
         }
     }
 
     /// Requests a snapshot if it may replace the data. Call it again until the snapshot has come.
-    pub(in crate::agent) fn resync(&self, around: &mut Surroundings) {
+    pub(in crate::agent) fn resync(&self, ctx: &mut AgentContext) {
         if let Some(own) = &self.divergence
             && own.may_resync
-            && around.node.request_snapshot()
+            && ctx.node.request_snapshot()
         {
             logging::info!(index = %own.claim.index, "resync: getting the data from the leader");
         }
@@ -181,54 +181,54 @@ impl MemberRole {
     /// calls `held_entries_applied`.
     pub(in crate::agent) fn compare_claims(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
     ) -> Option<VecDeque<EntryToApply>> {
         if self.divergence.as_ref().is_some_and(|own| own.lacks_others_than.is_some()) {
-            self.say_divergence(around);
+            self.say_divergence(ctx);
             return None;
         }
 
         let own = self.divergence.as_ref().map(|own| own.claim);
-        match (own, self.claim_of_majority(around)) {
-            (Some(own), Some(claim)) if own == claim => return self.go_on_with(around, claim),
+        match (own, self.claim_of_majority(ctx)) {
+            (Some(own), Some(claim)) if own == claim => return self.go_on_with(ctx, claim),
             // A majority has found other data than this member. This cannot happen for entries that
             // came in a snapshot, because their data are those of the others.
             (None, Some(claim))
-                if claim.index <= around.applied
+                if claim.index <= ctx.applied
                     && claim.index > self.received
                     && self.passed.is_none_or(|(passed, _)| passed != claim) =>
             {
-                let found = around.state.running.digest(around.state.models(&around.schema));
-                self.diverge(around, claim.index, claim.found, found);
+                let found = ctx.state.running.digest(ctx.state.models(&ctx.schema));
+                self.diverge(ctx, claim.index, claim.found, found);
             }
-            (Some(_) | None, _) => self.say_divergence(around),
+            (Some(_) | None, _) => self.say_divergence(ctx),
         }
         None
     }
 
-    fn say_divergence(&mut self, around: &mut Surroundings) {
+    fn say_divergence(&mut self, ctx: &mut AgentContext) {
         let Some(own) = &mut self.divergence else { return };
-        if around.now.monotonic < own.say_at {
+        if ctx.now.monotonic < own.say_at {
             return;
         }
-        own.say_at = around.now.monotonic.plus_ms(DIVERGED_AGAIN_MS);
+        own.say_at = ctx.now.monotonic.plus_ms(DIVERGED_AGAIN_MS);
         if own.lacks_others_than.is_none() {
             let claim = own.claim;
-            say_claim(around, claim);
+            say_claim(ctx, claim);
         }
-        if let Some(to) = around.best_successor().filter(|_| around.node.is_leader()) {
+        if let Some(to) = ctx.best_successor().filter(|_| ctx.node.is_leader()) {
             logging::warn!(%to, "transferring leadership, because this member cannot apply the log");
             // If this fails, the next report tries it again.
-            around.node.transfer_leader(to).unwrap_or_default();
+            ctx.node.transfer_leader(to).unwrap_or_default();
         }
     }
 
     /// Makes a diverged leader transfer leadership at once, because another member can lead now.
-    pub(in crate::agent) fn may_give_leadership_away(&mut self, around: &Surroundings) {
-        if around.node.is_leader()
+    pub(in crate::agent) fn may_give_leadership_away(&mut self, ctx: &AgentContext) {
+        if ctx.node.is_leader()
             && let Some(own) = &mut self.divergence
         {
-            own.say_at = around.now.monotonic;
+            own.say_at = ctx.now.monotonic;
         }
     }
 
@@ -236,7 +236,7 @@ impl MemberRole {
     /// log states others.
     fn go_on_with(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         claim: Claim,
     ) -> Option<VecDeque<EntryToApply>> {
         let held = self.divergence.take()?.held;
@@ -246,75 +246,74 @@ impl MemberRole {
             "digest mismatch, but a majority has the same data: continuing with the data of the \
              majority"
         );
-        around.is_diverged = false;
-        around.peers.claims.clear();
+        ctx.is_diverged = false;
+        ctx.peers.claims.clear();
         // The other members need the report of this one to see the majority. It may not have been
         // sent yet.
-        say_claim(around, claim);
-        self.passed = Some((claim, around.now.monotonic));
+        say_claim(ctx, claim);
+        self.passed = Some((claim, ctx.now.monotonic));
         self.settled = Some(claim.found);
         Some(held)
     }
 
     /// Completes the return to service that `compare_claims` has begun.
-    pub(in crate::agent) fn held_entries_applied(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn held_entries_applied(&mut self, ctx: &mut AgentContext) {
         self.settled = None;
-        around.view_is_stale = true;
+        ctx.view_is_stale = true;
         // With a snapshot, a restart does not apply this entry again.
-        around.effects.snapshot_wanted = true;
+        ctx.effects.snapshot_wanted = true;
     }
 
     /// Returns the report in which more than half of the voters agree.
-    fn claim_of_majority(&self, around: &Surroundings) -> Option<Claim> {
-        if around.peers.claims.is_empty() {
+    fn claim_of_majority(&self, ctx: &AgentContext) -> Option<Claim> {
+        if ctx.peers.claims.is_empty() {
             return None;
         }
         let mut groups: BTreeMap<Claim, BTreeSet<Incarnation>> = BTreeMap::new();
-        for (member, claim) in self.all_claims(around) {
+        for (member, claim) in self.all_claims(ctx) {
             groups.entry(claim).or_default().insert(member);
         }
-        groups.into_iter().find(|(_, group)| is_majority(around, group)).map(|(claim, _)| claim)
+        groups.into_iter().find(|(_, group)| is_majority(ctx, group)).map(|(claim, _)| claim)
     }
 
-    fn all_claims(&self, around: &Surroundings) -> impl Iterator<Item = (Incarnation, Claim)> {
+    fn all_claims(&self, ctx: &AgentContext) -> impl Iterator<Item = (Incarnation, Claim)> {
         let own = self.divergence.as_ref().filter(|own| own.lacks_others_than.is_none());
-        let own = own.map(|own| (around.parameters.incarnation, own.claim));
-        let counts =
-            move |heard: &Heard| around.now.monotonic.ms_since(heard.at) < DIVERGED_COUNTS_MS;
-        let others = around.peers.claims.iter().filter(move |(_, heard)| counts(heard));
+        let own = own.map(|own| (ctx.parameters.incarnation, own.claim));
+        let counts = move |heard: &Heard| ctx.now.monotonic.ms_since(heard.at) < DIVERGED_COUNTS_MS;
+        let others = ctx.peers.claims.iter().filter(move |(_, heard)| counts(heard));
         others.map(|(member, heard)| (*member, heard.claim)).chain(own)
     }
 
     /// Returns whether the log is right at `index`: more than half of the voters have the data that
     /// it states, or all voters have reported, and no larger group agrees on other data.
-    fn log_prevails(&self, around: &Surroundings, index: LogIndex) -> bool {
-        let heard: BTreeMap<Incarnation, Claim> = self.all_claims(around).collect();
+    fn log_prevails(&self, ctx: &AgentContext, index: LogIndex) -> bool {
+        let heard: BTreeMap<Incarnation, Claim> = self.all_claims(ctx).collect();
         let claims: BTreeMap<Incarnation, Claim> = heard
             .iter()
             .map(|(it, claim)| (*it, *claim))
             .filter(|(_, it)| it.index == index)
             .collect();
-        let voters = around.node.conf_state().voters;
+        let voters = ctx.node.conf_state().voters;
         let agrees = |member: &Incarnation| {
-            *member == around.parameters.incarnation
+            *member == ctx.parameters.incarnation
                 || !heard.contains_key(member)
-                    && !around.peers.has_diverged(*member)
-                    && around.peers.shown_by(around, *member) >= index
+                    && !ctx.peers.has_diverged(*member)
+                    && ctx.peers.shown_by(ctx, *member) >= index
         };
         let agree: BTreeSet<Incarnation> = voters.iter().copied().filter(agrees).collect();
         let silent = voters.iter().any(|it| !agree.contains(it) && !claims.contains_key(it));
         let of_the_same = |claim: &Claim| claims.values().filter(|other| *other == claim).count();
         let greatest = claims.values().map(of_the_same).max().unwrap_or(0);
-        is_majority(around, &agree) || !silent && agree.len() >= greatest
+        is_majority(ctx, &agree) || !silent && agree.len() >= greatest
     }
 
     /// Ends the divergence after a snapshot has replaced the data, if there was one.
-    pub(super) fn end_divergence(&mut self, around: &mut Surroundings) {
+    pub(super) fn end_divergence(&mut self, ctx: &mut AgentContext) {
         let Some(Divergence { claim, .. }) = self.divergence.take() else { return };
         logging::warn!(index = %claim.index, "resync complete, serving reads again");
-        around.is_diverged = false;
-        around.peers.claims.clear();
-        self.rebuilt_at = Some(around.now.monotonic);
+        ctx.is_diverged = false;
+        ctx.peers.claims.clear();
+        self.rebuilt_at = Some(ctx.now.monotonic);
     }
 
     /// Keeps the entry for later if this member has diverged. Returns whether the entry was kept.
@@ -336,13 +335,13 @@ impl MemberRole {
     }
 }
 
-fn say_claim(around: &mut Surroundings, Claim { index, found }: Claim) {
-    for to in around.peers.connected().clone() {
+fn say_claim(ctx: &mut AgentContext, Claim { index, found }: Claim) {
+    for to in ctx.peers.connected().clone() {
         let message = PeerMessage::Diverged { index, found };
-        around.effects.sends.push(ToPeer { to, message });
+        ctx.effects.sends.push(ToPeer { to, message });
     }
 }
 
-fn is_majority(around: &Surroundings, group: &BTreeSet<Incarnation>) -> bool {
-    around.node.conf_state().is_majority(|voter| group.contains(&voter))
+fn is_majority(ctx: &AgentContext, group: &BTreeSet<Incarnation>) -> bool {
+    ctx.node.conf_state().is_majority(|voter| group.contains(&voter))
 }

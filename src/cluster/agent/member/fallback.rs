@@ -5,7 +5,7 @@
 //! revision ends the fallback, and after a restart, `opening.rs` leaves the commit out again.
 
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::FALL_BACK_GRACE_MS;
 use crate::logging;
 use crate::replication::confirmed::ConfirmedCommit;
@@ -16,61 +16,60 @@ use quorate_model::yang::tree::Tree;
 
 impl MemberRole {
     /// Falls back if there is no leader, and the pending confirmed commit has timed out.
-    pub(in crate::agent) fn fall_back_when_due(&mut self, around: &mut Surroundings) {
-        let Some(((_, since), pending)) =
-            around.confirmed_since.zip(around.state.confirmed.as_ref())
+    pub(in crate::agent) fn fall_back_when_due(&mut self, ctx: &mut AgentContext) {
+        let Some(((_, since), pending)) = ctx.confirmed_since.zip(ctx.state.confirmed.as_ref())
         else {
             return;
         };
         let timeout_ms = u64::from(pending.timeout_s).saturating_mul(1000);
-        let is_due = around.now.monotonic.ms_since(since)
+        let is_due = ctx.now.monotonic.ms_since(since)
             >= timeout_ms.saturating_add(FALL_BACK_GRACE_MS)
-            || !around.rules.hold(Rule::NotBefore);
+            || !ctx.rules.hold(Rule::NotBefore);
         let (generation, revision) = (pending.generation, pending.base_revision.0);
-        let base = pending.base.view(around.own_name());
+        let base = pending.base.view(ctx.own_name());
         let Some(delivered) = &mut self.participants.delivered else { return };
-        match (around.leaderless_since, delivered.without) {
-            (Some(_), None) if is_due && around.rules.hold(Rule::FallsBack) => {
+        match (ctx.leaderless_since, delivered.without) {
+            (Some(_), None) if is_due && ctx.rules.hold(Rule::FallsBack) => {
                 logging::warn!(
                     revision,
                     "falling back: there is no leader, and the last commit was not confirmed in time"
                 );
                 delivered.without = Some(generation);
-                self.use_provisionally(around, base);
+                self.use_provisionally(ctx, base);
             }
             // The planted bug: contact with a leader ends the fallback.
-            (None, Some(_)) if !around.rules.hold(Rule::ComesBack) => {
+            (None, Some(_)) if !ctx.rules.hold(Rule::ComesBack) => {
                 delivered.without = None;
-                self.use_provisionally(around, around.own_view());
+                self.use_provisionally(ctx, ctx.own_view());
             }
             _ => {}
         }
     }
 
-    fn use_provisionally(&mut self, around: &mut Surroundings, view: Tree) {
-        let (before, after) = (view.clone(), self.with_provisional(around, view));
+    fn use_provisionally(&mut self, ctx: &mut AgentContext, view: Tree) {
+        let (before, after) = (view.clone(), self.with_provisional(ctx, view));
         let (user, origin) = Default::default();
         self.tell_outside_log(
-            around,
+            ctx,
             Proposed { before, after, user, session: None, origin, is_provisional: true },
         );
-        around.view_is_stale = true;
+        ctx.view_is_stale = true;
     }
 
     /// Returns the pending confirmed commit, if the participants do not use it.
-    fn left_out<'a>(&self, around: &'a Surroundings) -> Option<&'a ConfirmedCommit> {
+    fn left_out<'a>(&self, ctx: &'a AgentContext) -> Option<&'a ConfirmedCommit> {
         let without = self.participants.delivered.as_ref()?.without?;
-        around.state.confirmed.as_ref().filter(|pending| pending.generation == without)
+        ctx.state.confirmed.as_ref().filter(|pending| pending.generation == without)
     }
 
     /// Returns the revision that the participants use instead of an unconfirmed commit.
-    pub(in crate::agent) fn before_unconfirmed(&self, around: &Surroundings) -> Option<Revision> {
-        self.left_out(around).map(|pending| pending.base_revision)
+    pub(in crate::agent) fn before_unconfirmed(&self, ctx: &AgentContext) -> Option<Revision> {
+        self.left_out(ctx).map(|pending| pending.base_revision)
     }
 
     /// Returns the view that the participants use, apart from a provisional change.
-    pub(super) fn view_in_use(&self, around: &Surroundings) -> Tree {
-        self.left_out(around)
-            .map_or_else(|| around.own_view(), |pending| pending.base.view(around.own_name()))
+    pub(super) fn view_in_use(&self, ctx: &AgentContext) -> Tree {
+        self.left_out(ctx)
+            .map_or_else(|| ctx.own_view(), |pending| pending.base.view(ctx.own_name()))
     }
 }

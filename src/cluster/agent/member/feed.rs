@@ -1,6 +1,6 @@
 //! The feed of commits (PROTOCOL N4). The agent only copies pointers and short diffs for it.
 
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::EVENT_QUEUE_MAX;
 use crate::notification::feed::{ConfirmEvent, DataChange, FeedEntry, FeedItem};
 use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
@@ -15,28 +15,28 @@ const FED_DIFF_BYTES_MAX: usize = 1 << 10;
 /// Adds an item to the feed if the commit history has grown. `cause` is the entry that has led to the
 /// state, with the state before it and its size. It is `None` after a snapshot.
 pub(in crate::agent) fn feed(
-    around: &mut Surroundings,
+    ctx: &mut AgentContext,
     index: LogIndex,
     cause: Option<(&State, &Body, usize)>,
 ) {
-    let Some(line) = around.state.history.back() else { return };
+    let Some(line) = ctx.state.history.back() else { return };
     let previous = cause.map_or(0, |(before, ..)| before.last_line());
-    if line.number <= previous.max(around.parameters.fed_line) {
+    if line.number <= previous.max(ctx.parameters.fed_line) {
         return;
     }
     let entry = cause.map(|(before, body, bytes)| FeedEntry {
         previous,
-        bytes: bytes.max(memory_of_change(before, &around.state)),
-        data: data_change(around, before, body),
-        confirmed: confirm_event(before, &around.state, body),
+        bytes: bytes.max(memory_of_change(before, &ctx.state)),
+        data: data_change(ctx, before, body),
+        confirmed: confirm_event(before, &ctx.state, body),
         changes_cluster: !matches!(
             body,
             Body::Decision(_) | Body::SessionEnd { .. } | Body::NodeDown { .. }
         ),
     });
-    let item = FeedItem { line: Arc::clone(line), index, time: around.state.event_time, entry };
-    around.effects.feed.truncate(EVENT_QUEUE_MAX - 1);
-    around.effects.feed.push(item);
+    let item = FeedItem { line: Arc::clone(line), index, time: ctx.state.event_time, entry };
+    ctx.effects.feed.truncate(EVENT_QUEUE_MAX - 1);
+    ctx.effects.feed.push(item);
 }
 
 /// Returns the bytes that an item keeps in memory, because it holds the revision before.
@@ -45,9 +45,9 @@ fn memory_of_change(before: &State, after: &State) -> usize {
     replaced.map_or(0, |kept| kept.memory)
 }
 
-fn data_change(around: &Surroundings, before: &State, body: &Body) -> DataChange {
+fn data_change(ctx: &AgentContext, before: &State, body: &Body) -> DataChange {
     let only_moves_data = matches!(body, Body::Layout { .. } | Body::NodeUp { .. });
-    if before.revision == around.state.revision || only_moves_data {
+    if before.revision == ctx.state.revision || only_moves_data {
         return DataChange::None;
     }
     if let Body::Schema { .. } = body {
@@ -64,9 +64,9 @@ fn data_change(around: &Surroundings, before: &State, body: &Body) -> DataChange
             None
         },
         before: before.running.clone(),
-        after: around.state.running.clone(),
-        member: around.own_name().into(),
-        former: around.state.former.clone(),
+        after: ctx.state.running.clone(),
+        member: ctx.own_name().into(),
+        former: ctx.state.former.clone(),
     }
 }
 

@@ -8,7 +8,7 @@ use crate::agent::evaluated::{Arrival, ReadEntry};
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::{Outcome, Subject};
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{LONG_ENTRIES_READ_MAX, RAFT_WAITING_BYTES_MAX};
 use crate::logging;
 use crate::raft::EntryPayload;
@@ -104,42 +104,42 @@ impl MemberRole {
     /// Handles a Raft frame, now or when the long entries before it were read.
     pub(in crate::agent) fn frame_came(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Incarnation,
         lane: Lane,
         mut frame: RaftFrame,
     ) {
         let waits = self.long_entries.arriving.contains_key(&from);
         if frame.large.is_empty() && (!waits || lane == Lane::Prompt) {
-            return self.consensus_came(around, from, &frame.bytes, frame.large);
+            return self.consensus_came(ctx, from, &frame.bytes, frame.large);
         }
         let frames = self.long_entries.arriving.entry(from).or_default();
         let waiting = frames.iter().map(RaftFrame::len).fold(frame.len(), usize::saturating_add);
-        if waits && waiting > waiting_bytes_max(around) {
+        if waits && waiting > waiting_bytes_max(ctx) {
             return logging::debug!(%from, "dropped a message that came too fast");
         }
 
-        if around.rules.hold(Rule::CopiesAreDropped) {
+        if ctx.rules.hold(Rule::CopiesAreDropped) {
             frame.share_entries_of(frames);
         }
         frames.push_back(frame);
         if !waits {
-            self.go_on_with_frames(around, from);
+            self.go_on_with_frames(ctx, from);
         }
     }
 
     /// Handles the waiting frames of a member up to the next long entry.
-    fn go_on_with_frames(&mut self, around: &mut Surroundings, from: Incarnation) {
+    fn go_on_with_frames(&mut self, ctx: &mut AgentContext, from: Incarnation) {
         while let Some(frames) = self.long_entries.arriving.get_mut(&from)
             && let Some(first) = frames.front()
         {
             // The leader may send an entry again before it knows that it has arrived.
-            if !first.large.is_empty() && !around.node.has_entries_of(&first.bytes) {
+            if !first.large.is_empty() && !ctx.node.has_entries_of(&first.bytes) {
                 let payloads = first.large.clone();
-                return read_beside(around, from, payloads);
+                return read_beside(ctx, from, payloads);
             }
             if let Some(RaftFrame { bytes, large }) = frames.pop_front() {
-                self.consensus_came(around, from, &bytes, large);
+                self.consensus_came(ctx, from, &bytes, large);
             }
         }
         self.long_entries.arriving.remove(&from);
@@ -148,7 +148,7 @@ impl MemberRole {
     /// Handles a frame whose long entries were read.
     pub(in crate::agent) fn long_entry_was_read(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Incarnation,
         outcome: Outcome,
     ) {
@@ -159,10 +159,10 @@ impl MemberRole {
         match outcome {
             Outcome::Arrived(Ok(read)) => {
                 if let Some(last) = large.last() {
-                    let bytes_max = around.parameters.memory.member_queue();
+                    let bytes_max = ctx.parameters.memory.member_queue();
                     self.long_entries.keep(last.clone(), *read, bytes_max);
                 }
-                self.consensus_came(around, from, &bytes, large);
+                self.consensus_came(ctx, from, &bytes, large);
             }
             Outcome::Arrived(Err(reason)) => logging::error!(
                 %from,
@@ -176,24 +176,24 @@ impl MemberRole {
             | Outcome::Content(_)
             | Outcome::Errors(_) => {}
         }
-        self.go_on_with_frames(around, from);
+        self.go_on_with_frames(ctx, from);
     }
 }
 
-fn waiting_bytes_max(around: &Surroundings) -> usize {
-    if !around.rules.hold(Rule::QueuesFollowBudget) {
+fn waiting_bytes_max(ctx: &AgentContext) -> usize {
+    if !ctx.rules.hold(Rule::QueuesFollowBudget) {
         return RAFT_WAITING_BYTES_MAX;
     }
-    around.parameters.memory.member_queue().min(RAFT_WAITING_BYTES_MAX)
+    ctx.parameters.memory.member_queue().min(RAFT_WAITING_BYTES_MAX)
 }
 
 /// Reads long log entries that have arrived from a member, and applies the last one to running.
-fn read_beside(around: &mut Surroundings, from: Incarnation, payloads: Vec<EntryPayload>) {
-    let previous = around.state.kept.previous().filter(|_| around.state.former.is_none()).cloned();
-    let mut evaluation = around.evaluation_here(Subject::Arrived(Arrival { payloads, previous }));
-    if around.state.former.is_some() {
+fn read_beside(ctx: &mut AgentContext, from: Incarnation, payloads: Vec<EntryPayload>) {
+    let previous = ctx.state.kept.previous().filter(|_| ctx.state.former.is_none()).cloned();
+    let mut evaluation = ctx.evaluation_here(Subject::Arrived(Arrival { payloads, previous }));
+    if ctx.state.former.is_some() {
         // Data of earlier YANG modules have other node numbers, so nothing can be applied to them.
         evaluation.views.running = Tree::empty(evaluation.before.seed).into();
     }
-    around.evaluate_beside(EvaluationPurpose::Arrival { from }, evaluation);
+    ctx.evaluate_beside(EvaluationPurpose::Arrival { from }, evaluation);
 }

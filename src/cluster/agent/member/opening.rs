@@ -15,7 +15,7 @@ use crate::agent::context::Phase;
 use crate::agent::event::Answer;
 use crate::agent::member::MemberRole;
 use crate::agent::notice::Notice;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{PARTICIPANT_START_TIMEOUT_S, START_WAIT_MS};
 use crate::logging;
 use crate::rules::Rule;
@@ -58,30 +58,30 @@ impl MemberRole {
     /// Gives every participant the full configuration: at the start, or because a snapshot has
     /// replaced the state. Without a leader, this is the configuration from before a pending
     /// confirmed commit, as after the restart of a single node (RFC 6241, 8.4.1).
-    pub(in crate::agent) fn start_participants(&mut self, around: &mut Surroundings) {
-        self.withdraw_all(around, |_| true);
-        let stale = goes_on_without_leader(around);
-        let pending = around.state.confirmed.as_ref().filter(|_| stale);
+    pub(in crate::agent) fn start_participants(&mut self, ctx: &mut AgentContext) {
+        self.withdraw_all(ctx, |_| true);
+        let stale = goes_on_without_leader(ctx);
+        let pending = ctx.state.confirmed.as_ref().filter(|_| stale);
         let without = pending.map(|pending| pending.generation);
         let (revision, tree) = match pending {
-            Some(pending) => (pending.base_revision, pending.base.view(around.own_name())),
-            None => (around.state.revision, around.own_view()),
+            Some(pending) => (pending.base_revision, pending.base.view(ctx.own_name())),
+            None => (ctx.state.revision, ctx.own_view()),
         };
-        let tree = self.with_provisional(around, tree);
+        let tree = self.with_provisional(ctx, tree);
         let mut starting = BTreeMap::new();
         for participant in self.participants.ids() {
             let id = self.participants.next_call();
             starting.insert(id, participant);
             let call = Hook::Start { id, revision, tree: tree.clone(), stale };
-            around.effects.hooks.push(HookCall { participant, call });
+            ctx.effects.hooks.push(HookCall { participant, call });
         }
         // Nothing waits for applications, so this call needs no id of its own.
         let call = Hook::Start { id: CallId(0), revision, tree: tree.clone(), stale };
-        around.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
+        ctx.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
         self.participants.delivered =
-            Some(Delivered { at: around.now.monotonic, tree, without, starting });
-        around.origin.are_participants_known = false;
-        around.notices.push(Notice::ParticipantsChanged);
+            Some(Delivered { at: ctx.now.monotonic, tree, without, starting });
+        ctx.origin.are_participants_known = false;
+        ctx.notices.push(Notice::ParticipantsChanged);
     }
 
     /// Handles a snapshot that has replaced the state. The participants get the full configuration
@@ -89,70 +89,64 @@ impl MemberRole {
     /// no longer pending.
     pub(in crate::agent) fn participants_follow_snapshot(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         has_other_data: bool,
     ) {
         let Some(delivered) = &self.participants.delivered else { return };
-        let pending = around.state.confirmed.as_ref().map(|pending| pending.generation);
+        let pending = ctx.state.confirmed.as_ref().map(|pending| pending.generation);
         let is_decided = delivered.without.is_some() && delivered.without != pending;
         if is_decided || delivered.without.is_none() && has_other_data {
-            self.start_participants(around);
+            self.start_participants(ctx);
         }
     }
 
     /// Handles the answer to a call, if that call has started a participant.
-    pub(in crate::agent) fn participant_started(
-        &mut self,
-        around: &mut Surroundings,
-        call: CallId,
-    ) {
+    pub(in crate::agent) fn participant_started(&mut self, ctx: &mut AgentContext, call: CallId) {
         let delivered = self.participants.delivered.as_mut();
         if delivered.and_then(|delivered| delivered.starting.remove(&call)).is_some() {
-            around.notices.push(Notice::ParticipantsChanged);
+            ctx.notices.push(Notice::ParticipantsChanged);
         }
     }
 
     /// Returns running as readers see it. Without a leader, this is the configuration that the
     /// participants use.
-    pub(in crate::agent) fn in_force(&self, around: &Surroundings) -> Tree {
-        match around.leaderless_since {
-            Some(_) => self.with_provisional(around, self.view_in_use(around)),
-            None => around.own_view(),
+    pub(in crate::agent) fn in_force(&self, ctx: &AgentContext) -> Tree {
+        match ctx.leaderless_since {
+            Some(_) => self.with_provisional(ctx, self.view_in_use(ctx)),
+            None => ctx.own_view(),
         }
     }
 
     /// Opens NETCONF when this node is ready or has waited long enough for a leader, and when the
     /// participants have started or have had enough time to start.
-    pub(in crate::agent) fn open_netconf_when_due(&mut self, around: &mut Surroundings) {
-        if around.is_open {
+    pub(in crate::agent) fn open_netconf_when_due(&mut self, ctx: &mut AgentContext) {
+        if ctx.is_open {
             return;
         }
-        let goes_on_without_leader = goes_on_without_leader(around);
+        let goes_on_without_leader = goes_on_without_leader(ctx);
         if self.participants.delivered.is_none() && goes_on_without_leader {
-            let revision = around.state.revision.0;
+            let revision = ctx.state.revision.0;
             logging::warn!(
                 revision,
                 "no leader: starting with the local configuration, which cannot be changed until \
                  there is a leader"
             );
-            self.start_participants(around);
+            self.start_participants(ctx);
         }
         let Some(delivered) = &self.participants.delivered else { return };
-        let is_late = around.now.monotonic.ms_since(delivered.at) >= START_TIMEOUT_MS;
-        let is_up = goes_on_without_leader || around.phase == Phase::Ready;
+        let is_late = ctx.now.monotonic.ms_since(delivered.at) >= START_TIMEOUT_MS;
+        let is_up = goes_on_without_leader || ctx.phase == Phase::Ready;
         let has_started = delivered.starting.is_empty()
-            && (goes_on_without_leader || around.origin.are_participants_known);
+            && (goes_on_without_leader || ctx.origin.are_participants_known);
         let may_open = is_up && (has_started || is_late);
-        if !may_open
-            || around.parameters.seeds.are_awaited(&around.state, &around.node.conf_state())
-        {
+        if !may_open || ctx.parameters.seeds.are_awaited(&ctx.state, &ctx.node.conf_state()) {
             return;
         }
         let are_connected =
-            around.state.members.iter().all(|it| around.peers.reaches(around, it.incarnation));
-        if around.context.switchover.delays_opening(
-            around.context.now.monotonic,
-            &around.context.state,
+            ctx.state.members.iter().all(|it| ctx.peers.reaches(ctx, it.incarnation));
+        if ctx.core.switchover.delays_opening(
+            ctx.core.now.monotonic,
+            &ctx.core.state,
             are_connected,
         ) {
             return;
@@ -165,39 +159,38 @@ impl MemberRole {
                  participant is not asked about changes until it has started"
             );
         }
-        around.is_open = true;
-        around.effects.ready = true;
-        around.view_is_stale = true;
-        self.answer_founder(around);
+        ctx.is_open = true;
+        ctx.effects.ready = true;
+        ctx.view_is_stale = true;
+        self.answer_founder(ctx);
     }
 
     /// Answers the `cluster-init` that has founded the cluster here, if it still waits.
-    pub(in crate::agent) fn answer_founder(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn answer_founder(&mut self, ctx: &mut AgentContext) {
         if let Some(reply) = self.founder.take() {
-            around.answer(reply, Answer::Ok);
+            ctx.answer(reply, Answer::Ok);
         }
     }
 
     /// Returns when NETCONF opens even if participants have not started.
-    pub(in crate::agent) fn opening_due(&self, around: &Surroundings) -> Option<Timestamp> {
-        let delivered = self.participants.delivered.as_ref().filter(|_| !around.is_open)?;
-        let awaits_seeds =
-            around.parameters.seeds.are_awaited(&around.state, &around.node.conf_state());
+    pub(in crate::agent) fn opening_due(&self, ctx: &AgentContext) -> Option<Timestamp> {
+        let delivered = self.participants.delivered.as_ref().filter(|_| !ctx.is_open)?;
+        let awaits_seeds = ctx.parameters.seeds.are_awaited(&ctx.state, &ctx.node.conf_state());
         (!awaits_seeds).then(|| delivered.at.plus_ms(START_TIMEOUT_MS))
     }
 }
 
 /// Returns whether there has been no leader for so long that this member goes on without one.
-fn goes_on_without_leader(around: &Surroundings) -> bool {
-    let is_long = |since: Timestamp| around.now.monotonic.ms_since(since) >= START_WAIT_MS;
-    around.leaderless_since.is_some_and(is_long)
-            && around.takes_part()
+fn goes_on_without_leader(ctx: &AgentContext) -> bool {
+    let is_long = |since: Timestamp| ctx.now.monotonic.ms_since(since) >= START_WAIT_MS;
+    ctx.leaderless_since.is_some_and(is_long)
+            && ctx.takes_part()
             // A node that has joined, but has no state yet, has no configuration either.
-            && around.state.member(around.parameters.incarnation).is_some()
+            && ctx.state.member(ctx.parameters.incarnation).is_some()
             // A node without data and without a cluster may have lost its disk.
-            && !around.is_unfounded()
+            && !ctx.is_unfounded()
             // The participants do not know the earlier YANG modules. The cluster must convert the
             // data first.
-            && around.state.former.is_none()
-            && around.rules.hold(Rule::StartsAlone)
+            && ctx.state.former.is_none()
+            && ctx.rules.hold(Rule::StartsAlone)
 }

@@ -11,7 +11,7 @@
 
 use crate::agent::member::MemberRole;
 use crate::agent::peers::MemberCondition;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{
     KEEPALIVE_MS, LEAD_AT_LEAST_MS, THROTTLED_COUNTS_MS, THROTTLED_ELECTION_TICKS,
 };
@@ -118,29 +118,25 @@ impl MemberRole {
     }
 
     /// Adds a measurement by the daemon.
-    pub(in crate::agent) fn measured(&mut self, around: &mut Surroundings, measured: Measured) {
-        let (was, slowness) = (self.is_overloaded(around), self.slowness());
+    pub(in crate::agent) fn measured(&mut self, ctx: &mut AgentContext, measured: Measured) {
+        let (was, slowness) = (self.is_overloaded(ctx), self.slowness());
         match measured {
             Measured::Write(ms) => {
                 self.overload.disk.take(ms);
-                if let Some(fence_after_ms) = around.parameters.seeds.fence_after_ms {
-                    around.pair.disk_speed.flushed(around.now.monotonic, ms, fence_after_ms);
+                if let Some(fence_after_ms) = ctx.parameters.seeds.fence_after_ms {
+                    ctx.pair.disk_speed.flushed(ctx.now.monotonic, ms, fence_after_ms);
                 }
             }
             Measured::Lateness(ms) => {
                 self.overload.thread.take(ms);
-                let is_throttled = self.overload.is_throttled(around.now.monotonic, ms);
+                let is_throttled = self.overload.is_throttled(ctx.now.monotonic, ms);
                 // The other members are probably just as late, and an election would not help.
-                around.node.stretch_timeouts(if is_throttled {
-                    THROTTLED_ELECTION_TICKS
-                } else {
-                    0
-                });
+                ctx.node.stretch_timeouts(if is_throttled { THROTTLED_ELECTION_TICKS } else { 0 });
             }
         }
-        around.view_is_stale |= self.slowness() != slowness;
-        match self.why_strained(around) {
-            _ if around.peers.alone => {}
+        ctx.view_is_stale |= self.slowness() != slowness;
+        match self.why_strained(ctx) {
+            _ if ctx.peers.alone => {}
             Some(why) if !was => logging::warn!("this node is {why}, so it should not lead now"),
             None if was => logging::info!("this node is fast enough to lead again"),
             Some(_) | None => {}
@@ -162,27 +158,27 @@ impl MemberRole {
 
     /// Returns whether the process can end without a transfer of leadership: this node does not
     /// lead, or no other voter can take over.
-    pub(in crate::agent) fn may_end(&self, around: &Surroundings) -> bool {
-        around.peers.alone || !around.node.is_leader() || self.overload.has_no_successor
+    pub(in crate::agent) fn may_end(&self, ctx: &AgentContext) -> bool {
+        ctx.peers.alone || !ctx.node.is_leader() || self.overload.has_no_successor
     }
 
     /// Returns whether this node should not lead.
-    fn is_overloaded(&self, around: &Surroundings) -> bool {
-        self.why_strained(around).is_some()
+    fn is_overloaded(&self, ctx: &AgentContext) -> bool {
+        self.why_strained(ctx).is_some()
     }
 
-    fn why_strained(&self, around: &Surroundings) -> Option<&'static str> {
+    fn why_strained(&self, ctx: &AgentContext) -> Option<&'static str> {
         if self.overload.ends {
             Some("about to end")
-        } else if around.is_witness(around.parameters.incarnation) {
+        } else if ctx.is_witness(ctx.parameters.incarnation) {
             Some("a witness")
-        } else if around.peers.attend_trouble(around).is_some() {
+        } else if ctx.peers.attend_trouble(ctx).is_some() {
             Some("not able to serve at the virtual addresses")
-        } else if around.peers.lacks_addresses(around) {
+        } else if ctx.peers.lacks_addresses(ctx) {
             Some("without the virtual addresses")
-        } else if around.room.is_full() {
+        } else if ctx.room.is_full() {
             Some("out of disk space")
-        } else if around.pair.yield_reason(around, &around.peers).is_some() {
+        } else if ctx.pair.yield_reason(ctx, &ctx.peers).is_some() {
             Some("about to give up its vote")
         } else if self.overload.disk.is_over {
             Some("slow to write to its disk")
@@ -196,23 +192,23 @@ impl MemberRole {
     /// Transfers leadership to the best voter that is fit to lead, if this node should not lead
     /// (PROTOCOL L10). If that voter does not take over, this node steps down, and every voter may
     /// stand for election. Returns whether it has stepped down.
-    pub(in crate::agent) fn hand_over_if_overloaded(&mut self, around: &mut Surroundings) -> bool {
-        let led_ms = around.now.monotonic.ms_since(around.head.since());
+    pub(in crate::agent) fn hand_over_if_overloaded(&mut self, ctx: &mut AgentContext) -> bool {
+        let led_ms = ctx.now.monotonic.ms_since(ctx.head.since());
         // A new leader takes all members for fit, until their keepalives have come or are overdue.
         let misses_addresses =
-            around.peers.attend_trouble(around).is_some() || around.peers.lacks_addresses(around);
+            ctx.peers.attend_trouble(ctx).is_some() || ctx.peers.lacks_addresses(ctx);
         let least_ms = if misses_addresses { 3 * KEEPALIVE_MS } else { LEAD_AT_LEAST_MS };
-        let partner = around.pair.successor(around, &around.peers);
+        let partner = ctx.pair.successor(ctx, &ctx.peers);
         let is_urgent = self.overload.ends || partner.is_some();
-        let is_new = led_ms < least_ms && !is_urgent && around.parameters.leads;
+        let is_new = led_ms < least_ms && !is_urgent && ctx.parameters.leads;
         // A long evaluation slows any throttled member down, and a successor would begin it anew.
-        let is_at_work = around.now.monotonic < self.overload.throttled_until
-            && around.evaluations.purposes().next().is_some()
+        let is_at_work = ctx.now.monotonic < self.overload.throttled_until
+            && ctx.evaluations.purposes().next().is_some()
             && !is_urgent;
-        let idle = around.peers.alone || !self.is_overloaded(around) || is_new || is_at_work;
+        let idle = ctx.peers.alone || !self.is_overloaded(ctx) || is_new || is_at_work;
         if idle
-            || around.node.transferring_to().is_some()
-            || around.pair.awaits_successor(around, &around.peers)
+            || ctx.node.transferring_to().is_some()
+            || ctx.pair.awaits_successor(ctx, &ctx.peers)
         {
             return false;
         }
@@ -221,23 +217,21 @@ impl MemberRole {
                 "the transfer of leadership failed: this node steps down, and the voters elect a \
                  leader"
             );
-            around.node.step_down();
+            ctx.node.step_down();
             return true;
         }
-        let is_fit = |voter| {
-            around.peers.is_fit_now(around, voter)
-                && !around.pair.partner_yields(around, &around.peers)
-        };
-        let best = around
+        let is_fit =
+            |voter| ctx.peers.is_fit_now(ctx, voter) && !ctx.pair.partner_yields(ctx, &ctx.peers);
+        let best = ctx
             .peers
-            .best_voter(around, is_fit)
+            .best_voter(ctx, is_fit)
             .or(partner)
-            .or_else(|| around.peers.take_last_resort(&around.context));
-        let why = self.why_strained(around).unwrap_or_default();
+            .or_else(|| ctx.peers.take_last_resort(&ctx.core));
+        let why = self.why_strained(ctx).unwrap_or_default();
         if let Some(best) = best
-            && around.node.transfer_leader(best).is_ok()
+            && ctx.node.transfer_leader(best).is_ok()
         {
-            if self.overload.ends || !around.parameters.leads {
+            if self.overload.ends || !ctx.parameters.leads {
                 logging::info!(to = best.0, "this node is {why}: leadership is handed over");
             } else {
                 logging::warn!(to = best.0, "this node is {why}: leadership is handed over");
@@ -252,10 +246,10 @@ impl MemberRole {
     }
 
     /// Returns what this member can do now, for its contact with the others.
-    pub(in crate::agent) fn condition(&self, around: &Surroundings) -> MemberCondition {
+    pub(in crate::agent) fn condition(&self, ctx: &AgentContext) -> MemberCondition {
         MemberCondition {
             writes_long: self.writes_long(),
-            is_overloaded: self.is_overloaded(around),
+            is_overloaded: self.is_overloaded(ctx),
             is_slow: self.overload.disk.is_over || self.overload.thread.is_over,
             may_answer_reads: self.may_answer_reads(),
             lacks_application: self.lacks_application(),

@@ -11,7 +11,7 @@ use crate::agent::fault;
 use crate::agent::member::MemberRole;
 use crate::agent::notice::Notice;
 use crate::agent::origin::Order;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::views::Views;
 use crate::limits::OWN_DATA_RETRY_MS;
 use crate::logging;
@@ -110,8 +110,8 @@ impl ProvisionalRecord {
 
 impl MemberRole {
     /// Continues with the provisional change of an earlier boot.
-    pub(in crate::agent) fn load_provisional(&mut self, around: &mut Surroundings) {
-        let bytes = std::mem::take(&mut around.parameters.provisional);
+    pub(in crate::agent) fn load_provisional(&mut self, ctx: &mut AgentContext) {
+        let bytes = std::mem::take(&mut ctx.parameters.provisional);
         let (lineage, user, sides, back_to) = match ProvisionalRecord::decode(&bytes) {
             _ if bytes.is_empty() => return,
             ProvisionalRecord::TakenBack(reason) => {
@@ -122,29 +122,29 @@ impl MemberRole {
                 (lineage, user, sides, Some(to))
             }
         };
-        if lineage != around.parameters.lineage {
+        if lineage != ctx.parameters.lineage {
             return self.end_provisional(
-                around,
+                ctx,
                 Some("it was made in another cluster, or before a takeover".to_owned()),
             );
         }
         // The YANG modules may have changed since.
         let read = |bytes: Vec<u8>| {
-            let tree = decode_tree(&bytes, &around.schema, around.state.running.shared.seed)?;
-            match check_values(&around.schema, tree.root.as_ref(), &Steps::only(u64::MAX)) {
-                Ok(Err(error)) => Err(around.first_error(&fault::of_data(vec![error]), &[])),
+            let tree = decode_tree(&bytes, &ctx.schema, ctx.state.running.shared.seed)?;
+            match check_values(&ctx.schema, tree.root.as_ref(), &Steps::only(u64::MAX)) {
+                Ok(Err(error)) => Err(ctx.first_error(&fault::of_data(vec![error]), &[])),
                 Ok(Ok(())) | Err(Stopped) => Ok(tree),
             }
         };
         match sides.map(read) {
             [Ok(before), Ok(after)] => {
-                let change = Overlay::new(&around.schema, [before, after]);
+                let change = Overlay::new(&ctx.schema, [before, after]);
                 self.own_data.provisional =
                     Some(Provisional { user, change, back_to, proposal: Proposal::Due });
             }
             [Err(reason), _] | [_, Err(reason)] => {
                 self.end_provisional(
-                    around,
+                    ctx,
                     Some(format!("the data do not fit the new YANG modules: {reason}")),
                 );
             }
@@ -152,17 +152,17 @@ impl MemberRole {
     }
 
     /// Returns a view of this member with its provisional change.
-    pub(in crate::agent) fn with_provisional(&self, around: &Surroundings, view: Tree) -> Tree {
-        match self.own_data.provisional.as_ref().filter(|_| around.state.former.is_none()) {
-            Some(provisional) => provisional.change.applied(&around.schema, view),
+    pub(in crate::agent) fn with_provisional(&self, ctx: &AgentContext, view: Tree) -> Tree {
+        match self.own_data.provisional.as_ref().filter(|_| ctx.state.former.is_none()) {
+            Some(provisional) => provisional.change.applied(&ctx.schema, view),
             None => view,
         }
     }
 
     /// Returns what operators are told about the node-local data of this member.
-    pub(in crate::agent) fn own_data_state(&self, around: &Surroundings) -> OwnDataState {
+    pub(in crate::agent) fn own_data_state(&self, ctx: &AgentContext) -> OwnDataState {
         let OwnData { provisional, refusal, validity, .. } = &self.own_data;
-        let invalid = validity.error.clone().filter(|_| !is_own_view_valid(around));
+        let invalid = validity.error.clone().filter(|_| !is_own_view_valid(ctx));
         let back_to = provisional.as_ref().and_then(|it| it.back_to).map(|revision| revision.0);
         OwnDataState {
             is_provisional: provisional.is_some(),
@@ -175,13 +175,13 @@ impl MemberRole {
     /// Changes the node-local data of this member without the log. The edit must touch only these data.
     pub(in crate::agent) fn edit_provisionally(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         edit: Edit,
     ) {
         let change = Arc::new(RequestedChange::Edit(Arc::new(edit)));
         self.change_provisionally(
-            around,
+            ctx,
             from,
             Subject::Change { change, restored: None, earlier: None },
             None,
@@ -194,31 +194,29 @@ impl MemberRole {
     /// If there is a leader, or if the revision is not kept.
     pub(in crate::agent) fn fall_back(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         revision: Revision,
     ) -> Result<(), RequestError> {
-        if let Some(leader) = around.node.leader() {
+        if let Some(leader) = ctx.node.leader() {
             return Err(fault::operation_failed(format!(
                 "fall-back works only without a leader, but {} leads the cluster. To restore the \
                  revision on all members: quorate cluster rollback {revision}",
-                around.state.name_of(leader)
+                ctx.state.name_of(leader)
             )));
         }
-        if around.state.former.is_some() || around.is_diverged {
+        if ctx.state.former.is_some() || ctx.is_diverged {
             return Err(fault::not_ready());
         }
-        let kept = around.state.recall(revision).ok_or_else(|| {
+        let kept = ctx.state.recall(revision).ok_or_else(|| {
             fault::invalid_value(format!(
                 "this member does not have revision {revision}: see `quorate cluster history`"
             ))
         })?;
-        let (change, restored) = (
-            Arc::new(RequestedChange::Restore(revision)),
-            Some((kept, around.own_name().to_owned())),
-        );
+        let (change, restored) =
+            (Arc::new(RequestedChange::Restore(revision)), Some((kept, ctx.own_name().to_owned())));
         self.change_provisionally(
-            around,
+            ctx,
             from,
             Subject::Change { change, restored, earlier: None },
             Some(revision),
@@ -228,23 +226,19 @@ impl MemberRole {
 
     fn change_provisionally(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         subject: Subject,
         back_to: Option<Revision>,
     ) {
-        let mut views = Views::of(&around.state, around.own_name());
-        views.running = views.running.with_view(
-            &views.member,
-            self.in_force(around),
-            around.rules.local_owner(),
-        );
-        let evaluation = around.evaluation_on(around.state.revision, views, subject);
-        match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
-            Ok(outcome) => self.provisional_was_evaluated(around, from, back_to, outcome),
+        let mut views = Views::of(&ctx.state, ctx.own_name());
+        views.running =
+            views.running.with_view(&views.member, self.in_force(ctx), ctx.rules.local_owner());
+        let evaluation = ctx.evaluation_on(ctx.state.revision, views, subject);
+        match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
+            Ok(outcome) => self.provisional_was_evaluated(ctx, from, back_to, outcome),
             Err(Stopped) => {
-                around
-                    .evaluate_beside(EvaluationPurpose::Provisional { from, back_to }, evaluation);
+                ctx.evaluate_beside(EvaluationPurpose::Provisional { from, back_to }, evaluation);
             }
         }
     }
@@ -252,16 +246,16 @@ impl MemberRole {
     /// Lets the participants use a provisional change, if it is valid.
     pub(in crate::agent) fn provisional_was_evaluated(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         Sender { reply, session }: Sender,
         back_to: Option<Revision>,
         outcome: Outcome,
     ) {
         let answer = match outcome {
             Outcome::Change(it)
-                if around.leaderless_since.is_some() && it.before == self.in_force(around) =>
+                if ctx.leaderless_since.is_some() && it.before == self.in_force(ctx) =>
             {
-                self.take_provisional(around, session, back_to, &it)
+                self.take_provisional(ctx, session, back_to, &it)
             }
             Outcome::Errors(errors) => Answer::Errors(errors),
             Outcome::Change(_)
@@ -272,19 +266,19 @@ impl MemberRole {
                 "the configuration or the leader has just changed: try again",
             )]),
         };
-        around.answer(reply, answer);
+        ctx.answer(reply, answer);
     }
 
     fn take_provisional(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         session: SessionKey,
         back_to: Option<Revision>,
         evaluated: &Evaluated,
     ) -> Answer {
         let Evaluated { before, after, views, .. } = evaluated;
         if evaluated.difference.is_empty() && !self.own_data.is_provisional() {
-            self.end_provisional(around, None);
+            self.end_provisional(ctx, None);
             return Answer::Ok;
         }
         let earlier = self.own_data.provisional.as_ref();
@@ -293,21 +287,21 @@ impl MemberRole {
             Some(_) => view,
             None => views
                 .running
-                .with_view(&views.member, view, around.rules.local_owner())
+                .with_view(&views.member, view, ctx.rules.local_owner())
                 .local(&views.member),
         };
         // The log can already contain the earlier change, although this boot has not seen its outcome.
-        let open = earlier.filter(|_| *before != around.own_view());
-        let base = open
-            .map_or_else(|| before.clone(), |it| it.change.undone(&around.schema, before.clone()));
+        let open = earlier.filter(|_| *before != ctx.own_view());
+        let base =
+            open.map_or_else(|| before.clone(), |it| it.change.undone(&ctx.schema, before.clone()));
         let proposal = match earlier.map(|it| it.proposal.clone()) {
             Some(Proposal::Open) => Proposal::Overtaken(before.clone()),
             other => other.unwrap_or(Proposal::Due),
         };
-        let change = Overlay::new(&around.schema, [side(base), side(after.clone())]);
+        let change = Overlay::new(&ctx.schema, [side(base), side(after.clone())]);
         let provisional =
-            Provisional { user: around.origin.user(session.id), change, back_to, proposal };
-        if !store(around, &record_of(around, &provisional)) {
+            Provisional { user: ctx.origin.user(session.id), change, back_to, proposal };
+        if !store(ctx, &record_of(ctx, &provisional)) {
             return Answer::Errors(vec![fault::storage_full()]);
         }
         let user = provisional.user.to_string();
@@ -317,10 +311,10 @@ impl MemberRole {
             "configuration changed provisionally: the change is proposed when there is a leader"
         );
         (self.own_data.provisional, self.own_data.refusal) = (Some(provisional), None);
-        around.view_is_stale = true;
+        ctx.view_is_stale = true;
         let (before, after, origin) = (before.clone(), after.clone(), views.member.clone());
         self.tell_outside_log(
-            around,
+            ctx,
             Proposed {
                 before,
                 after,
@@ -334,53 +328,53 @@ impl MemberRole {
     }
 
     /// Returns when `look_after_own_data` has something to do.
-    pub(in crate::agent) fn own_data_due(&self, around: &Surroundings) -> Option<Timestamp> {
+    pub(in crate::agent) fn own_data_due(&self, ctx: &AgentContext) -> Option<Timestamp> {
         let OwnData { provisional, validity, not_before, .. } = &self.own_data;
         let has_work = match provisional {
             Some(provisional) => {
                 matches!(provisional.proposal, Proposal::Due | Proposal::InConflict)
-                    && around.node.leader().is_some()
+                    && ctx.node.leader().is_some()
                     && !self.has_newcomers()
             }
             // Changes of others keep a valid view valid.
             None => {
-                !is_own_view_valid(around)
+                !is_own_view_valid(ctx)
                     && !validity.is_checking
-                    && validity.revision != around.state.revision
+                    && validity.revision != ctx.state.revision
                     && (validity.revision == Revision(0) || validity.error.is_some())
             }
         };
-        (has_work && around.phase == Phase::Ready).then_some(*not_before)
+        (has_work && ctx.phase == Phase::Ready).then_some(*not_before)
     }
 
     /// Proposes the provisional change, or checks the view of this member.
-    pub(in crate::agent) fn look_after_own_data(&mut self, around: &mut Surroundings) {
-        if self.own_data_due(around).is_none_or(|due| around.now.monotonic < due) {
+    pub(in crate::agent) fn look_after_own_data(&mut self, ctx: &mut AgentContext) {
+        if self.own_data_due(ctx).is_none_or(|due| ctx.now.monotonic < due) {
             return;
         }
-        self.own_data.not_before = around.now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
+        self.own_data.not_before = ctx.now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
         if self.own_data.is_provisional() {
-            return self.propose_provisional(around);
+            return self.propose_provisional(ctx);
         }
         (self.own_data.validity.revision, self.own_data.validity.is_checking) =
-            (around.state.revision, true);
+            (ctx.state.revision, true);
         let change = Arc::new(RequestedChange::Validate(ValidatedContent::Tree(
-            around.own_view(),
+            ctx.own_view(),
             Stated::Everything,
         )));
         let evaluation =
-            around.evaluation_here(Subject::Change { change, restored: None, earlier: None });
-        around.evaluate_beside(EvaluationPurpose::OwnView, evaluation);
+            ctx.evaluation_here(Subject::Change { change, restored: None, earlier: None });
+        ctx.evaluate_beside(EvaluationPurpose::OwnView, evaluation);
     }
 
     /// Handles the result of checking the view of this member.
     pub(in crate::agent) fn own_view_was_checked(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         outcome: &Outcome,
     ) {
         let error = if let Outcome::Errors(errors) = outcome {
-            Some(around.first_error(errors, &[]))
+            Some(ctx.first_error(errors, &[]))
         } else {
             None
         };
@@ -390,29 +384,28 @@ impl MemberRole {
             );
         }
         (self.own_data.validity.error, self.own_data.validity.is_checking) = (error, false);
-        self.own_data.not_before = around.now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
-        around.view_is_stale = true;
+        self.own_data.not_before = ctx.now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
+        ctx.view_is_stale = true;
     }
 
-    fn propose_provisional(&mut self, around: &mut Surroundings) {
-        let view = around.own_view();
+    fn propose_provisional(&mut self, ctx: &mut AgentContext) {
+        let view = ctx.own_view();
         let Some(Provisional { user, change, back_to, proposal }) = &mut self.own_data.provisional
         else {
             unreachable!("there is a provisional change")
         };
-        let Some(candidate) = change.candidate(&around.schema, &view) else {
-            return self.end_provisional(around, Some(CHANGED_BY_OTHERS.to_owned()));
+        let Some(candidate) = change.candidate(&ctx.schema, &view) else {
+            return self.end_provisional(ctx, Some(CHANGED_BY_OTHERS.to_owned()));
         };
         // An earlier boot may have proposed it already.
-        if *candidate.tree() == view
-            || back_to.is_some() && !around.rules.hold(Rule::AsksForRollback)
+        if *candidate.tree() == view || back_to.is_some() && !ctx.rules.hold(Rule::AsksForRollback)
         {
-            return self.end_provisional(around, None);
+            return self.end_provisional(ctx, None);
         }
         if matches!(proposal, Proposal::InConflict)
-            && candidate.rebase(&around.schema, around.state.revision, &view).is_err()
+            && candidate.rebase(&ctx.schema, ctx.state.revision, &view).is_err()
         {
-            return self.end_provisional(around, Some(CHANGED_BY_OTHERS.to_owned()));
+            return self.end_provisional(ctx, Some(CHANGED_BY_OTHERS.to_owned()));
         }
         *proposal = Proposal::Open;
         let parameters = CommitParameters { confirmed: None, persist_id: None };
@@ -421,46 +414,44 @@ impl MemberRole {
             parameters,
             confirms: false,
         };
-        let mut order = Order::of_agent(around.now, Task::Provisional, RequestContent::of(change));
+        let mut order = Order::of_agent(ctx.now, Task::Provisional, RequestContent::of(change));
         order.identity.user = user.clone();
         order.comment = Some(match back_to {
             Some(revision) => format!("rollback to revision {revision}, made without a leader"),
             None => "provisional change, made without a leader".to_owned(),
         });
-        around.notices.push(Notice::ProvisionalDue(Box::new(order)));
+        ctx.notices.push(Notice::ProvisionalDue(Box::new(order)));
     }
 
     /// Handles the outcome of the proposal.
     pub(in crate::agent) fn provisional_was_decided(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         outcome: Result<(), Vec<RequestError>>,
     ) {
         let Some(provisional) = &mut self.own_data.provisional else { return };
         match (std::mem::replace(&mut provisional.proposal, Proposal::Due), outcome) {
             (Proposal::Overtaken(mut committed), Ok(())) => {
                 if provisional.back_to.is_none() {
-                    let name = around.state.name_of(around.parameters.incarnation);
-                    committed = around
+                    let name = ctx.state.name_of(ctx.parameters.incarnation);
+                    committed = ctx
                         .state
                         .running
-                        .with_view(name, committed, around.rules.local_owner())
+                        .with_view(name, committed, ctx.rules.local_owner())
                         .local(name);
                 }
-                provisional.change = Overlay::new(
-                    &around.schema,
-                    [committed, provisional.change.sides()[1].clone()],
-                );
-                let record = self.own_data.provisional.as_ref().map(|it| record_of(around, it));
+                provisional.change =
+                    Overlay::new(&ctx.schema, [committed, provisional.change.sides()[1].clone()]);
+                let record = self.own_data.provisional.as_ref().map(|it| record_of(ctx, it));
                 // Without space, the older record stays, which is only worse after a crash.
                 if let Some(record) = record {
-                    store(around, &record);
+                    store(ctx, &record);
                 }
             }
             (Proposal::Overtaken(_), Err(_)) => {}
             (_, Ok(())) => {
                 logging::info!("the cluster has accepted the provisional change");
-                self.end_provisional(around, None);
+                self.end_provisional(ctx, None);
             }
             (_, Err(errors)) if errors.iter().any(fault::is_passing) => {}
             (_, Err(errors)) if provisional.back_to.is_some() && errors.iter().any(is_conflict) => {
@@ -469,47 +460,47 @@ impl MemberRole {
             (_, Err(mut errors)) => {
                 let conflicts = errors.iter_mut().filter(|it| is_conflict(it));
                 conflicts.for_each(|it| CHANGED_BY_OTHERS.clone_into(&mut it.message));
-                let reason = around.first_error(&errors, &provisional.change.sides().each_ref());
-                self.end_provisional(around, Some(reason));
+                let reason = ctx.first_error(&errors, &provisional.change.sides().each_ref());
+                self.end_provisional(ctx, Some(reason));
             }
         }
     }
 
     /// Forgets why a provisional change was taken back, because a session has changed the same data since.
-    pub(in crate::agent) fn forget_refusal(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn forget_refusal(&mut self, ctx: &mut AgentContext) {
         if self.own_data.refusal.is_some() {
-            self.end_provisional(around, None);
+            self.end_provisional(ctx, None);
         }
     }
 
     /// Lets the participants use running again. `refusal` is the reason why they lose the change.
-    fn end_provisional(&mut self, around: &mut Surroundings, refusal: Option<String>) {
+    fn end_provisional(&mut self, ctx: &mut AgentContext, refusal: Option<String>) {
         let (before, after) =
-            (self.with_provisional(around, self.view_in_use(around)), self.view_in_use(around));
-        around.effects.provisional = Some(Vec::new());
+            (self.with_provisional(ctx, self.view_in_use(ctx)), self.view_in_use(ctx));
+        ctx.effects.provisional = Some(Vec::new());
         if let Some(reason) = &refusal {
             logging::error!("the provisional change is taken back: see `quorate cluster status`");
-            store(around, &ProvisionalRecord::TakenBack(reason.clone()));
+            store(ctx, &ProvisionalRecord::TakenBack(reason.clone()));
         }
         (self.own_data.provisional, self.own_data.refusal) = (None, refusal);
-        around.view_is_stale = true;
-        if before != after && around.rules.hold(Rule::ProvisionalEnds) {
+        ctx.view_is_stale = true;
+        if before != after && ctx.rules.hold(Rule::ProvisionalEnds) {
             let (user, origin) = Default::default();
             self.tell_outside_log(
-                around,
+                ctx,
                 Proposed { before, after, user, session: None, origin, is_provisional: false },
             );
         }
     }
 }
 
-fn record_of(around: &Surroundings, provisional: &Provisional) -> ProvisionalRecord {
+fn record_of(ctx: &AgentContext, provisional: &Provisional) -> ProvisionalRecord {
     let sides = provisional.change.sides().each_ref().map(|side| {
         let mut bytes = Vec::new();
-        encode_tree(side, &*around.schema, &mut |piece| bytes.extend_from_slice(piece));
+        encode_tree(side, &*ctx.schema, &mut |piece| bytes.extend_from_slice(piece));
         bytes
     });
-    let (lineage, user) = (around.parameters.lineage, provisional.user.clone());
+    let (lineage, user) = (ctx.parameters.lineage, provisional.user.clone());
     match provisional.back_to {
         Some(to) => ProvisionalRecord::FallenBack { lineage, user, sides, to },
         None => ProvisionalRecord::InUse { lineage, user, sides },
@@ -517,18 +508,18 @@ fn record_of(around: &Surroundings, provisional: &Provisional) -> ProvisionalRec
 }
 
 /// Writes the record to the disk. Returns false if there is no space for it.
-fn store(around: &mut Surroundings, record: &ProvisionalRecord) -> bool {
+fn store(ctx: &mut AgentContext, record: &ProvisionalRecord) -> bool {
     let bytes = record.encode();
-    let has_room = u64::try_from(bytes.len()).is_ok_and(|bytes| bytes < around.room.change);
+    let has_room = u64::try_from(bytes.len()).is_ok_and(|bytes| bytes < ctx.room.change);
     if has_room {
-        around.effects.provisional = Some(bytes);
+        ctx.effects.provisional = Some(bytes);
     }
     has_room
 }
 
-fn is_own_view_valid(around: &Surroundings) -> bool {
-    around.state.running.layout().is_none()
-        || around.state.running.is_valid_for(around.own_name(), Some(around.parameters.incarnation))
+fn is_own_view_valid(ctx: &AgentContext) -> bool {
+    ctx.state.running.layout().is_none()
+        || ctx.state.running.is_valid_for(ctx.own_name(), Some(ctx.parameters.incarnation))
 }
 
 fn is_conflict(error: &RequestError) -> bool {

@@ -8,7 +8,7 @@ use crate::agent::member::opening::Delivered;
 use crate::agent::member::questions::send_verdict;
 use crate::agent::member::releases::Failures;
 use crate::agent::question::{ArrivedQuestion, Question, RequiredData, changed_paths, concerns};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use crate::replication::message::{PrepareAsk, Verdict};
 use crate::replication::state::{FIRST_PIPELINED, RegisteredParticipant};
@@ -96,12 +96,10 @@ pub(super) struct Answering {
 
 impl Answering {
     /// Returns the answer after all participants have agreed.
-    pub(super) fn agreement(&self, around: &Surroundings) -> Verdict {
+    pub(super) fn agreement(&self, ctx: &AgentContext) -> Verdict {
         // An earlier leader would count the turnout as that of the vote.
         let is_rewrite = matches!(self.question.ask, PrepareAsk::Rewrite { .. });
-        if is_rewrite && !around.knows_validators(&around.state)
-            || self.turnout == Turnout::default()
-        {
+        if is_rewrite && !ctx.knows_validators(&ctx.state) || self.turnout == Turnout::default() {
             return Verdict::Yes;
         }
         Verdict::YesWith(self.turnout.clone())
@@ -305,13 +303,13 @@ impl MemberRole {
     /// first.
     pub(in crate::agent) fn registered_participants(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
     ) -> Vec<RegisteredParticipant> {
         let participants = &self.participants;
         let text = |nodes: &Vec<NodeId>| {
             let steps =
                 nodes.iter().map(|node| InstanceStep { node: *node, selector: Selector::None });
-            quorate_model::yang::path_text::print(&around.schema, &InstancePath(steps.collect()))
+            quorate_model::yang::path_text::print(&ctx.schema, &InstancePath(steps.collect()))
         };
         let record = |number: u32, name: &str, paths: &[Vec<NodeId>]| RegisteredParticipant {
             number,
@@ -346,28 +344,23 @@ impl MemberRole {
     }
 
     /// Handles the end of a vote without a decision.
-    pub(in crate::agent) fn slot_aborted(
-        &mut self,
-        around: &mut Surroundings,
-        term: Term,
-        slot: u64,
-    ) {
+    pub(in crate::agent) fn slot_aborted(&mut self, ctx: &mut AgentContext, term: Term, slot: u64) {
         self.participants.early.retain(|it| it.slot() != (term, slot));
-        self.release_question(around, (term, slot));
-        self.go_on_asking(around);
+        self.release_question(ctx, (term, slot));
+        self.go_on_asking(ctx);
     }
 
     /// Releases a question and those that are stacked on it, newest first. Returns them in this
     /// order.
     pub(super) fn release_question(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         slot: SlotId,
     ) -> Vec<Answering> {
         let participants = &mut self.participants;
         let mut stack: Vec<SlotId> =
             std::iter::successors(Some(slot), |slot| participants.above(*slot)).collect();
-        if around.rules.hold(Rule::NewestAbortsFirst) {
+        if ctx.rules.hold(Rule::NewestAbortsFirst) {
             stack.reverse();
         }
         let released: Vec<Answering> =
@@ -376,45 +369,45 @@ impl MemberRole {
             let calls =
                 participants.open_validation(it).into_iter().chain(it.prepared.iter().copied());
             let abort = |(participant, of)| HookCall { participant, call: Hook::Abort { of } };
-            around.effects.hooks.extend(calls.map(abort));
+            ctx.effects.hooks.extend(calls.map(abort));
         }
         released
     }
 
     /// Releases a question although the leader has not ended its vote. Tells the leader to ask
     /// again.
-    pub(super) fn withdraw(&mut self, around: &mut Surroundings, slot: SlotId) {
-        for it in self.release_question(around, slot).iter().rev() {
-            send_verdict(around, it.leader, it.question.id(), Verdict::Stale);
+    pub(super) fn withdraw(&mut self, ctx: &mut AgentContext, slot: SlotId) {
+        for it in self.release_question(ctx, slot).iter().rev() {
+            send_verdict(ctx, it.leader, it.question.id(), Verdict::Stale);
         }
     }
 
     /// Withdraws from the votes for which `is_void` returns true.
     pub(super) fn withdraw_all(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         is_void: impl Fn(&Answering) -> bool,
     ) {
         let all = self.participants.answering.iter();
         let void: Vec<SlotId> = all.filter(|(_, it)| is_void(it)).map(|(slot, _)| *slot).collect();
-        void.into_iter().for_each(|slot| self.withdraw(around, slot));
+        void.into_iter().for_each(|slot| self.withdraw(ctx, slot));
     }
 
     /// Releases what was prepared for a leader of an earlier term, because an entry of `term` is
     /// applied. No decision of the earlier leader can follow (PROTOCOL M1, S5).
-    pub(in crate::agent) fn end_prepared_before(&mut self, around: &mut Surroundings, term: Term) {
+    pub(in crate::agent) fn end_prepared_before(&mut self, ctx: &mut AgentContext, term: Term) {
         while let Some(&slot) = self.participants.answering.keys().next()
             && slot.0 < term
-            && around.rules.hold(Rule::PreparedEnds)
+            && ctx.rules.hold(Rule::PreparedEnds)
         {
-            self.slot_aborted(around, slot.0, slot.1);
+            self.slot_aborted(ctx, slot.0, slot.1);
         }
     }
 
     /// Releases everything that the participants have prepared.
-    pub(in crate::agent) fn abort_prepared(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn abort_prepared(&mut self, ctx: &mut AgentContext) {
         while let Some(&slot) = self.participants.answering.keys().next() {
-            self.release_question(around, slot);
+            self.release_question(ctx, slot);
         }
     }
 
@@ -422,7 +415,7 @@ impl MemberRole {
     /// those of them that have prepared another change release it (PROTOCOL N1).
     pub(super) fn tell_participants(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         txid: Option<TxId>,
         mut change: Proposed,
     ) {
@@ -439,65 +432,60 @@ impl MemberRole {
             concerned = participants.concerned_by(&change);
         }
         match vote {
-            Some(slot) => self.vote_was_decided(around, slot, &mut concerned),
-            None => self.withdraw_all(around, |it| {
+            Some(slot) => self.vote_was_decided(ctx, slot, &mut concerned),
+            None => self.withdraw_all(ctx, |it| {
                 Some(it.question.scope.txid) == txid
                     || it.voters.iter().any(|voter| concerned.contains(voter))
             }),
         }
-        self.deliver_commit(around, concerned, change);
+        self.deliver_commit(ctx, concerned, change);
     }
 
     /// Gives the participants a change that makes no revision. They release what they have prepared.
-    pub(super) fn tell_outside_log(&mut self, around: &mut Surroundings, mut change: Proposed) {
-        self.withdraw_all(around, |_| true);
+    pub(super) fn tell_outside_log(&mut self, ctx: &mut AgentContext, mut change: Proposed) {
+        self.withdraw_all(ctx, |_| true);
         let Some(delivered) = &mut self.participants.delivered else { return };
         change.before = std::mem::replace(&mut delivered.tree, change.after.clone());
         let concerned = self.participants.concerned_by(&change);
-        self.deliver_commit(around, concerned, change);
+        self.deliver_commit(ctx, concerned, change);
     }
 
-    fn deliver_commit(&self, around: &mut Surroundings, concerned: Vec<u32>, change: Proposed) {
+    fn deliver_commit(&self, ctx: &mut AgentContext, concerned: Vec<u32>, change: Proposed) {
         let participants = &self.participants;
         if participants.delivered.is_none() {
             return;
         }
-        let revision: Revision = around.state.revision;
-        let bytes = around.state.kept.newest().map_or(0, |kept| kept.weight());
+        let revision: Revision = ctx.state.revision;
+        let bytes = ctx.state.kept.newest().map_or(0, |kept| kept.weight());
         for linked in concerned.into_iter().filter_map(|number| participants.linked(number)) {
             let call = Hook::Commit { revision, change: change.clone(), bytes };
-            around.effects.hooks.push(HookCall { participant: linked.id, call });
+            ctx.effects.hooks.push(HookCall { participant: linked.id, call });
         }
         let call = Hook::Commit { revision, change, bytes };
-        around.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
+        ctx.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
     }
 
     /// Ends a vote whose change is committed. The leader may have decided without this member. Adds
     /// those to `concerned` whose pipeline has the change, because only a commit takes it out.
-    fn vote_was_decided(
-        &mut self,
-        around: &mut Surroundings,
-        slot: SlotId,
-        concerned: &mut Vec<u32>,
-    ) {
+    fn vote_was_decided(&mut self, ctx: &mut AgentContext, slot: SlotId, concerned: &mut Vec<u32>) {
         let participants = &mut self.participants;
         let above = participants.above(slot);
         let Some(decided) = participants.answering.remove(&slot) else {
             unreachable!("the decided vote is open")
         };
         if let Some(next) = above.and_then(|above| participants.answering.get_mut(&above)) {
-            next.until = around.now.monotonic.plus_ms(PREPARE_LEASE_MS);
+            next.until = ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS);
         }
         if let Some(above) = above.filter(|_| decided.progress != AskingStage::Agreed) {
-            self.withdraw(around, above);
+            self.withdraw(ctx, above);
         }
         for (participant, of) in decided.prepared {
             let is_open = decided.asked.is_some_and(|call| call.id == of);
             let call = if is_open { Hook::Abort { of } } else { Hook::Decided { of } };
             if participant >= ParticipantId::FIRST_CONNECTION {
-                around.effects.hooks.push(HookCall { participant, call });
+                ctx.effects.hooks.push(HookCall { participant, call });
             } else if let Some(linked) = self.participants.with_pipeline(participant) {
-                around.effects.hooks.push(HookCall { participant, call: Hook::Decided { of } });
+                ctx.effects.hooks.push(HookCall { participant, call: Hook::Decided { of } });
                 concerned.extend(Some(linked.number()).filter(|it| !concerned.contains(it)));
             }
         }

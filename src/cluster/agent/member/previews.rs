@@ -7,7 +7,7 @@
 use crate::agent::access::is_for_access;
 use crate::agent::head::InFlight;
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREVIEWS_MAX, RAFT_LARGE_BYTES};
 use crate::raft::EntryKind;
 use crate::replication::apply::{Applied, Knowledge, Position, apply};
@@ -52,50 +52,48 @@ impl Previews {
 
 impl MemberRole {
     /// Computes the previews of new entries, if this member gives receipts.
-    pub(in crate::agent) fn preview_entries(&self, around: &mut Surroundings) {
-        let is_replaced = |last: Position| around.node.term_at(last.index) != Some(last.term);
-        if around.previews.last().is_some_and(is_replaced) {
-            around.previews.clear();
+    pub(in crate::agent) fn preview_entries(&self, ctx: &mut AgentContext) {
+        let is_replaced = |last: Position| ctx.node.term_at(last.index) != Some(last.term);
+        if ctx.previews.last().is_some_and(is_replaced) {
+            ctx.previews.clear();
         }
-        if !around.peers.gives_receipts(around, self.condition(around)) {
+        if !ctx.peers.gives_receipts(ctx, self.condition(ctx)) {
             return;
         }
 
-        while around.previews.obstacle <= around.applied
-            && around.previews.entries.len() < PREVIEWS_MAX
-        {
-            let last = around.previews.last().map_or(around.applied, |last| last.index);
-            if last >= around.node.last_index() {
+        while ctx.previews.obstacle <= ctx.applied && ctx.previews.entries.len() < PREVIEWS_MAX {
+            let last = ctx.previews.last().map_or(ctx.applied, |last| last.index);
+            if last >= ctx.node.last_index() {
                 return;
             }
 
             let next = LogIndex(last.0.saturating_add(1));
-            match self.preview(around, next) {
-                Some(preview) => around.previews.entries.push_back(preview),
-                None => around.previews.obstacle = next,
+            match self.preview(ctx, next) {
+                Some(preview) => ctx.previews.entries.push_back(preview),
+                None => ctx.previews.obstacle = next,
             }
         }
     }
 
     /// Returns `None` if the entry is long, belongs to Raft, does not fit the data, or must be applied
     /// before its ok.
-    fn preview(&self, around: &Surroundings, index: LogIndex) -> Option<InFlight> {
-        let logged = around.node.entry(index)?;
+    fn preview(&self, ctx: &AgentContext, index: LogIndex) -> Option<InFlight> {
+        let logged = ctx.node.entry(index)?;
         if logged.kind != EntryKind::Normal || !(1..RAFT_LARGE_BYTES).contains(&logged.data.len()) {
             return None;
         }
 
         let position = Position { index, term: logged.term };
         let entry = Entry::decode(&logged.data).ok()?;
-        let result = self.voted_result(around, &entry.body);
+        let result = self.voted_result(ctx, &entry.body);
         let knowledge = Knowledge {
-            schema: &around.schema,
+            schema: &ctx.schema,
             result: result.as_ref(),
             settled: None,
-            rules: around.rules,
+            rules: ctx.rules,
         };
 
-        let before = around.previews.entries.back().map_or(&around.state, |last| &last.state);
+        let before = ctx.previews.entries.back().map_or(&ctx.state, |last| &last.state);
         if before.former.is_some() || !may_apply_late(&entry.body) {
             return None;
         }
@@ -103,8 +101,8 @@ impl MemberRole {
         let (state, applied) = apply(before, position, &entry, knowledge);
         let fits = matches!(applied, Applied::Done(_) | Applied::Void | Applied::Known);
         let is_usable = fits
-            && !changes_timer(around, before, &state)
-            && !changes_access(around, &before.running, &state.running);
+            && !changes_timer(ctx, before, &state)
+            && !changes_access(ctx, &before.running, &state.running);
         is_usable.then_some(InFlight { position, entry, state, applied })
     }
 }
@@ -142,19 +140,19 @@ fn may_apply_late(body: &Body) -> bool {
 
 /// Returns whether a confirmed commit begins, is extended or ends. A member starts and stops its timer
 /// when it applies the entry (F30), and falls back by that timer without a leader (U2).
-fn changes_timer(around: &Surroundings, before: &State, after: &State) -> bool {
+fn changes_timer(ctx: &AgentContext, before: &State, after: &State) -> bool {
     let generation = |state: &State| state.confirmed.as_ref().map(|pending| pending.generation);
-    generation(before) != generation(after) && around.rules.hold(Rule::TimerBeforeOk)
+    generation(before) != generation(after) && ctx.rules.hold(Rule::TimerBeforeOk)
 }
 
 /// Returns whether users, their rights, or what the listeners trust may differ for this member. Such a
 /// change must be applied before its ok: if the majority is lost right afterwards, nobody tells this
 /// member of the commit, but it still accepts logins.
-fn changes_access(around: &Surroundings, before: &Running, after: &Running) -> bool {
-    let own_part = |running: &Running| running.local_root(around.own_name());
+fn changes_access(ctx: &AgentContext, before: &Running, after: &Running) -> bool {
+    let own_part = |running: &Running| running.local_root(ctx.own_name());
 
-    differs_in_access(&around.schema, before.shared.root.as_ref(), after.shared.root.as_ref())
-        || differs_in_access(&around.schema, own_part(before).as_ref(), own_part(after).as_ref())
+    differs_in_access(&ctx.schema, before.shared.root.as_ref(), after.shared.root.as_ref())
+        || differs_in_access(&ctx.schema, own_part(before).as_ref(), own_part(after).as_ref())
 }
 
 fn differs_in_access(schema: &Schema, before: ContainerRef<'_>, after: ContainerRef<'_>) -> bool {

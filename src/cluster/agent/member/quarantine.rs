@@ -13,7 +13,7 @@
 use crate::agent::context::Phase;
 use crate::agent::effects::{Rejoin, ToPeer};
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{QUARANTINED_AGAIN_MS, REJOIN_PAUSE_MS};
 use crate::logging;
 use crate::replication::message::PeerMessage;
@@ -26,65 +26,64 @@ impl MemberRole {
     /// Handles the removal of this quarantined member: the node ends, and joins again at its next
     /// start. If it was quarantined already when it started, it ends after a pause, because a
     /// supervisor does not restart a service any more if it ends too often.
-    pub(in crate::agent) fn end_after_removal(&mut self, around: &Surroundings) {
-        if around.parameters.keeps_data {
+    pub(in crate::agent) fn end_after_removal(&mut self, ctx: &AgentContext) {
+        if ctx.parameters.keeps_data {
             return;
         }
 
-        let pause_ms = if around.parameters.was_quarantined { REJOIN_PAUSE_MS } else { 0 };
-        self.ends_at.get_or_insert(around.now.monotonic.plus_ms(pause_ms));
+        let pause_ms = if ctx.parameters.was_quarantined { REJOIN_PAUSE_MS } else { 0 };
+        self.ends_at.get_or_insert(ctx.now.monotonic.plus_ms(pause_ms));
     }
 
     /// Asks the connected members for the removal of this member, again and again. Ends the node
     /// after the removal.
-    pub(in crate::agent) fn say_quarantined(&mut self, around: &mut Surroundings) {
-        if around.phase != Phase::Quarantined {
+    pub(in crate::agent) fn say_quarantined(&mut self, ctx: &mut AgentContext) {
+        if ctx.phase != Phase::Quarantined {
             return;
         }
-        if self.ends_at.is_some_and(|at| at <= around.now.monotonic) {
+        if self.ends_at.is_some_and(|at| at <= ctx.now.monotonic) {
             let why = "this quarantined member was removed: start it again, and it joins by itself";
-            return around.give_up(why.to_owned());
+            return ctx.give_up(why.to_owned());
         }
-        if around.now.monotonic < self.say_quarantined_at {
+        if ctx.now.monotonic < self.say_quarantined_at {
             return;
         }
-        self.say_quarantined_at = around.now.monotonic.plus_ms(QUARANTINED_AGAIN_MS);
-        let token = secret_digest(&around.parameters.rejoin_secret);
-        for to in around.peers.connected().clone() {
-            around.effects.sends.push(ToPeer { to, message: PeerMessage::Quarantined { token } });
+        self.say_quarantined_at = ctx.now.monotonic.plus_ms(QUARANTINED_AGAIN_MS);
+        let token = secret_digest(&ctx.parameters.rejoin_secret);
+        for to in ctx.peers.connected().clone() {
+            ctx.effects.sends.push(ToPeer { to, message: PeerMessage::Quarantined { token } });
         }
     }
 }
 
 /// Stores the token with which this node joins again. If there is nobody to join, ends the node and
 /// returns false.
-pub(in crate::agent) fn prepare_rejoin(around: &mut Surroundings, why: &str) -> bool {
-    let others =
-        around.state.members.iter().filter(|it| it.incarnation != around.parameters.incarnation);
+pub(in crate::agent) fn prepare_rejoin(ctx: &mut AgentContext, why: &str) -> bool {
+    let others = ctx.state.members.iter().filter(|it| it.incarnation != ctx.parameters.incarnation);
     let mut members: Vec<String> = others.map(|member| member.address.to_string()).collect();
     let Some(cluster_identity) =
-        around.state.cluster_identity.as_ref().filter(|_| !members.is_empty())
+        ctx.state.cluster_identity.as_ref().filter(|_| !members.is_empty())
     else {
-        around.give_up(format!(
+        ctx.give_up(format!(
             "{why}. Remove this member with `quorate cluster remove` on another member, then \
              start it again with --join, --token and --discard-local-data"
         ));
         return false;
     };
-    let name = &around.parameters.name;
-    let voters = around.node.conf_state().voters;
-    if around.parameters.keeps_data {
+    let name = &ctx.parameters.name;
+    let voters = ctx.node.conf_state().voters;
+    if ctx.parameters.keeps_data {
         members.clear();
         logging::error!(
             "quarantined: {why}. This node keeps its data, because the others may lack some of its \
              changes: see `quorate cluster status`"
         );
-    } else if around.pair.partner_in_pair(around).is_some() {
+    } else if ctx.pair.partner_in_pair(ctx).is_some() {
         logging::error!(
             "quarantined: {why}. This card joins again by itself when its partner takes writes: \
              see `quorate cluster status` there"
         );
-    } else if voters.len() == 2 && voters.contains(&around.parameters.incarnation) {
+    } else if voters.len() == 2 && voters.contains(&ctx.parameters.incarnation) {
         logging::error!(
             "quarantined: {why}. The other member has no majority alone: see `man quorate-lost-majority`"
         );
@@ -98,8 +97,8 @@ pub(in crate::agent) fn prepare_rejoin(around: &mut Surroundings, why: &str) -> 
         );
     }
     let authority = Digest(sha2::Sha256::digest(&cluster_identity.authority.certificate).into());
-    let token = JoinToken { secret: around.parameters.rejoin_secret, authority };
-    let former = around.parameters.incarnation;
-    around.effects.rejoin = Some(Rejoin { former, token, members });
+    let token = JoinToken { secret: ctx.parameters.rejoin_secret, authority };
+    let former = ctx.parameters.incarnation;
+    ctx.effects.rejoin = Some(Rejoin { former, token, members });
     true
 }

@@ -5,7 +5,7 @@ use crate::agent::effects::ToPeer;
 use crate::agent::member::MemberRole;
 use crate::agent::member::participants::{Answering, AskingStage};
 use crate::agent::question::{ArrivedQuestion, Question, QuestionId};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, TX_QUEUE_MAX};
 use crate::logging;
 use crate::replication::message::{PeerMessage, Prepare, PrepareAsk, Verdict};
@@ -18,17 +18,13 @@ use std::collections::VecDeque;
 
 impl MemberRole {
     /// Handles a question of the leader to the participants of this member.
-    pub(in crate::agent) fn prepare(
-        &mut self,
-        around: &mut Surroundings,
-        arrived: ArrivedQuestion,
-    ) {
-        if self.is_early(around, &arrived) {
-            if around.node.lacks_room() {
+    pub(in crate::agent) fn prepare(&mut self, ctx: &mut AgentContext, arrived: ArrivedQuestion) {
+        if self.is_early(ctx, &arrived) {
+            if ctx.node.lacks_room() {
                 // The base cannot arrive. The leader would go on after its timeout anyway (PROTOCOL M5).
                 let policy = arrived.scope.policy;
                 let verdict = without_asking(policy, arrived.prepare.ask, "its disk is full");
-                return send_verdict(around, arrived.leader, arrived.id(), verdict);
+                return send_verdict(ctx, arrived.leader, arrived.id(), verdict);
             }
             let early = &mut self.participants.early;
             if early.len() >= TX_QUEUE_MAX {
@@ -37,27 +33,27 @@ impl MemberRole {
             return early.push_back(arrived);
         }
         let (leader, id) = (arrived.leader, arrived.id());
-        match self.read_question(around, arrived) {
-            Ok(question) => self.member_asked(around, leader, question),
-            Err(verdict) => send_verdict(around, leader, id, verdict),
+        match self.read_question(ctx, arrived) {
+            Ok(question) => self.member_asked(ctx, leader, question),
+            Err(verdict) => send_verdict(ctx, leader, id, verdict),
         }
     }
 
     /// Handles the questions that wait for their base revision, and the voters that wait for their
     /// registration. To be called after an entry or a snapshot is applied.
-    pub(in crate::agent) fn prepare_early(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn prepare_early(&mut self, ctx: &mut AgentContext) {
         for arrived in std::mem::take(&mut self.participants.early) {
-            self.prepare(around, arrived);
+            self.prepare(ctx, arrived);
         }
-        self.go_on_asking(around);
+        self.go_on_asking(ctx);
     }
 
     /// Returns whether the data on which the change is made will be known here later.
-    fn is_early(&self, around: &Surroundings, arrived: &ArrivedQuestion) -> bool {
+    fn is_early(&self, ctx: &AgentContext, arrived: &ArrivedQuestion) -> bool {
         let early = &self.participants.early;
         let comes = |below| early.iter().rev().any(|it| it.slot() == below);
-        arrived.prepare.term >= around.node.term()
-            && around.state.revision < arrived.prepare.base
+        arrived.prepare.term >= ctx.node.term()
+            && ctx.state.revision < arrived.prepare.base
             && arrived.below().is_none_or(comes)
     }
 
@@ -65,29 +61,29 @@ impl MemberRole {
     /// participants cannot be asked.
     fn read_question(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         arrived: ArrivedQuestion,
     ) -> Result<Question, Verdict> {
-        let running = self.base_of(around, &arrived).ok_or(Verdict::Stale)?;
+        let running = self.base_of(ctx, &arrived).ok_or(Verdict::Stale)?;
         let is_stacked = arrived.below().is_some();
         let ArrivedQuestion { prepare, scope, due, result, member, .. } = arrived;
         let Prepare { term, slot, base, base_digest, diff, user, session, ask, .. } = *prepare;
-        if running.digest(&around.schema) != base_digest {
-            return Err(if is_stacked { Verdict::Stale } else { on_other_data(around, ask) });
+        if running.digest(&ctx.schema) != base_digest {
+            return Err(if is_stacked { Verdict::Stale } else { on_other_data(ctx, ask) });
         }
         let result = match result {
             Some(result) => result,
             None => running
-                .changed(&member, &diff, &around.schema, around.rules.local_owner())
+                .changed(&member, &diff, &ctx.schema, ctx.rules.local_owner())
                 .map_err(|reason| Verdict::No { participant: String::new(), reason })?,
         };
         let is_current =
-            base == around.state.revision && !is_stacked && !self.own_data.is_provisional();
+            base == ctx.state.revision && !is_stacked && !self.own_data.is_provisional();
         let before = match &self.participants.delivered {
             Some(delivered) if is_current => delivered.tree.clone(),
-            Some(_) | None => running.view(around.own_name()),
+            Some(_) | None => running.view(ctx.own_name()),
         };
-        let after = result.view(around.own_name());
+        let after = result.view(ctx.own_name());
         Ok(Question { term, slot, before, after, result, user, session, ask, scope, due })
     }
 
@@ -95,33 +91,33 @@ impl MemberRole {
     /// voters.
     fn base_of<'a>(
         &'a self,
-        around: &'a Surroundings,
+        ctx: &'a AgentContext,
         arrived: &ArrivedQuestion,
     ) -> Option<&'a Running> {
         let participants = &self.participants;
         let Prepare { term, base, .. } = *arrived.prepare;
-        if term < around.node.term() {
+        if term < ctx.node.term() {
             return None;
         }
         if let Some(below) = arrived.below().and_then(|below| participants.answering.get(&below)) {
             return Some(&below.question.result);
         }
-        let running = &around.state.running;
-        if base == around.state.revision {
+        let running = &ctx.state.running;
+        if base == ctx.state.revision {
             return Some(running);
         }
         let voters = &arrived.scope.voters;
         let looks_alike = |kept: &&Running| {
-            participants.look_alike(voters, &kept.view(around.own_name()), &around.own_view())
+            participants.look_alike(voters, &kept.view(ctx.own_name()), &ctx.own_view())
         };
-        around.state.running_at(base).filter(looks_alike)
+        ctx.state.running_at(base).filter(looks_alike)
     }
 
     /// Begins to ask the participants of this member. They release what they have prepared before,
     /// unless the change is stacked on it.
     pub(in crate::agent) fn member_asked(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         leader: Incarnation,
         question: Question,
     ) {
@@ -129,12 +125,12 @@ impl MemberRole {
         let answering = &self.participants.answering;
         if let Some(known) = answering.get(&slot).filter(|known| known.question.id() == id) {
             if known.progress == AskingStage::Agreed {
-                send_verdict(around, leader, id, known.agreement(around));
+                send_verdict(ctx, leader, id, known.agreement(ctx));
             }
             return;
         }
         let voters = question.scope.voters.clone();
-        let is_ordered = around.rules.hold(Rule::VotesInOrder);
+        let is_ordered = ctx.rules.hold(Rule::VotesInOrder);
         let is_rival = |it: &Answering| {
             let other = (it.question.term, it.question.slot);
             let is_below = question.below().is_some_and(|it| other.0 == it.0 && other <= it);
@@ -148,7 +144,7 @@ impl MemberRole {
         if answering.iter().any(|(other, it)| *other > slot && is_rival(it)) {
             return;
         }
-        self.withdraw_all(around, is_rival);
+        self.withdraw_all(ctx, is_rival);
         let answering = Answering {
             leader,
             question,
@@ -158,10 +154,10 @@ impl MemberRole {
             to_ask: VecDeque::new(),
             asked: None,
             prepared: Vec::new(),
-            until: around.now.monotonic.plus_ms(PREPARE_LEASE_MS),
+            until: ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS),
         };
         self.participants.answering.insert(slot, answering);
-        self.go_on_asking(around);
+        self.go_on_asking(ctx);
     }
 }
 
@@ -171,30 +167,30 @@ impl MemberRole {
 /// all members can see whether this member or the leader has the wrong data (PROTOCOL F36). So
 /// this member agrees, to get the change into the log. It refuses if the policy requires the
 /// agreement of every member, or if the change is only validated and never gets into the log.
-fn on_other_data(around: &Surroundings, ask: PrepareAsk) -> Verdict {
+fn on_other_data(ctx: &AgentContext, ask: PrepareAsk) -> Verdict {
     let reason = "this member has other data than the leader";
     logging::error!(
-        revision = around.state.revision.0,
+        revision = ctx.state.revision.0,
         reason,
         "this member could not ask its participants about a change; the policy of the cluster \
          determines whether it is committed without them"
     );
-    without_asking(around.state.policy, ask, reason)
+    without_asking(ctx.state.policy, ask, reason)
 }
 
 /// Sends the answer of this member to the leader, which may be this member.
 pub(super) fn send_verdict(
-    around: &mut Surroundings,
+    ctx: &mut AgentContext,
     to: Incarnation,
     question: QuestionId,
     verdict: Verdict,
 ) {
-    if to == around.parameters.incarnation {
-        return around.own_votes.push_back((question, verdict));
+    if to == ctx.parameters.incarnation {
+        return ctx.own_votes.push_back((question, verdict));
     }
     let QuestionId { term, slot, ask } = question;
     let message = PeerMessage::Vote { term, slot, ask, verdict };
-    around.effects.sends.push(ToPeer { to, message });
+    ctx.effects.sends.push(ToPeer { to, message });
 }
 
 /// Returns the answer of a member that cannot ask its participants, for this reason.

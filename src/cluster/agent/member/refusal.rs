@@ -4,7 +4,7 @@
 use crate::agent::member::MemberRole;
 use crate::agent::notice::Notice;
 use crate::agent::peers::Peers;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::raft::{EntryPayload, StepError};
 use quorate_model::base::ids::Incarnation;
@@ -13,27 +13,27 @@ impl MemberRole {
     /// Handles a Raft frame, with the bytes of its long entries, which could be decoded.
     pub(in crate::agent) fn consensus_came(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Incarnation,
         frame: &[u8],
         large: Vec<EntryPayload>,
     ) {
-        let lacked = around.node.lacks_room();
-        let result = around.node.step(from, frame, large);
-        around.view_is_stale |= around.node.lacks_room() != lacked;
-        if around.node.lacks_room() && !lacked {
-            self.prepare_early(around);
+        let lacked = ctx.node.lacks_room();
+        let result = ctx.node.step(from, frame, large);
+        ctx.view_is_stale |= ctx.node.lacks_room() != lacked;
+        if ctx.node.lacks_room() && !lacked {
+            self.prepare_early(ctx);
         }
         match result {
             Ok(()) => {}
             Err(error @ StepError::LogLost { .. }) => {
-                around.notices.push(Notice::DiskIsOlder(error.to_string()));
+                ctx.notices.push(Notice::DiskIsOlder(error.to_string()));
             }
             Err(error @ (StepError::CommittedConflict { .. } | StepError::TwoLeaders { .. })) => {
-                around.notices.push(Notice::LogContradicts(error.to_string()));
+                ctx.notices.push(Notice::LogContradicts(error.to_string()));
             }
             Err(error @ StepError::OtherHistory { .. }) => {
-                Peers::peer_refused(&mut around.context, from, error.to_string());
+                Peers::peer_refused(&mut ctx.core, from, error.to_string());
             }
             Err(StepError::Unreadable { from, index, reason }) => {
                 // The leader sends the entry again and again, but the refusal is logged only once.

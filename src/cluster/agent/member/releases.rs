@@ -4,7 +4,7 @@
 use crate::agent::member::MemberRole;
 use crate::agent::member::applications::Attendance;
 use crate::agent::member::participants::{Answering, SlotId};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::level::KNOWN_VALIDATORS;
 use crate::limits::{PROBATION_MS, TX_QUEUE_MAX};
 use crate::replication::validators::ValidatorUpdate;
@@ -25,14 +25,9 @@ pub(super) struct Failures {
 
 impl MemberRole {
     /// Returns whether a question goes on without a released participant, which would only fail again.
-    pub(super) fn skips_released(
-        &mut self,
-        around: &Surroundings,
-        slot: SlotId,
-        voter: u32,
-    ) -> bool {
+    pub(super) fn skips_released(&mut self, ctx: &AgentContext, slot: SlotId, voter: u32) -> bool {
         let participants = &mut self.participants;
-        if !around.is_released_here(participants.name_of(voter)) {
+        if !ctx.is_released_here(participants.name_of(voter)) {
             return false;
         }
 
@@ -54,7 +49,7 @@ impl MemberRole {
 
     /// Lets the leader ask again about the changes at which a released participant has failed. These
     /// changes then skip it.
-    pub(super) fn ask_again_without_released(&mut self, around: &mut Surroundings, voter: u32) {
+    pub(super) fn ask_again_without_released(&mut self, ctx: &mut AgentContext, voter: u32) {
         let name = self.participants.name_of(voter).to_owned();
         let waits = |answering: &Answering| answering.asked.is_some_and(|call| call.voter == voter);
 
@@ -67,42 +62,39 @@ impl MemberRole {
             fatal_changes.pop_front();
         }
         fatal_changes.extend(txid.map(|txid| (txid, name)));
-        self.withdraw_all(around, waits);
+        self.withdraw_all(ctx, waits);
     }
 
     /// Ends the releases that the log does not have, as far as their applications work again.
-    pub(in crate::agent) fn end_unlogged_releases(&self, around: &mut Surroundings) {
-        let unlogged = around.parameters.validators.unlogged_releases.iter();
+    pub(in crate::agent) fn end_unlogged_releases(&self, ctx: &mut AgentContext) {
+        let unlogged = ctx.parameters.validators.unlogged_releases.iter();
         let is_over = |name: &&String| {
-            self.has_recovered(around, name)
-                || around
+            self.has_recovered(ctx, name)
+                || ctx
                     .state
                     .validators
-                    .on_member(around.parameters.incarnation)
+                    .on_member(ctx.parameters.incarnation)
                     .released
                     .contains_key(*name)
         };
         for name in Vec::from_iter(unlogged.filter(is_over).cloned()) {
-            Arc::make_mut(&mut around.parameters.validators).unlogged_releases.remove(&name);
-            around.view_is_stale = true;
+            Arc::make_mut(&mut ctx.parameters.validators).unlogged_releases.remove(&name);
+            ctx.view_is_stale = true;
         }
     }
 
     /// Returns what the log lacks about the validators of this member.
-    pub(in crate::agent) fn validator_update(
-        &self,
-        around: &Surroundings,
-    ) -> Option<ValidatorUpdate> {
-        if around.state.level < KNOWN_VALIDATORS {
+    pub(in crate::agent) fn validator_update(&self, ctx: &AgentContext) -> Option<ValidatorUpdate> {
+        if ctx.state.level < KNOWN_VALIDATORS {
             return None;
         }
 
-        let own = &around.parameters.validators;
-        let logged = around.state.validators.on_member(around.parameters.incarnation);
+        let own = &ctx.parameters.validators;
+        let logged = ctx.state.validators.on_member(ctx.parameters.incarnation);
         let names = own.known.keys().chain(logged.known.keys());
         let differing = names.filter(|name| own.known.get(*name) != logged.known.get(*name));
         let differing = BTreeSet::from_iter(differing).into_iter();
-        let ended = logged.released.iter().filter(|(name, _)| self.has_recovered(around, name));
+        let ended = logged.released.iter().filter(|(name, _)| self.has_recovered(ctx, name));
 
         let update = ValidatorUpdate {
             known: differing.map(|name| (name.clone(), own.known.get(name).cloned())).collect(),
@@ -115,20 +107,20 @@ impl MemberRole {
     /// Returns when the next release ends because its application has worked for long enough.
     pub(in crate::agent) fn release_due(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         now: Timestamp,
     ) -> Option<Timestamp> {
         let attached = self.participants.applications.attached.values();
         let released =
-            attached.filter(|application| around.is_released_here(&application.registration.name));
+            attached.filter(|application| ctx.is_released_here(&application.registration.name));
         let ends = released
             .filter_map(|application| Some(application.on_probation_since?.plus_ms(PROBATION_MS)));
         ends.filter(|end| *end > now).min()
     }
 
     /// Returns whether an application needs no release any more.
-    fn has_recovered(&self, around: &Surroundings, name: &str) -> bool {
-        if !around.rules.hold(Rule::ReleaseEnds) {
+    fn has_recovered(&self, ctx: &AgentContext, name: &str) -> bool {
+        if !ctx.rules.hold(Rule::ReleaseEnds) {
             return false;
         }
 
@@ -146,18 +138,18 @@ impl MemberRole {
         let Some(attached) = connected.find(|application| application.registration.name == name)
         else {
             let is_required = applications.required.values().any(|(required, _)| required == name);
-            return !is_required && !around.parameters.validators.known.contains_key(name);
+            return !is_required && !ctx.parameters.validators.known.contains_key(name);
         };
 
-        let is_over = |since: Timestamp| around.now.monotonic.ms_since(since) >= PROBATION_MS;
+        let is_over = |since: Timestamp| ctx.now.monotonic.ms_since(since) >= PROBATION_MS;
         match attached.presence {
             Attendance::Voting => attached.on_probation_since.is_none_or(is_over),
             // It cannot vote here, so the copy on the active member decides.
             Attendance::Standby => {
-                let leader = around.node.leader().and_then(|leader| around.state.member(leader));
+                let leader = ctx.node.leader().and_then(|leader| ctx.state.member(leader));
                 leader.is_some_and(|leader| {
-                    around.state.validators.can_release(leader, name)
-                        && !around.is_released(&around.state, leader.incarnation, name)
+                    ctx.state.validators.can_release(leader, name)
+                        && !ctx.is_released(&ctx.state, leader.incarnation, name)
                 })
             }
             Attendance::Waiting | Attendance::Late | Attendance::Gone | Attendance::OnTrial => {

@@ -6,7 +6,7 @@
 
 use crate::agent::member::MemberRole;
 use crate::agent::peers::Peers;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::SHORTAGE_MS;
 use crate::logging;
 use crate::raft::EntryPayload;
@@ -16,19 +16,16 @@ use quorate_model::base::ids::Incarnation;
 impl MemberRole {
     /// Logs when this member begins to fall behind for lack of disk space, and when it has had room
     /// again for a while. On a nearly full disk, only the short entries fit, and both would alternate.
-    fn log_shortage(&mut self, around: &Surroundings) {
+    fn log_shortage(&mut self, ctx: &AgentContext) {
         let lacked_at = &mut self.lacked_room_at;
-        if around.node.lacks_room() {
-            if lacked_at.replace(around.now.monotonic).is_none() {
+        if ctx.node.lacks_room() {
+            if lacked_at.replace(ctx.now.monotonic).is_none() {
                 logging::error!(
                     "disk full: this member cannot store new log entries, and falls behind until \
                      there is space"
                 );
             }
-        } else if lacked_at
-            .take_if(|at| around.now.monotonic.ms_since(*at) >= SHORTAGE_MS)
-            .is_some()
-        {
+        } else if lacked_at.take_if(|at| ctx.now.monotonic.ms_since(*at) >= SHORTAGE_MS).is_some() {
             logging::info!("the disk has space again: this member catches up");
         }
     }
@@ -36,39 +33,39 @@ impl MemberRole {
     /// Helps a member whose disk is not full, but has had no room for the next entry for a while. A
     /// snapshot may be smaller than the missing entries, so the member requests one, and the leader
     /// takes a new one.
-    pub(in crate::agent) fn look_after_shortage(&mut self, around: &mut Surroundings) {
-        self.log_shortage(around);
-        let leads = around.node.is_leader();
+    pub(in crate::agent) fn look_after_shortage(&mut self, ctx: &mut AgentContext) {
+        self.log_shortage(ctx);
+        let leads = ctx.node.is_leader();
         let is_short = match leads {
-            true => has_short_member(around),
+            true => has_short_member(ctx),
             // A diverged member requests a snapshot when it may.
-            false => around.node.lacks_room() && !around.room.is_full() && !around.is_diverged,
+            false => ctx.node.lacks_room() && !ctx.room.is_full() && !ctx.is_diverged,
         };
         if !is_short {
             self.short_since = None;
             return;
         }
-        let since = *self.short_since.get_or_insert(around.now.monotonic);
-        if around.now.monotonic.ms_since(since) < SHORTAGE_MS {
+        let since = *self.short_since.get_or_insert(ctx.now.monotonic);
+        if ctx.now.monotonic.ms_since(since) < SHORTAGE_MS {
             return;
         }
         if leads {
-            around.effects.snapshot_wanted |= around.facts.snapshot_index < around.applied;
-        } else if around.node.request_snapshot() {
+            ctx.effects.snapshot_wanted |= ctx.facts.snapshot_index < ctx.applied;
+        } else if ctx.node.request_snapshot() {
             logging::info!(
                 "the disk has no space for the next log entry: requesting a snapshot instead, \
                  which may be smaller"
             );
         }
-        self.short_since = Some(around.now.monotonic);
+        self.short_since = Some(ctx.now.monotonic);
     }
 }
 
-fn has_short_member(around: &Surroundings) -> bool {
+fn has_short_member(ctx: &AgentContext) -> bool {
     let is_short = |member: &Member| {
-        around.peers.scarce_room(member.incarnation).is_some_and(|room| !room.is_full())
+        ctx.peers.scarce_room(member.incarnation).is_some_and(|room| !room.is_full())
     };
-    around.state.members.iter().any(is_short)
+    ctx.state.members.iter().any(is_short)
 }
 
 impl Peers {

@@ -2,7 +2,7 @@
 
 use crate::agent::effects::ModelsNote;
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::replication::entry::{Body, Entry, NewData};
 use quorate_model::base::ids::{Digest, LogIndex, Revision};
 use quorate_model::datastore::running::{LocalDifference, Running};
@@ -48,21 +48,21 @@ fn misfit_text(misfits: &[String]) -> String {
 impl MemberRole {
     /// Returns the entry that puts the YANG modules of this node in force. If the data cannot be
     /// converted, ends the agent instead.
-    pub(in crate::agent) fn entry_for_own_models(&self, around: &mut Surroundings) -> Option<Body> {
-        if around.parameters.models.cannot_convert {
-            around.take_switch_back();
+    pub(in crate::agent) fn entry_for_own_models(&self, ctx: &mut AgentContext) -> Option<Body> {
+        if ctx.parameters.models.cannot_convert {
+            ctx.take_switch_back();
             return None;
         }
 
-        match self.new_data(around) {
-            Ok(data) => Some(Body::Schema { schema_id: around.schema.schema_id, data }),
+        match self.new_data(ctx) {
+            Ok(data) => Some(Body::Schema { schema_id: ctx.schema.schema_id, data }),
             Err(why) => {
                 // The conversion is outdated, so the next start has a better one.
-                let models = around.switchover.served(&around.state, around.applied);
-                let on_loss = around.parameters.models.note.unwrap_or_default().on_loss;
+                let models = ctx.switchover.served(&ctx.state, ctx.applied);
+                let on_loss = ctx.parameters.models.note.unwrap_or_default().on_loss;
                 let note = ModelsNote { models, on_loss, ..ModelsNote::default() };
-                around.effects.models = self.conversion.as_ref().map(|_| note);
-                around.give_up(why);
+                ctx.effects.models = self.conversion.as_ref().map(|_| note);
+                ctx.give_up(why);
                 None
             }
         }
@@ -76,11 +76,11 @@ impl MemberRole {
 
     /// Frees the conversion of this member if a committed entry puts its models in force. An entry of
     /// an earlier leader may belong to an earlier switch.
-    pub(super) fn forget_conversion_at(&mut self, around: &Surroundings, entry: &Entry) {
+    pub(super) fn forget_conversion_at(&mut self, ctx: &AgentContext, entry: &Entry) {
         if let Body::Schema { schema_id, .. } = entry.body
-            && schema_id == around.schema.schema_id
-            && entry.term == around.node.term()
-            && around.node.leader().is_some()
+            && schema_id == ctx.schema.schema_id
+            && entry.term == ctx.node.term()
+            && ctx.node.leader().is_some()
         {
             self.conversion = None;
         }
@@ -91,20 +91,20 @@ impl MemberRole {
     ///
     /// # Errors
     /// Returns the reason why this node cannot convert the data.
-    fn new_data(&self, around: &Surroundings) -> Result<Option<Box<NewData>>, String> {
-        let (state, own) = (&around.state, &around.schema);
+    fn new_data(&self, ctx: &AgentContext) -> Result<Option<Box<NewData>>, String> {
+        let (state, own) = (&ctx.state, &ctx.schema);
         match &self.conversion {
             // Before the first revision, running is empty. It is not checked, because the modules
             // may have mandatory nodes.
             _ if state.revision == Revision(0) => Ok(None),
-            None if state.former.is_none() => check_fit(around),
+            None if state.former.is_none() => check_fit(ctx),
             Some(made) if made.of == state.running.digest(state.models(own)) => {
                 Ok(made.data.as_ref().map(|(running, comment)| {
                     let mut tree = Vec::new();
                     let mut keep = |chunk: &[u8]| tree.extend_from_slice(chunk);
                     encode_tree(&running.shared, &**own, &mut keep);
                     let local = LocalDifference::of(running, own);
-                    Box::new(NewData { at: around.now.wall, comment: comment.clone(), tree, local })
+                    Box::new(NewData { at: ctx.now.wall, comment: comment.clone(), tree, local })
                 }))
             }
             Some(_) | None => {
@@ -118,15 +118,15 @@ impl MemberRole {
 
 /// Checks whether stored data that could be read without earlier YANG modules are valid under
 /// the modules of this node.
-fn check_fit(around: &Surroundings) -> Result<Option<Box<NewData>>, String> {
-    let restored = around.state.confirmed.as_ref();
+fn check_fit(ctx: &AgentContext) -> Result<Option<Box<NewData>>, String> {
+    let restored = ctx.state.confirmed.as_ref();
     let restored = restored.map(|pending| (pending.base_revision, &pending.base));
-    let misfits: Vec<String> = [Some((around.state.revision, &around.state.running)), restored]
+    let misfits: Vec<String> = [Some((ctx.state.revision, &ctx.state.running)), restored]
         .into_iter()
         .flatten()
         .filter(|(revision, _)| *revision != Revision(0))
-        .flat_map(|(_, running)| around.state.valid_views(running))
-        .flat_map(|view| (around.misfits)(&around.schema, &view))
+        .flat_map(|(_, running)| ctx.state.valid_views(running))
+        .flat_map(|view| (ctx.misfits)(&ctx.schema, &view))
         .collect();
     if misfits.is_empty() { Ok(None) } else { Err(misfit_text(&misfits)) }
 }

@@ -9,7 +9,7 @@
 
 use crate::agent::effects::{Effects, Flush, Persist};
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::LONG_WRITE_BYTES;
 use crate::raft::{LogWrite, Outgoing, ReadyNumber, WaitForSync};
 use crate::replication::message::PeerMessage;
@@ -32,25 +32,25 @@ impl MemberRole {
     /// Writes to the log, and then sends the messages that promise this write.
     pub(in crate::agent) fn write(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         persist: Persist,
         promises: Vec<Outgoing>,
     ) {
         let Persist { number, sync, is_long, .. } = persist;
         // The commit index must not be only in memory for as long as this write takes.
         let contains_commit_index = if is_long { WaitForSync::No } else { sync };
-        self.note_commit_index(around.now, &persist.write, contains_commit_index);
+        self.note_commit_index(ctx.now, &persist.write, contains_commit_index);
 
         let writes = &mut self.writes;
-        writes.is_awaited |= persist.write.reset.is_some() || !around.node.has_durable_term();
+        writes.is_awaited |= persist.write.reset.is_some() || !ctx.node.has_durable_term();
         // This planted bug is in the order of the effects, so it needs `Flush::First`.
-        writes.is_awaited |= !around.rules.hold(Rule::DurableBeforePersisted);
+        writes.is_awaited |= !ctx.rules.hold(Rule::DurableBeforePersisted);
         if is_long {
             writes.long = Some(number);
         } else if sync == WaitForSync::Yes {
             writes.last_short = number;
         }
-        around.effects.persist.push(persist);
+        ctx.effects.persist.push(persist);
 
         let (is_flushed_first, rule) = if is_long {
             (false, Rule::LongWriteBeforeSends)
@@ -58,25 +58,24 @@ impl MemberRole {
             (writes.is_awaited, Rule::DurableBeforeSends)
         };
         writes.promises.extend(promises.into_iter().map(|message| (number, message)));
-        if is_flushed_first || !around.rules.hold(rule) {
-            writes.promises.drain(..).for_each(|(_, message)| {
-                around.peers.consensus(&mut around.context, message, false)
-            });
+        if is_flushed_first || !ctx.rules.hold(rule) {
+            writes
+                .promises
+                .drain(..)
+                .for_each(|(_, message)| ctx.peers.consensus(&mut ctx.core, message, false));
         }
     }
 
     /// Notes that all writes up to `number` are durable.
-    pub(in crate::agent) fn persisted(&mut self, around: &mut Surroundings, number: ReadyNumber) {
-        around.node.persisted(number);
+    pub(in crate::agent) fn persisted(&mut self, ctx: &mut AgentContext, number: ReadyNumber) {
+        ctx.node.persisted(number);
         self.writes.long.take_if(|long| *long <= number);
 
         let promises = &mut self.writes.promises;
-        let count = promises.partition_point(|(write, _)| around.node.is_persisted(*write));
+        let count = promises.partition_point(|(write, _)| ctx.node.is_persisted(*write));
         let kept = promises.drain(..count);
-        if around.takes_part() {
-            kept.for_each(|(_, message)| {
-                around.peers.consensus(&mut around.context, message, false)
-            });
+        if ctx.takes_part() {
+            kept.for_each(|(_, message)| ctx.peers.consensus(&mut ctx.core, message, false));
         }
     }
 
@@ -94,13 +93,13 @@ impl MemberRole {
     /// Returns the effects so far. If this member has heard of a new term during a long write, it
     /// keeps its messages, because they must not show a term that it could forget. It drops those
     /// that it repeats anyway, so that they do not pile up.
-    pub(in crate::agent) fn take_finished_effects(&mut self, around: &mut Surroundings) -> Effects {
-        let mut effects = std::mem::take(&mut around.effects);
-        effects.flush = self.writes.flush_for(around, &effects);
+    pub(in crate::agent) fn take_finished_effects(&mut self, ctx: &mut AgentContext) -> Effects {
+        let mut effects = std::mem::take(&mut ctx.effects);
+        effects.flush = self.writes.flush_for(ctx, &effects);
 
-        if self.writes_long() && !around.node.has_durable_term() {
+        if self.writes_long() && !ctx.node.has_durable_term() {
             effects.sends.retain(|send| !is_repeated(&send.message));
-            around.effects.sends = std::mem::take(&mut effects.sends);
+            ctx.effects.sends = std::mem::take(&mut effects.sends);
         }
         effects
     }
@@ -108,9 +107,9 @@ impl MemberRole {
 
 impl Writes {
     /// Returns how the short writes become durable with these effects.
-    fn flush_for(&mut self, around: &Surroundings, effects: &Effects) -> Option<Flush> {
+    fn flush_for(&mut self, ctx: &AgentContext, effects: &Effects) -> Option<Flush> {
         let is_awaited = std::mem::take(&mut self.is_awaited);
-        if around.node.is_persisted(self.last_short) {
+        if ctx.node.is_persisted(self.last_short) {
             return None;
         }
 
@@ -130,8 +129,8 @@ impl Writes {
 }
 
 /// Returns whether another thread should carry out this write.
-pub(in crate::agent) fn is_long_write(around: &Surroundings, write: &LogWrite) -> bool {
-    is_long(write) && around.node.has_durable_term()
+pub(in crate::agent) fn is_long_write(ctx: &AgentContext, write: &LogWrite) -> bool {
+    is_long(write) && ctx.node.has_durable_term()
 }
 
 fn is_repeated(message: &PeerMessage) -> bool {

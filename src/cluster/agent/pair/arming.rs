@@ -1,6 +1,6 @@
 //! Decides whether a card may fence its partner (PROTOCOL P2, P7).
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
 use crate::limits::SWITCH_SILENCE_MS;
@@ -36,15 +36,15 @@ impl Pairing {
     }
 
     /// Arms this card, if the applied entry names its present boot (P2).
-    pub(in crate::agent) fn arm_by(&mut self, context: &Context, change: &Seat) {
-        let own = (context.parameters.incarnation, context.parameters.boot);
+    pub(in crate::agent) fn arm_by(&mut self, core: &Core, change: &Seat) {
+        let own = (core.parameters.incarnation, core.parameters.boot);
         let arms = match change {
             Seat::Paired { boots } => {
-                boots.contains(&own) || !context.rules.hold(Rule::ArmedForOneBoot)
+                boots.contains(&own) || !core.rules.hold(Rule::ArmedForOneBoot)
             }
-            Seat::Promoted { .. } if !context.rules.hold(Rule::ArmedByPaired) => {
-                let logged = context.state.member(context.parameters.incarnation);
-                logged.is_some_and(|member| member.boot == context.parameters.boot)
+            Seat::Promoted { .. } if !core.rules.hold(Rule::ArmedByPaired) => {
+                let logged = core.state.member(core.parameters.incarnation);
+                logged.is_some_and(|member| member.boot == core.parameters.boot)
             }
             _ => false,
         };
@@ -55,30 +55,30 @@ impl Pairing {
     }
 
     /// Arms a leader that is the only voter. It stays armed when it gives its partner a vote (P2).
-    pub(in crate::agent) fn arm_if_alone(&mut self, context: &Context) {
-        if Self::decides_alone(context) {
+    pub(in crate::agent) fn arm_if_alone(&mut self, core: &Core) {
+        if Self::decides_alone(core) {
             self.arming = Arming::Armed;
         }
     }
 
     /// Returns whether this card fences after the usual silence (P2).
-    pub(in crate::agent) fn is_armed(&self, context: &Context) -> bool {
-        self.arming == Arming::Armed && self.may_go_alone(context)
+    pub(in crate::agent) fn is_armed(&self, core: &Core) -> bool {
+        self.arming == Arming::Armed && self.may_go_alone(core)
     }
 
     /// Returns whether this card may go on alone after a fence (P2).
-    pub(super) fn may_go_alone(&self, context: &Context) -> bool {
-        let Some(partner) = self.partner_in_pair(context) else { return false };
+    pub(super) fn may_go_alone(&self, core: &Core) -> bool {
+        let Some(partner) = self.partner_in_pair(core) else { return false };
         let is_disarmed = self.arming == Arming::Disarmed;
-        if is_disarmed || !context.takes_part() || context.node.pending_snapshot().is_some() {
+        if is_disarmed || !core.takes_part() || core.node.pending_snapshot().is_some() {
             return false;
         }
 
         // The partner may have committed any entry of this log. If one takes the vote of this card,
         // or admits a third member, the partner may have committed more without this card.
         let is_about_partner = |change: &MembershipChange| matches!(change, MembershipChange::Simple { role, .. } if role.member() == partner);
-        context.node.unapplied_changes().iter().all(is_about_partner)
-            || !context.rules.hold(Rule::NoVoteDisarms)
+        core.node.unapplied_changes().iter().all(is_about_partner)
+            || !core.rules.hold(Rule::NoVoteDisarms)
     }
 
     /// Returns the further silence that a switch of models permits the partner.
@@ -90,19 +90,19 @@ impl Pairing {
     }
 
     /// Extends the timeout of this card before and after the start with new models (P7).
-    pub(super) fn follow_switch(&mut self, context: &mut Context) {
+    pub(super) fn follow_switch(&mut self, core: &mut Core) {
         let is_announced = self.reports.last_card().is_some_and(|card| card.switches);
-        let is_near = is_announced || context.switchover.is_ordered();
-        if is_near && self.arming == Arming::Armed && context.rules.hold(Rule::SwitchIsAwaited) {
+        let is_near = is_announced || core.switchover.is_ordered();
+        if is_near && self.arming == Arming::Armed && core.rules.hold(Rule::SwitchIsAwaited) {
             self.arming = Arming::Switching { extra_timeout_ms: SWITCH_SILENCE_MS };
         }
 
         // The card passes through earlier votes while it applies its log again.
-        let kept = &mut context.parameters.models.kept.arming;
-        let Some(kept) = kept.take_if(|kept| context.applied >= kept.applied) else { return };
-        if context.applied == kept.applied && context.rules.hold(Rule::ArmedAcrossSwitch) {
+        let kept = &mut core.parameters.models.kept.arming;
+        let Some(kept) = kept.take_if(|kept| core.applied >= kept.applied) else { return };
+        if core.applied == kept.applied && core.rules.hold(Rule::ArmedAcrossSwitch) {
             // The partner does the same work as this card.
-            let own_start_ms = context.now.monotonic.ms_since(kept.ended_at);
+            let own_start_ms = core.now.monotonic.ms_since(kept.ended_at);
             let extra_timeout_ms = SWITCH_SILENCE_MS.saturating_add(own_start_ms.saturating_mul(2));
             self.arming = Arming::Switching { extra_timeout_ms };
         }
@@ -110,27 +110,23 @@ impl Pairing {
 
     /// Returns the arming for the next agent of this process. That agent has the same log, so it
     /// cannot have missed a change.
-    pub(in crate::agent) fn kept_arming(
-        &self,
-        context: &Context,
-        now: Timestamp,
-    ) -> Option<KeptArming> {
+    pub(in crate::agent) fn kept_arming(&self, core: &Core, now: Timestamp) -> Option<KeptArming> {
         let is_armed = self.arming != Arming::Disarmed;
-        let is_settled = context.node.pending_snapshot().is_none() && !context.is_diverged;
-        (is_armed && is_settled).then_some(KeptArming { applied: context.applied, ended_at: now })
+        let is_settled = core.node.pending_snapshot().is_none() && !core.is_diverged;
+        (is_armed && is_settled).then_some(KeptArming { applied: core.applied, ended_at: now })
     }
 
     /// Returns whether a connected partner is not armed yet, so that it would not survive a crash
     /// of this card during a switch of models.
-    pub(in crate::agent) fn awaits_arming(&self, context: &Context, peers: &Peers) -> bool {
+    pub(in crate::agent) fn awaits_arming(&self, core: &Core, peers: &Peers) -> bool {
         let is_connected =
-            self.partner_in_pair(context).is_some_and(|partner| peers.reaches(context, partner));
-        is_connected && !self.partner_card(context, peers).is_some_and(|card| card.is_armed)
+            self.partner_in_pair(core).is_some_and(|partner| peers.reaches(core, partner));
+        is_connected && !self.partner_card(core, peers).is_some_and(|card| card.is_armed)
     }
 
     /// Returns whether a switch of models must wait, because the partner would fence this card (P7).
-    pub(in crate::agent) fn partner_would_fence(&self, context: &Context, peers: &Peers) -> bool {
-        self.partner_card(context, peers).is_some_and(|card| card.is_armed)
-            && context.rules.hold(Rule::SwitchIsAwaited)
+    pub(in crate::agent) fn partner_would_fence(&self, core: &Core, peers: &Peers) -> bool {
+        self.partner_card(core, peers).is_some_and(|card| card.is_armed)
+            && core.rules.hold(Rule::SwitchIsAwaited)
     }
 }

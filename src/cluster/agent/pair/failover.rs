@@ -1,6 +1,6 @@
 //! A card fences its silent partner, and goes on alone (PROTOCOL P3, P4).
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::limits::{
@@ -76,30 +76,30 @@ impl Failover {
 impl Pairing {
     /// Returns whether this card exchanges nothing with its partner. Otherwise, the partner could
     /// start again and be armed before the result of the fence arrives.
-    pub(in crate::agent) fn keeps_silence(&self, context: &Context) -> bool {
-        self.failover.is_under_way() && context.rules.hold(Rule::FenceInSilence)
+    pub(in crate::agent) fn keeps_silence(&self, core: &Core) -> bool {
+        self.failover.is_under_way() && core.rules.hold(Rule::FenceInSilence)
     }
 
     /// Returns whether this card leads again soon, if its partner stays silent.
-    pub(in crate::agent) fn expects_failover(&self, context: &Context) -> bool {
+    pub(in crate::agent) fn expects_failover(&self, core: &Core) -> bool {
         let failover = &self.failover;
         let has_fence = matches!(self.fence.health(), FenceHealth::Ready | FenceHealth::Failed);
-        self.may_go_alone(context) && Self::is_sound(context) && has_fence && failover.failures == 0
+        self.may_go_alone(core) && Self::is_sound(core) && has_fence && failover.failures == 0
     }
 
     /// Returns whether no fence is near.
-    pub(in crate::agent) fn is_idle(&self, context: &Context) -> bool {
+    pub(in crate::agent) fn is_idle(&self, core: &Core) -> bool {
         let failover = &self.failover;
-        let is_silent = failover.silent_ms > PAIR_REPORT_MS && !context.node.is_only_voter();
+        let is_silent = failover.silent_ms > PAIR_REPORT_MS && !core.node.is_only_voter();
         let is_busy = is_silent || failover.is_under_way() || self.test.is_some();
-        self.partner_in_pair(context).is_none() || !is_busy && !self.stops
+        self.partner_in_pair(core).is_none() || !is_busy && !self.stops
     }
 
     /// Records a sign that the partner takes part. A card that goes on after a long silence on the
     /// same connection is slow, because a pulled one would have connected again.
-    pub(super) fn heard_partner(&mut self, context: &Context) {
-        let now = context.now.monotonic;
-        let long_ms = Self::fence_after_ms(context).saturating_mul(SLOW_FLUSH_PERCENT) / 100;
+    pub(super) fn heard_partner(&mut self, core: &Core) {
+        let now = core.now.monotonic;
+        let long_ms = Self::fence_after_ms(core).saturating_mul(SLOW_FLUSH_PERCENT) / 100;
         if self.failover.silent_ms >= long_ms && self.reports.has_spoken {
             self.back_off.partner_is_slow();
         }
@@ -114,11 +114,11 @@ impl Pairing {
 
     pub(super) fn poll_failover(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         peers: &mut Peers,
         own: MemberCondition,
     ) {
-        let now = context.now.monotonic;
+        let now = core.now.monotonic;
         let failover = &mut self.failover;
         let passed_ms = now.ms_since(std::mem::replace(&mut failover.looked_at, now));
 
@@ -130,54 +130,53 @@ impl Pairing {
 
         match failover.stage {
             FailoverStage::Watching => {
-                self.lead_until_fence(context);
-                self.fence_when_due(context, peers);
+                self.lead_until_fence(core);
+                self.fence_when_due(core, peers);
             }
-            FailoverStage::Fencing(began) => self.await_fence(context, peers, began),
-            FailoverStage::Fenced => self.go_on_alone(context, peers),
-            FailoverStage::Applying(_) => self.finish_failover(context),
+            FailoverStage::Fencing(began) => self.await_fence(core, peers, began),
+            FailoverStage::Fenced => self.go_on_alone(core, peers),
+            FailoverStage::Applying(_) => self.finish_failover(core),
         }
     }
 
     /// Keeps a leader from stepping down for a silence that is too short for the fence. An election
     /// could move the virtual addresses to the card that has just stalled.
-    fn lead_until_fence(&mut self, context: &mut Context) {
+    fn lead_until_fence(&mut self, core: &mut Core) {
         // A partner that talks, but does not follow, must still end the leadership.
-        let is_stalled = (PAIR_REPORT_MS * 3 / 2..Self::fence_after_ms(context))
-            .contains(&self.failover.silent_ms);
+        let is_stalled =
+            (PAIR_REPORT_MS * 3 / 2..Self::fence_after_ms(core)).contains(&self.failover.silent_ms);
         if let Some(partner) = self.partner
             && is_stalled
-            && context.node.is_leader()
+            && core.node.is_leader()
         {
-            context.node.is_at_work(partner);
+            core.node.is_at_work(partner);
         }
     }
 
-    fn fence_when_due(&mut self, context: &Context, peers: &Peers) {
+    fn fence_when_due(&mut self, core: &Core, peers: &Peers) {
         let Some(partner) = self.partner else { return };
 
         // If only the link is broken, the active card wins.
-        let turn = if Self::was_last_leader(context) { 1 } else { 2 };
-        let wait_ms = Self::fence_after_ms(context)
-            .saturating_mul(turn)
-            .saturating_add(self.extra_timeout_ms());
+        let turn = if Self::was_last_leader(core) { 1 } else { 2 };
+        let wait_ms =
+            Self::fence_after_ms(core).saturating_mul(turn).saturating_add(self.extra_timeout_ms());
         let failover = &self.failover;
-        let is_due = failover.silent_ms >= wait_ms && context.now.monotonic >= failover.retry_at;
-        if !is_due || context.node.is_only_voter() || self.stops {
+        let is_due = failover.silent_ms >= wait_ms && core.now.monotonic >= failover.retry_at;
+        if !is_due || core.node.is_only_voter() || self.stops {
             return;
         }
 
-        if self.may_go_alone(context) && Self::is_sound(context) && self.fence.is_free() {
+        if self.may_go_alone(core) && Self::is_sound(core) && self.fence.is_free() {
             logging::warn!(
-                partner = context.state.name_of(partner),
+                partner = core.state.name_of(partner),
                 "the partner is silent, fencing it"
             );
-            self.run_fence(context, partner);
-            self.failover.stage = FailoverStage::Fencing(context.now.monotonic);
+            self.run_fence(core, partner);
+            self.failover.stage = FailoverStage::Fencing(core.now.monotonic);
 
             // A partner that has crashed has closed its connection.
             if peers.connected().contains(&partner) && self.failover.failures == 0 {
-                let delay_s = self.back_off.stalled(context.now.monotonic) / 1000;
+                let delay_s = self.back_off.stalled(core.now.monotonic) / 1000;
                 if delay_s > 0 {
                     logging::warn!(
                         delay_s,
@@ -188,92 +187,92 @@ impl Pairing {
         }
     }
 
-    fn await_fence(&mut self, context: &mut Context, peers: &mut Peers, began: Timestamp) {
-        match self.fence.take_outcome(context.now.monotonic) {
+    fn await_fence(&mut self, core: &mut Core, peers: &mut Peers, began: Timestamp) {
+        match self.fence.take_outcome(core.now.monotonic) {
             None => {}
             Some(Ok(())) => {
                 self.fence.note_success();
                 self.failover.stage = FailoverStage::Fenced;
-                self.go_on_alone(context, peers);
+                self.go_on_alone(core, peers);
             }
             Some(Err(why)) => {
                 logging::error!(
                     error = why.as_str(),
                     "the fence has failed, so this card takes no writes"
                 );
-                self.failover.pause(context.now.monotonic, began);
+                self.failover.pause(core.now.monotonic, began);
             }
         }
     }
 
     /// Makes this card the only voter, as soon as its log is durable.
-    fn go_on_alone(&mut self, context: &mut Context, peers: &mut Peers) {
+    fn go_on_alone(&mut self, core: &mut Core, peers: &mut Peers) {
         // Entries that had arrived before the silence may have disarmed this card since.
         let Some(partner) =
-            self.partner.filter(|_| self.may_go_alone(context) && Self::is_sound(context))
+            self.partner.filter(|_| self.may_go_alone(core) && Self::is_sound(core))
         else {
-            return self.failover.pause(context.now.monotonic, context.now.monotonic);
+            return self.failover.pause(core.now.monotonic, core.now.monotonic);
         };
-        let Some(term) = context.node.term_to_force() else { return };
+        let Some(term) = core.node.term_to_force() else { return };
 
-        let change = match Self::change_without(context, partner, term) {
+        let change = match Self::change_without(core, partner, term) {
             Ok(change) => change,
-            Err(why) => return context.give_up(why),
+            Err(why) => return core.give_up(why),
         };
 
         // The partner may have acknowledged any entry of this log to a client.
-        let keeps_log = context.rules.hold(Rule::AloneKeepsLog);
-        let last = if keeps_log { context.node.last_index() } else { context.node.committed() };
-        let index = context.node.force_change(term, last, &change);
+        let keeps_log = core.rules.hold(Rule::AloneKeepsLog);
+        let last = if keeps_log { core.node.last_index() } else { core.node.committed() };
+        let index = core.node.force_change(term, last, &change);
         self.failover.stage = FailoverStage::Applying(index);
 
         // The reset has removed the virtual addresses of the partner.
         peers.heard_vacated(term);
         peers.end_hooks_of(partner);
         logging::warn!(
-            partner = context.state.name_of(partner),
+            partner = core.state.name_of(partner),
             "the partner is fenced, going on alone"
         );
     }
 
     /// Returns the entry that takes the vote of the partner.
     fn change_without(
-        context: &mut Context,
+        core: &mut Core,
         partner: Incarnation,
         term: Term,
     ) -> Result<MembershipChange, String> {
         let author = Author::Agent(Task::Membership);
-        let request = context.request_head(author, SmolStr::default(), context.now.wall);
+        let request = core.request_head(author, SmolStr::default(), core.now.wall);
         let body = Body::Seat { request, change: Seat::Fenced { incarnation: partner } };
-        let entry = Entry { level: context.state.level, term, body };
+        let entry = Entry { level: core.state.level, term, body };
         let encoded = entry.encode().map_err(|error| error.to_string())?;
 
         // If an earlier entry removes the partner, it must not come back as a learner.
         let removal = RoleChange::Removed(partner);
         let removes = |change: &MembershipChange| matches!(change, MembershipChange::Simple { role, .. } if *role == removal);
-        let is_removed = context.node.unapplied_changes().iter().any(removes);
+        let is_removed = core.node.unapplied_changes().iter().any(removes);
 
         let role = if is_removed { removal } else { RoleChange::Learner(partner) };
         Ok(MembershipChange::Simple { role, context: encoded })
     }
 
     /// Ends the silence, if this card has applied the entry that makes it the only voter.
-    pub(in crate::agent) fn finish_failover(&mut self, context: &Context) {
+    pub(in crate::agent) fn finish_failover(&mut self, core: &Core) {
         let FailoverStage::Applying(index) = self.failover.stage else { return };
 
         // A diverged card applies nothing, and must be able to say so.
-        if context.applied < index && !context.is_diverged {
+        if core.applied < index && !core.is_diverged {
             return;
         }
 
         // The log has had no news of the partner since the fence began.
-        let partner = self.partner.and_then(|partner| context.state.member(partner));
+        let partner = self.partner.and_then(|partner| core.state.member(partner));
         let lost = partner.map(|member| (member.incarnation, member.boot.counter));
         self.reports.fenced_boot = lost.map(|(_, boot)| boot);
         self.failover = Failover { lost, ..Failover::default() };
     }
 
-    pub(super) fn fence_after_ms(context: &Context) -> u64 {
-        context.parameters.seeds.fence_after_ms.unwrap_or_default()
+    pub(super) fn fence_after_ms(core: &Core) -> u64 {
+        core.parameters.seeds.fence_after_ms.unwrap_or_default()
     }
 }

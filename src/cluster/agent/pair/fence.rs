@@ -1,6 +1,6 @@
 //! The runs of the fence, which `quorate attend` carries out (PROTOCOL P3).
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::pair::Pairing;
 use crate::limits::FENCE_RESULT_MS;
 use crate::replication::pair::FenceHealth;
@@ -69,24 +69,19 @@ impl Fence {
     }
 
     /// Orders a run. The program must be free.
-    pub(super) fn order(
-        &mut self,
-        context: &Context,
-        partner: Incarnation,
-        program: PartnerProgram,
-    ) {
+    pub(super) fn order(&mut self, core: &Core, partner: Incarnation, program: PartnerProgram) {
         debug_assert!(self.is_free(), "a program runs only once at a time");
 
         self.attempts = self.attempts.saturating_add(1);
         let order = FenceOrder {
-            id: FenceId { boot: context.parameters.boot, attempt: self.attempts },
-            partner: context.state.name_of(partner).to_owned(),
-            was_active: Pairing::was_last_leader(context),
+            id: FenceId { boot: core.parameters.boot, attempt: self.attempts },
+            partner: core.state.name_of(partner).to_owned(),
+            was_active: Pairing::was_last_leader(core),
             program,
         };
 
         let wait_ms = self.timeout_ms.unwrap_or_default().saturating_add(FENCE_RESULT_MS);
-        let deadline = context.now.monotonic.plus_ms(wait_ms);
+        let deadline = core.now.monotonic.plus_ms(wait_ms);
         self.run = Some(FenceRun { order, deadline, outcome: None });
     }
 
@@ -134,14 +129,11 @@ impl Pairing {
     }
 
     /// Orders a run. The fence must be free.
-    pub(super) fn run_fence(&mut self, context: &Context, partner: Incarnation) {
-        self.fence.order(context, partner, PartnerProgram::Fence);
+    pub(super) fn run_fence(&mut self, core: &Core, partner: Incarnation) {
+        self.fence.order(core, partner, PartnerProgram::Fence);
     }
 
-    pub(super) fn was_last_leader(context: &Context) -> bool {
-        context
-            .facts
-            .last_leader
-            .is_some_and(|(_, leader)| leader == context.parameters.incarnation)
+    pub(super) fn was_last_leader(core: &Core) -> bool {
+        core.facts.last_leader.is_some_and(|(_, leader)| leader == core.parameters.incarnation)
     }
 }

@@ -3,7 +3,7 @@
 //! The partner gives up its vote before the fence runs. So writes go on, and a fence that lies
 //! does no harm.
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::fault;
 use crate::agent::pair::Pairing;
@@ -37,14 +37,14 @@ impl Pairing {
     /// Begins a test. Its answer comes later.
     pub(in crate::agent) fn test_fence(
         &mut self,
-        context: &Context,
+        core: &Core,
         peers: &Peers,
         reply: ReplyTo,
     ) -> Result<(), RequestError> {
-        if !context.parameters.seeds.is_pair() {
+        if !core.parameters.seeds.is_pair() {
             return Err(fault::operation_failed("this node does not have the setting `pair`"));
         }
-        let Some(partner) = self.partner_card(context, peers) else {
+        let Some(partner) = self.partner_card(core, peers) else {
             return Err(fault::operation_failed(
                 "the test needs a connected partner with the setting `pair`",
             ));
@@ -59,34 +59,34 @@ impl Pairing {
             ));
         }
 
-        let until = context.now.monotonic.plus_ms(FENCE_TEST_VOTE_MS);
+        let until = core.now.monotonic.plus_ms(FENCE_TEST_VOTE_MS);
         self.test = Some(FenceTest { reply, stage: FenceTestStage::AwaitsVote(until) });
         Ok(())
     }
 
-    pub(super) fn poll_fence_test(&mut self, context: &mut Context, peers: &Peers) {
+    pub(super) fn poll_fence_test(&mut self, core: &mut Core, peers: &Peers) {
         let Some(FenceTest { reply, stage }) = self.test.take() else { return };
 
-        match self.next_test_stage(context, peers, stage) {
-            Ok(FenceTestStage::Passed) => context.answer(reply, Answer::Ok),
+        match self.next_test_stage(core, peers, stage) {
+            Ok(FenceTestStage::Passed) => core.answer(reply, Answer::Ok),
             Ok(stage) => self.test = Some(FenceTest { reply, stage }),
-            Err(why) => context.answer(reply, Answer::Errors(vec![fault::operation_failed(why)])),
+            Err(why) => core.answer(reply, Answer::Errors(vec![fault::operation_failed(why)])),
         }
     }
 
     fn next_test_stage(
         &mut self,
-        context: &Context,
+        core: &Core,
         peers: &Peers,
         stage: FenceTestStage,
     ) -> Result<FenceTestStage, String> {
-        let now = context.now.monotonic;
+        let now = core.now.monotonic;
         match stage {
             FenceTestStage::AwaitsVote(until) if now >= until => {
                 Err("the partner did not give up its vote, so the fence was not run".to_owned())
             }
             FenceTestStage::AwaitsVote(_) => {
-                Ok(self.run_test_when_alone(context, peers).unwrap_or(stage))
+                Ok(self.run_test_when_alone(core, peers).unwrap_or(stage))
             }
             FenceTestStage::Runs { boot } => {
                 let Some(outcome) = self.fence.take_outcome(now) else { return Ok(stage) };
@@ -96,7 +96,7 @@ impl Pairing {
                 self.reports.heard = None;
                 self.reports.fenced_boot = Some(boot);
                 Ok(FenceTestStage::Listens(
-                    now.plus_ms(Self::fence_after_ms(context).saturating_mul(2)),
+                    now.plus_ms(Self::fence_after_ms(core).saturating_mul(2)),
                 ))
             }
             FenceTestStage::Listens(until) => match &self.fence.failure {
@@ -112,18 +112,16 @@ impl Pairing {
         }
     }
 
-    fn run_test_when_alone(&mut self, context: &Context, peers: &Peers) -> Option<FenceTestStage> {
-        let partner = self.partner.filter(|partner| peers.reaches(context, *partner))?;
+    fn run_test_when_alone(&mut self, core: &Core, peers: &Peers) -> Option<FenceTestStage> {
+        let partner = self.partner.filter(|partner| peers.reaches(core, *partner))?;
         let boot = self.reports.heard?.serial.boot;
-        if !Self::decides_alone(context)
-            || context.node.has_pending_membership()
-            || !self.fence.is_free()
+        if !Self::decides_alone(core) || core.node.has_pending_membership() || !self.fence.is_free()
         {
             return None;
         }
 
-        logging::warn!(partner = context.state.name_of(partner), "fencing the partner for a test");
-        self.run_fence(context, partner);
+        logging::warn!(partner = core.state.name_of(partner), "fencing the partner for a test");
+        self.run_fence(core, partner);
         Some(FenceTestStage::Runs { boot })
     }
 

@@ -1,6 +1,6 @@
 //! A card whose partner does not come after a start (PROTOCOL P10).
 
-use crate::agent::context::{Context, Phase};
+use crate::agent::context::{Core, Phase};
 use crate::agent::pair::fence::Fence;
 use crate::agent::pair::{Pairing, other_member};
 use crate::agent::peers::Peers;
@@ -36,9 +36,9 @@ impl LoneStart {
 
 impl Pairing {
     /// Begins the wait of a card that may have been the only voter.
-    pub(in crate::agent) fn begin_wait(&mut self, context: &Context) {
-        let wait_ms = context.parameters.seeds.partner_wait_ms;
-        self.lone_start.rests_until = wait_ms.map(|ms| context.now.monotonic.plus_ms(ms));
+    pub(in crate::agent) fn begin_wait(&mut self, core: &Core) {
+        let wait_ms = core.parameters.seeds.partner_wait_ms;
+        self.lone_start.rests_until = wait_ms.map(|ms| core.now.monotonic.plus_ms(ms));
     }
 
     /// Returns whether this card must not lead yet, because its partner may have started alone.
@@ -47,8 +47,8 @@ impl Pairing {
     }
 
     /// Returns whether this card has an absence check, as far as it knows.
-    pub(in crate::agent) fn may_start_alone(&self, context: &Context) -> bool {
-        self.lone_start.wait_ms.or(context.parameters.seeds.partner_wait_ms).is_some()
+    pub(in crate::agent) fn may_start_alone(&self, core: &Core) -> bool {
+        self.lone_start.wait_ms.or(core.parameters.seeds.partner_wait_ms).is_some()
     }
 
     /// Returns when a card without other members, which has no ticks, must look again.
@@ -57,34 +57,34 @@ impl Pairing {
     }
 
     /// Ends the wait when that is due. Returns whether it has just ended.
-    pub(in crate::agent) fn end_wait(&mut self, context: &Context, peers: &Peers) -> bool {
-        let now = context.now.monotonic;
-        let has_met = !peers.connected().is_empty() || context.facts.foreign.are_near(now);
+    pub(in crate::agent) fn end_wait(&mut self, core: &Core, peers: &Peers) -> bool {
+        let now = core.now.monotonic;
+        let has_met = !peers.connected().is_empty() || core.facts.foreign.are_near(now);
         self.lone_start.rests_until.take_if(|end| has_met || now >= *end).is_some()
     }
 
     /// Runs the absence check when it is due. Returns the name of the partner once it has succeeded.
     pub(in crate::agent) fn poll_absence(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         peers: &Peers,
     ) -> Option<SmolStr> {
-        let now = context.now.monotonic;
-        if other_member(context).is_some_and(|partner| has_started(context, partner)) {
-            context.parameters.seeds.started_without = None;
+        let now = core.now.monotonic;
+        if other_member(core).is_some_and(|partner| has_started(core, partner)) {
+            core.parameters.seeds.started_without = None;
         }
 
-        let Some(partner) = self.absent_partner(context, peers) else {
+        let Some(partner) = self.absent_partner(core, peers) else {
             self.lone_start.check.cancel();
             self.lone_start.check.failure = None;
             return None;
         };
 
-        let name = SmolStr::new(context.state.name_of(partner));
+        let name = SmolStr::new(core.state.name_of(partner));
         let LoneStart { check, check_at, .. } = &mut self.lone_start;
         let last_failure = check.failure.clone();
         match check.take_outcome(now) {
-            Some(Err(why)) if context.rules.hold(Rule::AbsenceIsProved) => {
+            Some(Err(why)) if core.rules.hold(Rule::AbsenceIsProved) => {
                 *check_at = now.plus_ms(ABSENCE_CHECK_PAUSE_MS);
                 if last_failure.as_ref() != Some(&why) {
                     let (partner, reason) = (name.as_str(), why.as_str());
@@ -98,8 +98,8 @@ impl Pairing {
             Some(Ok(()) | Err(_)) => return Some(name),
             None if check.is_free() && now >= *check_at => {
                 *check_at = now.plus_ms(ABSENCE_CHECK_PAUSE_MS);
-                if has_caught_up(context) || !context.rules.hold(Rule::LaggardWaits) {
-                    check.order(context, partner, PartnerProgram::AbsenceCheck);
+                if has_caught_up(core) || !core.rules.hold(Rule::LaggardWaits) {
+                    check.order(core, partner, PartnerProgram::AbsenceCheck);
                 }
             }
             None => {}
@@ -108,52 +108,52 @@ impl Pairing {
     }
 
     /// Returns the partner, if this card has waited for it in vain, and cannot go on by other means.
-    fn absent_partner(&self, context: &Context, peers: &Peers) -> Option<Incarnation> {
-        let now = context.now.monotonic;
+    fn absent_partner(&self, core: &Core, peers: &Peers) -> Option<Incarnation> {
+        let now = core.now.monotonic;
         let wait_ms = self.lone_start.wait_ms?.max(TAKEOVER_WAIT_MS);
-        let partner = self.partner_in_pair(context)?;
+        let partner = self.partner_in_pair(core)?;
 
-        let has_sign_of_life = peers.reaches(context, partner)
-            || context.facts.refusal_of(partner, now).is_some()
-            || context.facts.foreign.are_near(now);
-        let is_stranded = context.leaderless_ms() >= wait_ms
-            && !context.node.is_only_voter()
-            && !self.may_go_alone(context);
-        let is_able = context.takes_part() && Self::is_sound(context) && !self.stops;
+        let has_sign_of_life = peers.reaches(core, partner)
+            || core.facts.refusal_of(partner, now).is_some()
+            || core.facts.foreign.are_near(now);
+        let is_stranded = core.leaderless_ms() >= wait_ms
+            && !core.node.is_only_voter()
+            && !self.may_go_alone(core);
+        let is_able = core.takes_part() && Self::is_sound(core) && !self.stops;
         (is_stranded && is_able && !has_sign_of_life).then_some(partner)
     }
 }
 
-fn has_started(context: &Context, member: Incarnation) -> bool {
-    context.state.member(member).is_some_and(|it| !it.has_not_started())
+fn has_started(core: &Core, member: Incarnation) -> bool {
+    core.state.member(member).is_some_and(|it| !it.has_not_started())
 }
 
 /// Returns false if this card is empty, was quarantined, or knows that it lacks changes. A card that returns
 /// gets its `NodeDown` first, and its `NodeUp` after all that it has missed.
-fn has_caught_up(context: &Context) -> bool {
-    let is_syncing = context.phase == Phase::Recovering && context.facts.last_leader.is_some();
-    if is_syncing || context.parameters.was_quarantined {
+fn has_caught_up(core: &Core) -> bool {
+    let is_syncing = core.phase == Phase::Recovering && core.facts.last_leader.is_some();
+    if is_syncing || core.parameters.was_quarantined {
         return false;
     }
 
-    let last = state_after_log(context);
-    let state = last.as_ref().unwrap_or(&context.state);
-    let own = state.member(context.parameters.incarnation);
+    let last = state_after_log(core);
+    let state = last.as_ref().unwrap_or(&core.state);
+    let own = state.member(core.parameters.incarnation);
     state.revision != Revision(0)
         && own.is_some_and(|it| !it.has_not_started() && !it.role.stays_learner)
-        && is_up_after_log(context)
+        && is_up_after_log(core)
 }
 
 /// Reads only the heads of the entries that are not applied, so it also answers if these are long.
-fn is_up_after_log(context: &Context) -> bool {
-    let me = context.parameters.incarnation;
-    let own = context.state.member(me);
+fn is_up_after_log(core: &Core) -> bool {
+    let me = core.parameters.incarnation;
+    let own = core.state.member(me);
     let mut is_up = own.is_some_and(|it| it.up);
     let mut last_boot = 0;
 
-    let tail = context.applied.0.saturating_add(1)..=context.node.last_index().0;
+    let tail = core.applied.0.saturating_add(1)..=core.node.last_index().0;
     let bodies = tail
-        .filter_map(|index| context.node.entry(LogIndex(index)))
+        .filter_map(|index| core.node.entry(LogIndex(index)))
         .filter(|entry| entry.kind == EntryKind::Normal)
         .filter_map(|entry| Entry::decode_shared(&entry.data).ok());
 

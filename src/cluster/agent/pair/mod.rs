@@ -17,7 +17,7 @@ mod votes;
 
 pub(crate) use arming::KeptArming;
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::pair::arming::Arming;
 use crate::agent::pair::back_off::VoteBackOff;
 use crate::agent::pair::failover::Failover;
@@ -69,18 +69,18 @@ impl Pairing {
     }
 
     /// Returns the other card, if this member has the setting `pair`.
-    pub(super) fn partner_in_pair(&self, context: &Context) -> Option<Incarnation> {
-        self.partner.filter(|_| context.parameters.seeds.is_pair())
+    pub(super) fn partner_in_pair(&self, core: &Core) -> Option<Incarnation> {
+        self.partner.filter(|_| core.parameters.seeds.is_pair())
     }
 
     /// Returns whether this member is a card whose partner is not connected.
-    pub(super) fn lacks_partner(&self, context: &Context, peers: &Peers) -> bool {
-        self.partner_in_pair(context).is_some_and(|partner| !peers.reaches(context, partner))
+    pub(super) fn lacks_partner(&self, core: &Core, peers: &Peers) -> bool {
+        self.partner_in_pair(core).is_some_and(|partner| !peers.reaches(core, partner))
     }
 
     /// Handles a change of the members or of their votes.
-    pub(super) fn follow_partner(&mut self, context: &Context) {
-        let partner = other_member(context);
+    pub(super) fn follow_partner(&mut self, core: &Core) {
+        let partner = other_member(core);
         if partner != self.partner {
             self.partner = partner;
             self.back_off = VoteBackOff::default();
@@ -88,40 +88,40 @@ impl Pairing {
             self.disarm();
         }
 
-        if !context.node.is_voter() && context.rules.hold(Rule::NoVoteDisarms) {
+        if !core.node.is_voter() && core.rules.hold(Rule::NoVoteDisarms) {
             self.disarm();
         }
     }
 
     /// Returns whether this card leads as the only voter. The votes alone do not say that, because
     /// a card passes through earlier ones while it applies its log.
-    pub(super) fn decides_alone(context: &Context) -> bool {
-        context.leading_term().is_some() && context.node.is_only_voter()
+    pub(super) fn decides_alone(core: &Core) -> bool {
+        core.leading_term().is_some() && core.node.is_only_voter()
     }
 
     /// Returns whether this card could apply and store what it needs to go on alone.
-    fn is_sound(context: &Context) -> bool {
+    fn is_sound(core: &Core) -> bool {
         // Without a leader, no entry arrives that would show that there is room again.
-        let lacks_room = context.node.lacks_room() && context.room.is_full();
-        !context.is_diverged && !lacks_room
+        let lacks_room = core.node.lacks_room() && core.room.is_full();
+        !core.is_diverged && !lacks_room
     }
 
     /// Takes the steps that are due. Call it before Raft is asked for its work.
-    pub(super) fn poll(&mut self, context: &mut Context, peers: &mut Peers, own: MemberCondition) {
-        if context.room.is_full() {
-            self.full_at = Some(context.now.monotonic);
+    pub(super) fn poll(&mut self, core: &mut Core, peers: &mut Peers, own: MemberCondition) {
+        if core.room.is_full() {
+            self.full_at = Some(core.now.monotonic);
         }
         self.lacks_application = own.lacks_application;
-        self.follow_switch(context);
-        self.poll_fence_test(context, peers);
-        self.poll_failover(context, peers, own);
+        self.follow_switch(core);
+        self.poll_fence_test(core, peers);
+        self.poll_failover(core, peers, own);
     }
 }
 
 /// Returns the other member, if this node is one of exactly two.
-fn other_member(context: &Context) -> Option<Incarnation> {
-    let own = context.parameters.incarnation;
-    match context.state.members.as_slice() {
+fn other_member(core: &Core) -> Option<Incarnation> {
+    let own = core.parameters.incarnation;
+    match core.state.members.as_slice() {
         [first, second] if first.incarnation == own => Some(second.incarnation),
         [first, second] if second.incarnation == own => Some(first.incarnation),
         _ => None,

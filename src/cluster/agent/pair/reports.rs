@@ -1,6 +1,6 @@
 //! The messages between the two cards, and what they show about a fence (PROTOCOL P3, P8).
 
-use crate::agent::context::{Context, Phase};
+use crate::agent::context::{Core, Phase};
 use crate::agent::effects::ToPeer;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
@@ -62,23 +62,19 @@ impl ReportExchange {
 
 impl Pairing {
     /// Returns the state of the partner, if it is connected and its present boot has reported one.
-    pub(in crate::agent) fn partner_card(
-        &self,
-        context: &Context,
-        peers: &Peers,
-    ) -> Option<CardState> {
-        let partner = self.partner.filter(|partner| peers.reaches(context, *partner))?;
+    pub(in crate::agent) fn partner_card(&self, core: &Core, peers: &Peers) -> Option<CardState> {
+        let partner = self.partner.filter(|partner| peers.reaches(core, *partner))?;
         let report = self.reports.heard?;
-        let logged = context.state.member(partner)?.boot.counter;
+        let logged = core.state.member(partner)?.boot.counter;
         (report.serial.boot >= logged).then_some(report.card)
     }
 
     /// Handles a new connection: the next report is sent at once.
-    pub(in crate::agent) fn meet_partner(&mut self, context: &Context) {
-        self.back_off.partner_is_back(context.now.monotonic);
-        self.reports.connected_at = context.now.monotonic;
+    pub(in crate::agent) fn meet_partner(&mut self, core: &Core) {
+        self.back_off.partner_is_back(core.now.monotonic);
+        self.reports.connected_at = core.now.monotonic;
         self.reports.has_spoken = false;
-        self.reports.repeat_at = context.now.monotonic;
+        self.reports.repeat_at = core.now.monotonic;
     }
 
     /// Returns whether both cards have gone on alone.
@@ -89,30 +85,29 @@ impl Pairing {
     /// Returns whether a message may reach the roles, and notes it as a sign of life.
     pub(in crate::agent) fn admits(
         &mut self,
-        context: &Context,
+        core: &Core,
         from: Incarnation,
         message: &PeerMessage,
     ) -> bool {
         // A `Hello` promises nothing, and a connection has only one.
-        if self.partner_in_pair(context) != Some(from)
-            || matches!(message, PeerMessage::Hello { .. })
+        if self.partner_in_pair(core) != Some(from) || matches!(message, PeerMessage::Hello { .. })
         {
             return true;
         }
-        if self.keeps_silence(context) {
+        if self.keeps_silence(core) {
             return false;
         }
 
         // A quarantined partner runs, but never acknowledges an entry again.
         if !matches!(message, PeerMessage::Quarantined { .. } | PeerMessage::Restored) {
-            self.heard_partner(context);
+            self.heard_partner(core);
         }
 
         match message {
             PeerMessage::Consensus { frame, .. } => {
-                self.accepts_leader(context) || !is_frame_of_leader(frame)
+                self.accepts_leader(core) || !is_frame_of_leader(frame)
             }
-            PeerMessage::SwitchModels(_) | PeerMessage::Stored(_) => self.accepts_leader(context),
+            PeerMessage::SwitchModels(_) | PeerMessage::Stored(_) => self.accepts_leader(core),
             PeerMessage::TriedOffer { .. } => !self.is_split(),
             _ => true,
         }
@@ -120,14 +115,14 @@ impl Pairing {
 
     /// Returns whether another member may lead this one. The only voter of a pair meets another
     /// leader only if a fence has lied, and Raft would then replace one of the two logs.
-    pub(in crate::agent) fn accepts_leader(&self, context: &Context) -> bool {
-        let is_alone = self.partner_in_pair(context).is_some() && context.node.is_only_voter();
-        !is_alone || !context.rules.hold(Rule::SplitKeepsLogs)
+    pub(in crate::agent) fn accepts_leader(&self, core: &Core) -> bool {
+        let is_alone = self.partner_in_pair(core).is_some() && core.node.is_only_voter();
+        !is_alone || !core.rules.hold(Rule::SplitKeepsLogs)
     }
 
     pub(in crate::agent) fn heard_report(
         &mut self,
-        context: &Context,
+        core: &Core,
         from: Incarnation,
         report: PairReport,
     ) {
@@ -142,7 +137,7 @@ impl Pairing {
         }
 
         // A report from before this card was alone proves nothing.
-        let is_alone = Self::decides_alone(context);
+        let is_alone = Self::decides_alone(core);
         let reports = &mut self.reports;
         let is_later = reports.alone_since.is_some() && report.heard >= reports.alone_since;
         if is_alone && report.card.decides_alone && is_later && !reports.is_split {
@@ -150,8 +145,7 @@ impl Pairing {
             logging::error!("split brain: both cards are active, and their data may differ");
         }
 
-        reports.has_survived_fence |=
-            report.card.fenced_boot == Some(context.parameters.boot.counter);
+        reports.has_survived_fence |= report.card.fenced_boot == Some(core.parameters.boot.counter);
         let earlier = reports.heard.replace(report);
         let was_known = earlier.is_some_and(|earlier| earlier.card.has_survived_fence);
         if report.card.has_survived_fence && !was_known {
@@ -161,36 +155,35 @@ impl Pairing {
     }
 
     /// Adds the report to the messages of this step, or drops them during a fence.
-    pub(in crate::agent) fn speak_to_partner(&mut self, context: &mut Context, peers: &Peers) {
-        let Some(to) = self.partner_in_pair(context) else { return };
-        if self.keeps_silence(context) {
-            context.effects.early.clear();
-            context.effects.sends.retain(|send| matches!(send.message, PeerMessage::Hello { .. }));
+    pub(in crate::agent) fn speak_to_partner(&mut self, core: &mut Core, peers: &Peers) {
+        let Some(to) = self.partner_in_pair(core) else { return };
+        if self.keeps_silence(core) {
+            core.effects.early.clear();
+            core.effects.sends.retain(|send| matches!(send.message, PeerMessage::Hello { .. }));
             return;
         }
-        if !context.takes_part() {
+        if !core.takes_part() {
             return;
         }
 
-        let card = self.own_card(context, peers);
-        let report =
-            self.reports.next(context.now.monotonic, context.parameters.boot.counter, card);
-        if let Some(report) = report.filter(|_| peers.reaches(context, to)) {
-            context.effects.sends.push(ToPeer { to, message: PeerMessage::Pair(report) });
+        let card = self.own_card(core, peers);
+        let report = self.reports.next(core.now.monotonic, core.parameters.boot.counter, card);
+        if let Some(report) = report.filter(|_| peers.reaches(core, to)) {
+            core.effects.sends.push(ToPeer { to, message: PeerMessage::Pair(report) });
         }
     }
 
-    pub(super) fn own_card(&self, context: &Context, peers: &Peers) -> CardState {
+    pub(super) fn own_card(&self, core: &Core, peers: &Peers) -> CardState {
         CardState {
-            is_armed: self.is_armed(context),
-            is_sound: Self::is_sound(context) && context.phase != Phase::Recovering,
+            is_armed: self.is_armed(core),
+            is_sound: Self::is_sound(core) && core.phase != Phase::Recovering,
             fence: self.fence.health(),
             lacks_application: self.lacks_application,
-            lacks_interface: peers.attend_trouble(context) == Some(AttendTrouble::NoInterface),
-            yields: self.yield_reason(context, peers),
-            decides_alone: Self::decides_alone(context),
-            lets_partner_stop: self.lets_partner_stop(context, peers),
-            switches: context.switchover.is_decided(),
+            lacks_interface: peers.attend_trouble(core) == Some(AttendTrouble::NoInterface),
+            yields: self.yield_reason(core, peers),
+            decides_alone: Self::decides_alone(core),
+            lets_partner_stop: self.lets_partner_stop(core, peers),
+            switches: core.switchover.is_decided(),
             tests_fence: self.test.is_some(),
             fenced_boot: self.reports.fenced_boot,
             has_survived_fence: self.reports.has_survived_fence,

@@ -1,6 +1,6 @@
 //! The state of the pair for readers.
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::pair::Pairing;
 use crate::agent::pair::other_member;
 use crate::agent::peers::Peers;
@@ -13,9 +13,9 @@ use smol_str::SmolStr;
 
 impl Pairing {
     /// Asks for a new view if the state of the pair has changed.
-    pub(in crate::agent) fn update_state(&mut self, context: &mut Context, peers: &Peers) {
-        let state = context.parameters.seeds.is_pair().then(|| self.present_state(context, peers));
-        context.view_is_stale |= state != self.shown;
+    pub(in crate::agent) fn update_state(&mut self, core: &mut Core, peers: &Peers) {
+        let state = core.parameters.seeds.is_pair().then(|| self.present_state(core, peers));
+        core.view_is_stale |= state != self.shown;
         self.shown = state;
     }
 
@@ -24,9 +24,9 @@ impl Pairing {
         self.shown.clone()
     }
 
-    fn present_state(&self, context: &Context, peers: &Peers) -> PairState {
-        let own = context.parameters.incarnation;
-        let leader = context.node.leader().filter(|_| context.takes_part());
+    fn present_state(&self, core: &Core, peers: &Peers) -> PairState {
+        let own = core.parameters.incarnation;
+        let leader = core.node.leader().filter(|_| core.takes_part());
         let role = match leader {
             _ if self.failover.is_under_way() => CardRole::Fencing,
             Some(leader) if leader == own => CardRole::Active,
@@ -42,7 +42,7 @@ impl Pairing {
         };
 
         let name =
-            |member: Incarnation| context.state.member(member).map(|member| member.name.clone());
+            |member: Incarnation| core.state.member(member).map(|member| member.name.clone());
 
         // The card passes through an election of its own before the failover is complete.
         let active = match &self.shown {
@@ -52,65 +52,64 @@ impl Pairing {
 
         PairState {
             role,
-            partner: other_member(context).and_then(name),
+            partner: other_member(core).and_then(name),
             active,
-            obstacle: self.check_failover(context, peers).err(),
+            obstacle: self.check_failover(core, peers).err(),
             fence_failure: self.fence.failure.clone(),
             fence_survivor: survivor.and_then(name),
             is_split: reports.is_split,
-            expects_failover: self.expects_failover(context),
-            awaits_partner: self.awaits_partner() && context.node.is_only_voter(),
+            expects_failover: self.expects_failover(core),
+            awaits_partner: self.awaits_partner() && core.node.is_only_voter(),
             absence_failure: self.lone_start.check.failure.clone(),
-            started_without: context.parameters.seeds.started_without.clone(),
+            started_without: core.parameters.seeds.started_without.clone(),
             fences_succeeded: self.fence.succeeded,
             fences_failed: self.fence.failed,
         }
     }
 
     /// Checks that either card would go on after a crash of the other.
-    fn check_failover(&self, context: &Context, peers: &Peers) -> Result<(), FailoverObstacle> {
-        if context.state.members.len() > 2 {
+    fn check_failover(&self, core: &Core, peers: &Peers) -> Result<(), FailoverObstacle> {
+        if core.state.members.len() > 2 {
             return Err(FailoverObstacle::TooManyMembers);
         }
         if self.is_split() {
             return Err(FailoverObstacle::Split);
         }
 
-        let is_there = |partner: &Incarnation| {
-            peers.reaches(context, *partner) && !self.failover.is_under_way()
-        };
+        let is_there =
+            |partner: &Incarnation| peers.reaches(core, *partner) && !self.failover.is_under_way();
         let partner = self.partner.filter(is_there).ok_or(FailoverObstacle::NoPartner)?;
-        let own = context.parameters.incarnation;
-        if let Some(learner) = context.node.conf_state().learners.first() {
+        let own = core.parameters.incarnation;
+        if let Some(learner) = core.node.conf_state().learners.first() {
             let card = if *learner == own {
-                Some(self.own_card(context, peers))
+                Some(self.own_card(core, peers))
             } else {
-                self.partner_card(context, peers)
+                self.partner_card(core, peers)
             };
             let blames_disk = card.is_some_and(|card| card.yields == Some(YieldReason::Disk));
-            let name = context.state.name_of(*learner).into();
-            if blames_disk && !peers.disks_full(context).contains(learner) {
+            let name = core.state.name_of(*learner).into();
+            if blames_disk && !peers.disks_full(core).contains(learner) {
                 return Err(FailoverObstacle::SlowDisk(name));
             }
             return Err(FailoverObstacle::NoVote(name));
         }
 
-        let Some(card) = self.partner_card(context, peers) else {
-            return Err(self.obstacle_without_report(context, partner));
+        let Some(card) = self.partner_card(core, peers) else {
+            return Err(self.obstacle_without_report(core, partner));
         };
-        check_card(self.own_card(context, peers), context.state.name_of(own))?;
-        check_card(card, context.state.name_of(partner))?;
+        check_card(self.own_card(core, peers), core.state.name_of(own))?;
+        check_card(card, core.state.name_of(partner))?;
 
-        if context.state.policy == Policy::FullySynchronous {
+        if core.state.policy == Policy::FullySynchronous {
             return Err(FailoverObstacle::FullySynchronous);
         }
         Ok(())
     }
 
     /// The first report of a card may still be on its way after it has connected.
-    fn obstacle_without_report(&self, context: &Context, partner: Incarnation) -> FailoverObstacle {
-        if context.now.monotonic.ms_since(self.reports.connected_at) < PAIR_AGAIN_MS {
-            FailoverObstacle::NotArmed(context.state.name_of(partner).into())
+    fn obstacle_without_report(&self, core: &Core, partner: Incarnation) -> FailoverObstacle {
+        if core.now.monotonic.ms_since(self.reports.connected_at) < PAIR_AGAIN_MS {
+            FailoverObstacle::NotArmed(core.state.name_of(partner).into())
         } else {
             FailoverObstacle::PartnerIsNoPair
         }

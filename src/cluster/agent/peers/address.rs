@@ -3,7 +3,7 @@
 mod expiry;
 
 use self::expiry::{AddressExpiry, UNGATED_MS};
-use crate::agent::context::{Context, Phase};
+use crate::agent::context::{Core, Phase};
 use crate::agent::effects::ToPeer;
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::pair::Pairing;
@@ -77,10 +77,10 @@ impl AddressState {
 
     /// Returns whether this member has no addresses that it could set, or has led without them for
     /// longer than any failover takes.
-    pub(super) fn are_missed(&self, context: &Context) -> bool {
+    pub(super) fn are_missed(&self, core: &Core) -> bool {
         let claim = self.claim(true);
-        let unheld_ms = context.now.monotonic.ms_since(self.held_at.max(context.head.since()));
-        let is_overdue = context.node.is_leader() && unheld_ms >= UNGATED_MS + ADDRESS_MISSED_MS;
+        let unheld_ms = core.now.monotonic.ms_since(self.held_at.max(core.head.since()));
+        let is_overdue = core.node.is_leader() && unheld_ms >= UNGATED_MS + ADDRESS_MISSED_MS;
 
         !claim.can_hold || claim.configured.is_empty() || is_overdue
     }
@@ -96,59 +96,59 @@ impl Peers {
     /// Answers a report of `quorate attend` with its permit. `None` means that its connection is lost.
     pub(in crate::agent) fn attend(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         pair: &mut Pairing,
         reply: ReplyTo,
         report: Option<AttendReport>,
     ) {
         let fence = pair.attend_fence(report.as_ref());
         let stays = report.as_ref().is_some_and(|it| it.trouble != Some(AttendTrouble::Absent));
-        context.view_is_stale |= self.address.report != report;
+        core.view_is_stale |= self.address.report != report;
         let is_held = report.as_ref().is_some_and(|report| report.held.is_some());
-        let held_since = self.address.held_since.unwrap_or(context.now.monotonic);
+        let held_since = self.address.held_since.unwrap_or(core.now.monotonic);
         self.address.held_since = is_held.then_some(held_since);
         if is_held {
-            self.address.held_at = context.now.monotonic;
+            self.address.held_at = core.now.monotonic;
         }
         self.address.report = report;
 
-        let permit_ms = address_permit_ms(context, self, pair);
+        let permit_ms = address_permit_ms(core, self, pair);
         let permit_ms = if stays { permit_ms } else { 0 };
-        let has_gate = self.has_gate(context);
+        let has_gate = self.has_gate(core);
         let address = &mut self.address;
         if let Some(term) = address.cleared.filter(|_| permit_ms > 0) {
-            address.expiry.permitted(term, context.now.monotonic.plus_ms(permit_ms), has_gate);
+            address.expiry.permitted(term, core.now.monotonic.plus_ms(permit_ms), has_gate);
         }
 
         if let Some(report) = &address.report {
             address.may_hold = permit_ms > 0 || report.held.is_some();
             if report.trouble.is_none_or(|it| it == AttendTrouble::CheckFails) {
-                (address.able_at, address.has_passed_on) = (context.now.monotonic, false);
+                (address.able_at, address.has_passed_on) = (core.now.monotonic, false);
             }
         }
-        self.vacate_address(context);
-        context.answer(reply, Answer::Permit(permit_ms, fence));
+        self.vacate_address(core);
+        core.answer(reply, Answer::Permit(permit_ms, fence));
     }
 
     /// Tells the others that the next leader need not wait, as soon as that is true (VA3).
-    pub(in crate::agent) fn vacate_address(&mut self, context: &mut Context) {
-        let led = context.node.is_leader().then(|| context.node.term());
+    pub(in crate::agent) fn vacate_address(&mut self, core: &mut Core) {
+        let led = core.node.is_leader().then(|| core.node.term());
         let address = &mut self.address;
-        let is_released = !address.may_hold || !context.rules.hold(Rule::VacatedAfterRelease);
+        let is_released = !address.may_hold || !core.rules.hold(Rule::VacatedAfterRelease);
         let Some(term) = address.cleared.take_if(|term| is_released && Some(*term) != led) else {
             return;
         };
         self.heard_vacated(term);
         let tell = |to: &_| ToPeer { to: *to, message: PeerMessage::Vacated { term } };
-        context.effects.sends.extend(self.connected.iter().map(tell));
+        core.effects.sends.extend(self.connected.iter().map(tell));
     }
 
     /// Notes whether the partner may have become the leader. Of two members, neither does so without
     /// the vote of the other, or without resetting it (VA7).
-    pub(in crate::agent) fn watch_rival(&mut self, context: &Context, pair: &Pairing) {
-        let may_have_rival = pair.partner_in_pair(context).is_none()
-            || !context.node.is_voter()
-            || context.node.supports_another();
+    pub(in crate::agent) fn watch_rival(&mut self, core: &Core, pair: &Pairing) {
+        let may_have_rival = pair.partner_in_pair(core).is_none()
+            || !core.node.is_voter()
+            || core.node.supports_another();
         self.address.is_unrivalled &= !may_have_rival;
     }
 
@@ -157,36 +157,35 @@ impl Peers {
     }
 
     /// Returns why this member could not serve at the virtual addresses.
-    pub(in crate::agent) fn attend_trouble(&self, context: &Context) -> Option<AttendTrouble> {
+    pub(in crate::agent) fn attend_trouble(&self, core: &Core) -> Option<AttendTrouble> {
         let report = self.address.report.as_ref();
         let trouble = report.map_or(Some(AttendTrouble::Absent), |report| report.trouble);
-        trouble.filter(|_| context.parameters.is_attended)
+        trouble.filter(|_| core.parameters.is_attended)
     }
 
     /// Returns whether this member has no virtual addresses, while another voter could hold them.
-    pub(in crate::agent) fn lacks_addresses(&self, context: &Context) -> bool {
+    pub(in crate::agent) fn lacks_addresses(&self, core: &Core) -> bool {
         let mut members = self.settings.facts().iter();
         members.any(|(member, facts)| facts.can_hold_addresses && self.connected.contains(member))
-            && self.address.configured(context.parameters.is_attended).as_deref() == Some("[]")
+            && self.address.configured(core.parameters.is_attended).as_deref() == Some("[]")
     }
 
     /// Returns the next voter in a circle, once, if this leader cannot hold the addresses. That voter
     /// is not fit either, but it may be able to hold them (VA5).
-    pub(in crate::agent) fn take_last_resort(&mut self, context: &Context) -> Option<Incarnation> {
+    pub(in crate::agent) fn take_last_resort(&mut self, core: &Core) -> Option<Incarnation> {
         let AddressState { able_at, has_passed_on, .. } = self.address;
-        let missed_ms = context.now.monotonic.ms_since(able_at.max(context.head.since()));
-        if self.attend_trouble(context).is_none() || has_passed_on || missed_ms < ADDRESS_MISSED_MS
-        {
+        let missed_ms = core.now.monotonic.ms_since(able_at.max(core.head.since()));
+        if self.attend_trouble(core).is_none() || has_passed_on || missed_ms < ADDRESS_MISSED_MS {
             return None;
         }
-        let (own, disks_full) = (context.parameters.incarnation, self.disks_full(context));
+        let (own, disks_full) = (core.parameters.incarnation, self.disks_full(core));
         let may_lead = |it: &Incarnation| {
             self.connected.contains(it)
-                && !context.is_witness(*it)
+                && !core.is_witness(*it)
                 && !self.has_diverged(*it)
                 && !disks_full.contains(it)
         };
-        let next = context
+        let next = core
             .node
             .conf_state()
             .voters
@@ -204,57 +203,55 @@ impl Peers {
 }
 
 /// Returns for how many milliseconds the addresses may be set from now on (VA1, VA2, VA7, VA9).
-pub(super) fn address_permit_ms(context: &mut Context, peers: &mut Peers, pair: &Pairing) -> u64 {
-    if is_barred(context, peers, pair) {
+pub(super) fn address_permit_ms(core: &mut Core, peers: &mut Peers, pair: &Pairing) -> u64 {
+    if is_barred(core, peers, pair) {
         return 0;
     }
 
     // The active card keeps the addresses while it fences, so that its sessions stay.
-    peers.watch_rival(context, pair);
+    peers.watch_rival(core, pair);
     let address = &peers.address;
-    if address.is_unrivalled && address.cleared.is_some() && pair.expects_failover(context) {
-        peers.address.cleared = context.leading_term().or(address.cleared);
+    if address.is_unrivalled && address.cleared.is_some() && pair.expects_failover(core) {
+        peers.address.cleared = core.leading_term().or(address.cleared);
         return ADDRESS_PERMIT_MS;
     }
 
-    let Some(term) = context.leading_term() else { return 0 };
+    let Some(term) = core.leading_term() else { return 0 };
     let is_vacated = peers.address.vacated.is_some_and(|vacated| {
-        vacated.0.saturating_add(1) >= term.0 || !context.rules.hold(Rule::EachTermVacates)
+        vacated.0.saturating_add(1) >= term.0 || !core.rules.hold(Rule::EachTermVacates)
     });
     let is_outlasted = peers.address.cleared == Some(term)
-        || context.now.monotonic.ms_since(context.head.since()) >= UNGATED_MS
-        || peers.have_addresses_expired(context, term);
-    if !is_vacated && !is_outlasted && context.rules.hold(Rule::AddressOutlasted) {
-        peers.query_expiry(context, term);
+        || core.now.monotonic.ms_since(core.head.since()) >= UNGATED_MS
+        || peers.have_addresses_expired(core, term);
+    if !is_vacated && !is_outlasted && core.rules.hold(Rule::AddressOutlasted) {
+        peers.query_expiry(core, term);
         return 0;
     }
     peers.address.cleared = Some(term);
     peers.address.is_unrivalled = true;
-    let proven = peers.proven(context).filter(|_| context.rules.hold(Rule::AddressIsProven));
-    let proven =
-        proven.or((!context.rules.hold(Rule::AddressIsProven)).then_some(context.now.monotonic));
-    let proven =
-        proven.filter(|at| peers.has_gate(context) || !peers.address.expiry.needs_gate(*at));
+    let proven = peers.proven(core).filter(|_| core.rules.hold(Rule::AddressIsProven));
+    let proven = proven.or((!core.rules.hold(Rule::AddressIsProven)).then_some(core.now.monotonic));
+    let proven = proven.filter(|at| peers.has_gate(core) || !peers.address.expiry.needs_gate(*at));
     proven.map_or(0, |at| {
-        at.min(context.now.monotonic).plus_ms(ADDRESS_PERMIT_MS).ms_since(context.now.monotonic)
+        at.min(core.now.monotonic).plus_ms(ADDRESS_PERMIT_MS).ms_since(core.now.monotonic)
     })
 }
 
 /// Returns whether this member gets no permit, even if it leads.
-pub(super) fn is_barred(context: &Context, peers: &mut Peers, pair: &Pairing) -> bool {
-    context.phase != Phase::Ready
-        || context.switchover.is_decided()
-        || leaves_addresses_to_other_side(context, peers, pair)
+pub(super) fn is_barred(core: &Core, peers: &mut Peers, pair: &Pairing) -> bool {
+    core.phase != Phase::Ready
+        || core.switchover.is_decided()
+        || leaves_addresses_to_other_side(core, peers, pair)
 }
 
 /// Returns whether the older card of a split pair (P8), or a second cluster (T11), keeps the addresses.
-fn leaves_addresses_to_other_side(context: &Context, peers: &mut Peers, pair: &Pairing) -> bool {
-    let now = context.now.monotonic;
+fn leaves_addresses_to_other_side(core: &Core, peers: &mut Peers, pair: &Pairing) -> bool {
+    let now = core.now.monotonic;
     let is_older = |partner: Incarnation| {
-        partner < context.parameters.incarnation && peers.reaches(context, partner)
+        partner < core.parameters.incarnation && peers.reaches(core, partner)
     };
-    let partner_keeps = pair.is_split() && pair.partner_in_pair(context).is_some_and(is_older);
-    if partner_keeps || context.facts.foreign.keep_addresses(now) {
+    let partner_keeps = pair.is_split() && pair.partner_in_pair(core).is_some_and(is_older);
+    if partner_keeps || core.facts.foreign.keep_addresses(now) {
         peers.address.yielded_at = Some(now);
     }
 

@@ -3,7 +3,7 @@
 
 use crate::agent::Agent;
 use crate::agent::asked::Ack;
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::peers::{Contact, Peers, lease_is_over_at};
 use crate::replication::state::{Member, State};
 use crate::rules::Rule;
@@ -16,10 +16,9 @@ impl Agent {
     /// Returns when the commits that wait for members must be checked again: when the lease of a
     /// member ends, or when the waiting time of a commit is over.
     pub(in crate::agent) fn ack_due(&self, now: Now) -> Option<Timestamp> {
-        self.around.leading_term()?;
+        self.ctx.leading_term()?;
         let last = self.leader.last_ack_due()?;
-        let due =
-            self.around.peers.contacts.values().map(|contact| lease_is_over_at(contact.leased));
+        let due = self.ctx.peers.contacts.values().map(|contact| lease_is_over_at(contact.leased));
         due.filter(|due| *due > now.monotonic).min().map_or(Some(last), |due| Some(due.min(last)))
     }
 }
@@ -29,11 +28,11 @@ impl Peers {
     /// does not concern this node.
     pub(in crate::agent) fn heard_applied(
         &mut self,
-        context: &Context,
+        core: &Core,
         from: Incarnation,
         index: LogIndex,
     ) -> bool {
-        if !context.node.is_leader() || context.state.member(from).is_none() {
+        if !core.node.is_leader() || core.state.member(from).is_none() {
             return false;
         }
         let contact = self.contacts.entry(from).or_default();
@@ -43,13 +42,13 @@ impl Peers {
 
     /// Returns whether no other node can answer reads: there is no other member, and none was
     /// removed a moment ago.
-    pub(in crate::agent) fn reads_alone(&self, context: &Context) -> bool {
-        self.alone && counted(context, self).next().is_none()
+    pub(in crate::agent) fn reads_alone(&self, core: &Core) -> bool {
+        self.alone && counted(core, self).next().is_none()
     }
 
     /// Returns the last entry that is applied on all members for which commits wait.
-    pub(in crate::agent) fn shown_by_all(&self, context: &Context) -> LogIndex {
-        let applied = counted(context, self).map(|(_, contact)| contact.applied);
+    pub(in crate::agent) fn shown_by_all(&self, core: &Core) -> LogIndex {
+        let applied = counted(core, self).map(|(_, contact)| contact.applied);
         applied.min().unwrap_or(LogIndex(u64::MAX))
     }
 
@@ -58,21 +57,21 @@ impl Peers {
     /// it answers only when it has applied the commit.
     pub(in crate::agent) fn awaited_for(
         &self,
-        context: &Context,
+        core: &Core,
         ack: Ack,
     ) -> impl Iterator<Item = Incarnation> {
-        let is_own_late = context.applied < ack.index && context.rules.hold(Rule::LeaderShowsToo);
-        let own = is_own_late.then_some(context.parameters.incarnation);
+        let is_own_late = core.applied < ack.index && core.rules.hold(Rule::LeaderShowsToo);
+        let own = is_own_late.then_some(core.parameters.incarnation);
 
-        let others = counted(context, self).map(|(member, _)| member);
-        let late = others.filter(move |member| self.shown_by(context, *member) < ack.index);
+        let others = counted(core, self).map(|(member, _)| member);
+        let late = others.filter(move |member| self.shown_by(core, *member) < ack.index);
         late.chain(own).filter(move |member| *member != ack.txid.incarnation)
     }
 
     /// Returns the last entry that each new read on a member shows, as far as the policy believes it.
-    pub(in crate::agent) fn shown_by(&self, context: &Context, member: Incarnation) -> LogIndex {
+    pub(in crate::agent) fn shown_by(&self, core: &Core, member: Incarnation) -> LogIndex {
         let Some(contact) = self.contacts.get(&member) else { return LogIndex(0) };
-        match context.state.policy {
+        match core.state.policy {
             Policy::Synchronous => contact.applied.max(contact.received),
             Policy::Majority | Policy::FullySynchronous => contact.applied,
         }
@@ -80,32 +79,32 @@ impl Peers {
 
     /// Prepares the contacts when this node begins to lead. Every member may still hold a lease
     /// from the earlier leader.
-    pub(in crate::agent) fn begin_contacts(&mut self, context: &Context) {
-        let own = context.parameters.incarnation;
-        let leased = if context.rules.hold(Rule::OldLeasesCount) {
-            context.now.monotonic
+    pub(in crate::agent) fn begin_contacts(&mut self, core: &Core) {
+        let own = core.parameters.incarnation;
+        let leased = if core.rules.hold(Rule::OldLeasesCount) {
+            core.now.monotonic
         } else {
             Timestamp::default()
         };
-        let others = context.state.members.iter().filter(|member| member.incarnation != own);
+        let others = core.state.members.iter().filter(|member| member.incarnation != own);
         for member in others {
             // Keep what the member has reported since the election.
             let contact = self.contacts.entry(member.incarnation).or_default();
-            contact.heard = contact.heard.max(context.head.since());
+            contact.heard = contact.heard.max(core.head.since());
             contact.leased = leased;
         }
         for (member, at) in &self.removed {
-            if context.now.monotonic < lease_is_over_at(*at) {
+            if core.now.monotonic < lease_is_over_at(*at) {
                 self.contacts.entry(*member).or_default().leased = leased;
             }
         }
-        self.keepalive_at = context.now.monotonic;
+        self.keepalive_at = core.now.monotonic;
     }
 
     /// Records that a member has started a boot. This counts like a keepalive.
-    pub(in crate::agent) fn begin_contact(&mut self, context: &Context, member: Incarnation) {
-        if context.node.is_leader() && member != context.parameters.incarnation {
-            self.contacts.entry(member).or_default().heard = context.now.monotonic;
+    pub(in crate::agent) fn begin_contact(&mut self, core: &Core, member: Incarnation) {
+        if core.node.is_leader() && member != core.parameters.incarnation {
+            self.contacts.entry(member).or_default().heard = core.now.monotonic;
         }
     }
 
@@ -113,25 +112,24 @@ impl Peers {
     /// member that applied it first (PROTOCOL F30).
     pub(in crate::agent) fn age_of_confirmed(
         &self,
-        context: &Context,
+        core: &Core,
         now: Now,
         generation: LogIndex,
     ) -> u64 {
         let reported = self.contacts.values().filter_map(|contact| contact.confirmed);
-        let own = context.confirmed_age(now);
-        let any = !context.rules.hold(Rule::AgeOfGeneration);
+        let own = core.confirmed_age(now);
+        let any = !core.rules.hold(Rule::AgeOfGeneration);
         let ages = reported.chain(own).filter(|(of, _)| *of == generation || any);
         ages.map(|(_, elapsed)| elapsed).max().unwrap_or(0)
     }
 
     /// Returns the members whose last keepalive is older than the session lease, with their boots
     /// (PROTOCOL F26).
-    pub(in crate::agent) fn lost_members(&self, context: &Context) -> Vec<(Incarnation, u64)> {
-        let lease_ms = context.parameters.session_lease_ms;
-        let lost = |heard: Timestamp| context.now.monotonic.ms_since(heard) >= lease_ms;
-        let own = context.parameters.incarnation;
-        context
-            .state
+    pub(in crate::agent) fn lost_members(&self, core: &Core) -> Vec<(Incarnation, u64)> {
+        let lease_ms = core.parameters.session_lease_ms;
+        let lost = |heard: Timestamp| core.now.monotonic.ms_since(heard) >= lease_ms;
+        let own = core.parameters.incarnation;
+        core.state
             .members
             .iter()
             .filter(|member| member.incarnation != own && member.up)
@@ -143,15 +141,12 @@ impl Peers {
 
 /// Returns the other members for which commits wait under the policy: those that may answer
 /// reads, or all.
-fn counted<'p>(
-    context: &Context,
-    peers: &'p Peers,
-) -> impl Iterator<Item = (Incarnation, &'p Contact)> {
-    let strict = context.state.policy == Policy::FullySynchronous;
+fn counted<'p>(core: &Core, peers: &'p Peers) -> impl Iterator<Item = (Incarnation, &'p Contact)> {
+    let strict = core.state.policy == Policy::FullySynchronous;
     let counts = move |(member, contact): &(&Incarnation, &Contact)| {
         // A removed member may still hold a lease.
-        strict && context.state.member(**member).is_some()
-            || context.now.monotonic < lease_is_over_at(contact.leased)
+        strict && core.state.member(**member).is_some()
+            || core.now.monotonic < lease_is_over_at(contact.leased)
     };
     peers.contacts.iter().filter(counts).map(|(member, contact)| (*member, contact))
 }

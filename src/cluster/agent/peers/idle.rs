@@ -1,6 +1,6 @@
 //! Lets an idle member sleep between two heartbeats (PROTOCOL M11).
 
-use crate::agent::context::{Context, Phase};
+use crate::agent::context::{Core, Phase};
 use crate::agent::pair::Pairing;
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::limits::{IDLE_HEARTBEAT_TICKS, IDLE_REPEAT_MS, TICKS_AT_ONCE};
@@ -10,43 +10,39 @@ use quorate_model::base::time::Timestamp;
 
 impl Peers {
     /// Returns whether nothing is under way that needs each tick.
-    pub(in crate::agent) fn may_sleep(
-        context: &Context,
-        pair: &Pairing,
-        own: MemberCondition,
-    ) -> bool {
-        let is_settled = context.phase == Phase::Ready
-            && context.is_open
-            && context.applied == context.node.last_index()
-            && context.state.confirmed.is_none()
-            && !context.is_diverged
-            && !context.switchover.is_under_way();
+    pub(in crate::agent) fn may_sleep(core: &Core, pair: &Pairing, own: MemberCondition) -> bool {
+        let is_settled = core.phase == Phase::Ready
+            && core.is_open
+            && core.applied == core.node.last_index()
+            && core.state.confirmed.is_none()
+            && !core.is_diverged
+            && !core.switchover.is_under_way();
         let is_fit = !own.writes_long && !own.is_slow;
 
-        let has_steady_leader = if context.node.is_leader() {
-            context.leading_term().is_some() && context.node.transferring_to().is_none()
+        let has_steady_leader = if core.node.is_leader() {
+            core.leading_term().is_some() && core.node.transferring_to().is_none()
         } else {
-            context.node.leader().is_some() && context.node.has_timeout_beyond(2 * TICKS_AT_ONCE)
+            core.node.leader().is_some() && core.node.has_timeout_beyond(2 * TICKS_AT_ONCE)
         };
-        is_settled && is_fit && has_steady_leader && pair.is_idle(context)
+        is_settled && is_fit && has_steady_leader && pair.is_idle(core)
     }
 
     /// Returns whether a message that only guards against a loss is due again.
-    pub(in crate::agent) fn may_repeat(&self, context: &Context, repeated_at: Timestamp) -> bool {
-        !self.is_idle || context.now.monotonic.ms_since(repeated_at) >= IDLE_REPEAT_MS
+    pub(in crate::agent) fn may_repeat(&self, core: &Core, repeated_at: Timestamp) -> bool {
+        !self.is_idle || core.now.monotonic.ms_since(repeated_at) >= IDLE_REPEAT_MS
     }
 
     /// Returns when Raft or the leases need the next look.
-    pub(in crate::agent) fn tick_due(&self, context: &Context) -> Option<Timestamp> {
+    pub(in crate::agent) fn tick_due(&self, core: &Core) -> Option<Timestamp> {
         if self.alone {
             return None;
         }
 
         let next_tick = self.ticked.plus_ms(TICK_MS);
-        Some(match (self.is_idle, context.node.is_leader()) {
+        Some(match (self.is_idle, core.node.is_leader()) {
             (false, _) => next_tick,
             (true, true) => {
-                self.ticked.plus_ms(context.node.ticks_to_heartbeat(IDLE_HEARTBEAT_TICKS) * TICK_MS)
+                self.ticked.plus_ms(core.node.ticks_to_heartbeat(IDLE_HEARTBEAT_TICKS) * TICK_MS)
             }
             // The heartbeat of the leader usually comes first.
             (true, false) => self.keepalive_at.max(next_tick),
@@ -54,45 +50,42 @@ impl Peers {
     }
 
     /// Passes the elapsed time to Raft, in ticks.
-    pub(in crate::agent) fn pass_time(&mut self, context: &mut Context, own: MemberCondition) {
+    pub(in crate::agent) fn pass_time(&mut self, core: &mut Core, own: MemberCondition) {
         if self.alone || own.writes_long {
-            self.ticked = context.now.monotonic;
-            return self.answer_waiting_keepalives(context);
+            self.ticked = core.now.monotonic;
+            return self.answer_waiting_keepalives(core);
         }
 
-        let passed = context.now.monotonic.ms_since(self.ticked) / TICK_MS;
+        let passed = core.now.monotonic.ms_since(self.ticked) / TICK_MS;
         let ticks = passed.min(TICKS_AT_ONCE);
-        self.ticked = if passed > ticks {
-            context.now.monotonic
-        } else {
-            self.ticked.plus_ms(ticks * TICK_MS)
-        };
+        self.ticked =
+            if passed > ticks { core.now.monotonic } else { self.ticked.plus_ms(ticks * TICK_MS) };
 
-        let has_heartbeat = ticks >= context.node.ticks_to_heartbeat(IDLE_HEARTBEAT_TICKS);
+        let has_heartbeat = ticks >= core.node.ticks_to_heartbeat(IDLE_HEARTBEAT_TICKS);
         for _ in 0..ticks {
-            context.node.tick();
+            core.node.tick();
         }
         if has_heartbeat {
-            self.answer_waiting_keepalives(context);
+            self.answer_waiting_keepalives(core);
         }
     }
 
     /// Prepares an idle follower for a message. The ticks that it has slept through count before it.
     pub(in crate::agent) fn wake_up(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         own: MemberCondition,
         from: Incarnation,
     ) {
-        if !self.is_idle || context.node.is_leader() {
+        if !self.is_idle || core.node.is_leader() {
             return;
         }
 
-        if context.node.has_timeout_beyond(TICKS_AT_ONCE) {
-            self.pass_time(context, own);
+        if core.node.has_timeout_beyond(TICKS_AT_ONCE) {
+            self.pass_time(core, own);
         }
-        if context.node.leader() == Some(from) {
-            self.join_heartbeat(context);
+        if core.node.leader() == Some(from) {
+            self.join_heartbeat(core);
         }
     }
 }

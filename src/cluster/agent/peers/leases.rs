@@ -5,7 +5,7 @@
 //! after Q. So no other leader was elected before Q. After its election, each leader waits for
 //! `LEASE_MS` before it assumes that a member without contact answers no reads.
 
-use crate::agent::context::{Context, Phase};
+use crate::agent::context::{Core, Phase};
 use crate::agent::effects::{Lease, ToPeer};
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::limits::{KEEPALIVE_MS, LEASE_MS};
@@ -23,68 +23,67 @@ const LEASE_BEYOND_HEARTBEAT_MS: u64 = KEEPALIVE_MS * 3 / 2;
 
 impl Peers {
     /// Asks the leader for a read lease, and reports the state of this member to it.
-    pub(super) fn keep_alive(&mut self, context: &mut Context, own: MemberCondition) {
-        let speaks = context.phase == Phase::Ready || context.node.lacks_room();
-        if self.alone || !speaks || context.is_diverged || context.now.monotonic < self.keepalive_at
-        {
+    pub(super) fn keep_alive(&mut self, core: &mut Core, own: MemberCondition) {
+        let speaks = core.phase == Phase::Ready || core.node.lacks_room();
+        if self.alone || !speaks || core.is_diverged || core.now.monotonic < self.keepalive_at {
             return;
         }
 
         // An idle member waits a little longer, so that the heartbeat of the leader wakes it first.
         let pause_ms = if self.is_idle { KEEPALIVE_MS + TICK_MS } else { KEEPALIVE_MS };
-        self.keepalive_at = context.now.monotonic.plus_ms(pause_ms);
-        self.keepalive_sent = context.now.monotonic;
-        if context.node.is_leader() {
+        self.keepalive_at = core.now.monotonic.plus_ms(pause_ms);
+        self.keepalive_sent = core.now.monotonic;
+        if core.node.is_leader() {
             return;
         }
 
-        let Some(to) = context.node.leader() else { return };
+        let Some(to) = core.node.leader() else { return };
         // During a long write, this member cannot catch up. So it could not use a lease, but the
         // others would wait for it.
         let cannot_read =
-            own.writes_long && self.catch_up.is_some_and(|index| context.applied < index);
-        let term = context.node.term();
+            own.writes_long && self.catch_up.is_some_and(|index| core.applied < index);
+        let term = core.node.term();
         let keepalive = Keepalive {
-            sent: context.now.monotonic,
-            applied: context.applied,
-            confirmed: context.confirmed_age(context.now),
+            sent: core.now.monotonic,
+            applied: core.applied,
+            confirmed: core.confirmed_age(core.now),
             overloaded: own.is_overloaded || own.writes_long,
-            room: Room { is_short: context.node.lacks_room() || cannot_read, ..context.room },
+            room: Room { is_short: core.node.lacks_room() || cannot_read, ..core.room },
             heard: self.heard.filter(|(of, _)| *of == term),
         };
-        context.effects.sends.push(ToPeer { to, message: PeerMessage::Keepalive(keepalive) });
+        core.effects.sends.push(ToPeer { to, message: PeerMessage::Keepalive(keepalive) });
     }
 
     /// Sends the keepalive of an idle member now, because a message of its leader has woken it.
-    pub(super) fn join_heartbeat(&mut self, context: &Context) {
-        if context.now.monotonic.ms_since(self.keepalive_sent) >= IDLE_HEARTBEAT_MIN_MS {
-            self.keepalive_at = context.now.monotonic;
+    pub(super) fn join_heartbeat(&mut self, core: &Core) {
+        if core.now.monotonic.ms_since(self.keepalive_sent) >= IDLE_HEARTBEAT_MIN_MS {
+            self.keepalive_at = core.now.monotonic;
         }
     }
 
     /// Records the state that a member reports. Returns whether this node may give it a lease.
     pub(in crate::agent) fn note_keepalive(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         from: Incarnation,
         keepalive: &Keepalive,
     ) -> bool {
-        if !context.node.is_leader() || context.state.member(from).is_none() {
+        if !core.node.is_leader() || core.state.member(from).is_none() {
             return false;
         }
 
         // A new leader needs to know of full disks even if it cannot commit its first entry.
         let contact = self.contacts.entry(from).or_default();
-        (contact.heard, contact.room) = (context.now.monotonic, keepalive.room);
-        let term = context.node.term();
-        if context.leading_term().is_none() {
-            let disks_full: Vec<Incarnation> = self.disks_full(context).into_iter().collect();
+        (contact.heard, contact.room) = (core.now.monotonic, keepalive.room);
+        let term = core.node.term();
+        if core.leading_term().is_none() {
+            let disks_full: Vec<Incarnation> = self.disks_full(core).into_iter().collect();
             if !disks_full.is_empty() {
                 let (sent, commit, at) =
-                    (keepalive.sent, context.node.committed(), context.now.monotonic);
+                    (keepalive.sent, core.node.committed(), core.now.monotonic);
                 let answer = KeepaliveOk { sent, term, commit, valid_for_ms: 0, at, disks_full };
                 let message = PeerMessage::KeepaliveOk(answer);
-                context.effects.sends.push(ToPeer { to: from, message });
+                core.effects.sends.push(ToPeer { to: from, message });
             }
             return false;
         }
@@ -104,30 +103,30 @@ impl Peers {
     /// Gives a member a read lease. One that is behind gets none, so that commits need not wait for it.
     pub(in crate::agent) fn answer_keepalive(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         from: Incarnation,
         keepalive: &Keepalive,
         is_behind: bool,
     ) {
-        let now = context.now.monotonic;
+        let now = core.now.monotonic;
         let gets_lease = !keepalive.room.is_short && !is_behind;
         let Some(contact) = self.contacts.get_mut(&from) else { return };
 
         // Even after an immediate answer, the next heartbeat has one: its time proves the next lease.
-        let joins_heartbeat = self.is_idle && gets_lease && keepalive.applied >= context.applied;
+        let joins_heartbeat = self.is_idle && gets_lease && keepalive.applied >= core.applied;
         contact.waiting = joins_heartbeat.then_some((keepalive.sent, now));
         if !joins_heartbeat || contact.lease_end.ms_since(now) < LEASE_BEYOND_HEARTBEAT_MS {
-            self.send_lease(context, from, (keepalive.sent, now), gets_lease);
+            self.send_lease(core, from, (keepalive.sent, now), gets_lease);
         }
     }
 
     /// Answers the keepalives that have waited for this heartbeat.
-    pub(super) fn answer_waiting_keepalives(&mut self, context: &mut Context) {
+    pub(super) fn answer_waiting_keepalives(&mut self, core: &mut Core) {
         let contacts = self.contacts.iter_mut();
         let waiting = contacts.filter_map(|(member, one)| Some((*member, one.waiting.take()?)));
         for (member, times) in Vec::from_iter(waiting) {
-            if context.leading_term().is_some() && context.state.member(member).is_some() {
-                self.send_lease(context, member, times, true);
+            if core.leading_term().is_some() && core.state.member(member).is_some() {
+                self.send_lease(core, member, times, true);
             }
         }
     }
@@ -135,18 +134,15 @@ impl Peers {
     /// The member counts the lease from `sent`, which was before the keepalive has arrived.
     fn send_lease(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         from: Incarnation,
         (sent, arrived): (Timestamp, Timestamp),
         gets_lease: bool,
     ) {
-        let proven = self.proven(context).filter(|_| gets_lease);
+        let proven = self.proven(core).filter(|_| gets_lease);
         let until = proven.map_or(Timestamp::default(), |proven| proven.plus_ms(LEASE_MS));
-        let valid_for_ms = if context.rules.hold(Rule::LeaseIsProven) {
-            until.ms_since(arrived)
-        } else {
-            LEASE_MS
-        };
+        let valid_for_ms =
+            if core.rules.hold(Rule::LeaseIsProven) { until.ms_since(arrived) } else { LEASE_MS };
         if valid_for_ms > 0
             && let Some(contact) = self.contacts.get_mut(&from)
         {
@@ -157,29 +153,29 @@ impl Peers {
 
         let answer = KeepaliveOk {
             sent,
-            term: context.node.term(),
-            commit: context.node.committed(),
+            term: core.node.term(),
+            commit: core.node.committed(),
             valid_for_ms,
-            at: context.now.monotonic,
-            disks_full: self.disks_full(context).into_iter().collect(),
+            at: core.now.monotonic,
+            disks_full: self.disks_full(core).into_iter().collect(),
         };
-        let message = self.with_gate_promise(context, answer);
-        context.effects.sends.push(ToPeer { to: from, message });
+        let message = self.with_gate_promise(core, answer);
+        core.effects.sends.push(ToPeer { to: from, message });
     }
 
     /// Handles the answer of the leader to a keepalive.
-    pub(in crate::agent) fn heard_keepalive_ok(&mut self, context: &mut Context, ok: &KeepaliveOk) {
+    pub(in crate::agent) fn heard_keepalive_ok(&mut self, core: &mut Core, ok: &KeepaliveOk) {
         // The clock of an earlier boot may have been far ahead of this one.
-        let is_for_earlier_boot = ok.sent > context.now.monotonic;
-        if ok.term != context.node.term() || context.node.is_leader() || is_for_earlier_boot {
+        let is_for_earlier_boot = ok.sent > core.now.monotonic;
+        if ok.term != core.node.term() || core.node.is_leader() || is_for_earlier_boot {
             return;
         }
 
         self.disks_full.clone_from(&ok.disks_full);
         self.heard = self.heard.filter(|(of, _)| *of == ok.term).max(Some((ok.term, ok.at)));
-        if context.node.lacks_room() {
-            if ok.commit > context.node.last_index() {
-                context.view_is_stale |= self.missed.replace(ok.commit).is_none();
+        if core.node.lacks_room() {
+            if ok.commit > core.node.last_index() {
+                core.view_is_stale |= self.missed.replace(ok.commit).is_none();
             }
             return;
         }
@@ -187,16 +183,16 @@ impl Peers {
         if ok.valid_for_ms == 0 {
             // The leader may not have answers from a majority yet. The next keepalive of a voter
             // helps, so send it early. Those of learners would only burden a leader that is late.
-            if !context.state.role_of(context.parameters.incarnation).stays_learner {
-                self.keepalive_at = self.keepalive_at.min(context.now.monotonic.plus_ms(TICK_MS));
+            if !core.state.role_of(core.parameters.incarnation).stays_learner {
+                self.keepalive_at = self.keepalive_at.min(core.now.monotonic.plus_ms(TICK_MS));
             }
             return;
         }
 
         // After the end of the last lease, changes may have been committed without waiting for this
         // member.
-        let is_new = self.leased_in != ok.term || context.now.monotonic >= self.lease_end;
-        if is_new && context.rules.hold(Rule::CatchUpFirst) {
+        let is_new = self.leased_in != ok.term || core.now.monotonic >= self.lease_end;
+        if is_new && core.rules.hold(Rule::CatchUpFirst) {
             self.catch_up = Some(ok.commit);
         }
 
@@ -208,9 +204,9 @@ impl Peers {
 
     /// Returns Q, the latest time for which it is certain that no other leader was elected before
     /// it. Returns `None` until a majority has answered in this term.
-    pub(super) fn proven(&self, context: &Context) -> Option<Timestamp> {
-        let conf = context.node.conf_state();
-        let own = context.parameters.incarnation;
+    pub(super) fn proven(&self, core: &Core) -> Option<Timestamp> {
+        let conf = core.node.conf_state();
+        let own = core.parameters.incarnation;
         let of = |voters: &[Incarnation]| {
             let mut answered: Vec<Option<Timestamp>> = voters
                 .iter()
@@ -229,8 +225,8 @@ impl Peers {
     }
 
     /// Returns the time until which readers may use the view of this node.
-    pub(super) fn lease(&self, context: &Context, own: MemberCondition) -> Lease {
-        if context.phase != Phase::Ready || !own.may_answer_reads {
+    pub(super) fn lease(&self, core: &Core, own: MemberCondition) -> Lease {
+        if core.phase != Phase::Ready || !own.may_answer_reads {
             return Lease::Until(Timestamp::default());
         }
 
@@ -238,18 +234,18 @@ impl Peers {
             return Lease::Unlimited;
         }
 
-        if context.leading_term().is_some() {
-            let proven = self.proven(context).map(|proven| proven.min(context.now.monotonic));
+        if core.leading_term().is_some() {
+            let proven = self.proven(core).map(|proven| proven.min(core.now.monotonic));
             let end = proven.map_or(Timestamp::default(), |proven| proven.plus_ms(LEASE_MS));
             return Lease::Until(end.max(self.lease_end));
         }
 
-        if let Some(behind) = self.lease_behind_receipt(context) {
+        if let Some(behind) = self.lease_behind_receipt(core) {
             return behind;
         }
 
         match self.catch_up {
-            Some(index) if context.applied < index => Lease::Until(Timestamp::default()),
+            Some(index) if core.applied < index => Lease::Until(Timestamp::default()),
             Some(_) | None => Lease::Until(self.lease_end),
         }
     }

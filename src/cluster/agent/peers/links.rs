@@ -2,7 +2,7 @@
 //! refuse all requests for as long as the link is broken, and a new node would never get its data. So
 //! the members tell each other whom they reach, and the best connected voter leads.
 
-use crate::agent::context::{Context, Phase};
+use crate::agent::context::{Core, Phase};
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::settings::{ABSENT_CAPACITY, CAPACITY, STATE_CAPACITY};
 use crate::agent::peers::{MemberCondition, Peers};
@@ -152,110 +152,104 @@ impl Peers {
     /// Then returns the members that nobody reaches.
     pub(in crate::agent) fn poll_links(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         condition: MemberCondition,
     ) -> Option<Vec<Incarnation>> {
         let connections = self.connected.len();
-        let is_due = self.links.is_due(context.now.monotonic, self.is_idle, connections);
-        if context.state.members.is_empty() || !is_due {
+        let is_due = self.links.is_due(core.now.monotonic, self.is_idle, connections);
+        if core.state.members.is_empty() || !is_due {
             return None;
         }
 
-        self.links.report_at = context.now.monotonic.plus_ms(LINKS_REPORT_MS);
+        self.links.report_at = core.now.monotonic.plus_ms(LINKS_REPORT_MS);
         self.links.connections = connections;
         self.links.has_news = false;
 
-        let own = context.parameters.incarnation;
-        let members: BTreeSet<_> = context.state.members.iter().map(|it| it.incarnation).collect();
+        let own = core.parameters.incarnation;
+        let members: BTreeSet<_> = core.state.members.iter().map(|it| it.incarnation).collect();
         let reached: BTreeSet<_> =
-            members.iter().copied().filter(|it| self.reaches(context, *it)).collect();
+            members.iter().copied().filter(|it| self.reaches(core, *it)).collect();
         for to in reached.iter().copied().filter(|to| *to != own) {
             if !self.links.resting.contains(&to) {
-                context
-                    .effects
+                core.effects
                     .sends
                     .push(ToPeer { to, message: PeerMessage::Reaches(reached.clone()) });
             }
             // For a takeover, the members must know who has the longest log.
-            if context.leaderless_ms() >= LOG_REPORT_AFTER_MS {
-                Self::say_hello(context, to);
+            if core.leaderless_ms() >= LOG_REPORT_AFTER_MS {
+                Self::say_hello(core, to);
             }
         }
-        self.links.heard(context.now, own, reached);
-        context.view_is_stale |= self.links.update(context.now.monotonic, &members);
-        if let Some(resting) = self.links.rest(own, &context.state) {
-            context.effects.resting = Some(resting);
+        self.links.heard(core.now, own, reached);
+        core.view_is_stale |= self.links.update(core.now.monotonic, &members);
+        if let Some(resting) = self.links.rest(own, &core.state) {
+            core.effects.resting = Some(resting);
         }
         let silent =
             members.iter().copied().filter(|it| self.links.reacher_of(*it).is_none()).collect();
-        if !context.parameters.common.is_empty() {
-            let repeats = self.may_repeat(context, self.links.settings_repeated_at);
-            if repeats && context.rules.hold(Rule::SettingsAgain) {
-                self.links.settings_repeated_at = context.now.monotonic;
+        if !core.parameters.common.is_empty() {
+            let repeats = self.may_repeat(core, self.links.settings_repeated_at);
+            if repeats && core.rules.hold(Rule::SettingsAgain) {
+                self.links.settings_repeated_at = core.now.monotonic;
                 self.settings.repeat();
             }
-            let mut common = self.own_statements(context, condition);
-            self.settings.note_facts(context, own, &common);
-            common.extend(self.capacities(context, &members));
-            context.view_is_stale |= self.settings.update(
+            let mut common = self.own_statements(core, condition);
+            self.settings.note_facts(core, own, &common);
+            common.extend(self.capacities(core, &members));
+            core.view_is_stale |= self.settings.update(
                 common,
-                context.state.level,
+                core.state.level,
                 &self.connected,
-                &mut context.effects.sends,
+                &mut core.effects.sends,
             );
         }
-        let preference = context.parameters.preference;
+        let preference = core.parameters.preference;
         let wants_to_lead = preference > 0 && !condition.is_overloaded;
-        if let Some(to) = context.node.leader().filter(|it| wants_to_lead && *it != own) {
-            context.effects.sends.push(ToPeer { to, message: PeerMessage::Prefers(preference) });
+        if let Some(to) = core.node.leader().filter(|it| wants_to_lead && *it != own) {
+            core.effects.sends.push(ToPeer { to, message: PeerMessage::Prefers(preference) });
         }
-        if context.rules.hold(Rule::BestConnectedLeads) {
-            hand_over_if_outdone(context, self);
+        if core.rules.hold(Rule::BestConnectedLeads) {
+            hand_over_if_outdone(core, self);
         }
         Some(silent)
     }
 
     /// Returns the settings of this member, with the facts that change while it runs.
-    fn own_statements(&self, context: &Context, condition: MemberCondition) -> CommonSettings {
-        let parameters = &context.parameters;
+    fn own_statements(&self, core: &Core, condition: MemberCondition) -> CommonSettings {
+        let parameters = &core.parameters;
         let mut all = parameters.common.clone();
 
         let may_lead =
-            parameters.leads && !context.state.role_of(parameters.incarnation).stays_learner;
+            parameters.leads && !core.state.role_of(parameters.incarnation).stays_learner;
         let addresses = self.address.configured(parameters.is_attended).filter(|_| may_lead);
         all.extend(addresses.map(|list| (ADDRESSES.to_owned(), list)));
 
         let known = facts_in(&all);
-        let is_ready =
-            context.phase == Phase::Ready && !context.is_diverged && !Self::falls_behind(context);
-        let is_fit = is_ready && context.node.is_voter() && !condition.is_overloaded;
+        let is_ready = core.phase == Phase::Ready && !core.is_diverged && !Self::falls_behind(core);
+        let is_fit = is_ready && core.node.is_voter() && !condition.is_overloaded;
         all.extend(statements_of(MemberFacts {
             is_caught_up: is_ready && known.site.is_some(),
             given_addresses: self.address.given(),
             can_hold_addresses: is_fit && known.addresses.is_some(),
-            misses_addresses: self.address.are_missed(context),
+            misses_addresses: self.address.are_missed(core),
             ..known
         }));
         all
     }
 
     /// Returns the statements about memory that go with the settings (PROTOCOL M10).
-    fn capacities(
-        &self,
-        context: &Context,
-        members: &BTreeSet<Incarnation>,
-    ) -> Vec<(String, String)> {
-        let memory = context.parameters.memory;
+    fn capacities(&self, core: &Core, members: &BTreeSet<Incarnation>) -> Vec<(String, String)> {
+        let memory = core.parameters.memory;
         let has_budget = memory != MemoryShares::default();
         if !has_budget {
             return Vec::new();
         }
 
-        let absent = members.iter().copied().filter(|member| !self.reaches(context, *member));
+        let absent = members.iter().copied().filter(|member| !self.reaches(core, *member));
         let least = self.settings.least_capacity(absent);
 
         let mut statements = vec![
-            (CAPACITY.to_owned(), context.memory_for_running().to_string()),
+            (CAPACITY.to_owned(), core.memory_for_running().to_string()),
             (STATE_CAPACITY.to_owned(), memory.replicated_state().to_string()),
         ];
         statements.extend(least.map(|least| (ABSENT_CAPACITY.to_owned(), least)));
@@ -263,13 +257,13 @@ impl Peers {
     }
 }
 
-fn hand_over_if_outdone(context: &mut Context, peers: &mut Peers) {
-    let since = peers.links.outdone_since.take().unwrap_or(context.now.monotonic);
-    let Some(to) = better_connected_voter(context, peers) else { return };
-    if context.now.monotonic.ms_since(since) < BROKEN_LINK_MS {
+fn hand_over_if_outdone(core: &mut Core, peers: &mut Peers) {
+    let since = peers.links.outdone_since.take().unwrap_or(core.now.monotonic);
+    let Some(to) = better_connected_voter(core, peers) else { return };
+    if core.now.monotonic.ms_since(since) < BROKEN_LINK_MS {
         peers.links.outdone_since = Some(since);
-    } else if context.node.transferring_to().is_none() && context.node.transfer_leader(to).is_ok() {
-        if peers.preferences.of(context.now.monotonic, to) > context.parameters.preference {
+    } else if core.node.transferring_to().is_none() && core.node.transfer_leader(to).is_ok() {
+        if peers.preferences.of(core.now.monotonic, to) > core.parameters.preference {
             return logging::info!(
                 to = to.0,
                 "another voter is preferred: leadership is handed over"
@@ -285,32 +279,32 @@ fn hand_over_if_outdone(context: &mut Context, peers: &mut Peers) {
 
 /// Returns the best connected voter that is fit to lead, if it is better connected than this
 /// leader, or equally well and preferred. Each transfer is an improvement, so leadership never moves in a circle.
-fn better_connected_voter(context: &Context, peers: &Peers) -> Option<Incarnation> {
-    context.leading_term()?;
-    let voters = context.node.conf_state().voters;
+fn better_connected_voter(core: &Core, peers: &Peers) -> Option<Incarnation> {
+    core.leading_term()?;
+    let voters = core.node.conf_state().voters;
     // Links to voters count first, because the majority depends on them.
     let links = |member: &Incarnation| {
         let KnownLinks { reports, broken, .. } = &peers.links;
         let reached = reports.get(member)?.reached.iter();
         let steady = reached.filter(|other| !broken.contains(&link(*member, **other)));
-        let preference = match *member == context.parameters.incarnation {
-            true => context.parameters.preference,
-            false => peers.preferences.of(context.now.monotonic, *member),
+        let preference = match *member == core.parameters.incarnation {
+            true => core.parameters.preference,
+            false => peers.preferences.of(core.now.monotonic, *member),
         };
         let to_voters = steady.clone().filter(|other| voters.contains(other)).count();
         Some((
             to_voters,
             steady.count(),
-            context.rules.hold(Rule::PreferredLeads).then_some(preference),
+            core.rules.hold(Rule::PreferredLeads).then_some(preference),
         ))
     };
-    let lately = Timestamp(context.now.monotonic.0.saturating_sub(LINKS_REPORT_COUNTS_MS));
+    let lately = Timestamp(core.now.monotonic.0.saturating_sub(LINKS_REPORT_COUNTS_MS));
     let is_fit = |voter: &Incarnation| {
         peers.is_fit_to_lead(*voter, lately)
-            && peers.can_store(context, *voter)
+            && peers.can_store(core, *voter)
             && !peers.has_diverged(*voter)
-            && peers.serves_as_well(context, *voter)
+            && peers.serves_as_well(core, *voter)
     };
     let best = voters.iter().copied().filter(is_fit).max_by_key(links)?;
-    (links(&best) > links(&context.parameters.incarnation)).then_some(best)
+    (links(&best) > links(&core.parameters.incarnation)).then_some(best)
 }

@@ -4,7 +4,7 @@
 //! answer no read before it has applied them. The leader then need not wait for `Applied`. A member
 //! with clients gives no receipts, because their reads would have to wait for each commit.
 
-use crate::agent::context::{Context, Phase};
+use crate::agent::context::{Core, Phase};
 use crate::agent::effects::{Lease, ToPeer};
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::limits::{COMMIT_DEFERRED_MS, READER_STAYS_MS};
@@ -43,17 +43,16 @@ impl Receipts {
 
 impl Peers {
     /// Notes a read through RESTCONF, gNMI or the socket for applications. These open no session.
-    pub(in crate::agent) fn note_sessionless_read(&mut self, context: &Context) {
-        self.receipts.read_until = context.now.monotonic.plus_ms(READER_STAYS_MS);
+    pub(in crate::agent) fn note_sessionless_read(&mut self, core: &Core) {
+        self.receipts.read_until = core.now.monotonic.plus_ms(READER_STAYS_MS);
     }
 
     /// Sends a receipt for the new entries that have a preview, if this member may. The lease must be
     /// published first.
-    pub(super) fn give_receipt(&mut self, context: &mut Context, own: MemberCondition) {
-        let Some(Position { index, term }) = context.previews.last() else { return };
-        let is_new = index > self.said_applied && term == context.node.term();
-        let Some(to) =
-            context.node.leader().filter(|_| is_new && self.gives_receipts(context, own))
+    pub(super) fn give_receipt(&mut self, core: &mut Core, own: MemberCondition) {
+        let Some(Position { index, term }) = core.previews.last() else { return };
+        let is_new = index > self.said_applied && term == core.node.term();
+        let Some(to) = core.node.leader().filter(|_| is_new && self.gives_receipts(core, own))
         else {
             return;
         };
@@ -61,41 +60,41 @@ impl Peers {
         let last = LogPosition { index, term };
         self.receipts.given = Some(last);
         self.said_applied = index;
-        context.effects.sends.push(ToPeer { to, message: PeerMessage::Received(last) });
+        core.effects.sends.push(ToPeer { to, message: PeerMessage::Received(last) });
     }
 
     /// Returns whether this member gives receipts now.
-    pub(in crate::agent) fn gives_receipts(&self, context: &Context, own: MemberCondition) -> bool {
-        let has_no_clients = context.origin.users.is_empty()
-            && context.origin.oldest_pending.is_none()
-            && context.now.monotonic >= self.receipts.read_until;
-        let is_wanted = context.state.policy == Policy::Synchronous;
-        let has_lease = context.phase == Phase::Ready
+    pub(in crate::agent) fn gives_receipts(&self, core: &Core, own: MemberCondition) -> bool {
+        let has_no_clients = core.origin.users.is_empty()
+            && core.origin.oldest_pending.is_none()
+            && core.now.monotonic >= self.receipts.read_until;
+        let is_wanted = core.state.policy == Policy::Synchronous;
+        let has_lease = core.phase == Phase::Ready
             && own.may_answer_reads
-            && context.now.monotonic < self.lease_end;
-        let applies_soon = !own.writes_long && !own.is_slow && !context.switchover.is_under_way();
-        !context.node.is_leader() && has_no_clients && is_wanted && has_lease && applies_soon
+            && core.now.monotonic < self.lease_end;
+        let applies_soon = !own.writes_long && !own.is_slow && !core.switchover.is_under_way();
+        !core.node.is_leader() && has_no_clients && is_wanted && has_lease && applies_soon
     }
 
     /// Returns what readers get in place of the lease, while a receipt covers entries that are not
     /// applied here.
-    pub(super) fn lease_behind_receipt(&self, context: &Context) -> Option<Lease> {
+    pub(super) fn lease_behind_receipt(&self, core: &Core) -> Option<Lease> {
         let received = self.receipts.given?.index;
-        let is_behind = context.applied < received
-            && context.now.monotonic < self.lease_end
-            && context.rules.hold(Rule::ReceiptHoldsReads);
-        is_behind.then_some(Lease::Behind { applied: context.applied, received })
+        let is_behind = core.applied < received
+            && core.now.monotonic < self.lease_end
+            && core.rules.hold(Rule::ReceiptHoldsReads);
+        is_behind.then_some(Lease::Behind { applied: core.applied, received })
     }
 
     /// Records the receipt of a member. Returns false if it does not concern this node.
     pub(in crate::agent) fn heard_receipt(
         &mut self,
-        context: &Context,
+        core: &Core,
         from: Incarnation,
         last: LogPosition,
     ) -> bool {
-        let is_for_this_leader = context.node.is_leader() && last.term == context.node.term();
-        if !is_for_this_leader || context.state.member(from).is_none() {
+        let is_for_this_leader = core.node.is_leader() && last.term == core.node.term();
+        if !is_for_this_leader || core.state.member(from).is_none() {
             return false;
         }
 
@@ -111,27 +110,21 @@ impl Peers {
 
     /// Keeps a message with a new commit index for a moment. The next entries often make it needless,
     /// and then it wakes nobody.
-    pub(super) fn defer_commit(
-        &mut self,
-        context: &Context,
-        to: Incarnation,
-        message: PeerMessage,
-    ) {
+    pub(super) fn defer_commit(&mut self, core: &Core, to: Incarnation, message: PeerMessage) {
         let deferred = &mut self.receipts.deferred;
         let earlier = deferred.get(&to).map(|(due, _)| *due);
-        let due = earlier.unwrap_or(context.now.monotonic.plus_ms(COMMIT_DEFERRED_MS));
+        let due = earlier.unwrap_or(core.now.monotonic.plus_ms(COMMIT_DEFERRED_MS));
         deferred.insert(to, (due, message));
     }
 
     /// Sends the deferred messages that are due, or that another message would overtake. A question to
     /// participants, for example, can depend on the commit.
-    pub(super) fn send_deferred_commits(&mut self, context: &mut Context) {
+    pub(super) fn send_deferred_commits(&mut self, core: &mut Core) {
         self.receipts.deferred.retain(|to, (due, message)| {
             let overtakes = |other: &ToPeer| other.to == *to && other.message.lane() == Lane::Bulk;
-            let is_due =
-                *due <= context.now.monotonic || context.effects.sends.iter().any(overtakes);
+            let is_due = *due <= core.now.monotonic || core.effects.sends.iter().any(overtakes);
             if is_due {
-                context.effects.early.push(ToPeer { to: *to, message: message.clone() });
+                core.effects.early.push(ToPeer { to: *to, message: message.clone() });
             }
             !is_due
         });
@@ -139,9 +132,9 @@ impl Peers {
 
     /// Makes all deferred messages due.
     #[cfg(test)]
-    pub(in crate::agent) fn hurry_deferred_commits(&mut self, context: &mut Context) {
+    pub(in crate::agent) fn hurry_deferred_commits(&mut self, core: &mut Core) {
         self.receipts.deferred.values_mut().for_each(|(due, _)| *due = Timestamp(0));
-        self.send_deferred_commits(context);
+        self.send_deferred_commits(core);
     }
 
     /// Returns when the next deferred message is due.

@@ -1,6 +1,6 @@
 //! Nodes that do not work with this one: removed members, strangers, and members with another log.
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::effects::ToPeer;
 use crate::agent::notice::Notice;
 use crate::agent::peers::Peers;
@@ -11,26 +11,24 @@ use quorate_model::base::ids::Incarnation;
 impl Peers {
     /// Returns whether `member` was removed, as far as this node knows. A node that has no state,
     /// or that was disconnected, does not know all removals.
-    pub(in crate::agent) fn is_removed_member(context: &Context, member: Incarnation) -> bool {
-        let State { members, next_incarnation, .. } = &context.state;
-        !members.is_empty()
-            && member.0 < *next_incarnation
-            && context.state.member(member).is_none()
+    pub(in crate::agent) fn is_removed_member(core: &Core, member: Incarnation) -> bool {
+        let State { members, next_incarnation, .. } = &core.state;
+        !members.is_empty() && member.0 < *next_incarnation && core.state.member(member).is_none()
     }
 
     /// Records that the member runs, but does not work with this node. `why` is the reason, in one
     /// line.
-    pub(in crate::agent) fn peer_refused(context: &mut Context, peer: Incarnation, why: String) {
-        if context.state.member(peer).is_some() {
-            let why = with_names(context, why);
-            context.facts.refused.insert(peer, (why, context.now.monotonic));
-            context.view_is_stale = true;
+    pub(in crate::agent) fn peer_refused(core: &mut Core, peer: Incarnation, why: String) {
+        if core.state.member(peer).is_some() {
+            let why = with_names(core, why);
+            core.facts.refused.insert(peer, (why, core.now.monotonic));
+            core.view_is_stale = true;
         }
     }
 
     /// Records that a node with a certificate of this cluster was refused, because this node does
     /// not know its key.
-    pub(in crate::agent) fn stranger_came(&mut self, context: &mut Context, stranger: Incarnation) {
+    pub(in crate::agent) fn stranger_came(&mut self, core: &mut Core, stranger: Incarnation) {
         if self.alone && !self.are_all_strangers() {
             logging::warn!(
                 %stranger,
@@ -41,42 +39,42 @@ impl Peers {
         }
 
         self.note_stranger();
-        context.view_is_stale = true;
+        core.view_is_stale = true;
         logging::debug!(%stranger, "refused a connection from an unknown member");
     }
 
     /// Tells a member that it was removed, because it gets no more log entries.
-    pub(in crate::agent) fn say_goodbye(context: &mut Context, to: Incarnation) {
+    pub(in crate::agent) fn say_goodbye(core: &mut Core, to: Incarnation) {
         let message = crate::replication::message::PeerMessage::Removed;
-        context.effects.sends.push(ToPeer { to, message });
+        core.effects.sends.push(ToPeer { to, message });
     }
 
     /// Handles the claim of another member that the disk of this one is an older copy. After a
     /// majority of several voters has accepted this boot of the member, its log is the valid one: if
     /// it contradicts that of the other member, that one must give way.
-    pub(in crate::agent) fn accused(context: &mut Context, why: &str) {
-        let own = context.state.member(context.parameters.incarnation);
-        let is_accepted = own.is_some_and(|own| own.up && own.boot == context.parameters.boot);
-        if is_accepted && context.node.conf_state().voters.len() > 1 {
+    pub(in crate::agent) fn accused(core: &mut Core, why: &str) {
+        let own = core.state.member(core.parameters.incarnation);
+        let is_accepted = own.is_some_and(|own| own.up && own.boot == core.parameters.boot);
+        if is_accepted && core.node.conf_state().voters.len() > 1 {
             return logging::warn!("a member contradicts the majority: according to it, {why}");
         }
 
         // The only voter may have acknowledged changes since its disk was restored.
         let notice =
-            if context.node.is_only_voter() { Notice::LogContradicts } else { Notice::DiskIsOlder };
-        context.notices.push(notice(why.to_owned()));
+            if core.node.is_only_voter() { Notice::LogContradicts } else { Notice::DiskIsOlder };
+        core.notices.push(notice(why.to_owned()));
     }
 }
 
 /// Replaces the incarnations of members in a text by their names, which operators know.
-fn with_names(context: &Context, text: String) -> String {
+fn with_names(core: &Core, text: String) -> String {
     const BEFORE: &str = "member ";
     let mut parts = text.split(BEFORE);
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |text, part| {
         let rest = part.trim_start_matches(|c: char| c.is_ascii_digit());
         let number = part.strip_suffix(rest).and_then(|number| number.parse().ok());
-        match number.and_then(|number| context.state.member(Incarnation(number))) {
+        match number.and_then(|number| core.state.member(Incarnation(number))) {
             Some(member) => text + &member.name + rest,
             None => text + BEFORE + part,
         }

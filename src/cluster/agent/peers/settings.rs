@@ -1,6 +1,6 @@
 //! Compares the settings of this member with those of the others (PROTOCOL G5).
 
-use crate::agent::context::{Context, Phase};
+use crate::agent::context::{Core, Phase};
 use crate::agent::effects::ToPeer;
 use crate::agent::statements::{DATASTORES, FACT, NOTED, compared_datastores, facts_in};
 use crate::level::FeatureLevel;
@@ -47,11 +47,11 @@ impl SettingsExchange {
     /// Records the facts among the settings of a member, and forgets those of removed members.
     pub(in crate::agent) fn note_facts(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         of: Incarnation,
         settings: &CommonSettings,
     ) {
-        let state = &context.state;
+        let state = &core.state;
         let stays = |member: &Incarnation| {
             state.member(*member).is_some() || member.0 >= state.next_incarnation
         };
@@ -60,16 +60,16 @@ impl SettingsExchange {
             let all = Arc::make_mut(&mut self.facts);
             all.insert(of, facts);
             all.retain(|member, _| stays(member));
-            context.view_is_stale = true;
+            core.view_is_stale = true;
         }
 
         // A state that is being replayed may lack members.
-        let are_all = context.phase == Phase::Ready
+        let are_all = core.phase == Phase::Ready
             && state.members.iter().all(|member| self.facts.contains_key(&member.incarnation));
         let paths = BTreeSet::from_iter(
             self.facts.values().filter_map(|facts| facts.password_leaf.as_deref()),
         );
-        context.schema.set_passwords_of_members(paths.into_iter(), are_all);
+        core.schema.set_passwords_of_members(paths.into_iter(), are_all);
     }
 
     pub(in crate::agent) fn facts(&self) -> &Arc<BTreeMap<Incarnation, MemberFacts>> {

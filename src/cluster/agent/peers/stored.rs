@@ -1,7 +1,7 @@
 //! Tells the voters with clients what is on the disk of this leader, so that they commit it by themselves
 //! (PROTOCOL ST).
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::Peers;
 use crate::replication::message::PeerMessage;
@@ -22,41 +22,41 @@ impl Peers {
     }
 
     /// Sends `Stored` after a flush.
-    pub(super) fn announce_stored(&mut self, context: &mut Context) {
-        let is_on = context.rules.hold(Rule::StoredIsSent);
-        let Some(durable) = context.node.unannounced().filter(|_| is_on) else { return };
-        if context.leading_term().is_none() {
+    pub(super) fn announce_stored(&mut self, core: &mut Core) {
+        let is_on = core.rules.hold(Rule::StoredIsSent);
+        let Some(durable) = core.node.unannounced().filter(|_| is_on) else { return };
+        if core.leading_term().is_none() {
             return;
         }
 
         // Nobody gives a receipt for the entries of a confirmed commit.
-        let has_receipts = context.state.policy == Policy::Synchronous
-            && context.state.confirmed.is_none()
-            && context.head.state().is_none_or(|head| head.confirmed.is_none());
+        let has_receipts = core.state.policy == Policy::Synchronous
+            && core.state.confirmed.is_none()
+            && core.head.state().is_none_or(|head| head.confirmed.is_none());
 
-        for to in context.node.conf_state().voters {
+        for to in core.node.conf_state().voters {
             let Some(contact) = self.contacts.get_mut(&to) else { continue };
-            if to != context.parameters.incarnation && !(has_receipts && contact.gives_receipts) {
+            if to != core.parameters.incarnation && !(has_receipts && contact.gives_receipts) {
                 contact.stored = durable.index;
-                context.node.announce(durable);
-                context.effects.sends.push(ToPeer { to, message: PeerMessage::Stored(durable) });
+                core.node.announce(durable);
+                core.effects.sends.push(ToPeer { to, message: PeerMessage::Stored(durable) });
             }
         }
     }
 
     /// Returns whether a member learns the present commit index without a message for it.
-    pub(super) fn commits_by_itself(&self, context: &Context, member: Incarnation) -> bool {
+    pub(super) fn commits_by_itself(&self, core: &Core, member: Incarnation) -> bool {
         self.contacts
             .get(&member)
-            .is_some_and(|it| it.stored >= context.node.committed().max(LogIndex(1)))
+            .is_some_and(|it| it.stored >= core.node.committed().max(LogIndex(1)))
     }
 
     /// Returns whether this leader may lack an acknowledgement, for which that message also asks.
-    pub(super) fn may_lack_ack(&self, context: &Context, member: Incarnation) -> bool {
-        let known = match context.rules.hold(Rule::CommitAsksForAck) {
-            true => context.node.matched(member),
+    pub(super) fn may_lack_ack(&self, core: &Core, member: Incarnation) -> bool {
+        let known = match core.rules.hold(Rule::CommitAsksForAck) {
+            true => core.node.matched(member),
             false => self.contacts.get(&member).map(|contact| contact.applied),
         };
-        known < Some(context.node.last_index())
+        known < Some(core.node.last_index())
     }
 }

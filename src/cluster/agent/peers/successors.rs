@@ -1,6 +1,6 @@
 //! The choice of the next leader (PROTOCOL L20).
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::peers::Peers;
 use crate::limits::KEEPALIVE_MS;
 use quorate_model::base::ids::Incarnation;
@@ -13,53 +13,51 @@ impl Peers {
     /// Returns the best other voter among those that `may_lead`. Only a leader has one.
     pub(in crate::agent) fn best_voter(
         &self,
-        context: &Context,
+        core: &Core,
         may_lead: impl Fn(Incarnation) -> bool,
     ) -> Option<Incarnation> {
-        let best_log = context.node.best_voter_of(&may_lead)?;
+        let best_log = core.node.best_voter_of(&may_lead)?;
 
-        let own = context.parameters.incarnation;
-        let mut rivals = context.node.conf_state().voters;
-        rivals.retain(|it| *it != own && may_lead(*it) && self.reaches(context, *it));
+        let own = core.parameters.incarnation;
+        let mut rivals = core.node.conf_state().voters;
+        rivals.retain(|it| *it != own && may_lead(*it) && self.reaches(core, *it));
 
-        let is_fit = |voter| self.is_fit_now(context, voter);
+        let is_fit = |voter| self.is_fit_now(core, voter);
         let is_outdone = |voter| {
             let mut able = rivals.iter().filter(|rival| is_fit(**rival) || !is_fit(voter));
-            able.any(|rival| {
-                *rival != voter && self.compare(context, *rival, voter).is_preferable()
-            })
+            able.any(|rival| *rival != voter && self.compare(core, *rival, voter).is_preferable())
         };
-        context.node.best_voter_of(|it| may_lead(it) && !is_outdone(it)).or(Some(best_log))
+        core.node.best_voter_of(|it| may_lead(it) && !is_outdone(it)).or(Some(best_log))
     }
 
     /// Returns whether a member has just said that it is fit to lead, and has not diverged.
-    pub(in crate::agent) fn is_fit_now(&self, context: &Context, voter: Incarnation) -> bool {
-        let lately = Timestamp(context.now.monotonic.0.saturating_sub(2 * KEEPALIVE_MS));
+    pub(in crate::agent) fn is_fit_now(&self, core: &Core, voter: Incarnation) -> bool {
+        let lately = Timestamp(core.now.monotonic.0.saturating_sub(2 * KEEPALIVE_MS));
         self.is_fit_to_lead(voter, lately) && !self.has_diverged(voter)
     }
 
     /// Returns whether a move to this voter, for its links or its preference, costs the device nothing.
-    pub(super) fn serves_as_well(&self, context: &Context, voter: Incarnation) -> bool {
+    pub(super) fn serves_as_well(&self, core: &Core, voter: Incarnation) -> bool {
         if self.devices.is_unsettled(voter) || self.trials.expected(voter).is_some() {
             return false;
         }
 
         // While the own application restarts, any other one looks better than it is.
-        let own = context.parameters.incarnation;
+        let own = core.parameters.incarnation;
         !self.devices.has_trouble(voter)
             || !self.devices.lacks(own).is_out()
-                && self.compare(context, voter, own).loses == Shortfall::None
+                && self.compare(core, voter, own).loses == Shortfall::None
     }
 
     /// Compares two members as leaders.
     pub(in crate::agent) fn compare(
         &self,
-        context: &Context,
+        core: &Core,
         one: Incarnation,
         other: Incarnation,
     ) -> Comparison {
-        let [device, other_device] = [one, other].map(|it| self.expected_lacks(context, it));
-        let [lag, other_lag] = [one, other].map(|it| lag_of(context, it));
+        let [device, other_device] = [one, other].map(|it| self.expected_lacks(core, it));
+        let [lag, other_lag] = [one, other].map(|it| lag_of(core, it));
         compare(
             Successor { lag, device: &device },
             Successor { lag: other_lag, device: &other_device },
@@ -67,13 +65,9 @@ impl Peers {
     }
 
     /// Returns what the device of a member would lack if that member led.
-    pub(in crate::agent) fn expected_lacks(
-        &self,
-        context: &Context,
-        member: Incarnation,
-    ) -> DeviceLacks {
+    pub(in crate::agent) fn expected_lacks(&self, core: &Core, member: Incarnation) -> DeviceLacks {
         let mut lacks = self.devices.lacks(member);
-        let is_follower = member != context.parameters.incarnation;
+        let is_follower = member != core.parameters.incarnation;
         if let Some(expected) = self.trials.expected(member).filter(|_| is_follower) {
             lacks.add(expected);
         }
@@ -81,8 +75,8 @@ impl Peers {
     }
 }
 
-fn lag_of(context: &Context, member: Incarnation) -> u64 {
-    let is_follower = member != context.parameters.incarnation;
-    let matched = context.node.matched(member).filter(|_| is_follower);
-    matched.map_or(0, |matched| context.node.last_index().0.saturating_sub(matched.0))
+fn lag_of(core: &Core, member: Incarnation) -> u64 {
+    let is_follower = member != core.parameters.incarnation;
+    let matched = core.node.matched(member).filter(|_| is_follower);
+    matched.map_or(0, |matched| core.node.last_index().0.saturating_sub(matched.0))
 }

@@ -1,7 +1,7 @@
 //! Decides whether this member is active (PROTOCOL AO1).
 
 use super::address::{address_permit_ms, is_barred};
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
 use crate::limits::ATTEND_REPORT_MS;
@@ -34,13 +34,13 @@ impl Peers {
     /// Begins, extends or ends the tenure, and returns it.
     pub(in crate::agent) fn renew_tenure(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         pair: &Pairing,
     ) -> Option<Tenure> {
-        let (now, term) = (context.now.monotonic, context.node.term());
+        let (now, term) = (core.now.monotonic, core.node.term());
         let earlier = self.tenures.present;
 
-        self.tenures.present = match (self.permit_end(context, pair), earlier) {
+        self.tenures.present = match (self.permit_end(core, pair), earlier) {
             // The active card of a pair keeps its permit while its fence raises the term (VA7).
             (Some(until), Some(tenure)) if tenure.term == term || now < tenure.until => {
                 Some(Tenure { term, until, ..tenure })
@@ -50,29 +50,28 @@ impl Peers {
                 Some(Tenure { number: self.tenures.count, since: now, term, until })
             }
             (None, _) => earlier.filter(|tenure| {
-                context.leading_term() == Some(tenure.term) && !is_barred(context, self, pair)
+                core.leading_term() == Some(tenure.term) && !is_barred(core, self, pair)
             }),
         };
 
         let number = |tenure: Option<Tenure>| tenure.map(|it| it.number);
-        context.view_is_stale |= number(earlier) != number(self.tenures.present);
+        core.view_is_stale |= number(earlier) != number(self.tenures.present);
         self.tenures.present
     }
 
-    fn permit_end(&mut self, context: &mut Context, pair: &Pairing) -> Option<Timestamp> {
-        let now = context.now.monotonic;
-        if self.alone && !context.parameters.listens {
+    fn permit_end(&mut self, core: &mut Core, pair: &Pairing) -> Option<Timestamp> {
+        let now = core.now.monotonic;
+        if self.alone && !core.parameters.listens {
             return Some(FOREVER);
         }
 
-        let awaits_seeds =
-            context.parameters.seeds.are_awaited(&context.state, &context.node.conf_state());
+        let awaits_seeds = core.parameters.seeds.are_awaited(&core.state, &core.node.conf_state());
         if awaits_seeds || self.tenures.present.is_none() && now < self.tenures.ask_at {
             return None;
         }
         self.tenures.ask_at = now.plus_ms(ATTEND_REPORT_MS);
 
-        match address_permit_ms(context, self, pair) {
+        match address_permit_ms(core, self, pair) {
             0 => None,
             _ if self.alone => Some(FOREVER),
             permit_ms => Some(now.plus_ms(permit_ms)),

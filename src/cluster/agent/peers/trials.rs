@@ -3,7 +3,7 @@
 //! A driver may program its hardware only while its member leads, so the report of a follower promises
 //! nothing. Each member watches the reports of the leader, and remembers what it was stuck with.
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::sharing::KnownDevices;
 use crate::limits::{LEAD_AT_LEAST_MS, LEADER_PROVEN_MS};
 use crate::rules::Rule;
@@ -59,9 +59,9 @@ impl Trials {
     }
 
     /// Follows the reports of the leader. It is fast if no member has been stuck.
-    pub(in crate::agent) fn look(&mut self, context: &Context, devices: &KnownDevices) {
-        let (now, term) = (context.now.monotonic, context.node.term());
-        let Some(leader) = context.node.leader() else { return };
+    pub(in crate::agent) fn look(&mut self, core: &Core, devices: &KnownDevices) {
+        let (now, term) = (core.now.monotonic, core.node.term());
+        let Some(leader) = core.node.leader() else { return };
         if self.office.0 != term {
             (self.office, self.troubled_at) = ((term, now), now);
         }
@@ -70,11 +70,11 @@ impl Trials {
         }
 
         let is_stuck = devices.stuck(leader).next().is_some();
-        if !is_stuck && self.tried.is_empty() || !context.rules.hold(Rule::UselessMovesEnd) {
+        if !is_stuck && self.tried.is_empty() || !core.rules.hold(Rule::UselessMovesEnd) {
             return;
         }
 
-        self.drop_outdated(context);
+        self.drop_outdated(core);
         let lacks = devices.lacks(leader);
         if now.ms_since(self.office.1) >= LEADER_PROVEN_MS {
             let others = self.tried.iter_mut().filter(|(member, _)| **member != leader);
@@ -82,7 +82,7 @@ impl Trials {
         }
 
         if is_stuck {
-            self.record(context, leader, lacks);
+            self.record(core, leader, lacks);
         } else if now.ms_since(self.troubled_at) >= LEADER_PROVEN_MS
             && self.tried.remove(&leader).is_some_and(|own| own.term == term)
         {
@@ -91,7 +91,7 @@ impl Trials {
         }
     }
 
-    fn record(&mut self, context: &Context, leader: Incarnation, lacks: DeviceLacks) {
+    fn record(&mut self, core: &Core, leader: Incarnation, lacks: DeviceLacks) {
         let term = self.office.0;
         if self.tried.get(&leader).is_some_and(|it| it.term == term && it.lacks == lacks) {
             return;
@@ -99,23 +99,21 @@ impl Trials {
 
         let last = self.tried.remove(&leader);
         let earlier = last.and_then(|it| if it.term == term { it.earlier } else { Some(it.lacks) });
-        let contents = contents(context, leader, &lacks);
+        let contents = contents(core, leader, &lacks);
         self.tried.insert(leader, Trial { term, lacks, contents, earlier, of_successor: None });
     }
 
     /// Drops the trials of former members, and those at whose paths the configuration has changed.
-    fn drop_outdated(&mut self, context: &Context) {
-        self.tried.retain(|member, _| context.state.member(*member).is_some());
-        if std::mem::replace(&mut self.compared_at, context.state.revision)
-            == context.state.revision
-        {
+    fn drop_outdated(&mut self, core: &Core) {
+        self.tried.retain(|member, _| core.state.member(*member).is_some());
+        if std::mem::replace(&mut self.compared_at, core.state.revision) == core.state.revision {
             return;
         }
 
         let count = self.tried.len();
-        self.tried.retain(|member, it| contents(context, *member, &it.lacks) == it.contents);
+        self.tried.retain(|member, it| contents(core, *member, &it.lacks) == it.contents);
         if self.tried.len() < count {
-            self.pause_end = context.now.monotonic.plus_ms(LEAD_AT_LEAST_MS);
+            self.pause_end = core.now.monotonic.plus_ms(LEAD_AT_LEAST_MS);
         }
     }
 }
@@ -140,8 +138,8 @@ impl Trial {
     }
 }
 
-fn contents(context: &Context, member: Incarnation, lacks: &DeviceLacks) -> Vec<Option<Digest>> {
-    let (schema, view) = (context.state.models(&context.schema), context.state.view(member));
+fn contents(core: &Core, member: Incarnation, lacks: &DeviceLacks) -> Vec<Option<Digest>> {
+    let (schema, view) = (core.state.models(&core.schema), core.state.view(member));
     let content =
         |path| Some(digest_at(schema, &view, &key_path(schema, &path_text::parse(schema, path)?)));
     lacks.paths().map(content).collect()

@@ -1,6 +1,6 @@
 //! Finds out whether a hook of an active-only application may still run on another member (PROTOCOL AO3, AO4).
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::Peers;
 use crate::limits::LINKS_REPORT_MS;
@@ -46,7 +46,7 @@ impl Turns {
 
     pub(in crate::agent) fn heard(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         from: Incarnation,
         report: ActivityReport,
     ) {
@@ -63,9 +63,9 @@ impl Turns {
             }
         }
 
-        context.view_is_stale |= !heard.report.hooks.keys().eq(report.hooks.keys());
+        core.view_is_stale |= !heard.report.hooks.keys().eq(report.hooks.keys());
         heard.report = report;
-        heard.at = context.now.monotonic;
+        heard.at = core.now.monotonic;
     }
 }
 
@@ -97,13 +97,13 @@ impl Peers {
     /// while it was active has crashed, so nobody waits for it.
     pub(in crate::agent) fn may_run_elsewhere(
         &self,
-        context: &Context,
+        core: &Core,
         name: &str,
         deadline_ms: u64,
     ) -> bool {
         let has_open_hook = |(member, heard): (&Incarnation, &HeardReport)| {
             let has_just_left =
-                !heard.report.is_active && context.now.monotonic.ms_since(heard.at) < deadline_ms;
+                !heard.report.is_active && core.now.monotonic.ms_since(heard.at) < deadline_ms;
             heard.report.hooks.get(name) == Some(&Hooks::MayRun)
                 && (self.connected.contains(member) || has_just_left)
         };
@@ -112,9 +112,9 @@ impl Peers {
             let is_fenced = self.turns.fenced.is_some_and(|(fenced, boot)| {
                 fenced == *member && self.boots.get(member) == Some(&boot)
             });
-            may_have_led_last(context, *member)
+            may_have_led_last(core, *member)
                 && !is_fenced
-                && heard.is_none_or(|it| it.report.term < context.node.term())
+                && heard.is_none_or(|it| it.report.term < core.node.term())
         };
 
         self.turns.others.iter().any(has_open_hook) || self.connected.iter().any(is_unheard)
@@ -123,42 +123,41 @@ impl Peers {
     /// Sends the report of this member to those that may not know it.
     pub(in crate::agent) fn report_hooks(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         hooks: BTreeMap<String, Hooks>,
     ) {
-        let (now, term) = (context.now.monotonic, context.node.term());
+        let (now, term) = (core.now.monotonic, core.node.term());
         let is_active = self.tenures.present.is_some();
         let repeats = now.ms_since(self.turns.told_at) >= LINKS_REPORT_MS
-            && self.may_repeat(context, self.turns.told_at);
-        let receivers = BTreeSet::from_iter(self.started_members(&context.state));
+            && self.may_repeat(core, self.turns.told_at);
+        let receivers = BTreeSet::from_iter(self.started_members(&core.state));
 
         let turns = &mut self.turns;
         let report = ActivityReport { serial: turns.own.serial, term, is_active, hooks };
         if report != turns.own || repeats {
             turns.own = report;
-            turns.own.serial.advance(context.parameters.boot.counter);
+            turns.own.serial.advance(core.parameters.boot.counter);
             turns.told.clear();
             turns.told_at = now;
         }
 
         for to in receivers.difference(&turns.told).copied() {
             let message = PeerMessage::Activity(turns.own.clone());
-            context.effects.sends.push(ToPeer { to, message });
+            core.effects.sends.push(ToPeer { to, message });
         }
         turns.told = receivers;
         turns.others.retain(|member, _| {
-            context.state.member(*member).is_some() || member.0 >= context.state.next_incarnation
+            core.state.member(*member).is_some() || member.0 >= core.state.next_incarnation
         });
     }
 }
 
 /// Returns whether another member may have been the last leader before this one.
-fn may_have_led_last(context: &Context, member: Incarnation) -> bool {
-    let predecessor = context.facts.predecessor;
+fn may_have_led_last(core: &Core, member: Incarnation) -> bool {
+    let predecessor = core.facts.predecessor;
     let has_missed_terms =
-        predecessor.is_none_or(|(term, _)| term.0.saturating_add(1) < context.node.term().0);
-    let may_lead =
-        context.node.conf_state().voters.contains(&member) && !context.is_witness(member);
+        predecessor.is_none_or(|(term, _)| term.0.saturating_add(1) < core.node.term().0);
+    let may_lead = core.node.conf_state().voters.contains(&member) && !core.is_witness(member);
 
     predecessor.is_some_and(|(_, leader)| leader == member) || has_missed_terms && may_lead
 }

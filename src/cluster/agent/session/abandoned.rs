@@ -4,7 +4,7 @@ use crate::agent::asked::RequestContent;
 use crate::agent::context::Phase;
 use crate::agent::origin::Order;
 use crate::agent::session::SessionRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::CLOSING_PAUSE_MS;
 use crate::replication::entry::Task;
 use quorate_model::base::ids::{SessionId, SessionKey, TxId};
@@ -18,26 +18,23 @@ pub(super) struct AbandonedRequest {
 }
 
 impl SessionRole {
-    pub(super) fn abandon(&mut self, around: &Surroundings, txid: TxId) {
-        let due = around.now.monotonic.plus_ms(CLOSING_PAUSE_MS);
+    pub(super) fn abandon(&mut self, ctx: &AgentContext, txid: TxId) {
+        let due = ctx.now.monotonic.plus_ms(CLOSING_PAUSE_MS);
         self.abandoned = Some(AbandonedRequest { txid, due });
     }
 
     /// Raises the floor of this node above the abandoned requests, unless a later one has done that.
-    pub(super) fn close_abandoned(&mut self, around: &mut Surroundings) {
-        let now = around.now.monotonic;
+    pub(super) fn close_abandoned(&mut self, ctx: &mut AgentContext) {
+        let now = ctx.now.monotonic;
         let Some(AbandonedRequest { txid, .. }) = self.abandoned.take_if(|it| now >= it.due) else {
             return;
         };
-        if around.state.member(txid.incarnation).is_none_or(|own| txid.seq < own.floor) {
+        if ctx.state.member(txid.incarnation).is_none_or(|own| txid.seq < own.floor) {
             return;
         }
 
-        self.abandon(around, txid);
-        if around.phase != Phase::Ready
-            || around.node.leader().is_none()
-            || !self.pending.is_empty()
-        {
+        self.abandon(ctx, txid);
+        if ctx.phase != Phase::Ready || ctx.node.leader().is_none() || !self.pending.is_empty() {
             return;
         }
 
@@ -45,6 +42,6 @@ impl SessionRole {
         let nobody =
             SessionKey { incarnation: txid.incarnation, boot: txid.boot, id: SessionId(0) };
         let content = RequestContent::SessionEnd(nobody);
-        self.order(around, Order::of_agent(around.now, Task::SessionEnd, content));
+        self.order(ctx, Order::of_agent(ctx.now, Task::SessionEnd, content));
     }
 }

@@ -7,7 +7,7 @@ use crate::agent::notice::Notice;
 use crate::agent::session::SessionRole;
 use crate::agent::session::candidate::TrialEnd;
 use crate::agent::session::pending::{Pending, PendingStage};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{ACK_REPORT_MS, ACK_TIMEOUT_MS, NO_LEADER_WAIT_MS};
 use crate::logging;
 use crate::replication::message::PeerMessage;
@@ -23,14 +23,14 @@ impl SessionRole {
     /// or logins, the answer waits until the members that the policy names have applied it (PROTOCOL N3).
     pub(in crate::agent) fn committed(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         txid: TxId,
         index: LogIndex,
         about_data: bool,
     ) {
-        let waits = !around.peers.reads_alone(around)
-            && around.state.policy != Policy::Majority
-            && around.rules.hold(Rule::MembersBeforeOk);
+        let waits = !ctx.peers.reads_alone(ctx)
+            && ctx.state.policy != Policy::Majority
+            && ctx.rules.hold(Rule::MembersBeforeOk);
         let Some(pending) = self.pending.get_mut(&txid) else { return };
         // The owner of a lock may read on any member, and must not see data from before the lock.
         let is_lock = pending.asked.content.locks();
@@ -42,35 +42,32 @@ impl SessionRole {
             RequestContent::Control(_) if pending.asked.content.validator_change().is_some() => {
                 pending.reply.is_some()
             }
-            RequestContent::SessionEnd(_) => pending.reply.is_some() && around.shares_candidate(),
+            RequestContent::SessionEnd(_) => pending.reply.is_some() && ctx.shares_candidate(),
             _ => false,
         };
         let about_logins =
-            pending.asked.content.changes_logins() && around.rules.hold(Rule::SignOutEverywhere);
+            pending.asked.content.changes_logins() && ctx.rules.hold(Rule::SignOutEverywhere);
         if !waits
             || pending.is_acknowledged
             || !about_data && !is_lock && !is_shared && !about_logins
         {
-            return self.succeed(around, txid);
+            return self.succeed(ctx, txid);
         }
 
-        let is_stated = around.node.is_stated(index) || !around.rules.hold(Rule::LeaderStatesFirst);
-        let until = around.now.monotonic.plus_ms(if is_stated {
-            ACK_TIMEOUT_MS
-        } else {
-            NO_LEADER_WAIT_MS
-        });
+        let is_stated = ctx.node.is_stated(index) || !ctx.rules.hold(Rule::LeaderStatesFirst);
+        let until =
+            ctx.now.monotonic.plus_ms(if is_stated { ACK_TIMEOUT_MS } else { NO_LEADER_WAIT_MS });
         pending.stated_at = is_stated.then_some(Timestamp::default());
         pending.stage = PendingStage::Applied(index, until);
-        await_ack(around, Ack { txid, index, until });
+        await_ack(ctx, Ack { txid, index, until });
     }
 
     /// Starts the time of F21 for the requests that this node has committed before any leader (PROTOCOL ST).
-    pub(super) fn note_stated_commits(&mut self, around: &Surroundings) {
-        let now = around.now.monotonic;
+    pub(super) fn note_stated_commits(&mut self, ctx: &AgentContext) {
+        let now = ctx.now.monotonic;
         for pending in self.pending.values_mut().filter(|it| it.stated_at.is_none()) {
             if let PendingStage::Applied(index, until) = &mut pending.stage
-                && around.node.is_stated(*index)
+                && ctx.node.is_stated(*index)
             {
                 pending.stated_at = Some(now);
                 *until = now.plus_ms(ACK_TIMEOUT_MS);
@@ -80,11 +77,11 @@ impl SessionRole {
 
     /// Answers the requests that were applied at `index` or later with `outcome-unknown`. This
     /// member has diverged, so the other members may have another result.
-    pub(in crate::agent) fn doubt_applied(&mut self, around: &mut Surroundings, index: LogIndex) {
+    pub(in crate::agent) fn doubt_applied(&mut self, ctx: &mut AgentContext, index: LogIndex) {
         let is_doubtful = |pending: &Pending| matches!(pending.stage, PendingStage::Applied(applied, _) if applied >= index);
         let doubtful = self.pending.iter().filter(|(_, own)| is_doubtful(own));
         for txid in doubtful.map(|(txid, _)| *txid).collect::<Vec<TxId>>() {
-            self.fail(around, txid, vec![fault::outcome_unknown(txid)]);
+            self.fail(ctx, txid, vec![fault::outcome_unknown(txid)]);
         }
     }
 
@@ -92,7 +89,7 @@ impl SessionRole {
     /// that it does not contain get `error`.
     pub(in crate::agent) fn settle_pending(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         error: &RequestError,
     ) {
         for txid in self.pending_ids() {
@@ -100,15 +97,13 @@ impl SessionRole {
                 continue;
             };
             match pending.stage {
-                PendingStage::Applied(..) => self.succeed(around, txid),
-                _ if pending.asked.content.switches_models(&around.state) => {
-                    self.succeed(around, txid)
-                }
+                PendingStage::Applied(..) => self.succeed(ctx, txid),
+                _ if pending.asked.content.switches_models(&ctx.state) => self.succeed(ctx, txid),
                 // A named change may have taken place before.
                 PendingStage::Open | PendingStage::Unchanged(_)
                     if pending.asked.head.transaction.is_some() => {}
                 PendingStage::Open | PendingStage::Unchanged(_) => {
-                    self.fail(around, txid, vec![error.clone()])
+                    self.fail(ctx, txid, vec![error.clone()])
                 }
             }
         }
@@ -119,7 +114,7 @@ impl SessionRole {
     /// the leader has not reported them.
     pub(in crate::agent) fn acknowledged(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         txid: TxId,
         missing: Option<&[Incarnation]>,
     ) {
@@ -130,65 +125,61 @@ impl SessionRole {
         }
 
         if missing == Some(&[]) {
-            return self.succeed(around, txid);
+            return self.succeed(ctx, txid);
         }
 
         // A leader that has not committed the change still shows the data from before it.
         let has_waited = |since: Timestamp| {
             since == Timestamp::default()
-                || around.now.monotonic.ms_since(since) >= ACK_TIMEOUT_MS - ACK_REPORT_MS
+                || ctx.now.monotonic.ms_since(since) >= ACK_TIMEOUT_MS - ACK_REPORT_MS
         };
         if pending.stated_at.is_some_and(has_waited) {
-            degraded(around, txid, missing);
-            self.succeed(around, txid);
+            degraded(ctx, txid, missing);
+            self.succeed(ctx, txid);
         } else if missing.is_none() {
-            self.fail(around, txid, vec![fault::outcome_unknown(txid)]);
+            self.fail(ctx, txid, vec![fault::outcome_unknown(txid)]);
         }
     }
 
     /// Finishes the requests that a snapshot shows to be committed. `previous` is the revision before it.
-    pub(in crate::agent) fn finish_decided(
-        &mut self,
-        around: &mut Surroundings,
-        previous: Revision,
-    ) {
+    pub(in crate::agent) fn finish_decided(&mut self, ctx: &mut AgentContext, previous: Revision) {
         let own = self.pending_ids();
         let decided = |txid: &TxId| {
-            around.state.outcomes.contains_key(txid) || around.state.applied_requests.contains(txid)
+            ctx.state.outcomes.contains_key(txid) || ctx.state.applied_requests.contains(txid)
         };
         let decided: Vec<TxId> = own.into_iter().filter(decided).collect();
         let candidate = decided.iter().any(|txid| self.commits_candidate(*txid));
-        self.candidate_follows(around, candidate);
-        self.candidate_follows_trial(around, TrialEnd::Unknown);
+        self.candidate_follows(ctx, candidate);
+        self.candidate_follows_trial(ctx, TrialEnd::Unknown);
         for txid in decided {
-            let revision = around.state.outcomes.get(&txid).copied();
+            let revision = ctx.state.outcomes.get(&txid).copied();
             if let Some(revision) = revision.filter(|revision| *revision > previous) {
-                self.log_commit(around, revision, Some(txid));
+                self.log_commit(ctx, revision, Some(txid));
             }
-            self.committed(around, txid, around.applied, revision.is_some());
+            self.committed(ctx, txid, ctx.applied, revision.is_some());
         }
     }
 }
 
 /// Asks the leader to report when the members have applied a commit.
-pub(super) fn await_ack(around: &mut Surroundings, ack: Ack) {
-    if around.node.is_leader() {
-        return around.notices.push(Notice::AwaitsMembers(ack));
+pub(super) fn await_ack(ctx: &mut AgentContext, ack: Ack) {
+    if ctx.node.is_leader() {
+        return ctx.notices.push(Notice::AwaitsMembers(ack));
     }
-    if let Some(to) = around.node.leader() {
+    if let Some(to) = ctx.node.leader() {
         let Ack { txid, index, until } = ack;
-        let within_ms = until.ms_since(around.now.monotonic);
+        let within_ms = until.ms_since(ctx.now.monotonic);
         let message = PeerMessage::AwaitAck { txid, index, within_ms };
-        around.effects.sends.push(ToPeer { to, message });
+        ctx.effects.sends.push(ToPeer { to, message });
     }
 }
 
 /// Reports to operators that some members have not applied a commit in time (PROTOCOL F21). The
 /// client gets ok nevertheless: the change is committed, and NETCONF has no ok with a warning
 /// (RFC 6241, 4.3 and 4.4).
-fn degraded(around: &mut Surroundings, txid: TxId, missing: Option<&[Incarnation]>) {
+fn degraded(ctx: &mut AgentContext, txid: TxId, missing: Option<&[Incarnation]>) {
     let name = |member: &Incarnation| {
-        let known = around.state.member(*member);
+        let known = ctx.state.member(*member);
         known.map_or_else(|| member.to_string(), |known| known.name.to_string())
     };
     let reported = missing.is_some();
@@ -207,9 +198,9 @@ fn degraded(around: &mut Surroundings, txid: TxId, missing: Option<&[Incarnation
          members have applied it"
         );
     }
-    let degraded = &mut around.context.facts.ack_degraded;
+    let degraded = &mut ctx.core.facts.ack_degraded;
     degraded.count = degraded.count.saturating_add(1);
-    degraded.last = Some(around.context.now.wall);
+    degraded.last = Some(ctx.core.now.wall);
     degraded.missing = missing;
-    around.view_is_stale = true;
+    ctx.view_is_stale = true;
 }

@@ -3,7 +3,7 @@
 use crate::agent::access::UnloggedChange;
 use crate::agent::context::Phase;
 use crate::agent::session::SessionRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{PASSWORD_SEARCH_STEPS, UNLOGGED_CHANGES_MAX};
 use crate::logging;
 use crate::replication::entry::Body;
@@ -36,36 +36,31 @@ impl SessionRole {
     /// if the origin is away or far behind. Entries that are applied again after a start are not logged.
     pub(in crate::agent) fn audit(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         index: LogIndex,
         before: &Running,
         body: &Body,
     ) {
-        let revision = around.state.revision;
+        let revision = ctx.state.revision;
         let txid = body.request().map(|request| request.txid);
-        let own = (around.parameters.incarnation, around.parameters.boot.counter);
+        let own = (ctx.parameters.incarnation, ctx.parameters.boot.counter);
         let is_origin = txid.is_some_and(|txid| (txid.incarnation, txid.boot) == own);
         // A member can be elected before it is ready. Only a single one leads while it repeats its log.
-        let leads =
-            around.node.is_leader() && (around.phase == Phase::Ready || !around.peers.alone);
+        let leads = ctx.node.is_leader() && (ctx.phase == Phase::Ready || !ctx.peers.alone);
         if !is_origin && !leads {
             return;
         }
 
-        if let Some(txid) = txid.filter(|txid| around.peers.has_origin_of(*txid)) {
-            unlogged_by(around, txid.incarnation).push_back(UnloggedChange {
-                index,
-                revision,
-                txid,
-            });
-            return self.audit_for(around, txid.incarnation, UNLOGGED_CHANGES_MAX);
+        if let Some(txid) = txid.filter(|txid| ctx.peers.has_origin_of(*txid)) {
+            unlogged_by(ctx, txid.incarnation).push_back(UnloggedChange { index, revision, txid });
+            return self.audit_for(ctx, txid.incarnation, UNLOGGED_CHANGES_MAX);
         }
 
         let change = matches!(body, Body::Decision(_)).then(|| AuditedChange {
             before: &before.shared,
-            hidden_data: txid.and_then(|txid| self.fate_of_hidden_data(around, txid, before)),
+            hidden_data: txid.and_then(|txid| self.fate_of_hidden_data(ctx, txid, before)),
         });
-        self.log_commit_after(around, change, revision, txid);
+        self.log_commit_after(ctx, change, revision, txid);
         if let Body::Level { .. } = body {
             logging::warn!(
                 "access control is in force now: users without `admin = true` can read, but cannot \
@@ -74,10 +69,10 @@ impl SessionRole {
         }
 
         if let Body::Decision(_) = body {
-            warn_of_lost_access(around, before);
+            warn_of_lost_access(ctx, before);
         }
 
-        if changed_rules(&around.schema, &before.shared, &around.state.running.shared)
+        if changed_rules(&ctx.schema, &before.shared, &ctx.state.running.shared)
             .is_some_and(locks_everybody_out)
         {
             logging::warn!(
@@ -91,44 +86,44 @@ impl SessionRole {
     /// the origin logs one of them, too, that change has two lines.
     pub(in crate::agent) fn audit_for(
         &self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         origin: Incarnation,
         kept: usize,
     ) {
-        while unlogged_by(around, origin).len() > kept
+        while unlogged_by(ctx, origin).len() > kept
             && let Some(UnloggedChange { revision, txid, .. }) =
-                unlogged_by(around, origin).pop_front()
+                unlogged_by(ctx, origin).pop_front()
         {
-            self.log_commit(around, revision, Some(txid));
+            self.log_commit(ctx, revision, Some(txid));
         }
     }
 
     /// Writes the line for a committed change. It contains no values other than keys.
-    pub(super) fn log_commit(&self, around: &Surroundings, revision: Revision, txid: Option<TxId>) {
-        self.log_commit_after(around, None, revision, txid);
+    pub(super) fn log_commit(&self, ctx: &AgentContext, revision: Revision, txid: Option<TxId>) {
+        self.log_commit_after(ctx, None, revision, txid);
     }
 
     /// Says whether the newest change has deleted data that its user may not read. Only its origin knows
     /// the user's groups.
     fn fate_of_hidden_data(
         &self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         txid: TxId,
         before: &Running,
     ) -> Option<&'static str> {
         let asked = &self.pending.get(&txid)?.asked;
         let identity = asked.session().map(|_| &asked.identity)?;
-        let requester = around.rights.requester(identity)?;
+        let requester = ctx.rights.requester(identity)?;
 
-        let steps = Steps::only(around.parameters.steps_at_once);
-        let Ok(rights) = requester.rights(&around.schema, &before.shared, &steps) else {
+        let steps = Steps::only(ctx.parameters.steps_at_once);
+        let Ok(rights) = requester.rights(&ctx.schema, &before.shared, &steps) else {
             return Some(NOT_KNOWN);
         };
-        let bytes_max = around.parameters.memory.rights();
-        around.context.rights.keep(identity, rights.as_ref(), bytes_max);
+        let bytes_max = ctx.parameters.memory.rights();
+        ctx.core.rights.keep(identity, rights.as_ref(), bytes_max);
         let rights = rights.filter(|rights| !rights.may_read_everything())?;
 
-        let after = &around.state.running;
+        let after = &ctx.state.running;
         let local = before.owners().map(|name| [before.local(name), after.local(name)]);
         for [old, new] in local.chain([[before.shared.clone(), after.shared.clone()]]) {
             match rights.deletes_hidden([&old, &new], &steps) {
@@ -142,15 +137,15 @@ impl SessionRole {
 
     fn log_commit_after(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         change: Option<AuditedChange<'_>>,
         revision: Revision,
         txid: Option<TxId>,
     ) {
         let paths = || {
-            let schema = around.state.models(&around.schema);
-            let after = around.state.running_at(revision)?;
-            if let Some(before) = around.state.running_at(Revision(revision.0.checked_sub(1)?)) {
+            let schema = ctx.state.models(&ctx.schema);
+            let after = ctx.state.running_at(revision)?;
+            if let Some(before) = ctx.state.running_at(Revision(revision.0.checked_sub(1)?)) {
                 return Some(changed_paths(schema, before, after));
             }
             let [before, after] =
@@ -158,7 +153,7 @@ impl SessionRole {
             Some(changed_paths(schema, &before, &after))
         };
 
-        let line = around.state.history.iter().rev().find(|line| line.revision == revision);
+        let line = ctx.state.history.iter().rev().find(|line| line.revision == revision);
         let source = txid.and_then(|txid| self.source_of(txid));
         let stored = line.and_then(|line| line.comment.as_deref());
         let (comment, _) = history_marks::split(stored);
@@ -182,21 +177,21 @@ impl SessionRole {
 
 /// Warns if the newest commit has deleted all access rules or all passwords. A partial backup that
 /// has lost its mark does that.
-fn warn_of_lost_access(around: &Surroundings, before: &Running) {
-    let schema = around.state.models(&around.schema);
-    let running = &around.state.running;
+fn warn_of_lost_access(ctx: &AgentContext, before: &Running) {
+    let schema = ctx.state.models(&ctx.schema);
+    let running = &ctx.state.running;
 
     // A commit changes the node-local data of one member at most.
     let has_changed =
         |name: &&SmolStr| !before.local_root(name).known_equal(&running.local_root(name));
     let owner = before.owners().chain(running.owners()).find(has_changed);
-    let member = owner.map_or(around.state.name_of(around.parameters.incarnation), SmolStr::as_str);
+    let member = owner.map_or(ctx.state.name_of(ctx.parameters.incarnation), SmolStr::as_str);
     let [before, after] = [before, running].map(|data| data.view(member));
 
     let undo = || {
-        let revision = around.state.revision.0.saturating_sub(1);
+        let revision = ctx.state.revision.0.saturating_sub(1);
         match owner {
-            _ if around.state.confirmed.is_some() => "cancel the confirmed commit".to_owned(),
+            _ if ctx.state.confirmed.is_some() => "cancel the confirmed commit".to_owned(),
             Some(name) => format!("quorate cluster rollback {revision} {}", shell_operand(name)),
             None => format!("quorate cluster rollback {revision}"),
         }
@@ -221,9 +216,9 @@ fn warn_of_lost_access(around: &Surroundings, before: &Running) {
     }
 }
 
-fn unlogged_by(around: &mut Surroundings, origin: Incarnation) -> &mut VecDeque<UnloggedChange> {
-    let applied = around.peers.applied_by(origin);
-    let changes = around.peers.unlogged.entry(origin).or_default();
+fn unlogged_by(ctx: &mut AgentContext, origin: Incarnation) -> &mut VecDeque<UnloggedChange> {
+    let applied = ctx.peers.applied_by(origin);
+    let changes = ctx.peers.unlogged.entry(origin).or_default();
     changes.drain(..changes.partition_point(|change| change.index <= applied));
     changes
 }

@@ -8,7 +8,7 @@ use crate::agent::event::{Answer, Sender};
 use crate::agent::fault;
 use crate::agent::session::SessionRole;
 use crate::agent::status::blocker;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::replication::editors::{Editor, Editors};
 use crate::replication::footing::{Footing, Trial, Undoing};
@@ -81,14 +81,14 @@ impl NodeCandidate {
         self.footing.is_modified(&self.candidate, None)
     }
 
-    fn reset(&mut self, around: &Surroundings) {
-        self.candidate.discard(around.state.revision, &around.own_view());
+    fn reset(&mut self, ctx: &AgentContext) {
+        self.candidate.discard(ctx.state.revision, &ctx.own_view());
         self.footing = Footing::Common;
         self.editors = Editors::default();
     }
 
     /// Takes the result of an edit.
-    fn take_edit(&mut self, around: &Surroundings, session: SessionKey, edited: Candidate) {
+    fn take_edit(&mut self, ctx: &AgentContext, session: SessionKey, edited: Candidate) {
         // An edit that has begun on running has replaced earlier ones that changed nothing.
         let shown = self.footing.shown(&self.candidate, Some(session));
         if shown.base_revision() != edited.base_revision() && self.undoing.is_none() {
@@ -96,17 +96,17 @@ impl NodeCandidate {
             self.editors = Editors::default();
         }
 
-        let (user, member) = (around.origin.user(session.id), around.own_name().into());
-        self.editors.add(Editor { session, user, member, at: around.now.wall });
+        let (user, member) = (ctx.origin.user(session.id), ctx.own_name().into());
+        self.editors.add(Editor { session, user, member, at: ctx.now.wall });
 
         let trial = self.undoing.as_ref().map(|it| it.trial);
-        let trial = trial.or(around.state.confirmed.as_ref().map(Trial::of));
+        let trial = trial.or(ctx.state.confirmed.as_ref().map(Trial::of));
         self.candidate = edited;
         self.editor = Some(session);
-        self.footing.note_edit(&around.schema, &self.candidate, session, trial);
+        self.footing.note_edit(&ctx.schema, &self.candidate, session, trial);
 
         if let Some(undoing) = &self.undoing {
-            self.footing.undo(&around.schema, &mut self.candidate, undoing);
+            self.footing.undo(&ctx.schema, &mut self.candidate, undoing);
         }
     }
 
@@ -129,29 +129,29 @@ impl NodeCandidate {
 impl SessionRole {
     /// Begins the oldest request that waits for the candidate. Returns false if none can begin. Call
     /// it only between two steps, because within a step an entry may be only partly applied.
-    pub(in crate::agent) fn begin_waiting_request(&mut self, around: &mut Surroundings) -> bool {
+    pub(in crate::agent) fn begin_waiting_request(&mut self, ctx: &mut AgentContext) -> bool {
         let free = self.candidate.as_mut().filter(|own| !own.busy);
         let Some((from, request)) = free.and_then(|own| own.waiting.pop_front()) else {
             return false;
         };
-        self.begin_request(around, from, request);
+        self.begin_request(ctx, from, request);
         true
     }
 
     /// Empties the candidate if it has gone out of use (PROTOCOL Q8), or keeps too much of an old
     /// revision in memory (Q7). A commit that is under way ends first.
-    pub(in crate::agent) fn look_after_candidate(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn look_after_candidate(&mut self, ctx: &mut AgentContext) {
         let is_in_use = |own: &NodeCandidate| {
             !own.busy && (own.lock.is_some() || !own.candidate.footprint().is_empty())
         };
         let Some(own) = self.candidate.as_mut().filter(|own| is_in_use(own)) else { return };
 
         let (candidate, footing) = (&own.candidate, &own.footing);
-        let watched = WatchedCandidate { member: around.own_name(), candidate, footing };
-        let cause = if around.shares_candidate() {
-            around.losses.ended_locks.extend(own.lock.take().map(|(session, _)| session));
+        let watched = WatchedCandidate { member: ctx.own_name(), candidate, footing };
+        let cause = if ctx.shares_candidate() {
+            ctx.losses.ended_locks.extend(own.lock.take().map(|(session, _)| session));
             LossCause::Replaced
-        } else if own.old_base.is_exceeded(around, &around.state, watched) {
+        } else if own.old_base.is_exceeded(ctx, &ctx.state, watched) {
             LossCause::Memory
         } else {
             return;
@@ -159,37 +159,33 @@ impl SessionRole {
 
         if own.is_modified() || own.footing.is_modified(&own.candidate, own.footing.author()) {
             logging::warn!("{}", cause.explanation());
-            around.note_loss_of(&own.editors, cause);
-            around.losses.own_edits = LostEdits::Unnoticed(cause);
+            ctx.note_loss_of(&own.editors, cause);
+            ctx.losses.own_edits = LostEdits::Unnoticed(cause);
         }
-        own.reset(around);
-        around.view_is_stale = true;
+        own.reset(ctx);
+        ctx.view_is_stale = true;
     }
 
     /// Updates the candidate to the new revision of running, if it is unmodified or if its changes
     /// were just committed.
-    pub(in crate::agent) fn candidate_follows(&mut self, around: &Surroundings, committed: bool) {
+    pub(in crate::agent) fn candidate_follows(&mut self, ctx: &AgentContext, committed: bool) {
         let Some(own) = &mut self.candidate else { return };
 
         // Without the lock, nothing shows that a candidate without changes is still in use.
         let is_abandoned = own.lock.is_none()
             && own.candidate.is_idle()
-            && own.candidate.base_revision() != around.state.revision
+            && own.candidate.base_revision() != ctx.state.revision
             && own.footing.author().is_none();
         if committed || is_abandoned || own.candidate.footprint().is_empty() {
-            own.reset(around);
+            own.reset(ctx);
         }
     }
 
     /// Takes a confirmed commit out of the candidate if it has just ended, unless it is confirmed
     /// (PROTOCOL Q4).
-    pub(in crate::agent) fn candidate_follows_trial(
-        &mut self,
-        around: &Surroundings,
-        end: TrialEnd,
-    ) {
+    pub(in crate::agent) fn candidate_follows_trial(&mut self, ctx: &AgentContext, end: TrialEnd) {
         let Some(own) = &mut self.candidate else { return };
-        let pending = around.state.confirmed.as_ref().map(Trial::of);
+        let pending = ctx.state.confirmed.as_ref().map(Trial::of);
         let earlier = std::mem::replace(&mut own.trial, pending);
 
         let has_ended =
@@ -203,9 +199,8 @@ impl SessionRole {
             TrialEnd::Unknown => {}
         }
 
-        let undoing =
-            Undoing { trial, revision: around.state.revision, running: around.own_view() };
-        own.footing.undo(&around.schema, &mut own.candidate, &undoing);
+        let undoing = Undoing { trial, revision: ctx.state.revision, running: ctx.own_view() };
+        own.footing.undo(&ctx.schema, &mut own.candidate, &undoing);
         if own.busy {
             own.undoing.get_or_insert(undoing);
         }
@@ -214,16 +209,16 @@ impl SessionRole {
     /// Handles a commit that changed nothing, because the candidate is equal to running on the
     /// head. Discards the changes before the commit is answered. A named commit may have taken
     /// place earlier: then changes that were made since stay in the candidate.
-    pub(super) fn candidate_unchanged(&mut self, around: &mut Surroundings, is_named: bool) {
-        let revision = around.state.revision;
-        let running = &around.own_view();
+    pub(super) fn candidate_unchanged(&mut self, ctx: &mut AgentContext, is_named: bool) {
+        let revision = ctx.state.revision;
+        let running = &ctx.own_view();
         let has_changes = self.candidate.as_ref().is_some_and(|own| {
             let result =
-                own.footing.shown(&own.candidate, None).rebase(&around.schema, revision, running);
+                own.footing.shown(&own.candidate, None).rebase(&ctx.schema, revision, running);
             result.as_ref() != Ok(running)
         });
         if !(is_named && has_changes) {
-            self.discard(around);
+            self.discard(ctx);
         }
     }
 
@@ -231,7 +226,7 @@ impl SessionRole {
     /// apply.
     pub(super) fn edit_candidate(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         Sender { reply, session }: Sender,
         test_option: TestOption,
         edit: Edit,
@@ -244,26 +239,26 @@ impl SessionRole {
             && own.footing.author() != Some(session)
             && candidate.is_idle()
         {
-            candidate.discard(around.state.revision, &around.own_view());
+            candidate.discard(ctx.state.revision, &ctx.own_view());
         }
 
         let is_tested = test_option == TestOption::TestOnly;
         let is_kept = test_option != TestOption::TestOnly;
         let subject = Subject::Candidate(CandidateEdit {
-            unconfirmed_bytes_max: limit_on_unconfirmed_base(around, &around.state, &candidate),
+            unconfirmed_bytes_max: limit_on_unconfirmed_base(ctx, &ctx.state, &candidate),
             candidate,
             edit: Arc::new(edit),
             is_tested,
-            bytes_max: around.memory_for_running(),
+            bytes_max: ctx.memory_for_running(),
         });
-        let mut evaluation = around.evaluation_here(subject);
-        evaluation.requester = around.rights.requester(&self.identity_of(session));
-        match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
-            Ok(outcome) => self.take_candidate(around, Sender { reply, session }, outcome, is_kept),
+        let mut evaluation = ctx.evaluation_here(subject);
+        evaluation.requester = ctx.rights.requester(&self.identity_of(session));
+        match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
+            Ok(outcome) => self.take_candidate(ctx, Sender { reply, session }, outcome, is_kept),
             Err(Stopped) => {
                 self.set_candidate_busy();
                 let purpose = EvaluationPurpose::Candidate { reply, session, is_kept };
-                around.evaluate_beside(purpose, evaluation);
+                ctx.evaluate_beside(purpose, evaluation);
             }
         }
         Ok(())
@@ -273,19 +268,19 @@ impl SessionRole {
     /// waited for it can continue.
     pub(in crate::agent) fn candidate_edited(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         outcome: Outcome,
         is_kept: bool,
     ) {
         let is_open = self.open.contains_key(&from.session.id);
-        self.take_candidate(around, from, outcome, is_kept && is_open);
+        self.take_candidate(ctx, from, outcome, is_kept && is_open);
         self.candidate_resolved();
     }
 
     fn take_candidate(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         Sender { reply, session }: Sender,
         outcome: Outcome,
         is_kept: bool,
@@ -294,19 +289,19 @@ impl SessionRole {
             Outcome::Errors(errors) => Answer::Errors(errors),
             Outcome::Candidate(edited, rights) => {
                 if let Some(open) = self.open.get(&session.id) {
-                    around.context.rights.keep(
+                    ctx.core.rights.keep(
                         &open.client.identity,
                         rights.as_ref(),
-                        around.context.parameters.memory.rights(),
+                        ctx.core.parameters.memory.rights(),
                     );
                 }
                 let is_reader = rights.is_some_and(|rights| rights.are_read_only());
                 if let Some(own) = self.candidate.as_mut().filter(|_| is_kept && !is_reader) {
-                    own.take_edit(around, session, *edited);
-                    around.losses.own_edits.edited();
+                    own.take_edit(ctx, session, *edited);
+                    ctx.losses.own_edits.edited();
                     // Running may have changed during a long evaluation.
-                    self.candidate_follows(around, false);
-                    around.view_is_stale = true;
+                    self.candidate_follows(ctx, false);
+                    ctx.view_is_stale = true;
                 }
                 Answer::Ok
             }
@@ -317,37 +312,37 @@ impl SessionRole {
                 unreachable!("an edit of a candidate leads to a candidate or to errors")
             }
         };
-        around.answer(reply, answer);
+        ctx.answer(reply, answer);
     }
 
     pub(super) fn discard_changes(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
     ) -> Result<(), Vec<RequestError>> {
         self.node_candidate()?.free_for(from.session)?;
-        self.discard(around);
-        around.answer(from.reply, Answer::Ok);
+        self.discard(ctx);
+        ctx.answer(from.reply, Answer::Ok);
         Ok(())
     }
 
-    fn discard(&mut self, around: &mut Surroundings) {
-        around.losses.own_edits.forget();
+    fn discard(&mut self, ctx: &mut AgentContext) {
+        ctx.losses.own_edits.forget();
         let Some(own) = &mut self.candidate else { return };
-        own.reset(around);
-        around.view_is_stale = true;
+        own.reset(ctx);
+        ctx.view_is_stale = true;
     }
 
     /// Locks the candidate. This fails if it is modified or already locked (RFC 6241, 7.5 and
     /// 8.3.5.2).
     pub(super) fn lock_candidate(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         at: WallTime,
     ) -> Result<(), Vec<RequestError>> {
-        let user = around.origin.user(from.session.id);
-        let holder = blocker(&around.state, from.session, &user, Some(at));
+        let user = ctx.origin.user(from.session.id);
+        let holder = blocker(&ctx.state, from.session, &user, Some(at));
         let own = self.node_candidate()?;
         if let Some((held_by, holder)) = &own.lock {
             let message = if *held_by == from.session {
@@ -361,18 +356,18 @@ impl SessionRole {
             return Err(vec![fault::candidate_has_changes(&own.editors.changes_at(at))]);
         }
         // The new owner must not inherit edits that have changed nothing.
-        own.reset(around);
+        own.reset(ctx);
         own.lock = Some((from.session, holder));
-        around.losses.own_edits.notice();
-        around.view_is_stale = true;
-        around.answer(from.reply, Answer::Ok);
+        ctx.losses.own_edits.notice();
+        ctx.view_is_stale = true;
+        ctx.answer(from.reply, Answer::Ok);
         Ok(())
     }
 
     /// Releases the lock and discards changes that were not committed (RFC 6241, 8.3.5.2).
     pub(super) fn unlock_candidate(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
     ) -> Result<(), Vec<RequestError>> {
         let own = self.node_candidate()?;
@@ -380,8 +375,8 @@ impl SessionRole {
             return Err(vec![fault::operation_failed("this session does not hold the lock")]);
         }
         own.lock = None;
-        self.discard(around);
-        around.answer(from.reply, Answer::Ok);
+        self.discard(ctx);
+        ctx.answer(from.reply, Answer::Ok);
         Ok(())
     }
 
@@ -389,25 +384,25 @@ impl SessionRole {
     /// `unlock_candidate` does.
     pub(in crate::agent) fn release_candidate(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         session: SessionKey,
     ) {
         let error = fault::operation_failed("the session is over");
-        self.refuse_waiting(around, &error, |waiting| waiting == session);
-        around.losses.by_session.remove(&session);
-        let has_lost_lock = around.losses.ended_locks.remove(&session);
+        self.refuse_waiting(ctx, &error, |waiting| waiting == session);
+        ctx.losses.by_session.remove(&session);
+        let has_lost_lock = ctx.losses.ended_locks.remove(&session);
         let Some(own) = &mut self.candidate else { return };
         if own.lock.take_if(|(held_by, _)| *held_by == session).is_some() {
-            self.discard(around);
+            self.discard(ctx);
         } else if has_lost_lock {
-            around.losses.own_edits.forget();
+            ctx.losses.own_edits.forget();
         }
     }
 
     /// Refuses the waiting requests of all sessions for which `is_refused` returns true.
     pub(super) fn refuse_waiting(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         error: &RequestError,
         is_refused: impl Fn(SessionKey) -> bool,
     ) {
@@ -417,7 +412,7 @@ impl SessionRole {
             waiting.into_iter().partition(|(from, _)| is_refused(from.session));
         own.waiting = others;
         for (from, _) in refused {
-            around.answer(from.reply, Answer::Errors(vec![error.clone()]));
+            ctx.answer(from.reply, Answer::Errors(vec![error.clone()]));
         }
     }
 
@@ -459,11 +454,11 @@ impl SessionRole {
     /// Returns the candidate that a session would commit.
     pub(super) fn candidate_of(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         session: SessionKey,
     ) -> Result<Candidate, Vec<RequestError>> {
         let own = self.candidate.as_ref().ok_or_else(no_candidate)?;
-        Ok(own.footing.to_commit(&around.schema, &own.candidate, Some(session)))
+        Ok(own.footing.to_commit(&ctx.schema, &own.candidate, Some(session)))
     }
 }
 

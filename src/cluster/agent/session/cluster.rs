@@ -1,7 +1,7 @@
 //! The operations of the cluster module, and the requests that the agent makes for the membership.
 
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::context::Phase;
 use crate::agent::effects::MemberList;
 use crate::agent::event::{Admission, Answer, Fresh, JoinRequest, ReplyTo, Sender};
@@ -10,7 +10,7 @@ use crate::agent::notice::Notice;
 use crate::agent::origin::Order;
 use crate::agent::session::requests::not_ready;
 use crate::agent::session::{Leaving, SessionRole};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::level::KNOWN_VALIDATORS;
 use crate::replication::entry::{Author, LayoutChange, Switch, Task};
 use crate::replication::message::{Applicant, Control, Invitee};
@@ -31,11 +31,11 @@ use std::sync::Arc;
 impl SessionRole {
     fn removal_of(
         &mut self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         name: Option<String>,
     ) -> Result<Control, RequestError> {
-        let member = known_member(around, name.as_ref().unwrap_or(&around.parameters.name))?;
-        if member == around.parameters.incarnation {
+        let member = known_member(ctx, name.as_ref().unwrap_or(&ctx.parameters.name))?;
+        if member == ctx.parameters.incarnation {
             self.leaving.get_or_insert(Leaving::ForGood);
         }
         Ok(Control::Remove(member))
@@ -44,22 +44,22 @@ impl SessionRole {
     /// Handles an operation of the cluster module.
     pub(in crate::agent) fn cluster_request(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         request: ClusterRequest,
         fresh: Fresh,
     ) {
-        match self.try_cluster_request(around, from, request, fresh) {
-            Ok(Some(answer)) => around.answer(from.reply, answer),
+        match self.try_cluster_request(ctx, from, request, fresh) {
+            Ok(Some(answer)) => ctx.answer(from.reply, answer),
             Ok(None) => {}
-            Err(error) => around.answer(from.reply, Answer::Errors(vec![error])),
+            Err(error) => ctx.answer(from.reply, Answer::Errors(vec![error])),
         }
     }
 
     /// Returns the request that founds a cluster. The host keys of this node go into the log before it.
     fn init_request(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         name: String,
         address: String,
         fresh: Fresh,
@@ -67,9 +67,9 @@ impl SessionRole {
         let authority = fresh
             .authority
             .ok_or_else(|| fault::operation_failed("no certificate authority was created"))?;
-        self.order_first_host_keys(around);
+        self.order_first_host_keys(ctx);
 
-        let address = if address.is_empty() { around.parameters.address.clone() } else { address };
+        let address = if address.is_empty() { ctx.parameters.address.clone() } else { address };
         Ok(Control::Init { cluster_identity: ClusterIdentity { name, authority }, address })
     }
 
@@ -77,21 +77,21 @@ impl SessionRole {
     #[expect(clippy::too_many_lines, reason = "one short arm for each operation")]
     fn try_cluster_request(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         request: ClusterRequest,
         fresh: Fresh,
     ) -> Result<Option<Answer>, RequestError> {
-        self.may_operate(around, from, &request)?;
+        self.may_operate(ctx, from, &request)?;
         let body = match request {
             ClusterRequest::Init { name, address } => {
-                self.init_request(around, name, address, fresh)?
+                self.init_request(ctx, name, address, fresh)?
             }
             ClusterRequest::Token { valid_for_s, is_learner } => {
-                Control::token(self.new_token(around.now, fresh.random, valid_for_s), is_learner)
+                Control::token(self.new_token(ctx.now, fresh.random, valid_for_s), is_learner)
             }
-            ClusterRequest::Remove { member } => self.removal_of(around, member)?,
-            ClusterRequest::TransferLeadership { to } => transfer_request(around, to)?,
+            ClusterRequest::Remove { member } => self.removal_of(ctx, member)?,
+            ClusterRequest::TransferLeadership { to } => transfer_request(ctx, to)?,
             ClusterRequest::SetPolicy { policy } => Control::Policy(policy),
             ClusterRequest::SetLayout { paths } => Control::Layout(LayoutChange::Paths(paths)),
             ClusterRequest::Forget { member } => {
@@ -100,7 +100,7 @@ impl SessionRole {
             ClusterRequest::FinishUpgrade => Control::FinishUpgrade,
             ClusterRequest::SwitchModels { on_loss } => Control::SwitchModels(on_loss),
             ClusterRequest::SetRole { member, stays_learner } => {
-                Control::Role { member: known_member(around, &member)?, stays_learner }
+                Control::Role { member: known_member(ctx, &member)?, stays_learner }
             }
             ClusterRequest::RememberSite { site, left_addresses } => {
                 Control::Site(site, left_addresses)
@@ -112,19 +112,19 @@ impl SessionRole {
                 return Err(fault::operation_failed("the agent does not know the applications"));
             }
             ClusterRequest::ReleaseApplication { name, may_release_required } => {
-                if around.state.level < KNOWN_VALIDATORS {
-                    return around
+                if ctx.state.level < KNOWN_VALIDATORS {
+                    return ctx
                         .release_unlogged(name, may_release_required)
                         .map(|()| Some(Answer::Ok));
                 }
                 Control::Validators(ValidatorChange::Release { name, may_release_required })
             }
             ClusterRequest::SetReadOnly { is_on } => Control::Switch(Switch::ReadOnly(is_on)),
-            ClusterRequest::SetHostKeys { .. } if around.state.cluster_identity.is_none() => {
+            ClusterRequest::SetHostKeys { .. } if ctx.state.cluster_identity.is_none() => {
                 return Err(fault::not_founded());
             }
             ClusterRequest::SetHostKeys { .. } => Control::HostKeys(
-                fresh.host_keys.unwrap_or_else(|| Arc::clone(&around.parameters.host_keys)),
+                fresh.host_keys.unwrap_or_else(|| Arc::clone(&ctx.parameters.host_keys)),
             ),
             ClusterRequest::EndLogins { user } => Control::Logins(WebLoginChange::EndAllOf(user)),
             ClusterRequest::ReplaceCookieKey => {
@@ -132,33 +132,30 @@ impl SessionRole {
             }
             // A card replaces its former self when it joins again (G2).
             ClusterRequest::FactoryReset
-                if around.peers.alone || around.pair.lacks_partner(around, &around.peers) =>
+                if ctx.peers.alone || ctx.pair.lacks_partner(ctx, &ctx.peers) =>
             {
-                self.reset_to_factory(around);
+                self.reset_to_factory(ctx);
                 return Ok(Some(Answer::Ok));
             }
             ClusterRequest::FactoryReset => {
                 self.leaving = Some(Leaving::ForReset);
-                Control::Remove(around.parameters.incarnation)
+                Control::Remove(ctx.parameters.incarnation)
             }
             ClusterRequest::Outcome { transaction } => {
                 let user = self.identity_of(from.session).user;
-                return outcome_of(around, &user, &transaction).map(Some);
+                return outcome_of(ctx, &user, &transaction).map(Some);
             }
             ClusterRequest::TestFence => {
-                return around
-                    .pair
-                    .test_fence(&around.context, &around.peers, from.reply)
-                    .map(|()| None);
+                return ctx.pair.test_fence(&ctx.core, &ctx.peers, from.reply).map(|()| None);
             }
             ClusterRequest::AcceptLoneStart => {
-                around.parameters.seeds.started_without = None;
+                ctx.parameters.seeds.started_without = None;
                 return Ok(Some(Answer::Ok));
             }
-            ClusterRequest::TakeSnapshot => return take_snapshot(around).map(Some),
+            ClusterRequest::TakeSnapshot => return take_snapshot(ctx).map(Some),
             ClusterRequest::TakeOver { lost, is_test } => {
-                let operator = (!is_test).then(|| around.origin.user(from.session.id));
-                around.notices.push(Notice::TakeOverAsked {
+                let operator = (!is_test).then(|| ctx.origin.user(from.session.id));
+                ctx.notices.push(Notice::TakeOverAsked {
                     reply: from.reply,
                     lost,
                     operator,
@@ -167,53 +164,53 @@ impl SessionRole {
                 return Ok(None);
             }
             ClusterRequest::Rejoin { is_test } => {
-                around.notices.push(Notice::RejoinAsked { reply: from.reply, is_test });
+                ctx.notices.push(Notice::RejoinAsked { reply: from.reply, is_test });
                 return Ok(None);
             }
             ClusterRequest::FallBack { revision } => {
-                around.notices.push(Notice::FallBackAsked(from, Revision(revision)));
+                ctx.notices.push(Notice::FallBackAsked(from, Revision(revision)));
                 return Ok(None);
             }
             ClusterRequest::Rollback { revision } => {
                 let content = RequestContent::of(RequestedChange::Restore(Revision(revision)));
                 let comment = Some(format!("rollback to revision {revision}"));
-                self.order(around, Order { comment, ..self.order_of(around, from, content) });
+                self.order(ctx, Order { comment, ..self.order_of(ctx, from, content) });
                 return Ok(None);
             }
         };
         let content = RequestContent::Control(Box::new(body));
-        self.order(around, self.order_of(around, from, content));
+        self.order(ctx, self.order_of(ctx, from, content));
         Ok(None)
     }
 
     /// Requests a sign-out, or offers a key for cookies.
     pub(in crate::agent) fn change_logins(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         reply: ReplyTo,
         change: WebLoginChange,
     ) {
-        if !around.is_open || !around.takes_part() {
-            let error = not_ready(around);
-            return around.answer(reply, Answer::Errors(vec![error]));
+        if !ctx.is_open || !ctx.takes_part() {
+            let error = not_ready(ctx);
+            return ctx.answer(reply, Answer::Errors(vec![error]));
         }
 
         let content = RequestContent::Control(Box::new(Control::Logins(change)));
-        let order = Order::of_agent(around.now, Task::SessionEnd, content);
-        self.order(around, Order { reply: Some(reply), ..order });
+        let order = Order::of_agent(ctx.now, Task::SessionEnd, content);
+        self.order(ctx, Order { reply: Some(reply), ..order });
     }
 
     /// Checks that this session may use the operation now. The session has checked the access rules.
     fn may_operate(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         from: Sender,
         request: &ClusterRequest,
     ) -> Result<(), RequestError> {
         let session = self.open.get(&from.session.id);
         let session = session.ok_or_else(|| fault::operation_failed("the session is over"))?;
         let asks = matches!(request, ClusterRequest::Outcome { .. });
-        let rpc = || around.schema.rpc(Some(NAMESPACE), request.name()).found();
+        let rpc = || ctx.schema.rpc(Some(NAMESPACE), request.name()).found();
         if request.needs_console() && !session.client.identity.recovery {
             return Err(fault::needs_console(rpc()));
         }
@@ -223,11 +220,11 @@ impl SessionRole {
             ClusterRequest::Rollback { .. }
                 | ClusterRequest::FinishUpgrade
                 | ClusterRequest::SetLayout { .. }
-        ) && around.phase == Phase::Unfounded
+        ) && ctx.phase == Phase::Unfounded
         {
             return Err(fault::unfounded());
         }
-        if !around.takes_part() && !asks {
+        if !ctx.takes_part() && !asks {
             return Err(fault::not_ready());
         }
         Ok(())
@@ -236,56 +233,53 @@ impl SessionRole {
     /// Handles the request of a node to join the cluster.
     pub(in crate::agent) fn join_request(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         reply: ReplyTo,
         join: JoinRequest,
     ) {
-        if around.phase != Phase::Ready {
+        if ctx.phase != Phase::Ready {
             let why = "this member is not ready: ask another one, or try again later".to_owned();
-            return around.answer(reply, Answer::Refused(why));
+            return ctx.answer(reply, Answer::Refused(why));
         }
         let JoinRequest { secret, name, address, schema_id, key, newest_level, .. } = join;
         let token = secret_digest(&secret);
         let applicant = Applicant { token, name, address, schema_id, key, newest_level };
         let body = Control::Join(applicant);
         let mut order =
-            Order::of_agent(around.now, Task::Membership, RequestContent::Control(Box::new(body)));
+            Order::of_agent(ctx.now, Task::Membership, RequestContent::Control(Box::new(body)));
         order.reply = Some(reply);
-        self.order(around, order);
+        self.order(ctx, order);
     }
 
     /// Requests a token for a node that knows the secret of the cluster.
     pub(in crate::agent) fn invite(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         reply: ReplyTo,
         secret: [u8; 16],
         invitee: Invitee,
     ) {
-        let refusal = if around.phase != Phase::Ready || around.node.leader().is_none() {
-            note_empty_member(around, &invitee);
+        let refusal = if ctx.phase != Phase::Ready || ctx.node.leader().is_none() {
+            note_empty_member(ctx, &invitee);
             "this member is not ready, or has no leader"
         } else if !invitee.is_seed
-            && around.parameters.seeds.are_awaited(&around.state, &around.node.conf_state())
+            && ctx.parameters.seeds.are_awaited(&ctx.state, &ctx.node.conf_state())
         {
             "the seeds join first"
         } else {
             let body =
-                Control::Invite(self.new_token(around.now, secret, JOIN_TOKEN_DEFAULT_S), invitee);
-            let order = Order::of_agent(
-                around.now,
-                Task::Membership,
-                RequestContent::Control(Box::new(body)),
-            );
-            return self.order(around, Order { reply: Some(reply), ..order });
+                Control::Invite(self.new_token(ctx.now, secret, JOIN_TOKEN_DEFAULT_S), invitee);
+            let order =
+                Order::of_agent(ctx.now, Task::Membership, RequestContent::Control(Box::new(body)));
+            return self.order(ctx, Order { reply: Some(reply), ..order });
         };
-        around.answer(reply, Answer::Refused(refusal.to_owned()));
+        ctx.answer(reply, Answer::Refused(refusal.to_owned()));
     }
 
     /// Returns the answer to a committed request of this node.
-    pub(super) fn answer_of(&mut self, around: &Surroundings, asked: &LeaderRequest) -> Answer {
+    pub(super) fn answer_of(&mut self, ctx: &AgentContext, asked: &LeaderRequest) -> Answer {
         if asked.head.author == Author::Agent(Task::InitialConfiguration)
-            && !around.state.outcomes.contains_key(&asked.txid())
+            && !ctx.state.outcomes.contains_key(&asked.txid())
         {
             return Answer::Output(Vec::new());
         }
@@ -295,14 +289,14 @@ impl SessionRole {
         match &**body {
             Control::Partial(_) => {
                 let mut own =
-                    asked.session().into_iter().flat_map(|it| around.state.partial_locks.of(it));
+                    asked.session().into_iter().flat_map(|it| ctx.state.partial_locks.of(it));
                 let granted = own.find(|(_, lock)| lock.grant.txid == asked.txid());
                 granted
                     .map_or(Answer::Ok, |(id, _)| Answer::Output(vec![("lock-id", id.to_string())]))
             }
             Control::Token(token) | Control::LearnerToken(token) | Control::Invite(token, _) => {
                 let secret = self.token_secrets.remove(&token.digest).unwrap_or_default();
-                let authority = match &around.state.cluster_identity {
+                let authority = match &ctx.state.cluster_identity {
                     Some(cluster_identity) => {
                         sha2::Sha256::digest(&cluster_identity.authority.certificate).into()
                     }
@@ -312,16 +306,16 @@ impl SessionRole {
                 Answer::Output(vec![("token", token.to_string())])
             }
             Control::Join(Applicant { name, .. }) => {
-                let member = around.state.member_named(name).map(|member| member.incarnation);
-                match (member, &around.state.cluster_identity) {
+                let member = ctx.state.member_named(name).map(|member| member.incarnation);
+                match (member, &ctx.state.cluster_identity) {
                     (Some(incarnation), Some(cluster_identity)) => {
-                        let learners = around.node.conf_state().learners.into_iter();
+                        let learners = ctx.node.conf_state().learners.into_iter();
                         Answer::Admitted(Box::new(Admission {
                             incarnation,
                             authority: cluster_identity.authority.clone(),
                             members: MemberList {
                                 learners: learners.filter(|it| *it != incarnation).collect(),
-                                ..MemberList::of(&around.state, around.applied)
+                                ..MemberList::of(&ctx.state, ctx.applied)
                             },
                         }))
                     }
@@ -360,48 +354,47 @@ impl SessionRole {
     }
 }
 
-fn transfer_request(around: &Surroundings, to: Option<String>) -> Result<Control, RequestError> {
-    let named = to.map(|name| known_member(around, &name)).transpose()?;
-    match named.or_else(|| next_leader(around)) {
+fn transfer_request(ctx: &AgentContext, to: Option<String>) -> Result<Control, RequestError> {
+    let named = to.map(|name| known_member(ctx, &name)).transpose()?;
+    match named.or_else(|| next_leader(ctx)) {
         Some(member) => Ok(Control::Transfer(member)),
         None => Err(fault::operation_failed("no other voter can become the leader")),
     }
 }
 
 /// Begins a snapshot with everything that is applied, unless the newest one has that.
-fn take_snapshot(around: &mut Surroundings) -> Result<Answer, RequestError> {
-    if around.state.revision == Revision(0) || around.is_diverged {
+fn take_snapshot(ctx: &mut AgentContext) -> Result<Answer, RequestError> {
+    if ctx.state.revision == Revision(0) || ctx.is_diverged {
         return Err(fault::operation_failed(
             "this node has no configuration, or it has diverged: see `quorate cluster status`",
         ));
     }
-    around.effects.backup_wanted |= around.facts.snapshot_index < around.applied;
-    let revision =
-        around.state.confirmed.as_ref().map_or(around.state.revision, |it| it.base_revision);
+    ctx.effects.backup_wanted |= ctx.facts.snapshot_index < ctx.applied;
+    let revision = ctx.state.confirmed.as_ref().map_or(ctx.state.revision, |it| it.base_revision);
     Ok(Answer::Output(vec![
-        ("index", around.applied.to_string()),
+        ("index", ctx.applied.to_string()),
         ("revision", revision.to_string()),
-        ("data-directory", around.parameters.data_directory.clone()),
+        ("data-directory", ctx.parameters.data_directory.clone()),
     ]))
 }
 
 /// Returns the member to which leadership is transferred if the client names none: this node,
 /// or the best other voter if this node already leads.
-fn next_leader(around: &Surroundings) -> Option<Incarnation> {
-    if around.node.is_leader() {
-        return around.best_successor();
+fn next_leader(ctx: &AgentContext) -> Option<Incarnation> {
+    if ctx.node.is_leader() {
+        return ctx.best_successor();
     }
-    around.node.is_voter().then_some(around.parameters.incarnation)
+    ctx.node.is_voter().then_some(ctx.parameters.incarnation)
 }
 
-fn known_member(around: &Surroundings, name: &str) -> Result<Incarnation, RequestError> {
-    let member = around.state.member_named(name).map(|member| member.incarnation);
-    member.ok_or_else(|| fault::no_member(name, &around.state))
+fn known_member(ctx: &AgentContext, name: &str) -> Result<Incarnation, RequestError> {
+    let member = ctx.state.member_named(name).map(|member| member.incarnation);
+    member.ok_or_else(|| fault::no_member(name, &ctx.state))
 }
 
 /// Returns the outcome of a transaction, as far as this node has applied the log.
 fn outcome_of(
-    around: &Surroundings,
+    ctx: &AgentContext,
     user: &str,
     transaction: &TransactionName,
 ) -> Result<Answer, RequestError> {
@@ -413,21 +406,21 @@ fn outcome_of(
     };
     let other = |outcome: &str| Answer::Output(vec![("outcome", outcome.to_owned())]);
     let found = |wanted: &dyn Fn(&crate::replication::state::Committed) -> bool| {
-        around.state.history.iter().rev().find(|line| wanted(line)).map(|line| line.revision)
+        ctx.state.history.iter().rev().find(|line| wanted(line)).map(|line| line.revision)
     };
     match transaction {
         TransactionName::Id(text) => {
             let txid: TxId = text
                 .parse()
                 .map_err(|()| fault::invalid_value("a transaction id has the form 2.5.17"))?;
-            if let Some(revision) = around.state.outcomes.get(&txid) {
+            if let Some(revision) = ctx.state.outcomes.get(&txid) {
                 return Ok(committed(*revision));
             }
             // A change of the cluster makes no revision.
-            if around.state.applied_requests.contains(&txid) {
+            if ctx.state.applied_requests.contains(&txid) {
                 return Ok(other("committed"));
             }
-            let member = around.state.member(txid.incarnation);
+            let member = ctx.state.member(txid.incarnation);
             let closed = member.is_none_or(|member| {
                 txid.boot < member.boot.counter
                     || txid.boot == member.boot.counter && txid.seq < member.floor
@@ -441,7 +434,7 @@ fn outcome_of(
             Ok(found(&is_it).map_or_else(|| other("open-or-never"), committed))
         }
         TransactionName::Client(name) => {
-            Ok(match around.state.names.find(user, name).map(|change| change.revision) {
+            Ok(match ctx.state.names.find(user, name).map(|change| change.revision) {
                 Some(Some(revision)) => committed(revision),
                 // It was rolled back.
                 Some(None) => other("never-or-forgotten"),
@@ -452,15 +445,15 @@ fn outcome_of(
 }
 
 /// Records for the status that a node waits to replace the member with its name or address (G2).
-fn note_empty_member(context: &mut Context, invitee: &Invitee) {
-    let Context { state, facts, .. } = context;
+fn note_empty_member(core: &mut Core, invitee: &Invitee) {
+    let Core { state, facts, .. } = core;
     facts.empty.retain(|member, _| state.member(*member).is_some());
 
     for member in &state.members {
         let is_replaced = member.name == invitee.name || member.address == invitee.address;
-        if is_replaced && member.incarnation != context.parameters.incarnation {
-            facts.empty.insert(member.incarnation, context.now.monotonic);
-            context.view_is_stale = true;
+        if is_replaced && member.incarnation != core.parameters.incarnation {
+            facts.empty.insert(member.incarnation, core.now.monotonic);
+            core.view_is_stale = true;
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::agent::effects::NextStart;
 use crate::agent::fault;
 use crate::agent::fault::QUARANTINED;
 use crate::agent::session::SessionRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::replication::message::Control;
 use quorate_model::base::advice::shell_operand;
 use quorate_model::base::time::Timestamp;
@@ -13,30 +13,30 @@ use quorate_model::base::time::Timestamp;
 impl SessionRole {
     /// Ends this node because it was removed from the cluster. If a client of this node has
     /// requested the removal, answers it first.
-    pub(in crate::agent) fn was_removed(&mut self, around: &mut Surroundings) {
-        let own = Control::Remove(around.parameters.incarnation);
+    pub(in crate::agent) fn was_removed(&mut self, ctx: &mut AgentContext) {
+        let own = Control::Remove(ctx.parameters.incarnation);
         let is_it = |content: &RequestContent| matches!(content, RequestContent::Control(body) if **body == own);
         let leaving = self.pending_with(is_it);
-        if around.parameters.seeds.count > 0 && around.takes_part() && !self.wants_to_leave() {
-            let next = NextStart::JoinAgain(around.parameters.incarnation);
+        if ctx.parameters.seeds.count > 0 && ctx.takes_part() && !self.wants_to_leave() {
+            let next = NextStart::JoinAgain(ctx.parameters.incarnation);
             return self.end_for(
-                around,
+                ctx,
                 next,
                 "this node was removed, and its return through the seeds is prepared",
             );
         }
 
         for txid in leaving {
-            self.succeed(around, txid);
+            self.succeed(ctx, txid);
         }
 
         if self.leaves_for_reset() {
-            return self.reset_to_factory(around);
+            return self.reset_to_factory(ctx);
         }
 
-        around.effects.removed = true;
-        let name = &around.context.parameters.name;
-        around.context.give_up(format!(
+        ctx.effects.removed = true;
+        let name = &ctx.core.parameters.name;
+        ctx.core.give_up(format!(
             "this node was removed from its cluster. To add it again, start it with --join, \
              --token and --discard-local-data. If the cluster still has a member {name}, first run \
              `quorate cluster remove {}` there",
@@ -45,27 +45,27 @@ impl SessionRole {
     }
 
     /// Ends the agent, so that the next start deletes all data.
-    pub(super) fn reset_to_factory(&mut self, around: &mut Surroundings) {
-        self.end_for(around, NextStart::FactoryReset, "the return to factory settings is prepared");
+    pub(super) fn reset_to_factory(&mut self, ctx: &mut AgentContext) {
+        self.end_for(ctx, NextStart::FactoryReset, "the return to factory settings is prepared");
     }
 
     pub(in crate::agent) fn end_for(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         next: NextStart,
         what: &str,
     ) {
-        self.answer_pending(around);
-        around.effects.next_start = Some(next);
-        around.give_up(format!("{what}: the next start of the agent completes it"));
+        self.answer_pending(ctx);
+        ctx.effects.next_start = Some(next);
+        ctx.give_up(format!("{what}: the next start of the agent completes it"));
     }
 
     /// Answers all open requests, because this node learns of no further decisions.
-    pub(in crate::agent) fn answer_open_requests(&mut self, around: &mut Surroundings) {
-        self.answer_pending(around);
+    pub(in crate::agent) fn answer_open_requests(&mut self, ctx: &mut AgentContext) {
+        self.answer_pending(ctx);
         let error = fault::not_ready();
-        self.refuse_waiting(around, &error, |_| true);
-        self.refuse_kills(around, &error);
-        self.refuse_reads_until(around, Timestamp(u64::MAX), QUARANTINED);
+        self.refuse_waiting(ctx, &error, |_| true);
+        self.refuse_kills(ctx, &error);
+        self.refuse_reads_until(ctx, Timestamp(u64::MAX), QUARANTINED);
     }
 }

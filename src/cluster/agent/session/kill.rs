@@ -14,7 +14,7 @@ use crate::agent::fault;
 use crate::agent::notice::Notice;
 use crate::agent::session::SessionRole;
 use crate::agent::session::sessions::session_key;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::SESSION_QUERY_MS;
 use crate::replication::message::PeerMessage;
 use crate::replication::state::FIRST_EARLY_ID;
@@ -33,20 +33,15 @@ pub(super) struct Kill {
 }
 
 impl SessionRole {
-    pub(super) fn kill_session(
-        &mut self,
-        around: &mut Surroundings,
-        by: Sender,
-        target: SessionId,
-    ) {
-        if let Err(error) = self.try_kill_session(around, by, target) {
-            around.answer(by.reply, Answer::Errors(vec![error]));
+    pub(super) fn kill_session(&mut self, ctx: &mut AgentContext, by: Sender, target: SessionId) {
+        if let Err(error) = self.try_kill_session(ctx, by, target) {
+            ctx.answer(by.reply, Answer::Errors(vec![error]));
         }
     }
 
     fn try_kill_session(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         by: Sender,
         target: SessionId,
     ) -> Result<(), RequestError> {
@@ -54,78 +49,76 @@ impl SessionRole {
             return Err(fault::invalid_value("a session cannot kill itself; use close-session"));
         }
         if self.open.contains_key(&target) {
-            around
-                .effects
+            ctx.effects
                 .ends
                 .push(End { session: target, cause: EndCause::Killed(Some(by.session.id)) });
-            let session = session_key(around, target);
-            around.notices.push(Notice::SessionEnds(session, by.reply));
+            let session = session_key(ctx, target);
+            ctx.notices.push(Notice::SessionEnds(session, by.reply));
             return Ok(());
         }
-        let known = around.state.session(target).filter(|session| around.state.is_alive(*session));
-        let of_another =
-            |session: &SessionKey| session.incarnation != around.parameters.incarnation;
+        let known = ctx.state.session(target).filter(|session| ctx.state.is_alive(*session));
+        let of_another = |session: &SessionKey| session.incarnation != ctx.parameters.incarnation;
         let session = known.filter(of_another).ok_or_else(|| fault::no_session(target))?;
-        let until = around.now.monotonic.plus_ms(SESSION_QUERY_MS);
+        let until = ctx.now.monotonic.plus_ms(SESSION_QUERY_MS);
         let kill = Kill { session, by, until };
         let to = session.incarnation;
-        if around.peers.connected().contains(&to) {
+        if ctx.peers.connected().contains(&to) {
             let message = PeerMessage::SessionQuery { session };
-            around.effects.sends.push(ToPeer { to, message });
+            ctx.effects.sends.push(ToPeer { to, message });
             self.kills.push(kill);
         } else {
-            self.kill_without_answer(around, &kill);
+            self.kill_without_answer(ctx, &kill);
         }
         Ok(())
     }
 
     /// Continues without an answer from the member of the session: requests the end of the session,
     /// or refuses the request if the session has an early id.
-    fn kill_without_answer(&mut self, around: &mut Surroundings, kill: &Kill) {
+    fn kill_without_answer(&mut self, ctx: &mut AgentContext, kill: &Kill) {
         let Kill { session, by, .. } = kill;
         if session.id.0 < FIRST_EARLY_ID {
-            return self.request_session_end(around, kill);
+            return self.request_session_end(ctx, kill);
         }
         let error = fault::operation_failed(format!(
             "the member of session {} does not answer: try again, or kill the session on \
              that member",
             session.id
         ));
-        around.answer(by.reply, Answer::Errors(vec![error]));
+        ctx.answer(by.reply, Answer::Errors(vec![error]));
     }
 
-    fn request_session_end(&mut self, around: &mut Surroundings, kill: &Kill) {
-        let order = self.order_of(around, kill.by, RequestContent::SessionEnd(kill.session));
-        self.order(around, order);
+    fn request_session_end(&mut self, ctx: &mut AgentContext, kill: &Kill) {
+        let order = self.order_of(ctx, kill.by, RequestContent::SessionEnd(kill.session));
+        self.order(ctx, order);
     }
 
     /// Answers another member that asks whether a session of this member is open.
     pub(in crate::agent) fn session_queried(
         &self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Incarnation,
         session: SessionKey,
     ) {
         let is_open = self.open.contains_key(&session.id);
-        if is_open && session_key(around, session.id) != session {
+        if is_open && session_key(ctx, session.id) != session {
             // The question is about an earlier boot, because the log does not contain this boot
             // yet. So the other member cannot name the open session.
             return;
         }
 
         // This member could not store the entry that ends the session.
-        if is_open && around.node.lacks_room() {
-            around.effects.ends.push(End { session: session.id, cause: EndCause::Killed(None) });
+        if is_open && ctx.node.lacks_room() {
+            ctx.effects.ends.push(End { session: session.id, cause: EndCause::Killed(None) });
         }
 
         let message = PeerMessage::SessionIs { session, open: is_open };
-        around.effects.sends.push(ToPeer { to: from, message });
+        ctx.effects.sends.push(ToPeer { to: from, message });
     }
 
     /// Handles the answer of the member `from`, which says whether one of its sessions is open.
     pub(in crate::agent) fn session_is(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Incarnation,
         session: SessionKey,
         open: bool,
@@ -137,36 +130,32 @@ impl SessionRole {
             self.kills.extract_if(.., |kill| kill.session == session).collect();
         for kill in answered {
             if open {
-                self.request_session_end(around, &kill);
+                self.request_session_end(ctx, &kill);
             } else {
                 let error = fault::no_session(session.id);
-                around.answer(kill.by.reply, Answer::Errors(vec![error]));
+                ctx.answer(kill.by.reply, Answer::Errors(vec![error]));
             }
         }
     }
 
     /// Continues without an answer from `member`, because the connection to it is lost.
-    pub(in crate::agent) fn kill_without(
-        &mut self,
-        around: &mut Surroundings,
-        member: Incarnation,
-    ) {
+    pub(in crate::agent) fn kill_without(&mut self, ctx: &mut AgentContext, member: Incarnation) {
         let unanswered: Vec<Kill> =
             self.kills.extract_if(.., |kill| kill.session.incarnation == member).collect();
-        unanswered.iter().for_each(|kill| self.kill_without_answer(around, kill));
+        unanswered.iter().for_each(|kill| self.kill_without_answer(ctx, kill));
     }
 
     /// Continues without the answers that have not arrived in time.
-    pub(in crate::agent) fn look_after_kills(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn look_after_kills(&mut self, ctx: &mut AgentContext) {
         let unanswered: Vec<Kill> =
-            self.kills.extract_if(.., |kill| kill.until <= around.now.monotonic).collect();
-        unanswered.iter().for_each(|kill| self.kill_without_answer(around, kill));
+            self.kills.extract_if(.., |kill| kill.until <= ctx.now.monotonic).collect();
+        unanswered.iter().for_each(|kill| self.kill_without_answer(ctx, kill));
     }
 
     /// Refuses all requests that wait for a member's answer.
-    pub(super) fn refuse_kills(&mut self, around: &mut Surroundings, error: &RequestError) {
+    pub(super) fn refuse_kills(&mut self, ctx: &mut AgentContext, error: &RequestError) {
         for kill in std::mem::take(&mut self.kills) {
-            around.answer(kill.by.reply, Answer::Errors(vec![error.clone()]));
+            ctx.answer(kill.by.reply, Answer::Errors(vec![error.clone()]));
         }
     }
 

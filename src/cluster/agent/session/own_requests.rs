@@ -6,7 +6,7 @@ use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::origin::Order;
 use crate::agent::peers::Peers;
 use crate::agent::session::SessionRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::{asked, fault};
 use crate::logging;
 use crate::replication::entry::{Switch, Task};
@@ -21,74 +21,74 @@ use std::sync::Arc;
 
 impl SessionRole {
     /// Makes a request about the membership, for which no client waits.
-    pub(in crate::agent) fn order_control(&mut self, around: &mut Surroundings, body: Control) {
+    pub(in crate::agent) fn order_control(&mut self, ctx: &mut AgentContext, body: Control) {
         let content = RequestContent::Control(Box::new(body));
-        self.order(around, Order::of_agent(around.now, Task::Membership, content));
+        self.order(ctx, Order::of_agent(ctx.now, Task::Membership, content));
     }
 
     /// Requests the commit of the initial configuration, if running is empty.
-    pub(in crate::agent) fn order_initial(&mut self, around: &mut Surroundings) {
-        let Some(edit) = around.parameters.initial.take() else { return };
-        if around.state.revision.0 != 0 {
+    pub(in crate::agent) fn order_initial(&mut self, ctx: &mut AgentContext) {
+        let Some(edit) = ctx.parameters.initial.take() else { return };
+        if ctx.state.revision.0 != 0 {
             logging::info!("running is not empty: the initial configuration is ignored");
             return;
         }
 
         let mut order = Order::of_agent(
-            around.now,
+            ctx.now,
             Task::InitialConfiguration,
             RequestContent::of(asked::RequestedChange::Initial(edit.into())),
         );
         order.comment = Some("initial configuration".to_owned());
-        self.order(around, order);
+        self.order(ctx, order);
     }
 
     /// Handles the first configuration from an application. The leader ignores it if another one came first.
     pub(in crate::agent) fn first_configuration(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         reply: ReplyTo,
         user: SmolStr,
         edit: Edit,
     ) {
-        let answer = if around.state.revision != Revision(0) {
+        let answer = if ctx.state.revision != Revision(0) {
             Answer::Output(Vec::new())
-        } else if !around.parameters.awaits_configuration {
+        } else if !ctx.parameters.awaits_configuration {
             let message = "this agent does not wait for a first configuration: set first-configuration in [applications]";
             Answer::Errors(vec![fault::not_supported(message)])
-        } else if around.phase != Phase::Starting {
+        } else if ctx.phase != Phase::Starting {
             Answer::Refused(
                 "it is not known yet whether the cluster has a configuration".to_owned(),
             )
         } else {
             let content = RequestContent::of(asked::RequestedChange::Initial(edit.into()));
-            let mut order = Order::of_agent(around.now, Task::InitialConfiguration, content);
+            let mut order = Order::of_agent(ctx.now, Task::InitialConfiguration, content);
             (order.reply, order.identity.user) = (Some(reply), user);
             order.comment = Some("first configuration".to_owned());
-            return self.order(around, order);
+            return self.order(ctx, order);
         };
-        around.answer(reply, answer);
+        ctx.answer(reply, answer);
     }
 
     /// Requests that a cluster which is about to be founded gets the host keys of this node.
-    pub(in crate::agent) fn order_first_host_keys(&mut self, around: &mut Surroundings) {
-        let keys = &around.parameters.host_keys;
-        if around.state.cluster_identity.is_none() && !keys.private.is_empty() {
+    pub(in crate::agent) fn order_first_host_keys(&mut self, ctx: &mut AgentContext) {
+        let keys = &ctx.parameters.host_keys;
+        if ctx.state.cluster_identity.is_none() && !keys.private.is_empty() {
             let content = RequestContent::Control(Box::new(Control::HostKeys(Arc::clone(keys))));
-            self.order(around, Order::of_agent(around.now, Task::Membership, content));
+            self.order(ctx, Order::of_agent(ctx.now, Task::Membership, content));
         }
     }
 
     /// Brings the setting `leads` of this member into the log.
-    pub(in crate::agent) fn report_setting(&mut self, around: &mut Surroundings) {
-        let leads = around.parameters.leads;
+    pub(in crate::agent) fn report_setting(&mut self, ctx: &mut AgentContext) {
+        let leads = ctx.parameters.leads;
         let is_report = |content: &RequestContent| matches!(content, RequestContent::Control(body) if matches!(**body, Control::Switch(Switch::Leads(_))));
-        if around.state.role_of(around.parameters.incarnation).is_witness == leads
-            && around.phase == Phase::Ready
+        if ctx.state.role_of(ctx.parameters.incarnation).is_witness == leads
+            && ctx.phase == Phase::Ready
             && !self.has_pending(is_report)
         {
             let content = RequestContent::Control(Box::new(Control::Switch(Switch::Leads(leads))));
-            self.order(around, Order::of_agent(around.now, Task::Membership, content));
+            self.order(ctx, Order::of_agent(ctx.now, Task::Membership, content));
         }
     }
 
@@ -97,15 +97,15 @@ impl SessionRole {
     /// that it is in the log when the member learns of its removal.
     pub(in crate::agent) fn replace_member(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Incarnation,
         token: Digest,
     ) {
         let why =
             "it is quarantined, because its disk, or that of another member, is an older copy";
-        Peers::peer_refused(&mut around.context, from, why.to_owned());
-        let Some(head) = around.head.state() else { return };
-        if head.member(from).is_none() || from == around.parameters.incarnation {
+        Peers::peer_refused(&mut ctx.core, from, why.to_owned());
+        let Some(head) = ctx.head.state() else { return };
+        if head.member(from).is_none() || from == ctx.parameters.incarnation {
             return;
         }
 
@@ -117,29 +117,25 @@ impl SessionRole {
             // The token is valid for a long time, because there may be no leader for some time when
             // the member wants to join.
             let ms = u64::from(JOIN_TOKEN_MAX_S).saturating_mul(1000);
-            let expires = WallTime(around.now.wall.0.saturating_add(ms));
+            let expires = WallTime(ctx.now.wall.0.saturating_add(ms));
             let is_learner = head.role_of(from).stays_learner;
             let body = Control::token(
                 Token { replaces: Some(from), ..Token::new(token, expires) },
                 is_learner,
             );
-            self.order_control(around, body);
+            self.order_control(ctx, body);
         }
-        self.order_removal(around, from);
+        self.order_removal(ctx, from);
     }
 
     /// Requests the removal of a member, unless such a request is already pending.
-    pub(in crate::agent) fn order_removal(
-        &mut self,
-        around: &mut Surroundings,
-        member: Incarnation,
-    ) {
+    pub(in crate::agent) fn order_removal(&mut self, ctx: &mut AgentContext, member: Incarnation) {
         let body = Control::Remove(member);
         let is_asked = self.has_pending(
             |content| matches!(content, RequestContent::Control(asked) if **asked == body),
         );
         if !is_asked {
-            self.order_control(around, body);
+            self.order_control(ctx, body);
         }
     }
 }

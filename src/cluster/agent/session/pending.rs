@@ -9,7 +9,7 @@ use crate::agent::notice::Notice;
 use crate::agent::origin::Order;
 use crate::agent::session::SessionRole;
 use crate::agent::session::private::transaction_answer;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::RESEND_MS;
 use crate::logging;
 use crate::replication::candidate::SharedRequest;
@@ -64,7 +64,7 @@ impl SessionRole {
     /// Returns a request of a session.
     pub(super) fn order_of(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         from: Sender,
         content: RequestContent,
     ) -> Order {
@@ -72,7 +72,7 @@ impl SessionRole {
             reply: Some(from.reply),
             author: Author::Session(from.session),
             identity: self.identity_of(from.session),
-            at: around.now.wall,
+            at: ctx.now.wall,
             candidate: false,
             test_only: false,
             comment: None,
@@ -81,21 +81,21 @@ impl SessionRole {
     }
 
     /// Adds a request to the pending ones, and sends it to the leader.
-    pub(in crate::agent) fn order(&mut self, around: &mut Surroundings, order: Order) {
+    pub(in crate::agent) fn order(&mut self, ctx: &mut AgentContext, order: Order) {
         let Order { reply, author, identity, at, candidate, test_only, comment, content } = order;
-        let mut head = around.request_head(author, identity.user.clone(), at);
+        let mut head = ctx.request_head(author, identity.user.clone(), at);
         let txid = head.txid;
         let session = author.session();
-        let held = session.map(|session| held_by(around, session)).unwrap_or_default();
+        let held = session.map(|session| held_by(ctx, session)).unwrap_or_default();
         let open = session.and_then(|session| self.open.get(&session.id));
         head.message_id = open.and_then(|open| open.message_id.clone());
         head.transaction = open.and_then(|open| open.transaction.clone());
 
-        let is_new = Age { ms: 0, on_way_ms: 0, at: around.now.monotonic };
+        let is_new = Age { ms: 0, on_way_ms: 0, at: ctx.now.monotonic };
         let age = open.and_then(|open| open.age).unwrap_or(is_new);
         let view =
             open.and_then(|open| open.scope.member.clone()).filter(|_| content.change().is_some());
-        let comment = match view.as_ref().filter(|name| *name != around.own_name()) {
+        let comment = match view.as_ref().filter(|name| *name != ctx.own_name()) {
             Some(name) => {
                 Some(format!("{} for member {name}", comment.as_deref().unwrap_or("edit")))
             }
@@ -120,22 +120,22 @@ impl SessionRole {
             asked,
             source: open.map(|open| open.source.clone()),
             term: Term(0),
-            given: around.now.monotonic,
+            given: ctx.now.monotonic,
             resend_ms: RESEND_MS,
-            since: around.now.monotonic,
+            since: ctx.now.monotonic,
             stage: PendingStage::Open,
             is_acknowledged: false,
             stated_at: None,
         };
         self.pending.insert(txid, pending);
-        self.note_oldest_pending(around);
-        self.give(around, txid);
+        self.note_oldest_pending(ctx);
+        self.give(ctx, txid);
     }
 
     /// Removes a request that is finished.
-    fn take_pending(&mut self, around: &mut Surroundings, txid: TxId) -> Option<Pending> {
+    fn take_pending(&mut self, ctx: &mut AgentContext, txid: TxId) -> Option<Pending> {
         let pending = self.pending.remove(&txid)?;
-        self.note_oldest_pending(around);
+        self.note_oldest_pending(ctx);
         Some(pending)
     }
 
@@ -143,22 +143,22 @@ impl SessionRole {
     /// them.
     pub(in crate::agent) fn forget_pending(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         is_done: impl Fn(&RequestContent) -> bool,
     ) {
         self.pending.retain(|_, pending| !is_done(&pending.asked.content));
-        self.note_oldest_pending(around);
+        self.note_oldest_pending(ctx);
     }
 
     /// Call this after each change of the set of pending requests.
-    fn note_oldest_pending(&self, around: &mut Surroundings) {
-        around.origin.oldest_pending = self.pending.keys().next().map(|oldest| oldest.seq);
+    fn note_oldest_pending(&self, ctx: &mut AgentContext) {
+        ctx.origin.oldest_pending = self.pending.keys().next().map(|oldest| oldest.seq);
     }
 
     /// Records that a request is in the log. In a cluster of one, it is never sent again, so its
     /// content is dropped to free memory.
-    pub(in crate::agent) fn logged(&mut self, around: &Surroundings, txid: TxId) {
-        if around.peers.alone
+    pub(in crate::agent) fn logged(&mut self, ctx: &AgentContext, txid: TxId) {
+        if ctx.peers.alone
             && let Some(pending) = self.pending.get_mut(&txid)
         {
             pending.asked.content = RequestContent::Logged;
@@ -169,22 +169,22 @@ impl SessionRole {
     /// counts only if the request was last sent to this leader (PROTOCOL O2).
     pub(in crate::agent) fn concluded(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         txid: TxId,
         term: Term,
         conclusion: Conclusion,
     ) {
         let Some(pending) = self.pending.get_mut(&txid) else { return };
-        let is_last = pending.term == term || !around.rules.hold(Rule::LastLeaderBelieved);
+        let is_last = pending.term == term || !ctx.rules.hold(Rule::LastLeaderBelieved);
         if !is_last || pending.stage != PendingStage::Open {
             return;
         }
         match conclusion {
-            Conclusion::Abort(errors) => self.fail(around, txid, errors),
+            Conclusion::Abort(errors) => self.fail(ctx, txid, errors),
             Conclusion::Unchanged(index) => {
                 pending.stage = PendingStage::Unchanged(index);
                 self.unchanged.push(txid);
-                self.finish_unchanged(around);
+                self.finish_unchanged(ctx);
             }
         }
     }
@@ -192,8 +192,8 @@ impl SessionRole {
     /// Finishes the requests that change nothing, when this node has applied the data that they
     /// were compared with. Their ok promises as much as the ok of a change: all members that the
     /// policy names show these data too.
-    pub(in crate::agent) fn finish_unchanged(&mut self, around: &mut Surroundings) {
-        let applied = around.applied;
+    pub(in crate::agent) fn finish_unchanged(&mut self, ctx: &mut AgentContext) {
+        let applied = ctx.applied;
         for txid in std::mem::take(&mut self.unchanged) {
             let Some(pending) = self.pending.get(&txid) else { continue };
             let index = match pending.stage {
@@ -206,37 +206,37 @@ impl SessionRole {
             let changes = !pending.asked.test_only && pending.asked.content.change().is_some();
             if !pending.asked.test_only && pending.candidate {
                 let is_named = pending.asked.head.transaction.is_some();
-                self.candidate_unchanged(around, is_named);
+                self.candidate_unchanged(ctx, is_named);
             }
-            self.committed(around, txid, index, changes);
+            self.committed(ctx, txid, index, changes);
         }
     }
 
     /// Returns whether a session has asked to change the data that a provisional change can have.
-    fn changes_own_data(&self, around: &Surroundings, asked: &LeaderRequest) -> bool {
+    fn changes_own_data(&self, ctx: &AgentContext, asked: &LeaderRequest) -> bool {
         let Some(session) = asked.session().filter(|_| !asked.test_only) else { return false };
-        around.state.running.layout().is_none() && asked.content.change().is_some()
-            || self.scope_of(session).is_local && asked.member(&around.state) == around.own_name()
+        ctx.state.running.layout().is_none() && asked.content.change().is_some()
+            || self.scope_of(session).is_local && asked.member(&ctx.state) == ctx.own_name()
     }
 
     /// Finishes a request with ok.
-    pub(super) fn succeed(&mut self, around: &mut Surroundings, txid: TxId) {
-        let Some(pending) = self.take_pending(around, txid) else { return };
+    pub(super) fn succeed(&mut self, ctx: &mut AgentContext, txid: TxId) {
+        let Some(pending) = self.take_pending(ctx, txid) else { return };
         if pending.asked.head.author.is_provisional() {
-            around.notices.push(Notice::ProvisionalDecided(Ok(())));
+            ctx.notices.push(Notice::ProvisionalDecided(Ok(())));
         }
         if let (RequestContent::Shared(SharedRequest::Unlock), Some(session)) =
             (&pending.asked.content, pending.asked.session())
         {
-            around.losses.ended_locks.remove(&session);
+            ctx.losses.ended_locks.remove(&session);
         }
-        if self.changes_own_data(around, &pending.asked) {
-            around.notices.push(Notice::OwnDataChanged);
+        if self.changes_own_data(ctx, &pending.asked) {
+            ctx.notices.push(Notice::OwnDataChanged);
         }
         if let Some(reply) = pending.reply {
-            let answer = transaction_answer(around, &pending)
-                .unwrap_or_else(|| self.answer_of(around, &pending.asked));
-            around.answer(reply, answer);
+            let answer = transaction_answer(ctx, &pending)
+                .unwrap_or_else(|| self.answer_of(ctx, &pending.asked));
+            ctx.answer(reply, answer);
         }
         if pending.candidate {
             self.candidate_resolved();
@@ -244,15 +244,10 @@ impl SessionRole {
     }
 
     /// Finishes a request with errors.
-    pub(super) fn fail(
-        &mut self,
-        around: &mut Surroundings,
-        txid: TxId,
-        errors: Vec<RequestError>,
-    ) {
-        let Some(pending) = self.take_pending(around, txid) else { return };
-        around.facts.failed = around.facts.failed.saturating_add(1);
-        around.view_is_stale = true;
+    pub(super) fn fail(&mut self, ctx: &mut AgentContext, txid: TxId, errors: Vec<RequestError>) {
+        let Some(pending) = self.take_pending(ctx, txid) else { return };
+        ctx.facts.failed = ctx.facts.failed.saturating_add(1);
+        ctx.view_is_stale = true;
         if let RequestContent::Control(body) = &pending.asked.content {
             if let Control::Token(token)
             | Control::LearnerToken(token)
@@ -263,29 +258,29 @@ impl SessionRole {
             self.leaving.take_if(|_| **body == Control::Remove(txid.incarnation));
         }
         if pending.asked.head.author.is_provisional() {
-            return around.notices.push(Notice::ProvisionalDecided(Err(errors)));
+            return ctx.notices.push(Notice::ProvisionalDecided(Err(errors)));
         }
         if let (Some(RequestedChange::Initial(edit)), None) =
             (pending.asked.content.change(), pending.reply)
         {
-            let initial = tree_of(&around.schema, Seed::default(), edit).unwrap_or_default();
-            let why = around.first_error(&errors, &[&initial]);
-            return around.give_up(format!("the initial configuration was refused: {why}"));
+            let initial = tree_of(&ctx.schema, Seed::default(), edit).unwrap_or_default();
+            let why = ctx.first_error(&errors, &[&initial]);
+            return ctx.give_up(format!("the initial configuration was refused: {why}"));
         }
         if let (Some(RequestedChange::Replace(startup, _)), None) =
             (pending.asked.content.change(), pending.reply)
         {
             return logging::error!(
-                error = around.first_error(&errors, &[startup]),
+                error = ctx.first_error(&errors, &[startup]),
                 "startup is not valid, so running stays as it was"
             );
         }
         if let Some(reply) = pending.reply {
-            around.answer(reply, Answer::Errors(errors));
+            ctx.answer(reply, Answer::Errors(errors));
         } else {
             logging::warn!(
                 %txid,
-                error = around.first_error(&errors, &[]),
+                error = ctx.first_error(&errors, &[]),
                 "a request that this node made by itself was refused"
             );
         }
@@ -295,16 +290,16 @@ impl SessionRole {
     }
 
     /// Answers all requests of sessions with `outcome-unknown`.
-    pub(in crate::agent) fn answer_pending(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn answer_pending(&mut self, ctx: &mut AgentContext) {
         let open = self.pending.iter().filter(|(_, pending)| pending.reply.is_some());
         for txid in open.map(|(txid, _)| *txid).collect::<Vec<TxId>>() {
-            self.fail(around, txid, vec![fault::outcome_unknown(txid)]);
+            self.fail(ctx, txid, vec![fault::outcome_unknown(txid)]);
         }
     }
 
     /// Answers the undecided requests of a session whose end is applied. Its changes and locks can
     /// no longer take effect (PROTOCOL A3, A4).
-    pub(super) fn end_pending_of(&mut self, around: &mut Surroundings, session: SessionKey) {
+    pub(super) fn end_pending_of(&mut self, ctx: &mut AgentContext, session: SessionKey) {
         let is_its = |pending: &Pending| {
             pending.asked.session() == Some(session) && pending.stage == PendingStage::Open
         };
@@ -330,7 +325,7 @@ impl SessionRole {
             } else {
                 fault::outcome_unknown(txid)
             };
-            self.fail(around, txid, vec![error]);
+            self.fail(ctx, txid, vec![error]);
         }
     }
 
@@ -369,7 +364,7 @@ impl SessionRole {
 
 /// Returns the locks that the session holds, as far as this node has applied the log (PROTOCOL
 /// O3).
-fn held_by(around: &Surroundings, session: SessionKey) -> Vec<(LockTarget, LogIndex)> {
-    let own = around.state.locks.iter().filter(|lock| lock.session == session);
+fn held_by(ctx: &AgentContext, session: SessionKey) -> Vec<(LockTarget, LogIndex)> {
+    let own = ctx.state.locks.iter().filter(|lock| lock.session == session);
     own.map(|lock| (lock.target, lock.fence)).collect()
 }

@@ -8,7 +8,7 @@ use crate::agent::session::SessionRole;
 use crate::agent::session::pending::Pending;
 use crate::agent::session::requests::{may_confirm, parameters_of};
 use crate::agent::status::pending_commit;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::replication::confirmed::{CommitParameters, NotYours};
 use crate::replication::entry::Body;
 use crate::replication::history_marks;
@@ -22,7 +22,7 @@ impl SessionRole {
     /// Checks or commits a candidate. For the leader, this is like a commit of the shared one.
     pub(super) fn transact(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         transaction: Transaction,
     ) {
@@ -31,41 +31,39 @@ impl SessionRole {
             let content =
                 ValidatedContent::Tree(candidate.tree().clone(), candidate.stated().clone());
             let order =
-                self.order_of(around, from, RequestContent::of(RequestedChange::Validate(content)));
-            return self.order(around, Order { test_only: true, ..order });
+                self.order_of(ctx, from, RequestContent::of(RequestedChange::Validate(content)));
+            return self.order(ctx, Order { test_only: true, ..order });
         }
         if let Some(parameters) = commit.map(parameters_of) {
             // The leader knows a repeated commit by its name. It must not become a new one.
-            let confirms = self.knows_name(around, from.session)
-                || may_confirm(around, from.session, &parameters);
+            let confirms =
+                self.knows_name(ctx, from.session) || may_confirm(ctx, from.session, &parameters);
             let change =
                 RequestedChange::Candidate { candidate: Box::new(candidate), parameters, confirms };
-            let order = self.order_of(around, from, RequestContent::of(change));
-            return self.order(
-                around,
-                Order { comment, test_only: kind == TransactionKind::Check, ..order },
-            );
+            let order = self.order_of(ctx, from, RequestContent::of(change));
+            return self
+                .order(ctx, Order { comment, test_only: kind == TransactionKind::Check, ..order });
         }
         let has_edits = kind != TransactionKind::Cancel && !candidate.footprint().is_empty();
         // A script that extends its commit too late must not begin an empty one.
         if matches!(kind, TransactionKind::Confirmed { .. })
             && !has_edits
-            && around.state.confirmed.is_none()
+            && ctx.state.confirmed.is_none()
         {
             let error = fault::operation_failed("there is nothing to commit or to extend");
-            return around.answer(from.reply, Answer::Errors(vec![error]));
+            return ctx.answer(from.reply, Answer::Errors(vec![error]));
         }
         let persist_id = match may_end {
             MayEnd::Nothing => None,
             MayEnd::Only(id) => Some(id),
-            MayEnd::Family(family) => self.persist_id_for(around, from.session, &family, has_edits),
+            MayEnd::Family(family) => self.persist_id_for(ctx, from.session, &family, has_edits),
         };
         // Without a persist-id, the leader would still let a session end its own pending commit.
-        let is_own = around.state.confirmed.as_ref().is_some_and(|it| it.owner == from.session);
+        let is_own = ctx.state.confirmed.as_ref().is_some_and(|it| it.owner == from.session);
         if is_own && persist_id.is_none() && kind != TransactionKind::Check {
-            let pending = pending_commit(&around.state);
+            let pending = pending_commit(&ctx.state);
             let error = fault::not_yours(&NotYours::Pending, pending.as_ref(), Some(from.session));
-            return around.answer(from.reply, Answer::Errors(vec![error]));
+            return ctx.answer(from.reply, Answer::Errors(vec![error]));
         }
         let confirms = persist_id.is_some();
         // The change may cut the connection, so the confirmed commit must not end with the session.
@@ -80,42 +78,42 @@ impl SessionRole {
             let parameters = CommitParameters { confirmed, persist_id };
             RequestedChange::Candidate { candidate: Box::new(candidate), parameters, confirms }
         };
-        let order = self.order_of(around, from, RequestContent::of(change));
-        self.order(around, Order { comment, test_only: kind == TransactionKind::Check, ..order });
+        let order = self.order_of(ctx, from, RequestContent::of(change));
+        self.order(ctx, Order { comment, test_only: kind == TransactionKind::Check, ..order });
     }
 
     /// Returns the persist-id of a pending commit of this family, if this session may end it. A
     /// commit with edits never confirms that of another user by accident.
     fn persist_id_for(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         session: SessionKey,
         family: &str,
         has_edits: bool,
     ) -> Option<String> {
         let (pending, client) =
-            (around.state.confirmed.as_ref()?, &self.open.get(&session.id)?.client);
+            (ctx.state.confirmed.as_ref()?, &self.open.get(&session.id)?.client);
         let is_own = pending.holder.as_ref().is_some_and(|(user, _)| *user == client.identity.user);
         let id = pending.persist_id.clone().filter(|id| family_of(id) == Some(family));
-        let nacm = Nacm::of(around.state.models(&around.schema), &around.state.running.shared);
+        let nacm = Nacm::of(ctx.state.models(&ctx.schema), &ctx.state.running.shared);
         let is_admin =
             client.admin || nacm.is_some_and(|nacm| nacm.has_in_admin_group(&client.identity));
         id.filter(|_| is_own || is_admin && !has_edits)
     }
 
     /// Notes whether the entry that has made the current revision undoes a confirmed commit.
-    pub(in crate::agent) fn note_undone(&mut self, around: &Surroundings, body: &Body) {
-        self.undone.note(body, around.state.revision, around.state.confirmed.as_ref());
+    pub(in crate::agent) fn note_undone(&mut self, ctx: &AgentContext, body: &Body) {
+        self.undone.note(body, ctx.state.revision, ctx.state.confirmed.as_ref());
     }
 
     /// Answers with the data of all members at an earlier revision.
     pub(in crate::agent) fn tell_earlier(
         &self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         reply: ReplyTo,
         name: RevisionName,
     ) {
-        let kept = &around.state.kept;
+        let kept = &ctx.state.kept;
         let revision = match name {
             RevisionName::Number(number) => Some(Revision(number)),
             RevisionName::Undoing(number) => self.undone.undoing(number),
@@ -124,26 +122,25 @@ impl SessionRole {
                 .and_then(|at| kept.facts().nth_back(at))
                 .map(|it| it.revision),
         };
-        let found = revision.and_then(|it| Some(Answer::Earlier(it, around.state.recall(it)?)));
-        let (oldest, newest) = (around.state.oldest_revision(), around.state.revision);
+        let found = revision.and_then(|it| Some(Answer::Earlier(it, ctx.state.recall(it)?)));
+        let (oldest, newest) = (ctx.state.oldest_revision(), ctx.state.revision);
         let error = fault::invalid_value(format!(
             "this node keeps only the revisions from {oldest} to {newest}"
         ));
-        around.answer(reply, found.unwrap_or_else(|| Answer::Errors(vec![error])));
+        ctx.answer(reply, found.unwrap_or_else(|| Answer::Errors(vec![error])));
     }
 }
 
 /// Returns the answer to a successful change of a session, if there is more to say than ok.
 pub(super) fn transaction_answer(
-    around: &Surroundings,
+    ctx: &AgentContext,
     Pending { asked, confirms, .. }: &Pending,
 ) -> Option<Answer> {
     asked.session().filter(|_| !matches!(asked.content, RequestContent::Control(_)))?;
     let (revision, confirms) =
-        (around.state.outcomes.get(&asked.txid()).copied(), *confirms == Some(true));
+        (ctx.state.outcomes.get(&asked.txid()).copied(), *confirms == Some(true));
 
-    let mut lines =
-        around.state.history.iter().rev().take_while(|it| Some(it.revision) >= revision);
+    let mut lines = ctx.state.history.iter().rev().take_while(|it| Some(it.revision) >= revision);
     let line = revision.and_then(|_| lines.find(|line| line.txid == Some(asked.txid())));
     let unchecked_by =
         history_marks::unchecked(line.and_then(|it| it.comment.as_deref())).map(str::to_owned);

@@ -4,7 +4,7 @@
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::read_index::{QuestionPurpose, ReadIndex};
 use crate::agent::session::SessionRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use quorate_model::base::ids::LogIndex;
 use quorate_model::base::time::Timestamp;
 
@@ -27,23 +27,23 @@ impl SessionRole {
     /// Answers a read when its read index is applied. A single member needs none.
     pub(in crate::agent) fn await_read_index(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         reply: ReplyTo,
         wait_ms: u64,
     ) {
-        if around.peers.alone {
-            return around.answer(reply, Answer::Ok);
+        if ctx.peers.alone {
+            return ctx.answer(reply, Answer::Ok);
         }
         self.reads
             .new
-            .add_request(WaitingRead { reply, until: around.now.monotonic.plus_ms(wait_ms) });
+            .add_request(WaitingRead { reply, until: ctx.now.monotonic.plus_ms(wait_ms) });
     }
 
     /// Asks for the read index that waiting reads need.
-    pub(in crate::agent) fn ask_for_reads(&mut self, around: &mut Surroundings) {
-        let Some(question) = self.reads.new.question(around.now.monotonic) else { return };
-        if around.ask_read_index(QuestionPurpose::Reads, question) {
-            self.reads.new.asked(around.now.monotonic, question);
+    pub(in crate::agent) fn ask_for_reads(&mut self, ctx: &mut AgentContext) {
+        let Some(question) = self.reads.new.question(ctx.now.monotonic) else { return };
+        if ctx.ask_read_index(QuestionPurpose::Reads, question) {
+            self.reads.new.asked(ctx.now.monotonic, question);
         } else {
             self.reads.new.leader_changed();
         }
@@ -53,50 +53,45 @@ impl SessionRole {
     /// and the leader was still the leader.
     pub(in crate::agent) fn read_index_came(
         &mut self,
-        around: &mut Surroundings,
-        context: &[u8],
+        ctx: &mut AgentContext,
+        core: &[u8],
         index: LogIndex,
     ) {
-        let Some(question) = around.question_in(QuestionPurpose::Reads, context) else { return };
+        let Some(question) = ctx.question_in(QuestionPurpose::Reads, core) else { return };
         self.reads.new.received(question);
         while let Some(read) = self.reads.new.advance(|_| true) {
             self.reads.indexed.push((index, read));
         }
-        self.finish_reads(around);
+        self.finish_reads(ctx);
     }
 
     /// Answers the reads whose read index is applied.
-    pub(in crate::agent) fn finish_reads(&mut self, around: &mut Surroundings) {
-        let applied = around.applied;
+    pub(in crate::agent) fn finish_reads(&mut self, ctx: &mut AgentContext) {
+        let applied = ctx.applied;
         let done: Vec<_> =
             self.reads.indexed.extract_if(.., |(index, _)| *index <= applied).collect();
         for (_, read) in done {
-            around.answer(read.reply, Answer::Ok);
+            ctx.answer(read.reply, Answer::Ok);
         }
     }
 
     /// Refuses the reads whose time is over, because no leader has proven which data are current.
-    pub(in crate::agent) fn look_after_reads(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn look_after_reads(&mut self, ctx: &mut AgentContext) {
         self.refuse_reads_until(
-            around,
-            around.now.monotonic,
+            ctx,
+            ctx.now.monotonic,
             "no leader has confirmed in time which changes are committed",
         );
     }
 
     /// Refuses the reads whose waiting time is over at `end`.
-    pub(super) fn refuse_reads_until(
-        &mut self,
-        around: &mut Surroundings,
-        end: Timestamp,
-        why: &str,
-    ) {
+    pub(super) fn refuse_reads_until(&mut self, ctx: &mut AgentContext, end: Timestamp, why: &str) {
         let is_over = |read: &WaitingRead| read.until <= end;
         let Reads { new, indexed } = &mut self.reads;
         let mut over = new.give_up(is_over);
         over.extend(indexed.extract_if(.., |(_, read)| is_over(read)).map(|(_, read)| read));
         for read in over {
-            around.answer(read.reply, Answer::Refused(why.to_owned()));
+            ctx.answer(read.reply, Answer::Refused(why.to_owned()));
         }
     }
 

@@ -7,7 +7,7 @@ use crate::agent::fault;
 use crate::agent::notice::Notice;
 use crate::agent::session::SessionRole;
 use crate::agent::session::shared_candidate::check_own_edits;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::replication::confirmed::{CommitParameters, commit_step};
 use crate::replication::message::Control;
 use crate::replication::state::LockTarget;
@@ -23,100 +23,95 @@ use quorate_model::yang::tree::Tree;
 impl SessionRole {
     pub(in crate::agent) fn request(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         request: Request,
     ) {
         if !self.open.contains_key(&from.session.id) {
             let error = fault::operation_failed("the session is over");
-            return around.answer(from.reply, Answer::Errors(vec![error]));
+            return ctx.answer(from.reply, Answer::Errors(vec![error]));
         }
-        if !around.is_open && request != Request::CloseSession {
-            let error = not_ready(around);
-            return around.answer(from.reply, Answer::Errors(vec![error]));
+        if !ctx.is_open && request != Request::CloseSession {
+            let error = not_ready(ctx);
+            return ctx.answer(from.reply, Answer::Errors(vec![error]));
         }
         if request.touches_candidate() && self.candidate_must_wait(from, &request) {
             return;
         }
-        self.begin_request(around, from, request);
+        self.begin_request(ctx, from, request);
     }
 
     /// Handles a request that need not wait for the candidate.
-    pub(super) fn begin_request(
-        &mut self,
-        around: &mut Surroundings,
-        from: Sender,
-        request: Request,
-    ) {
-        if let Err(errors) = self.try_request(around, from, request) {
-            around.answer(from.reply, Answer::Errors(errors));
+    pub(super) fn begin_request(&mut self, ctx: &mut AgentContext, from: Sender, request: Request) {
+        if let Err(errors) = self.try_request(ctx, from, request) {
+            ctx.answer(from.reply, Answer::Errors(errors));
         }
     }
 
     fn try_request(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         mut request: Request,
     ) -> Result<(), Vec<RequestError>> {
         if request.touches_candidate() {
-            let Some(rest) = self.route_candidate_request(around, from, request)? else {
+            let Some(rest) = self.route_candidate_request(ctx, from, request)? else {
                 return Ok(());
             };
             request = rest;
         }
         match request {
             Request::EditConfig { target: Datastore::Candidate, test_option, edit } => {
-                self.edit_candidate(around, from, test_option, edit)
+                self.edit_candidate(ctx, from, test_option, edit)
             }
             Request::EditConfig { target: Datastore::Running, test_option, edit } => {
-                self.edit_running(around, from, edit, test_option == TestOption::TestOnly)
+                self.edit_running(ctx, from, edit, test_option == TestOption::TestOnly)
             }
             Request::EditConfig { target: Datastore::Startup, .. } => Err(no_startup()),
             Request::EditData { target, edit }
             | Request::CopyConfig { source: ConfigSource::Inline(edit), target } => {
                 let test_option = TestOption::Unstated;
-                self.try_request(around, from, Request::EditConfig { target, test_option, edit })
+                self.try_request(ctx, from, Request::EditConfig { target, test_option, edit })
             }
             Request::CopyConfig { source: ConfigSource::Datastore(source), target } => {
-                self.copy_config(around, from, source, target)
+                self.copy_config(ctx, from, source, target)
             }
             Request::DeleteConfig { target } => Err(vec![delete_refused(target)]),
-            Request::Lock { target } => self.lock(around, from, target),
-            Request::Unlock { target } => self.unlock(around, from, target),
+            Request::Lock { target } => self.lock(ctx, from, target),
+            Request::Unlock { target } => self.unlock(ctx, from, target),
             Request::CloseSession => {
-                around.notices.push(Notice::SessionEnds(from.session, from.reply));
+                ctx.notices.push(Notice::SessionEnds(from.session, from.reply));
                 Ok(())
             }
             Request::KillSession { session } => {
-                self.kill_session(around, from, session);
+                self.kill_session(ctx, from, session);
                 Ok(())
             }
-            Request::Commit(commit) => self.commit(around, from, commit),
+            Request::Commit(commit) => self.commit(ctx, from, commit),
             Request::Transact(transaction) => {
-                self.transact(around, from, *transaction);
+                self.transact(ctx, from, *transaction);
                 Ok(())
             }
             Request::Partial(step) => {
                 let content = RequestContent::Control(Box::new(Control::Partial(step)));
-                self.order(around, self.order_of(around, from, content));
+                self.order(ctx, self.order_of(ctx, from, content));
                 Ok(())
             }
             Request::Url(_) | Request::CopyConfig { source: ConfigSource::Url(_), .. } => {
                 Err(no_files())
             }
-            Request::DiscardChanges => self.discard_changes(around, from),
+            Request::DiscardChanges => self.discard_changes(ctx, from),
             Request::CancelCommit { persist_id } => {
-                self.order_change(around, from, RequestedChange::Cancel { persist_id }, false);
+                self.order_change(ctx, from, RequestedChange::Cancel { persist_id }, false);
                 Ok(())
             }
-            Request::Validate { source } => self.validate_source(around, from, source),
+            Request::Validate { source } => self.validate_source(ctx, from, source),
         }
     }
 
     fn edit_running(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         edit: Edit,
         test_only: bool,
@@ -124,14 +119,14 @@ impl SessionRole {
         let ViewScope { member, is_local } = self.scope_of(from.session);
         let is_repair = is_local && self.identity_of(from.session).recovery;
         if !is_repair {
-            running_is_writable(around)?;
+            running_is_writable(ctx)?;
         }
         if is_local {
-            let shared = around
+            let shared = ctx
                 .state
                 .running
                 .layout()
-                .map_or(Some("/".to_owned()), |it| it.shared_part_of(&around.schema, &edit));
+                .map_or(Some("/".to_owned()), |it| it.shared_part_of(&ctx.schema, &edit));
             if let Some(path) = shared {
                 let message = format!(
                     "this edit may change only node-local data, but it touches shared data at {path}"
@@ -139,64 +134,60 @@ impl SessionRole {
                 return Err(vec![fault::invalid_value(message)]);
             }
         }
-        let is_alone = around.leaderless_since.is_some() && !around.is_diverged;
-        if is_repair
-            && is_alone
-            && !test_only
-            && member.is_none_or(|name| name == around.own_name())
-        {
-            around.notices.push(Notice::RepairAsked(from, Box::new(edit)));
+        let is_alone = ctx.leaderless_since.is_some() && !ctx.is_diverged;
+        if is_repair && is_alone && !test_only && member.is_none_or(|name| name == ctx.own_name()) {
+            ctx.notices.push(Notice::RepairAsked(from, Box::new(edit)));
             return Ok(());
         }
-        self.order_change(around, from, RequestedChange::Edit(edit.into()), test_only);
+        self.order_change(ctx, from, RequestedChange::Edit(edit.into()), test_only);
         Ok(())
     }
 
     /// Requests a change of running for a session.
     fn order_change(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         change: RequestedChange,
         test_only: bool,
     ) {
-        let mut order = self.order_of(around, from, RequestContent::of(change));
+        let mut order = self.order_of(ctx, from, RequestContent::of(change));
         order.test_only = test_only;
-        self.order(around, order);
+        self.order(ctx, order);
     }
 
     /// Requests a change of running that commits the whole candidate. The candidate is busy until
     /// there is an outcome. If the change takes place, the candidate has no changes afterwards.
-    fn order_commit(&mut self, around: &mut Surroundings, from: Sender, change: RequestedChange) {
-        let mut order = self.order_of(around, from, RequestContent::of(change));
+    fn order_commit(&mut self, ctx: &mut AgentContext, from: Sender, change: RequestedChange) {
+        let mut order = self.order_of(ctx, from, RequestContent::of(change));
         order.candidate = true;
         self.set_candidate_busy();
-        self.order(around, order);
+        self.order(ctx, order);
     }
 
     fn commit(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         commit: Commit,
     ) -> Result<(), Vec<RequestError>> {
         let parameters = parameters_of(commit);
-        if self.knows_name(around, from.session) {
+        if self.knows_name(ctx, from.session) {
             // The leader recognizes the commit by its name, so it does not matter what the
             // candidate contains now, or which session uses it. `confirms` is true because the
             // change may have been rolled back since it was committed. In that case, this request
             // must fail and not become an empty commit.
-            let candidate = Box::new(Candidate::new(around.state.revision, &around.own_view()));
+            let candidate = Box::new(Candidate::new(ctx.state.revision, &ctx.own_view()));
             let change = RequestedChange::Candidate { candidate, parameters, confirms: true };
-            self.order_change(around, from, change, false);
+            self.order_change(ctx, from, change, false);
             return Ok(());
         }
         self.candidate_free_for(from.session)?;
-        let candidate = Box::new(self.candidate_of(around, from.session)?);
-        let confirms = may_confirm(around, from.session, &parameters);
-        check_own_edits(around, from.session)?;
+        let candidate = Box::new(self.candidate_of(ctx, from.session)?);
+        let confirms = may_confirm(ctx, from.session, &parameters);
+        check_own_edits(ctx, from.session)?;
         self.order_commit(
-            around,
+            ctx,
             from,
             RequestedChange::Candidate { candidate, parameters, confirms },
         );
@@ -205,7 +196,7 @@ impl SessionRole {
 
     fn copy_config(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         source: Datastore,
         target: Datastore,
@@ -214,32 +205,30 @@ impl SessionRole {
             return Err(vec![fault::invalid_value("source and target are the same datastore")]);
         }
         match target {
-            Datastore::Candidate if source == Datastore::Running => {
-                self.discard_changes(around, from)
-            }
+            Datastore::Candidate if source == Datastore::Running => self.discard_changes(ctx, from),
             Datastore::Running => {
-                running_is_writable(around)?;
+                running_is_writable(ctx)?;
                 let takes_candidate =
                     source == Datastore::Candidate && self.candidate_free_for(from.session).is_ok();
-                let (tree, stated) = self.source_tree(around, from, source)?;
+                let (tree, stated) = self.source_tree(ctx, from, source)?;
                 if takes_candidate {
-                    check_own_edits(around, from.session)?;
+                    check_own_edits(ctx, from.session)?;
                     // Running then contains what the candidate contains, as after a commit.
-                    self.order_commit(around, from, RequestedChange::Replace(tree, stated));
+                    self.order_commit(ctx, from, RequestedChange::Replace(tree, stated));
                 } else {
-                    self.order_change(around, from, RequestedChange::Replace(tree, stated), false);
+                    self.order_change(ctx, from, RequestedChange::Replace(tree, stated), false);
                 }
                 Ok(())
             }
             // Scripts save their work in this way. Running is durable, unless it waits for confirmation.
             Datastore::Startup if source == Datastore::Running => {
-                if around.state.confirmed.is_some() {
+                if ctx.state.confirmed.is_some() {
                     let message = "running cannot be saved while a confirmed commit is pending: confirm it, and it is durable";
                     return Err(vec![
                         fault::operation_failed(message).tagged("quorate:confirmed-commit-pending"),
                     ]);
                 }
-                around.answer(from.reply, Answer::Ok);
+                ctx.answer(from.reply, Answer::Ok);
                 Ok(())
             }
             // The source or the target is startup.
@@ -251,7 +240,7 @@ impl SessionRole {
     /// states.
     fn source_tree(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         from: Sender,
         source: Datastore,
     ) -> Result<(Tree, Stated), Vec<RequestError>> {
@@ -259,12 +248,12 @@ impl SessionRole {
             Datastore::Running => {
                 let member = self.scope_of(from.session).member;
                 Ok((
-                    around.state.running.view(member.as_deref().unwrap_or(around.own_name())),
+                    ctx.state.running.view(member.as_deref().unwrap_or(ctx.own_name())),
                     Stated::Everything,
                 ))
             }
             Datastore::Candidate => {
-                let candidate = self.candidate_of(around, from.session)?;
+                let candidate = self.candidate_of(ctx, from.session)?;
                 Ok((candidate.tree().clone(), candidate.stated().clone()))
             }
             Datastore::Startup => Err(no_startup()),
@@ -273,7 +262,7 @@ impl SessionRole {
 
     fn validate_source(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         source: ConfigSource,
     ) -> Result<(), Vec<RequestError>> {
@@ -281,60 +270,60 @@ impl SessionRole {
             ConfigSource::Inline(edit) => ValidatedContent::Inline(edit),
             ConfigSource::Url(_) => return Err(no_files()),
             ConfigSource::Datastore(source) => {
-                let (tree, stated) = self.source_tree(around, from, source)?;
+                let (tree, stated) = self.source_tree(ctx, from, source)?;
                 if source == Datastore::Candidate && self.candidate_free_for(from.session).is_ok() {
-                    check_own_edits(around, from.session)?;
+                    check_own_edits(ctx, from.session)?;
                 }
                 ValidatedContent::Tree(tree, stated)
             }
         };
-        self.order_change(around, from, RequestedChange::Validate(content), true);
+        self.order_change(ctx, from, RequestedChange::Validate(content), true);
         Ok(())
     }
 
     fn lock(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         target: Datastore,
     ) -> Result<(), Vec<RequestError>> {
         let Some(target) = logged_lock(target) else {
-            return self.lock_candidate(around, from, around.now.wall);
+            return self.lock_candidate(ctx, from, ctx.now.wall);
         };
-        self.order(around, self.order_of(around, from, RequestContent::Lock(target)));
+        self.order(ctx, self.order_of(ctx, from, RequestContent::Lock(target)));
         Ok(())
     }
 
     fn unlock(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         target: Datastore,
     ) -> Result<(), Vec<RequestError>> {
-        let Some(target) = logged_lock(target) else { return self.unlock_candidate(around, from) };
-        self.order(around, self.order_of(around, from, RequestContent::Unlock(target)));
+        let Some(target) = logged_lock(target) else { return self.unlock_candidate(ctx, from) };
+        self.order(ctx, self.order_of(ctx, from, RequestContent::Unlock(target)));
         Ok(())
     }
 }
 
 /// Returns the error for requests that arrive before this node is ready.
-pub(super) fn not_ready(around: &Surroundings) -> RequestError {
-    if around.phase == Phase::Unfounded { fault::unfounded() } else { fault::not_ready() }
+pub(super) fn not_ready(ctx: &AgentContext) -> RequestError {
+    if ctx.phase == Phase::Unfounded { fault::unfounded() } else { fault::not_ready() }
 }
 
-pub(super) fn running_is_writable(around: &Surroundings) -> Result<(), Vec<RequestError>> {
-    if around.parameters.datastores.writable_running() {
+pub(super) fn running_is_writable(ctx: &AgentContext) -> Result<(), Vec<RequestError>> {
+    if ctx.parameters.datastores.writable_running() {
         return Ok(());
     }
     Err(vec![fault::not_supported("running can only be changed through the candidate")])
 }
 
 pub(super) fn may_confirm(
-    around: &Surroundings,
+    ctx: &AgentContext,
     session: SessionKey,
     parameters: &CommitParameters,
 ) -> bool {
-    let pending = around.head.state().unwrap_or(&around.state).confirmed.as_ref();
+    let pending = ctx.head.state().unwrap_or(&ctx.state).confirmed.as_ref();
     pending.is_some() && commit_step(pending, session, parameters).is_ok()
 }
 

@@ -13,7 +13,7 @@ use crate::agent::notice::Notice;
 use crate::agent::session::SessionRole;
 use crate::agent::session::acknowledgement::await_ack;
 use crate::agent::session::pending::{Pending, PendingStage};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::takeover::with_takeover_advice;
 use crate::agent::views::Views;
 use crate::level::KNOWN_VALIDATORS;
@@ -26,12 +26,12 @@ use quorate_model::base::time::Timestamp;
 
 impl SessionRole {
     /// Sends a request to the leader, if there is one (PROTOCOL O1).
-    pub(super) fn give(&mut self, around: &mut Surroundings, txid: TxId) {
-        let term = around.node.term();
-        let leads = around.head.state().is_some();
-        let leader = around.node.leader().filter(|leader| *leader != around.parameters.incarnation);
-        let is_known = around.origin.are_participants_known;
-        let is_up = around.phase != Phase::Recovering && is_known;
+    pub(super) fn give(&mut self, ctx: &mut AgentContext, txid: TxId) {
+        let term = ctx.node.term();
+        let leads = ctx.head.state().is_some();
+        let leader = ctx.node.leader().filter(|leader| *leader != ctx.parameters.incarnation);
+        let is_known = ctx.origin.are_participants_known;
+        let is_up = ctx.phase != Phase::Recovering && is_known;
         let Some(pending) = self.pending.get_mut(&txid) else { return };
         if pending.stage != PendingStage::Open || !leads && leader.is_none() {
             return;
@@ -44,17 +44,17 @@ impl SessionRole {
 
         let is_new = pending.term == Term(0);
         // Another node may be wrong about the disks, so it asks the leader.
-        let is_stuck = leads && around.peers.stuck_since.is_some();
-        let needs_room = (is_stuck || around.node.lacks_room()) && pending.asked.needs_room()
+        let is_stuck = leads && ctx.peers.stuck_since.is_some();
+        let needs_room = (is_stuck || ctx.node.lacks_room()) && pending.asked.needs_room()
             || is_stuck && pending.asked.is_command();
         if is_new && needs_room {
-            return self.fail(around, txid, vec![fault::storage_full()]);
+            return self.fail(ctx, txid, vec![fault::storage_full()]);
         }
 
-        pending.given = around.now.monotonic;
+        pending.given = ctx.now.monotonic;
         if leads {
             pending.term = term;
-            return around.notices.push(Notice::Requested(txid));
+            return ctx.notices.push(Notice::Requested(txid));
         }
 
         let asked = pending.asked.clone();
@@ -62,16 +62,16 @@ impl SessionRole {
         let on_way = OnWay {
             to,
             to_term: term,
-            age: age_for_leader(around, &asked),
+            age: age_for_leader(ctx, &asked),
             is_new,
-            capacity: around.peers.settings.capacity_of(to),
+            capacity: ctx.peers.settings.capacity_of(to),
         };
-        let tree = &around.state.running.view(asked.member(&around.state));
-        let here = LocalRunning { revision: around.state.revision, tree };
-        let steps = Steps::only(around.parameters.steps_at_once);
-        match asked.to_wire(on_way, &around.schema, here, &steps) {
-            Ok(message) => self.send_to_leader(around, txid, on_way, message),
-            Err(Stopped) => prepare_beside(around, on_way, asked),
+        let tree = &ctx.state.running.view(asked.member(&ctx.state));
+        let here = LocalRunning { revision: ctx.state.revision, tree };
+        let steps = Steps::only(ctx.parameters.steps_at_once);
+        match asked.to_wire(on_way, &ctx.schema, here, &steps) {
+            Ok(message) => self.send_to_leader(ctx, txid, on_way, message),
+            Err(Stopped) => prepare_beside(ctx, on_way, asked),
         }
     }
 
@@ -79,7 +79,7 @@ impl SessionRole {
     /// the request is converted again, because the leader may need another form.
     pub(in crate::agent) fn prepared(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         txid: TxId,
         on_way: OnWay,
         outcome: Outcome,
@@ -88,19 +88,19 @@ impl SessionRole {
         let Outcome::ForLeader(message) = outcome else { return };
         if let Some(pending) = self.pending.get_mut(&txid) {
             (pending.given, pending.resend_ms) =
-                (around.now.monotonic, pending.resend_ms.max(RESEND_LONG_MS));
+                (ctx.now.monotonic, pending.resend_ms.max(RESEND_LONG_MS));
         }
 
-        if around.node.leader() == Some(on_way.to) && around.node.term() == on_way.to_term {
-            self.send_to_leader(around, txid, on_way, message);
+        if ctx.node.leader() == Some(on_way.to) && ctx.node.term() == on_way.to_term {
+            self.send_to_leader(ctx, txid, on_way, message);
         } else {
-            self.give(around, txid);
+            self.give(ctx, txid);
         }
     }
 
     fn send_to_leader(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         txid: TxId,
         on_way: OnWay,
         message: ForLeader,
@@ -111,14 +111,14 @@ impl SessionRole {
         let is_new = pending.term == Term(0);
         match message {
             ForLeader::Request(request) if is_new && is_too_big(&request) => {
-                self.fail(around, txid, vec![fault::not_proposed(&NotProposed::TooBig)]);
+                self.fail(ctx, txid, vec![fault::not_proposed(&NotProposed::TooBig)]);
             }
             ForLeader::Request(request) => {
                 pending.term = on_way.to_term;
                 let conditions = &pending.asked.conditions;
                 let message = match pending.asked.view.clone() {
                     view if conditions.exemption.is_some()
-                        && around.state.level >= KNOWN_VALIDATORS =>
+                        && ctx.state.level >= KNOWN_VALIDATORS =>
                     {
                         PeerMessage::ExemptRequest(Box::new(conditions.clone()), view, request)
                     }
@@ -129,10 +129,10 @@ impl SessionRole {
                     Some(member) => PeerMessage::RequestFor(member, request),
                     None => PeerMessage::Request(request),
                 };
-                around.effects.sends.push(ToPeer { to: on_way.to, message });
+                ctx.effects.sends.push(ToPeer { to: on_way.to, message });
             }
             ForLeader::Errors(errors) if is_new || pending.asked.test_only => {
-                self.fail(around, txid, errors)
+                self.fail(ctx, txid, errors)
             }
             ForLeader::Errors(_) | ForLeader::Nothing => {}
         }
@@ -140,13 +140,13 @@ impl SessionRole {
 
     /// Sends all requests without an outcome again, for example because the leader, its term or the
     /// connection to it is new.
-    pub(in crate::agent) fn give_all(&mut self, around: &mut Surroundings) {
+    pub(in crate::agent) fn give_all(&mut self, ctx: &mut AgentContext) {
         let open: Vec<TxId> = self.pending.keys().copied().collect();
         for txid in open {
             match self.pending.get(&txid).map(|pending| pending.stage) {
-                Some(PendingStage::Open) => self.give(around, txid),
+                Some(PendingStage::Open) => self.give(ctx, txid),
                 Some(PendingStage::Applied(index, until)) => {
-                    await_ack(around, Ack { txid, index, until });
+                    await_ack(ctx, Ack { txid, index, until });
                 }
                 Some(PendingStage::Unchanged(_)) | None => {}
             }
@@ -155,13 +155,13 @@ impl SessionRole {
 
     /// Sends requests again that may be lost. Answers requests that have waited too long for a
     /// leader or for space on the disk.
-    pub(in crate::agent) fn look_after_pending(&mut self, around: &mut Surroundings) {
-        self.note_stated_commits(around);
+    pub(in crate::agent) fn look_after_pending(&mut self, ctx: &mut AgentContext) {
+        self.note_stated_commits(ctx);
 
-        let now = around.now.monotonic;
-        let full_since = around.node.lacks_room().then_some(Timestamp::default());
-        let full_since = full_since.or(around.peers.stuck_since);
-        let alone_since = around.leaderless_since.or(full_since);
+        let now = ctx.now.monotonic;
+        let full_since = ctx.node.lacks_room().then_some(Timestamp::default());
+        let full_since = full_since.or(ctx.peers.stuck_since);
+        let alone_since = ctx.leaderless_since.or(full_since);
         let is_named = |pending: &Pending| pending.asked.head.transaction.is_some();
         let waited = |pending: &Pending| {
             alone_since
@@ -190,16 +190,15 @@ impl SessionRole {
                             fault::storage_full()
                         }
                         Term(0) if full_since.is_some() => fault::outcome_unknown(txid),
-                        Term(0) => with_takeover_advice(
-                            fault::no_leader(),
-                            around.pair.pair_state().as_ref(),
-                        ),
+                        Term(0) => {
+                            with_takeover_advice(fault::no_leader(), ctx.pair.pair_state().as_ref())
+                        }
                         _ => fault::outcome_unknown(txid),
                     };
                     if pending.term != Term(0) {
-                        self.abandon(around, txid);
+                        self.abandon(ctx, txid);
                     }
-                    self.fail(around, txid, vec![error]);
+                    self.fail(ctx, txid, vec![error]);
                 }
                 PendingStage::Open if now.ms_since(pending.given) >= pending.resend_ms => {
                     // Set the time even if there is no leader, so that the next attempt does not
@@ -208,21 +207,21 @@ impl SessionRole {
                     if pending.asked.may_be_long() {
                         pending.resend_ms = pending.resend_ms.saturating_mul(2).min(RESEND_MAX_MS);
                     }
-                    self.give(around, txid);
+                    self.give(ctx, txid);
                 }
                 PendingStage::Applied(_, until) if now >= until.plus_ms(ACK_REPORT_MS) => {
-                    self.acknowledged(around, txid, None);
+                    self.acknowledged(ctx, txid, None);
                 }
                 PendingStage::Open | PendingStage::Unchanged(_) | PendingStage::Applied(..) => {}
             }
         }
 
-        self.close_abandoned(around);
+        self.close_abandoned(ctx);
     }
 
     /// Returns when `look_after_pending` has something to do.
-    pub(in crate::agent) fn pending_due(&self, around: &Surroundings) -> Option<Timestamp> {
-        let alone = around.peers.alone;
+    pub(in crate::agent) fn pending_due(&self, ctx: &AgentContext) -> Option<Timestamp> {
+        let alone = ctx.peers.alone;
         let due = |pending: &Pending| match pending.stage {
             // In a cluster of one, a request that is in the log cannot get lost. A request that the
             // leader has postponed is sent again.
@@ -241,24 +240,24 @@ impl SessionRole {
 }
 
 /// Gives a long request of this node the form for the leader, unless that is being done.
-fn prepare_beside(around: &mut Surroundings, on_way: OnWay, asked: LeaderRequest) {
+fn prepare_beside(ctx: &mut AgentContext, on_way: OnWay, asked: LeaderRequest) {
     let txid = asked.txid();
     let is_same = |purpose: &EvaluationPurpose| matches!(purpose, EvaluationPurpose::ToLeader { txid: known, .. } if *known == txid);
-    if around.evaluations.purposes().any(is_same) {
+    if ctx.evaluations.purposes().any(is_same) {
         return;
     }
 
     logging::debug!(%txid, "encoding a change for the leader on a separate thread");
-    let views = Views::of(&around.state, asked.member(&around.state));
+    let views = Views::of(&ctx.state, asked.member(&ctx.state));
     let subject = Subject::ToLeader(Box::new(asked), on_way);
-    let evaluation = around.evaluation_on(around.state.revision, views, subject);
-    around.evaluate_beside(EvaluationPurpose::ToLeader { txid, on_way }, evaluation);
+    let evaluation = ctx.evaluation_on(ctx.state.revision, views, subject);
+    ctx.evaluate_beside(EvaluationPurpose::ToLeader { txid, on_way }, evaluation);
 }
 
 /// Returns the age of a request in the form for the leader of this term. `at` is the latest
 /// time of the leader's clock that this member has received. The leader adds the time since
 /// then.
-fn age_for_leader(around: &Surroundings, asked: &LeaderRequest) -> Age {
-    let at = around.peers.heard_in(around.node.term()).unwrap_or_default();
-    Age { at, ..asked.age_at(around.now.monotonic) }
+fn age_for_leader(ctx: &AgentContext, asked: &LeaderRequest) -> Age {
+    let at = ctx.peers.heard_in(ctx.node.term()).unwrap_or_default();
+    Age { at, ..asked.age_at(ctx.now.monotonic) }
 }

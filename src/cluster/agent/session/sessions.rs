@@ -6,7 +6,7 @@ use crate::agent::context::Phase;
 use crate::agent::event::{Answer, Client, End, EndCause, ReplyTo};
 use crate::agent::origin::Order;
 use crate::agent::session::SessionRole;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::EARLY_SESSIONS_MAX;
 use crate::replication::entry::{NamedRequest, Task};
 use crate::replication::limits::SESSION_ID_BLOCK;
@@ -74,17 +74,17 @@ fn age_of(named: &ClientName) -> Age {
 
 /// Returns the record of this member, once the log has its boot. Until then, the record has the ended
 /// sessions of an earlier boot, and sessions of this boot can have the same early ids.
-fn record_of_this_boot(around: &Surroundings) -> Option<&Member> {
-    let record = around.state.member(around.parameters.incarnation);
-    record.filter(|member| member.boot.counter == around.parameters.boot.counter)
+fn record_of_this_boot(ctx: &AgentContext) -> Option<&Member> {
+    let record = ctx.state.member(ctx.parameters.incarnation);
+    record.filter(|member| member.boot.counter == ctx.parameters.boot.counter)
 }
 
 impl SessionRole {
     /// Takes over the newest block of session-ids. If it directly follows the current block, the
     /// rest of the current block is used too. Otherwise, that rest is dropped.
-    pub(in crate::agent) fn take_session_ids(&mut self, around: &Surroundings) {
+    pub(in crate::agent) fn take_session_ids(&mut self, ctx: &AgentContext) {
         self.ids_requested = false;
-        let Some(member) = around.state.member(around.parameters.incarnation) else { return };
+        let Some(member) = ctx.state.member(ctx.parameters.incarnation) else { return };
         let (newest, current) = (member.session_ids.clone(), &mut self.ids);
         if newest.end != current.end {
             let follows = current.end == newest.start && current.start != 0;
@@ -94,74 +94,71 @@ impl SessionRole {
 
     /// Requests the end of sessions that are closed on this member, but that the log still contains
     /// (PROTOCOL N2).
-    pub(in crate::agent) fn end_leftovers(&mut self, around: &mut Surroundings) {
-        let own = around.parameters.incarnation;
-        let boot = around.parameters.boot.counter;
+    pub(in crate::agent) fn end_leftovers(&mut self, ctx: &mut AgentContext) {
+        let own = ctx.parameters.incarnation;
+        let boot = ctx.parameters.boot.counter;
         let is_left = |session: &SessionKey| {
-            session.is_of(own, boot)
-                && !around.origin.is_open(session.id)
-                && !self.is_ending(*session)
+            session.is_of(own, boot) && !ctx.origin.is_open(session.id) && !self.is_ending(*session)
         };
         // For sessions that another member has ended, this member must confirm that it sends no
         // more of their requests.
-        let unsaid = record_of_this_boot(around).into_iter().flat_map(|member| {
+        let unsaid = record_of_this_boot(ctx).into_iter().flat_map(|member| {
             let unsaid = member.ended.iter().filter(|(_, closed_by)| closed_by.is_none());
             unsaid.map(|(id, _)| SessionKey { incarnation: own, boot, id: *id })
         });
-        let mut left: Vec<SessionKey> =
-            around.state.holders().chain(unsaid).filter(is_left).collect();
+        let mut left: Vec<SessionKey> = ctx.state.holders().chain(unsaid).filter(is_left).collect();
         left.sort_unstable();
         left.dedup();
         for session in left {
             self.order(
-                around,
-                Order::of_agent(around.now, Task::SessionEnd, RequestContent::SessionEnd(session)),
+                ctx,
+                Order::of_agent(ctx.now, Task::SessionEnd, RequestContent::SessionEnd(session)),
             );
         }
     }
 
     /// Returns whether a change with the name of the session's request has taken place, as far as
     /// this member has applied the log.
-    pub(super) fn knows_name(&self, around: &Surroundings, session: SessionKey) -> bool {
+    pub(super) fn knows_name(&self, ctx: &AgentContext, session: SessionKey) -> bool {
         let open = self.open.get(&session.id);
         let known = open.and_then(|open| {
             let named = open.transaction.as_ref()?;
-            around.state.names.find(&open.client.identity.user, &named.name)
+            ctx.state.names.find(&open.client.identity.user, &named.name)
         });
         known.is_some()
     }
 
     pub(in crate::agent) fn open_session(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         reply: ReplyTo,
         client: Client,
     ) {
-        if !around.is_open || !around.takes_part() {
-            return self.open_before_ready(around, reply, client);
+        if !ctx.is_open || !ctx.takes_part() {
+            return self.open_before_ready(ctx, reply, client);
         }
         if !client.identity.recovery
-            && Nacm::of(around.state.models(&around.schema), &around.state.running.shared)
+            && Nacm::of(ctx.state.models(&ctx.schema), &ctx.state.running.shared)
                 .is_some_and(Nacm::needs_repair)
         {
             let why = "the access rules need repair: see `quorate cluster status`";
-            return around.answer(reply, Answer::Refused(why.to_owned()));
+            return ctx.answer(reply, Answer::Refused(why.to_owned()));
         }
-        if around.phase == Phase::Recovering {
-            return self.open_without_leader(around, reply, client);
+        if ctx.phase == Phase::Recovering {
+            return self.open_without_leader(ctx, reply, client);
         }
-        self.refill_session_ids(around);
-        match self.next_session_id(around) {
-            Some(id) => self.enter(around, reply, id, client),
+        self.refill_session_ids(ctx);
+        match self.next_session_id(ctx) {
+            Some(id) => self.enter(ctx, reply, id, client),
             // New ids come through the log, and there may be no leader for a long time.
-            None => self.open_without_leader(around, reply, client),
+            None => self.open_without_leader(ctx, reply, client),
         }
     }
 
     /// Returns the next session-id that the log does not mark as ended. Another member may have
     /// ended an id that no session has used yet, while this member could not be asked.
-    fn next_session_id(&mut self, around: &Surroundings) -> Option<SessionId> {
-        let is_free = |id: &SessionId| around.state.is_alive(session_key(around, *id));
+    fn next_session_id(&mut self, ctx: &AgentContext) -> Option<SessionId> {
+        let is_free = |id: &SessionId| ctx.state.is_alive(session_key(ctx, *id));
         let id = self.ids.clone().map(SessionId).find(is_free)?;
         self.ids.start = id.0.saturating_add(1);
         Some(id)
@@ -169,26 +166,26 @@ impl SessionRole {
 
     /// Opens a session before the node is ready. The local socket is open from the beginning, so
     /// that administrators can see the state and use the operations of the cluster (PROTOCOL M3).
-    fn open_before_ready(&mut self, around: &mut Surroundings, reply: ReplyTo, client: Client) {
+    fn open_before_ready(&mut self, ctx: &mut AgentContext, reply: ReplyTo, client: Client) {
         let may_enter = client.transport.is_local() && client.admin;
         if may_enter && self.open.range(SessionId(FIRST_EARLY_ID)..).count() < EARLY_SESSIONS_MAX {
-            return self.open_without_leader(around, reply, client);
+            return self.open_without_leader(ctx, reply, client);
         }
-        around.answer(reply, Answer::Refused("the node is starting".to_owned()));
+        ctx.answer(reply, Answer::Refused("the node is starting".to_owned()));
     }
 
     /// Opens a session while this boot has no session-ids from the log. The session gets an id from
     /// the fixed range of this member.
-    fn open_without_leader(&mut self, around: &mut Surroundings, reply: ReplyTo, client: Client) {
+    fn open_without_leader(&mut self, ctx: &mut AgentContext, reply: ReplyTo, client: Client) {
         let is_free = |id: &SessionId| {
-            let session = session_key(around, *id);
+            let session = session_key(ctx, *id);
             !self.open.contains_key(id)
                 && !self.early_ids.closing.contains(id)
                 && !self.has_open_request(session)
                 && !self.is_ending(session)
-                && !around.state.has_ended(session)
+                && !ctx.state.has_ended(session)
         };
-        let ids = early_session_ids(around.parameters.incarnation);
+        let ids = early_session_ids(ctx.parameters.incarnation);
         // Use the ids in turn, so that an id is not reused soon. Another member may still take it
         // for the id of the ended session.
         let is_next = |id: &u32| *id > self.early_ids.last;
@@ -197,16 +194,16 @@ impl SessionRole {
         match found {
             Some(id) => {
                 self.early_ids.last = id.0;
-                self.enter(around, reply, id, client);
+                self.enter(ctx, reply, id, client);
             }
-            None => around.answer(reply, Answer::Refused("no session-id is free".to_owned())),
+            None => ctx.answer(reply, Answer::Refused("no session-id is free".to_owned())),
         }
     }
 
-    fn enter(&mut self, around: &mut Surroundings, reply: ReplyTo, id: SessionId, client: Client) {
+    fn enter(&mut self, ctx: &mut AgentContext, reply: ReplyTo, id: SessionId, client: Client) {
         let host = client.source_host.as_deref().unwrap_or("local").into();
         let source = RequestSource { host, transport: client.transport.name(), operation: "" };
-        around.origin.users.insert(id, client.identity.user.clone());
+        ctx.origin.users.insert(id, client.identity.user.clone());
         self.open.insert(
             id,
             OpenSession {
@@ -220,74 +217,74 @@ impl SessionRole {
             },
         );
         self.is_changed = true;
-        around.view_is_stale = true;
-        let key = session_key(around, id);
-        around.answer(reply, Answer::Opened(key));
+        ctx.view_is_stale = true;
+        let key = session_key(ctx, id);
+        ctx.answer(reply, Answer::Opened(key));
     }
 
     /// Requests the next block of session-ids when half of the current one is used, unless such a
     /// request is pending.
-    fn refill_session_ids(&mut self, around: &mut Surroundings) {
+    fn refill_session_ids(&mut self, ctx: &mut AgentContext) {
         let left = self.ids.end.saturating_sub(self.ids.start);
         if self.ids_requested || left > SESSION_ID_BLOCK / 2 {
             return;
         }
         self.ids_requested = true;
         let body = Control::SessionIds { lowest: self.lowest_session() };
-        self.order_control(around, body);
+        self.order_control(ctx, body);
     }
 
     /// Closes a session of this node that the log has ended, for example because another member has
     /// killed it (PROTOCOL N2).
     pub(in crate::agent) fn ended_by_log(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         session: SessionKey,
         by: Option<SessionId>,
     ) {
-        self.end_pending_of(around, session);
-        if self.close_session(around, session.id).is_some() {
-            around.context.evaluations.stop_candidate_edit(&mut around.context.effects, session);
-            around.effects.ends.push(End { session: session.id, cause: EndCause::Killed(by) });
-            self.release_candidate(around, session);
+        self.end_pending_of(ctx, session);
+        if self.close_session(ctx, session.id).is_some() {
+            ctx.core.evaluations.stop_candidate_edit(&mut ctx.core.effects, session);
+            ctx.effects.ends.push(End { session: session.id, cause: EndCause::Killed(by) });
+            self.release_candidate(ctx, session);
         }
     }
 
     /// Takes no more requests of a session. Returns the identity of its client, if it was open.
     pub(in crate::agent) fn close_session(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         id: SessionId,
     ) -> Option<Identity> {
         let ended = self.open.remove(&id)?;
-        around.origin.users.remove(&id);
+        ctx.origin.users.remove(&id);
         self.early_ids.closing.insert(id);
         self.is_changed = true;
-        around.view_is_stale = true;
+        ctx.view_is_stale = true;
         Some(ended.client.identity)
     }
 
     /// Forgets a session whose connection has ended, without releasing what it holds.
-    pub(in crate::agent) fn forget_session(&mut self, around: &mut Surroundings, id: SessionId) {
-        self.close_session(around, id);
+    pub(in crate::agent) fn forget_session(&mut self, ctx: &mut AgentContext, id: SessionId) {
+        self.close_session(ctx, id);
         self.free_early_id(id);
-        around.view_is_stale = true;
+        ctx.view_is_stale = true;
     }
 
     /// Closes all sessions of this boot that the applied log has ended.
-    pub(in crate::agent) fn close_ended_sessions(&mut self, around: &mut Surroundings) {
-        let record = record_of_this_boot(around);
+    pub(in crate::agent) fn close_ended_sessions(&mut self, ctx: &mut AgentContext) {
+        let record = record_of_this_boot(ctx);
         let ids = record.into_iter().flat_map(|member| member.ended.keys());
-        let ended: Vec<SessionKey> = ids.map(|id| session_key(around, *id)).collect();
+        let ended: Vec<SessionKey> = ids.map(|id| session_key(ctx, *id)).collect();
         for session in ended {
-            self.ended_by_log(around, session, None);
+            self.ended_by_log(ctx, session, None);
         }
     }
 
     /// Handles a new block of session-ids from the log for this boot.
-    pub(in crate::agent) fn has_session_ids(&mut self, around: &mut Surroundings) {
-        self.forget_pending(around, RequestContent::asks_session_ids);
-        self.take_session_ids(around);
+    pub(in crate::agent) fn has_session_ids(&mut self, ctx: &mut AgentContext) {
+        self.forget_pending(ctx, RequestContent::asks_session_ids);
+        self.take_session_ids(ctx);
     }
 
     /// Records the operation, the message-id, the name and the age of the session's current request.
@@ -338,7 +335,7 @@ impl SessionRole {
     }
 }
 
-pub(super) fn session_key(around: &Surroundings, id: SessionId) -> SessionKey {
-    let parameters = &around.parameters;
+pub(super) fn session_key(ctx: &AgentContext, id: SessionId) -> SessionKey {
+    let parameters = &ctx.parameters;
     SessionKey { incarnation: parameters.incarnation, boot: parameters.boot.counter, id }
 }

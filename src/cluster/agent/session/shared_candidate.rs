@@ -6,7 +6,7 @@ use crate::agent::fault;
 use crate::agent::origin::Order;
 use crate::agent::session::SessionRole;
 use crate::agent::session::requests::{may_confirm, parameters_of, running_is_writable};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::replication::candidate::SharedRequest;
 use quorate_model::base::ids::SessionKey;
 use quorate_model::datastore::store::Datastore;
@@ -19,22 +19,22 @@ impl SessionRole {
     /// the request.
     pub(super) fn route_candidate_request(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         request: Request,
     ) -> Result<Option<Request>, Vec<RequestError>> {
-        self.look_after_candidate(around);
-        follow_session(around, from.session, &request);
+        self.look_after_candidate(ctx);
+        follow_session(ctx, from.session, &request);
 
         // A commit that has taken place is recognized by its name.
-        let has_lost_lock = around.losses.ended_locks.contains(&from.session);
-        if has_lost_lock && !self.knows_name(around, from.session) {
-            answer_without_lock(around, from, &request)?;
+        let has_lost_lock = ctx.losses.ended_locks.contains(&from.session);
+        if has_lost_lock && !self.knows_name(ctx, from.session) {
+            answer_without_lock(ctx, from, &request)?;
             return Ok(None);
         }
 
-        if around.shares_candidate() {
-            return self.order_shared(around, from, request);
+        if ctx.shares_candidate() {
+            return self.order_shared(ctx, from, request);
         }
         Ok(Some(request))
     }
@@ -42,7 +42,7 @@ impl SessionRole {
     /// Sends a request on the candidate of the cluster to the leader. Returns the request if it takes the usual way.
     fn order_shared(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         from: Sender,
         request: Request,
     ) -> Result<Option<Request>, Vec<RequestError>> {
@@ -53,29 +53,29 @@ impl SessionRole {
             }
             Request::DiscardChanges
             | Request::CopyConfig { source: ConfigSource::Datastore(Datastore::Running), .. } => {
-                around.losses.own_edits.forget();
+                ctx.losses.own_edits.forget();
                 (SharedRequest::Discard, false)
             }
             Request::CopyConfig {
                 source: ConfigSource::Datastore(_),
                 target: Datastore::Running,
             } => {
-                running_is_writable(around)?;
-                check_own_edits(around, from.session)?;
+                running_is_writable(ctx)?;
+                check_own_edits(ctx, from.session)?;
                 (SharedRequest::CopyToRunning, false)
             }
             Request::Lock { .. } => (SharedRequest::Lock, false),
             Request::Unlock { .. } => (SharedRequest::Unlock, false),
             Request::Validate { .. } => {
-                check_own_edits(around, from.session)?;
+                check_own_edits(ctx, from.session)?;
                 (SharedRequest::Validate, true)
             }
-            Request::Commit(commit) if !self.knows_name(around, from.session) => {
-                check_own_edits(around, from.session)?;
+            Request::Commit(commit) if !self.knows_name(ctx, from.session) => {
+                check_own_edits(ctx, from.session)?;
                 let parameters = parameters_of(commit);
                 (
                     SharedRequest::Commit {
-                        confirms: may_confirm(around, from.session, &parameters),
+                        confirms: may_confirm(ctx, from.session, &parameters),
                         parameters,
                     },
                     false,
@@ -93,8 +93,8 @@ impl SessionRole {
             | Request::CancelCommit { .. } => return Ok(Some(request)),
         };
         self.order(
-            around,
-            Order { test_only, ..self.order_of(around, from, RequestContent::Shared(shared)) },
+            ctx,
+            Order { test_only, ..self.order_of(ctx, from, RequestContent::Shared(shared)) },
         );
         Ok(None)
     }
@@ -102,31 +102,31 @@ impl SessionRole {
 
 /// Answers a session whose lock has ended with its candidate. It must not touch the edits of others.
 fn answer_without_lock(
-    around: &mut Surroundings,
+    ctx: &mut AgentContext,
     from: Sender,
     request: &Request,
 ) -> Result<(), Vec<RequestError>> {
     if request.changes_running() {
-        let logged = around.losses.logged_in(&around.state).cause();
-        let cause = around.losses.own_edits.cause().or(logged);
+        let logged = ctx.losses.logged_in(&ctx.state).cause();
+        let cause = ctx.losses.own_edits.cause().or(logged);
         return Err(vec![
             cause.map_or_else(fault::candidate_lock_ended, fault::candidate_discarded_with_lock),
         ]);
     }
 
     match request {
-        Request::Unlock { .. } => drop(around.losses.ended_locks.remove(&from.session)),
+        Request::Unlock { .. } => drop(ctx.losses.ended_locks.remove(&from.session)),
         Request::DiscardChanges => {}
         _ => return Err(vec![fault::candidate_lock_ended()]),
     }
-    around.losses.own_edits.forget();
-    around.answer(from.reply, Answer::Ok);
+    ctx.losses.own_edits.forget();
+    ctx.answer(from.reply, Answer::Ok);
     Ok(())
 }
 
 /// Lets a request end the loss that its own session has had.
-fn follow_session(around: &mut Surroundings, session: SessionKey, request: &Request) {
-    let Some(lost) = around.losses.by_session.get_mut(&session) else { return };
+fn follow_session(ctx: &mut AgentContext, session: SessionKey, request: &Request) {
+    let Some(lost) = ctx.losses.by_session.get_mut(&session) else { return };
     match request {
         Request::EditConfig { test_option: TestOption::TestOnly, .. } => {}
         Request::EditConfig { .. } => lost.edited(),
@@ -140,19 +140,18 @@ fn follow_session(around: &mut Surroundings, session: SessionKey, request: &Requ
 /// Checks that neither the session nor the candidate of this node has lost edits that were answered
 /// with ok (Q6).
 pub(super) fn check_own_edits(
-    around: &mut Surroundings,
+    ctx: &mut AgentContext,
     session: SessionKey,
 ) -> Result<(), Vec<RequestError>> {
     // The leader reports a loss of the logged candidate, and records that it has done so.
-    let is_logged =
-        around.shares_candidate() && around.losses.logged_in(&around.state).cause().is_some();
-    let of_session = around.losses.by_session.get_mut(&session).and_then(|lost| {
+    let is_logged = ctx.shares_candidate() && ctx.losses.logged_in(&ctx.state).cause().is_some();
+    let of_session = ctx.losses.by_session.get_mut(&session).and_then(|lost| {
         lost.notice();
         lost.cause().filter(|_| !is_logged)
     });
 
-    around.losses.own_edits.notice();
-    match around.losses.own_edits.cause().or(of_session) {
+    ctx.losses.own_edits.notice();
+    match ctx.losses.own_edits.cause().or(of_session) {
         Some(cause) => Err(vec![fault::candidate_discarded(cause)]),
         None => Ok(()),
     }

@@ -27,14 +27,14 @@ struct WaitingPush {
 impl Confirmations {
     pub(super) fn wait(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         reply: ReplyTo,
         name: CopyName,
         serial: Serial,
     ) {
-        let until = around.now.plus_ms(COPY_CONFIRMED_MS);
+        let until = ctx.now.plus_ms(COPY_CONFIRMED_MS);
         self.waiting.push(WaitingPush { reply, name, serial, until });
-        self.settle(around);
+        self.settle(ctx);
     }
 
     pub(super) fn waits_for(&self, name: &CopyName) -> bool {
@@ -44,14 +44,14 @@ impl Confirmations {
     /// Records that a member holds this version of state that this member has pushed or adopted.
     pub(super) fn heard(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         from: Incarnation,
         name: CopyName,
         serial: Serial,
     ) {
         let held = self.held.entry((from, name)).or_default();
         *held = serial.max(*held);
-        self.settle(around);
+        self.settle(ctx);
     }
 
     /// Forgets what a member holds, because it may have restarted.
@@ -60,32 +60,30 @@ impl Confirmations {
     }
 
     /// Answers the pushes that a majority holds, and those whose time is over.
-    pub(super) fn settle(&mut self, around: &mut ShareContext<'_>) {
-        self.held.retain(|(holder, name), _| {
-            around.connected.contains(holder) && !around.was_removed(name.0)
-        });
+    pub(super) fn settle(&mut self, ctx: &mut ShareContext<'_>) {
+        self.held
+            .retain(|(holder, name), _| ctx.connected.contains(holder) && !ctx.was_removed(name.0));
         for push in std::mem::take(&mut self.waiting) {
-            if self.has_majority(around, &push) || !around.rules.hold(Rule::CopyOnMajority) {
-                around.answer(push.reply, Answer::Ok);
-            } else if push.until <= around.now {
+            if self.has_majority(ctx, &push) || !ctx.rules.hold(Rule::CopyOnMajority) {
+                ctx.answer(push.reply, Answer::Ok);
+            } else if push.until <= ctx.now {
                 let message = format!(
                     "no majority has confirmed the state within {COPY_CONFIRMED_MS} ms. This member \
                      has it, and passes it on when the others are back"
                 );
-                around.refuse(push.reply, outcome_unknown(message));
+                ctx.refuse(push.reply, outcome_unknown(message));
             } else {
                 self.waiting.push(push);
             }
         }
     }
 
-    fn has_majority(&self, around: &ShareContext<'_>, push: &WaitingPush) -> bool {
+    fn has_majority(&self, ctx: &ShareContext<'_>, push: &WaitingPush) -> bool {
         let holds = |voter: &&Incarnation| {
-            **voter == around.own
-                || self.held.get(&(**voter, push.name.clone())) >= Some(&push.serial)
+            **voter == ctx.own || self.held.get(&(**voter, push.name.clone())) >= Some(&push.serial)
         };
         let most = |voters: &[Incarnation]| voters.iter().filter(holds).count() > voters.len() / 2;
-        most(&around.conf.voters) && (!around.conf.is_joint() || most(&around.conf.voters_outgoing))
+        most(&ctx.conf.voters) && (!ctx.conf.is_joint() || most(&ctx.conf.voters_outgoing))
     }
 }
 
@@ -101,21 +99,21 @@ mod tests {
         (bench.conf.voters, bench.conf.voters_outgoing) = (of(voters), of(outgoing));
         let serial = |number| Serial { boot: 1, number };
         confirmations.wait(
-            &mut bench.around(),
+            &mut bench.ctx(),
             ReplyTo(1),
             (Incarnation(1), "leases".into()),
             serial(5),
         );
         for (from, number) in held {
             confirmations.heard(
-                &mut bench.around(),
+                &mut bench.ctx(),
                 Incarnation(*from),
                 (Incarnation(1), "leases".into()),
                 serial(*number),
             );
         }
         bench.now = bench.now.plus_ms(COPY_CONFIRMED_MS);
-        confirmations.settle(&mut bench.around());
+        confirmations.settle(&mut bench.ctx());
         bench.answers().concat()
     }
 

@@ -82,38 +82,38 @@ impl CopyStore {
     /// Replaces the state of an application of this member, and tells the others.
     pub(super) fn push(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         reply: ReplyTo,
         application: SmolStr,
         bytes: Vec<u8>,
     ) {
-        let name = (around.own, application);
-        if let Err(error) = self.check(around, &name, bytes.len()) {
-            return around.refuse(reply, error);
+        let name = (ctx.own, application);
+        if let Err(error) = self.check(ctx, &name, bytes.len()) {
+            return ctx.refuse(reply, error);
         }
-        if around.rules.hold(Rule::PushOutranksAdoption) {
+        if ctx.rules.hold(Rule::PushOutranksAdoption) {
             // The serial after each version is reserved for its adoption (E4).
-            self.last.advance(around.boot);
+            self.last.advance(ctx.boot);
         }
-        let serial = self.last.advance(around.boot);
-        self.store(around, name.clone(), serial, StateCopy::new(bytes, around.now, 0));
-        announce(around, &name, serial);
-        around.answer(reply, Answer::Shared(ShareAnswer::Pushed(serial)));
+        let serial = self.last.advance(ctx.boot);
+        self.store(ctx, name.clone(), serial, StateCopy::new(bytes, ctx.now, 0));
+        announce(ctx, &name, serial);
+        ctx.answer(reply, Answer::Shared(ShareAnswer::Pushed(serial)));
     }
 
     fn check(
         &self,
-        around: &ShareContext<'_>,
+        ctx: &ShareContext<'_>,
         name: &CopyName,
         bytes: usize,
     ) -> Result<(), RequestError> {
-        if !around.is_alone {
-            around.check_data()?;
+        if !ctx.is_alone {
+            ctx.check_data()?;
         }
         let before = self.shown.get(name).map(|it| it.bytes.len());
         let others = self.shown.iter().filter(|(other, _)| *other != name);
         let all = others.map(|(_, it)| it.bytes.len()).fold(bytes, usize::saturating_add);
-        let bytes_max = COPIES_BYTES_MAX.min(around.capacity);
+        let bytes_max = COPIES_BYTES_MAX.min(ctx.capacity);
         let message = if before.is_none() && self.shown.len() >= COPIES_MAX {
             format!("at most {COPIES_MAX} applications of all members can have replicated state")
         } else if all > bytes_max && Some(bytes) > before {
@@ -130,129 +130,124 @@ impl CopyStore {
     /// Answers when a majority holds this version of the state of an application of this member, or a later one.
     pub(super) fn confirm(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         reply: ReplyTo,
         application: SmolStr,
         serial: Serial,
     ) {
-        self.confirmations.wait(around, reply, (around.own, application), serial);
+        self.confirmations.wait(ctx, reply, (ctx.own, application), serial);
     }
 
     fn store(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         name: CopyName,
         serial: Serial,
         copy: StateCopy,
     ) {
-        if let Some(writer) = around.state.member(name.0) {
-            self.writers.insert(name.0, (writer.name.clone(), around.now));
+        if let Some(writer) = ctx.state.member(name.0) {
+            self.writers.insert(name.0, (writer.name.clone(), ctx.now));
         }
         self.serials.insert(name.clone(), serial);
         Arc::make_mut(&mut self.shown).insert(name, copy);
-        *around.view_is_stale = true;
+        *ctx.view_is_stale = true;
     }
 
-    fn lacks(&self, around: &ShareContext<'_>, name: &CopyName, serial: Serial) -> bool {
-        !around.was_removed(name.0) && self.serials.get(name).is_none_or(|held| *held < serial)
+    fn lacks(&self, ctx: &ShareContext<'_>, name: &CopyName, serial: Serial) -> bool {
+        !ctx.was_removed(name.0) && self.serials.get(name).is_none_or(|held| *held < serial)
     }
 
     /// Handles the news that a member holds these copies.
     pub(super) fn heard_holds(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         from: Incarnation,
         all: Vec<(CopyName, Serial)>,
     ) {
         for (name, serial) in all {
-            if name.0 == around.own || self.confirmations.waits_for(&name) {
-                self.confirmations.heard(around, from, name.clone(), serial);
+            if name.0 == ctx.own || self.confirmations.waits_for(&name) {
+                self.confirmations.heard(ctx, from, name.clone(), serial);
             }
-            self.want(around, name, (serial, from));
+            self.want(ctx, name, (serial, from));
         }
     }
 
-    fn want(
-        &mut self,
-        around: &mut ShareContext<'_>,
-        name: CopyName,
-        newest: (Serial, Incarnation),
-    ) {
+    fn want(&mut self, ctx: &mut ShareContext<'_>, name: CopyName, newest: (Serial, Incarnation)) {
         let (serial, holder) = newest;
         if let Some(wanted) = self.wanted.get_mut(&name) {
             wanted.newest = wanted.newest.max(newest);
-        } else if self.lacks(around, &name, serial) && around.connected.contains(&holder) {
-            let until = around.now.plus_ms(COPY_WANTED_MS);
+        } else if self.lacks(ctx, &name, serial) && ctx.connected.contains(&holder) {
+            let until = ctx.now.plus_ms(COPY_WANTED_MS);
             self.wanted.insert(name.clone(), WantedCopy { asked: holder, until, newest });
-            around.send(holder, SharedMessage::Wants(name));
+            ctx.send(holder, SharedMessage::Wants(name));
         }
     }
 
     pub(super) fn heard_wants(
         &self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         from: Incarnation,
         name: CopyName,
     ) {
         if let Some((&serial, copy)) = self.serials.get(&name).zip(self.shown.get(&name)) {
-            let (age_ms, bytes) = (copy.age_ms(around.now), copy.bytes.to_vec());
-            around.send(from, SharedMessage::Copy { name, serial, age_ms, bytes });
+            let (age_ms, bytes) = (copy.age_ms(ctx.now), copy.bytes.to_vec());
+            ctx.send(from, SharedMessage::Copy { name, serial, age_ms, bytes });
         }
     }
 
     pub(super) fn heard_copy(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         name: CopyName,
         serial: Serial,
         copy: StateCopy,
     ) {
-        if self.lacks(around, &name, serial) {
+        if self.lacks(ctx, &name, serial) {
             let is_adopted = copy.is_adopted();
-            self.store(around, name.clone(), serial, copy);
+            self.store(ctx, name.clone(), serial, copy);
             if is_adopted {
                 // Any member may be the one that waits for this.
-                announce(around, &name, serial);
-            } else if around.connected.contains(&name.0) {
-                around.send(name.0, SharedMessage::Holds(vec![(name.clone(), serial)]));
+                announce(ctx, &name, serial);
+            } else if ctx.connected.contains(&name.0) {
+                ctx.send(name.0, SharedMessage::Holds(vec![(name.clone(), serial)]));
             }
         }
         if let Some(wanted) = self.wanted.remove(&name) {
-            self.want(around, name, wanted.newest);
+            self.want(ctx, name, wanted.newest);
         }
     }
 
-    pub(super) fn link_changed(&mut self, around: &mut ShareContext<'_>, member: Incarnation) {
+    pub(super) fn link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
         self.wanted.retain(|_, it| it.asked != member);
         self.confirmations.forget(member);
         self.audience.forget(member);
-        self.tell(around);
+        self.tell(ctx);
     }
 
     /// Ends the waits that have lasted too long, drops the state of removed members, and tells one member what
     /// this one holds.
-    pub(super) fn look(&mut self, around: &mut ShareContext<'_>) {
-        self.wanted.retain(|_, it| around.now < it.until);
-        self.confirmations.settle(around);
-        self.pass_to_successors(around);
+    pub(super) fn look(&mut self, ctx: &mut ShareContext<'_>) {
+        self.wanted.retain(|_, it| ctx.now < it.until);
+        self.confirmations.settle(ctx);
+        self.pass_to_successors(ctx);
         self.serials
-            .retain(|name, _| !around.was_removed(name.0) || self.writers.contains_key(&name.0));
+            .retain(|name, _| !ctx.was_removed(name.0) || self.writers.contains_key(&name.0));
         if self.serials.len() < self.shown.len() {
             Arc::make_mut(&mut self.shown).retain(|name, _| self.serials.contains_key(name));
-            *around.view_is_stale = true;
+            *ctx.view_is_stale = true;
         }
-        if around.repeats {
+        if ctx.repeats {
             self.audience.repeat();
         }
-        self.tell(around);
+        self.tell(ctx);
     }
 
     /// Gives the copies of a removed member to the member that has taken its name soon after, as after a lost disk.
-    fn pass_to_successors(&mut self, around: &mut ShareContext<'_>) {
-        let (state, now) = (around.state, around.now);
+    fn pass_to_successors(&mut self, ctx: &mut ShareContext<'_>) {
+        let (state, now) = (ctx.state, ctx.now);
         let present = self.serials.keys().filter_map(|name| state.member(name.0));
         self.writers.extend(present.map(|it| (it.incarnation, (it.name.clone(), now))));
-        let is_orphan = |it: &(&CopyName, &Serial)| around.was_removed(it.0.0);
+        let is_orphan = |it: &(&CopyName, &Serial)| ctx.was_removed(it.0.0);
         let orphans = Vec::from_iter(
             self.serials.iter().filter(is_orphan).map(|(name, it)| (name.clone(), *it)),
         );
@@ -265,27 +260,27 @@ impl CopyStore {
             // The versions keep their order, and come before all of the successor, whose boots count from 1.
             let serial = Serial { boot: 0, number: old.boot << 40 | old.number };
             let name = (successor.incarnation, name.1);
-            if self.lacks(around, &name, serial) {
-                self.store(around, name, serial, copy);
+            if self.lacks(ctx, &name, serial) {
+                self.store(ctx, name, serial, copy);
             }
         }
         self.writers.retain(|_, it| now.ms_since(it.1) < COPY_ORPHAN_MS);
     }
 
-    fn tell(&mut self, around: &mut ShareContext<'_>) {
-        if self.serials.is_empty() || !around.has_data() {
+    fn tell(&mut self, ctx: &mut ShareContext<'_>) {
+        if self.serials.is_empty() || !ctx.has_data() {
             return;
         }
-        for to in self.audience.take_untold(around.connected) {
-            around.send(to, SharedMessage::Holds(self.serials.clone().into_iter().collect()));
+        for to in self.audience.take_untold(ctx.connected) {
+            ctx.send(to, SharedMessage::Holds(self.serials.clone().into_iter().collect()));
         }
     }
 }
 
 /// Tells all connected members that this one holds a version.
-fn announce(around: &mut ShareContext<'_>, name: &CopyName, serial: Serial) {
-    for to in around.connected {
-        around.send(*to, SharedMessage::Holds(vec![(name.clone(), serial)]));
+fn announce(ctx: &mut ShareContext<'_>, name: &CopyName, serial: Serial) {
+    for to in ctx.connected {
+        ctx.send(*to, SharedMessage::Holds(vec![(name.clone(), serial)]));
     }
 }
 
@@ -305,7 +300,7 @@ mod tests {
 
     fn arrives(store: &mut CopyStore, bench: &mut Bench, number: u64) {
         let copy = StateCopy::new(vec![7], bench.now, 500);
-        store.heard_copy(&mut bench.around(), of_n2(), serial(number), copy);
+        store.heard_copy(&mut bench.ctx(), of_n2(), serial(number), copy);
     }
 
     #[test]
@@ -313,7 +308,7 @@ mod tests {
         let (mut bench, mut store) = (Bench::new(), CopyStore::default());
         for (holder, number) in [(2, 1), (2, 2), (3, 3)] {
             store.heard_holds(
-                &mut bench.around(),
+                &mut bench.ctx(),
                 Incarnation(holder),
                 vec![(of_n2(), serial(number))],
             );
@@ -331,10 +326,10 @@ mod tests {
     fn a_member_asks_again_if_no_copy_comes() {
         let (mut bench, mut store) = (Bench::new(), CopyStore::default());
         for _ in 0..2 {
-            store.heard_holds(&mut bench.around(), Incarnation(2), vec![(of_n2(), serial(1))]);
+            store.heard_holds(&mut bench.ctx(), Incarnation(2), vec![(of_n2(), serial(1))]);
             assert_eq!(bench.sent().len(), 1);
             bench.now = bench.now.plus_ms(COPY_WANTED_MS);
-            store.look(&mut bench.around());
+            store.look(&mut bench.ctx());
         }
     }
 
@@ -344,13 +339,13 @@ mod tests {
         bench.connected.remove(&Incarnation(2));
         arrives(&mut store, &mut bench, 1);
         bench.now = bench.now.plus_ms(100);
-        store.heard_wants(&mut bench.around(), Incarnation(3), of_n2());
+        store.heard_wants(&mut bench.ctx(), Incarnation(3), of_n2());
         let copy =
             SharedMessage::Copy { name: of_n2(), serial: serial(1), age_ms: 600, bytes: vec![7] };
         assert_eq!(bench.sent(), [(3, copy)]);
         bench.state.members = bench.state.members.iter().take(1).cloned().collect();
         bench.now = bench.now.plus_ms(super::COPY_ORPHAN_MS);
-        store.look(&mut bench.around());
+        store.look(&mut bench.ctx());
         arrives(&mut store, &mut bench, 2);
         assert!(store.shown().is_empty());
     }
@@ -362,10 +357,10 @@ mod tests {
         let mut members = bench.state.members.to_vec();
         let mut successor = members.remove(1);
         bench.state.members.clone_from(&members);
-        store.look(&mut bench.around());
+        store.look(&mut bench.ctx());
         successor.incarnation = Incarnation(9);
         bench.state.members.push(successor);
-        store.look(&mut bench.around());
+        store.look(&mut bench.ctx());
         assert!(store.shown().keys().eq([&(Incarnation(9), of_n2().1)]));
     }
 
@@ -374,7 +369,7 @@ mod tests {
         let (mut bench, mut store) = (Bench::new(), CopyStore::default());
         let mut push = |bench: &mut Bench, application: usize, bytes| {
             store.push(
-                &mut bench.around(),
+                &mut bench.ctx(),
                 ReplyTo(1),
                 application.to_string().into(),
                 vec![0; bytes],

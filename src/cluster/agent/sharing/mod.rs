@@ -182,69 +182,69 @@ impl Sharing {
         self.copies.shown()
     }
 
-    fn request(&mut self, around: &mut ShareContext<'_>, reply: ReplyTo, request: ShareRequest) {
+    fn request(&mut self, ctx: &mut ShareContext<'_>, reply: ReplyTo, request: ShareRequest) {
         match request {
             ShareRequest::Report(alarms) => {
-                self.reports.set_alarms(around, alarms);
-                around.answer(reply, Answer::Ok);
+                self.reports.set_alarms(ctx, alarms);
+                ctx.answer(reply, Answer::Ok);
             }
             ShareRequest::Applications(all) => {
-                self.reports.set_applications(around, all);
-                around.answer(reply, Answer::Ok);
+                self.reports.set_applications(ctx, all);
+                ctx.answer(reply, Answer::Ok);
             }
-            ShareRequest::Retried => around.answer(reply, Answer::Ok),
-            ShareRequest::Relay(member, request) => self.relay.ask(around, reply, &member, request),
-            ShareRequest::Push(name, bytes) => self.copies.push(around, reply, name, bytes),
-            ShareRequest::Confirm(name, serial) => self.copies.confirm(around, reply, name, serial),
+            ShareRequest::Retried => ctx.answer(reply, Answer::Ok),
+            ShareRequest::Relay(member, request) => self.relay.ask(ctx, reply, &member, request),
+            ShareRequest::Push(name, bytes) => self.copies.push(ctx, reply, name, bytes),
+            ShareRequest::Confirm(name, serial) => self.copies.confirm(ctx, reply, name, serial),
             ShareRequest::FindOrphan { member, application } => {
-                match self.copies.orphan(around, &member, application) {
-                    Ok(orphan) => around.answer(reply, Answer::Shared(orphan)),
-                    Err(error) => around.refuse(reply, error),
+                match self.copies.orphan(ctx, &member, application) {
+                    Ok(orphan) => ctx.answer(reply, Answer::Shared(orphan)),
+                    Err(error) => ctx.refuse(reply, error),
                 }
             }
-            ShareRequest::Adopted(name, serial) => self.copies.adopted(around, reply, name, serial),
-            ShareRequest::NextRequest => self.relay.take_next(around, reply),
+            ShareRequest::Adopted(name, serial) => self.copies.adopted(ctx, reply, name, serial),
+            ShareRequest::NextRequest => self.relay.take_next(ctx, reply),
             ShareRequest::Reply(Asker(to, serial), message) => {
-                around.send(to, SharedMessage::Reply(serial, message));
-                around.answer(reply, Answer::Ok);
+                ctx.send(to, SharedMessage::Reply(serial, message));
+                ctx.answer(reply, Answer::Ok);
             }
         }
     }
 
-    fn heard(&mut self, around: &mut ShareContext<'_>, from: Incarnation, message: SharedMessage) {
+    fn heard(&mut self, ctx: &mut ShareContext<'_>, from: Incarnation, message: SharedMessage) {
         match message {
             SharedMessage::RetiredReport | SharedMessage::RetiredDeviceReport => {}
             SharedMessage::HealthReport(serial, it, applications) => {
-                self.reports.heard(around, from, serial, it);
-                self.reports.heard_applications(around, from, serial, applications);
+                self.reports.heard(ctx, from, serial, it);
+                self.reports.heard_applications(ctx, from, serial, applications);
             }
-            SharedMessage::Request(serial, it) => self.relay.asked(around, Asker(from, serial), it),
-            SharedMessage::Reply(serial, it) => self.relay.replied(around, from, serial, it),
-            SharedMessage::Holds(all) => self.copies.heard_holds(around, from, all),
-            SharedMessage::Wants(name) => self.copies.heard_wants(around, from, name),
+            SharedMessage::Request(serial, it) => self.relay.asked(ctx, Asker(from, serial), it),
+            SharedMessage::Reply(serial, it) => self.relay.replied(ctx, from, serial, it),
+            SharedMessage::Holds(all) => self.copies.heard_holds(ctx, from, all),
+            SharedMessage::Wants(name) => self.copies.heard_wants(ctx, from, name),
             SharedMessage::Copy { name, serial, age_ms, bytes } => {
-                let copy = StateCopy::new(bytes, around.now, age_ms);
-                self.copies.heard_copy(around, name, serial, copy);
+                let copy = StateCopy::new(bytes, ctx.now, age_ms);
+                self.copies.heard_copy(ctx, name, serial, copy);
             }
         }
     }
 
-    fn link_changed(&mut self, around: &mut ShareContext<'_>, member: Incarnation) {
-        self.reports.link_changed(around, member);
-        self.relay.link_changed(around, member);
-        self.copies.link_changed(around, member);
+    fn link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
+        self.reports.link_changed(ctx, member);
+        self.relay.link_changed(ctx, member);
+        self.copies.link_changed(ctx, member);
     }
 
     /// Does the regular work. `waits` are the present waits of commits, each with the number of what it waits for.
-    fn look(&mut self, around: &mut ShareContext<'_>, waits: BTreeSet<(CommitWait, u64)>) {
-        self.look_at = around.now.plus_ms(SHARING_LOOK_MS);
-        if around.repeats {
-            self.repeated_at = around.now;
+    fn look(&mut self, ctx: &mut ShareContext<'_>, waits: BTreeSet<(CommitWait, u64)>) {
+        self.look_at = ctx.now.plus_ms(SHARING_LOOK_MS);
+        if ctx.repeats {
+            self.repeated_at = ctx.now;
         }
 
-        self.reports.look(around, self.waits.lasting(waits));
-        self.relay.look(around);
-        self.copies.look(around);
+        self.reports.look(ctx, self.waits.lasting(waits));
+        self.relay.look(ctx);
+        self.copies.look(ctx);
     }
 }
 
@@ -252,11 +252,11 @@ impl Agent {
     /// Passes an event to `Sharing`, with the parts of the agent that it needs.
     pub(super) fn share(&mut self, event: ShareEvent) {
         let is_tick = matches!(event, ShareEvent::Tick);
-        if is_tick && self.around.now.monotonic < self.sharing.look_at {
+        if is_tick && self.ctx.now.monotonic < self.sharing.look_at {
             return;
         }
         if matches!(event, ShareEvent::Request(_, ShareRequest::Retried)) {
-            self.around.peers.trials.forget(self.around.context.now.monotonic);
+            self.ctx.peers.trials.forget(self.ctx.core.now.monotonic);
         }
 
         // A relayed request changes no report, and there can be one for each commit.
@@ -266,31 +266,31 @@ impl Agent {
             ShareEvent::LinkChanged(_) | ShareEvent::Tick => true,
         };
         let waits = if is_tick { waits::present(self) } else { BTreeSet::new() };
-        let around = &mut ShareContext {
-            now: self.around.now.monotonic,
-            own: self.around.parameters.incarnation,
-            boot: self.around.parameters.boot.counter,
-            capacity: smallest_state_capacity(&self.around),
-            is_alone: self.around.peers.alone,
-            repeats: self.around.peers.may_repeat(&self.around.context, self.sharing.repeated_at),
-            conf: &self.around.node.conf_state(),
-            state: &self.around.context.state,
-            connected: self.around.peers.connected(),
-            rules: self.around.rules,
-            effects: &mut self.around.context.effects,
-            view_is_stale: &mut self.around.context.view_is_stale,
+        let ctx = &mut ShareContext {
+            now: self.ctx.now.monotonic,
+            own: self.ctx.parameters.incarnation,
+            boot: self.ctx.parameters.boot.counter,
+            capacity: smallest_state_capacity(&self.ctx),
+            is_alone: self.ctx.peers.alone,
+            repeats: self.ctx.peers.may_repeat(&self.ctx.core, self.sharing.repeated_at),
+            conf: &self.ctx.node.conf_state(),
+            state: &self.ctx.core.state,
+            connected: self.ctx.peers.connected(),
+            rules: self.ctx.rules,
+            effects: &mut self.ctx.core.effects,
+            view_is_stale: &mut self.ctx.core.view_is_stale,
         };
         match event {
-            ShareEvent::Request(reply, request) => self.sharing.request(around, reply, request),
-            ShareEvent::Message(from, message) => self.sharing.heard(around, from, message),
-            ShareEvent::LinkChanged(member) => self.sharing.link_changed(around, member),
-            ShareEvent::Tick => self.sharing.look(around, waits),
+            ShareEvent::Request(reply, request) => self.sharing.request(ctx, reply, request),
+            ShareEvent::Message(from, message) => self.sharing.heard(ctx, from, message),
+            ShareEvent::LinkChanged(member) => self.sharing.link_changed(ctx, member),
+            ShareEvent::Tick => self.sharing.look(ctx, waits),
         }
 
         if may_change_reports {
-            let peers = &mut self.around.peers;
+            let peers = &mut self.ctx.peers;
             peers.devices = self.sharing.reports.devices();
-            peers.trials.look(&self.around.context, &peers.devices);
+            peers.trials.look(&self.ctx.core, &peers.devices);
         }
     }
 }

@@ -39,28 +39,28 @@ impl Relay {
     /// Sends a request to the member with this name.
     pub(super) fn ask(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         reply: ReplyTo,
         name: &str,
         request: RelayedRequest,
     ) {
-        let to = match self.receiver(around, name) {
+        let to = match self.receiver(ctx, name) {
             Ok(to) => to,
-            Err(error) => return around.refuse(reply, error),
+            Err(error) => return ctx.refuse(reply, error),
         };
-        let (serial, until) = (self.last.advance(around.boot), around.now.plus_ms(RELAY_MS));
+        let (serial, until) = (self.last.advance(ctx.boot), ctx.now.plus_ms(RELAY_MS));
         let open = OpenRelay { reply, to, name: name.into(), is_read: request.is_read, until };
         self.open.insert(serial, open);
-        around.send(to, SharedMessage::Request(serial, request));
+        ctx.send(to, SharedMessage::Request(serial, request));
     }
 
-    fn receiver(&self, around: &ShareContext<'_>, name: &str) -> Result<Incarnation, RequestError> {
-        around.check_data()?;
-        let Some(member) = around.state.member_named(name) else {
-            let names: Vec<&str> = around.state.members.iter().map(|it| &*it.name).collect();
+    fn receiver(&self, ctx: &ShareContext<'_>, name: &str) -> Result<Incarnation, RequestError> {
+        ctx.check_data()?;
+        let Some(member) = ctx.state.member_named(name) else {
+            let names: Vec<&str> = ctx.state.members.iter().map(|it| &*it.name).collect();
             return Err(RequestError::no_member(name, &names));
         };
-        if !around.connected.contains(&member.incarnation) {
+        if !ctx.connected.contains(&member.incarnation) {
             let message = format!("this member has no connection to {name}");
             return Err(denied("quorate:member-unreachable", message));
         }
@@ -73,7 +73,7 @@ impl Relay {
 
     pub(super) fn replied(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         from: Incarnation,
         serial: Serial,
         message: RelayedReply,
@@ -85,64 +85,59 @@ impl Relay {
         let OpenRelay { reply, name, .. } = open.remove();
         match message {
             RelayedReply::Message { bytes, is_error } => {
-                around.answer(reply, Answer::Shared(ShareAnswer::Replied { bytes, is_error }));
+                ctx.answer(reply, Answer::Shared(ShareAnswer::Replied { bytes, is_error }));
             }
             RelayedReply::Busy => {
                 let message =
                     format!("{name} has too many requests of other members: try again later");
-                around.refuse(reply, denied("quorate:queue-full", message));
+                ctx.refuse(reply, denied("quorate:queue-full", message));
             }
         }
     }
 
     /// Handles a request of another member.
-    pub(super) fn asked(
-        &mut self,
-        around: &mut ShareContext<'_>,
-        asker: Asker,
-        it: RelayedRequest,
-    ) {
+    pub(super) fn asked(&mut self, ctx: &mut ShareContext<'_>, asker: Asker, it: RelayedRequest) {
         let Asker(from, serial) = asker;
         let newest = self.newest.entry(from).or_default();
-        if serial <= *newest && around.rules.hold(Rule::RelayedOnce) {
+        if serial <= *newest && ctx.rules.hold(Rule::RelayedOnce) {
             return;
         }
         *newest = serial;
         if self.arrived.len() >= RELAYS_MAX {
-            return around.send(from, SharedMessage::Reply(serial, RelayedReply::Busy));
+            return ctx.send(from, SharedMessage::Reply(serial, RelayedReply::Busy));
         }
         self.arrived.push_back((asker, it));
         if let Some(taker) = self.taker.take() {
-            self.take_next(around, taker);
+            self.take_next(ctx, taker);
         }
     }
 
     /// Answers with the next request of another member, now or when it arrives.
-    pub(super) fn take_next(&mut self, around: &mut ShareContext<'_>, reply: ReplyTo) {
+    pub(super) fn take_next(&mut self, ctx: &mut ShareContext<'_>, reply: ReplyTo) {
         match self.arrived.pop_front() {
             Some((asker, it)) => {
-                around.answer(reply, Answer::Shared(ShareAnswer::Asked(asker, Box::new(it))));
+                ctx.answer(reply, Answer::Shared(ShareAnswer::Asked(asker, Box::new(it))));
             }
             None => self.taker = Some(reply),
         }
     }
 
     /// Ends the waits for a member, because its request or its reply may have been lost.
-    pub(super) fn link_changed(&mut self, around: &mut ShareContext<'_>, member: Incarnation) {
-        self.give_up(around, "has lost its connection to this member", |it| it.to == member);
+    pub(super) fn link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
+        self.give_up(ctx, "has lost its connection to this member", |it| it.to == member);
     }
 
     /// Ends the waits that have lasted too long, and forgets the members that were removed.
-    pub(super) fn look(&mut self, around: &mut ShareContext<'_>) {
-        let (now, state) = (around.now, around.state);
-        self.give_up(around, "has not answered in time", |it| it.until <= now);
-        self.give_up(around, "was removed", |it| state.member(it.to).is_none());
-        self.newest.retain(|it, _| !around.was_removed(*it));
+    pub(super) fn look(&mut self, ctx: &mut ShareContext<'_>) {
+        let (now, state) = (ctx.now, ctx.state);
+        self.give_up(ctx, "has not answered in time", |it| it.until <= now);
+        self.give_up(ctx, "was removed", |it| state.member(it.to).is_none());
+        self.newest.retain(|it, _| !ctx.was_removed(*it));
     }
 
     fn give_up(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         why: &str,
         is_it: impl Fn(&OpenRelay) -> bool,
     ) {
@@ -155,7 +150,7 @@ impl Relay {
             } else {
                 outcome_unknown(format!("{name} {why}: the operation may have been executed"))
             };
-            around.refuse(reply, error);
+            ctx.refuse(reply, error);
         }
     }
 }
@@ -168,7 +163,7 @@ mod tests {
 
     fn ask(relay: &mut Relay, bench: &mut Bench, name: &str, is_read: bool) {
         let request = RelayedRequest { is_read, ..RelayedRequest::default() };
-        relay.ask(&mut bench.around(), ReplyTo(1), name, request);
+        relay.ask(&mut bench.ctx(), ReplyTo(1), name, request);
     }
 
     fn serial(number: usize) -> Serial {
@@ -198,13 +193,13 @@ mod tests {
             ask(&mut relay, &mut bench, name, is_read);
         }
         assert_eq!(bench.sent().len(), 3);
-        relay.link_changed(&mut bench.around(), Incarnation(2));
+        relay.link_changed(&mut bench.ctx(), Incarnation(2));
         assert_eq!(bench.answers(), ["outcome-unknown", "member-unreachable"]);
-        relay.replied(&mut bench.around(), Incarnation(2), serial(3), RelayedReply::Busy);
-        relay.look(&mut bench.around());
+        relay.replied(&mut bench.ctx(), Incarnation(2), serial(3), RelayedReply::Busy);
+        relay.look(&mut bench.ctx());
         assert!(bench.answers().is_empty(), "only the member that was asked can reply");
         bench.now = bench.now.plus_ms(RELAY_MS);
-        relay.look(&mut bench.around());
+        relay.look(&mut bench.ctx());
         assert_eq!(bench.answers(), ["outcome-unknown"]);
         assert_eq!(bench.sent(), []);
     }
@@ -212,10 +207,10 @@ mod tests {
     #[test]
     fn a_request_is_taken_once_and_only_so_many_wait() {
         let (mut bench, mut relay) = (Bench::new(), Relay::default());
-        relay.take_next(&mut bench.around(), ReplyTo(1));
+        relay.take_next(&mut bench.ctx(), ReplyTo(1));
         for number in [1, 1].into_iter().chain(1..=RELAYS_MAX + 2) {
             let asker = Asker(Incarnation(2), serial(number));
-            relay.asked(&mut bench.around(), asker, RelayedRequest::default());
+            relay.asked(&mut bench.ctx(), asker, RelayedRequest::default());
         }
         assert_eq!(bench.answers(), ["shared"]);
         let busy = SharedMessage::Reply(serial(RELAYS_MAX + 2), RelayedReply::Busy);

@@ -38,45 +38,45 @@ impl ReportExchange {
         self.devices.clone()
     }
 
-    pub(super) fn set_alarms(&mut self, around: &mut ShareContext<'_>, alarms: Vec<ReportedAlarm>) {
+    pub(super) fn set_alarms(&mut self, ctx: &mut ShareContext<'_>, alarms: Vec<ReportedAlarm>) {
         Arc::make_mut(&mut self.known.own).alarms = alarms;
-        self.tell_news(around);
+        self.tell_news(ctx);
     }
 
     pub(super) fn set_applications(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         applications: Vec<ApplicationReport>,
     ) {
-        self.devices.member = Some(around.own);
+        self.devices.member = Some(ctx.own);
         self.devices.own = Arc::new(applications);
-        self.tell_news(around);
+        self.tell_news(ctx);
     }
 
-    fn tell_news(&mut self, around: &mut ShareContext<'_>) {
-        self.serial.get_or_insert_default().advance(around.boot);
+    fn tell_news(&mut self, ctx: &mut ShareContext<'_>) {
+        self.serial.get_or_insert_default().advance(ctx.boot);
         self.audience.forget_all();
-        self.tell(around);
+        self.tell(ctx);
     }
 
     pub(super) fn heard(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         from: Incarnation,
         serial: Serial,
         report: MemberReport,
     ) {
         let is_new = self.known.others.get(&from).is_none_or(|(known, _)| *known < serial);
-        if is_new && around.connected.contains(&from) {
+        if is_new && ctx.connected.contains(&from) {
             Arc::make_mut(&mut self.known.others).insert(from, (serial, report));
-            *around.view_is_stale = true;
+            *ctx.view_is_stale = true;
         }
     }
 
     /// Keeps the applications that came with the newest report.
     pub(super) fn heard_applications(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         from: Incarnation,
         serial: Serial,
         applications: Vec<ApplicationReport>,
@@ -84,46 +84,46 @@ impl ReportExchange {
         let is_newest = self.known.others.get(&from).is_some_and(|(known, _)| *known == serial);
         if is_newest && self.devices.others.get(&from) != Some(&applications) {
             Arc::make_mut(&mut self.devices.others).insert(from, applications);
-            *around.view_is_stale = true;
+            *ctx.view_is_stale = true;
         }
     }
 
-    pub(super) fn link_changed(&mut self, around: &mut ShareContext<'_>, member: Incarnation) {
+    pub(super) fn link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
         self.audience.forget(member);
-        self.forget_absent(around);
-        self.tell(around);
+        self.forget_absent(ctx);
+        self.tell(ctx);
     }
 
     /// Sets the waits that this member knows of, and repeats its report to one member.
-    pub(super) fn look(&mut self, around: &mut ShareContext<'_>, waits: Vec<CommitWait>) {
+    pub(super) fn look(&mut self, ctx: &mut ShareContext<'_>, waits: Vec<CommitWait>) {
         if self.known.own.waits != waits {
             Arc::make_mut(&mut self.known.own).waits = waits;
-            self.serial = self.serial.map(|mut serial| serial.advance(around.boot));
+            self.serial = self.serial.map(|mut serial| serial.advance(ctx.boot));
             self.audience.forget_all();
-            *around.view_is_stale = true;
+            *ctx.view_is_stale = true;
         }
-        if around.repeats && around.rules.hold(Rule::ReportsAgain) {
+        if ctx.repeats && ctx.rules.hold(Rule::ReportsAgain) {
             self.audience.repeat();
         }
-        self.forget_absent(around);
-        self.tell(around);
+        self.forget_absent(ctx);
+        self.tell(ctx);
     }
 
     /// Drops the reports that nobody keeps current any more.
-    fn forget_absent(&mut self, around: &mut ShareContext<'_>) {
-        if !self.known.others.keys().all(|it| around.connected.contains(it)) {
-            Arc::make_mut(&mut self.known.others).retain(|it, _| around.connected.contains(it));
-            Arc::make_mut(&mut self.devices.others).retain(|it, _| around.connected.contains(it));
-            *around.view_is_stale = true;
+    fn forget_absent(&mut self, ctx: &mut ShareContext<'_>) {
+        if !self.known.others.keys().all(|it| ctx.connected.contains(it)) {
+            Arc::make_mut(&mut self.known.others).retain(|it, _| ctx.connected.contains(it));
+            Arc::make_mut(&mut self.devices.others).retain(|it, _| ctx.connected.contains(it));
+            *ctx.view_is_stale = true;
         }
     }
 
-    fn tell(&mut self, around: &mut ShareContext<'_>) {
-        let Some(serial) = self.serial.filter(|_| around.has_data()) else { return };
-        for to in self.audience.take_untold(around.connected) {
+    fn tell(&mut self, ctx: &mut ShareContext<'_>) {
+        let Some(serial) = self.serial.filter(|_| ctx.has_data()) else { return };
+        for to in self.audience.take_untold(ctx.connected) {
             let report = MemberReport::clone(&self.known.own);
             let applications = self.devices.own.to_vec();
-            around.send(to, SharedMessage::HealthReport(serial, report, applications));
+            ctx.send(to, SharedMessage::HealthReport(serial, report, applications));
         }
     }
 }
@@ -176,30 +176,25 @@ mod tests {
     fn the_newest_report_of_a_member_counts_while_it_is_connected() {
         let (mut bench, mut exchange) = (Bench::new(), ReportExchange::default());
         for (boot, number, id, expected) in [(1, 5, "a", "a"), (1, 4, "b", "a"), (2, 1, "c", "c")] {
-            exchange.heard(
-                &mut bench.around(),
-                Incarnation(2),
-                Serial { boot, number },
-                report(id),
-            );
+            exchange.heard(&mut bench.ctx(), Incarnation(2), Serial { boot, number }, report(id));
             let alarms = exchange.known().alarms(&bench.state);
             assert_eq!(alarms, [("n2".to_owned(), report(expected).alarms.remove(0))]);
         }
         bench.connected.remove(&Incarnation(2));
-        exchange.link_changed(&mut bench.around(), Incarnation(2));
+        exchange.link_changed(&mut bench.ctx(), Incarnation(2));
         assert_eq!(exchange.known().alarms(&bench.state), []);
     }
 
     #[test]
     fn a_change_is_told_to_all_and_repeated_to_one_but_not_before_the_join_is_complete() {
         let (mut bench, mut exchange) = (Bench::new(), ReportExchange::default());
-        exchange.look(&mut bench.around(), Vec::new());
-        exchange.set_alarms(&mut bench.around(), report("a").alarms);
+        exchange.look(&mut bench.ctx(), Vec::new());
+        exchange.set_alarms(&mut bench.ctx(), report("a").alarms);
         assert_eq!(bench.sent().len(), 2);
-        exchange.look(&mut bench.around(), Vec::new());
+        exchange.look(&mut bench.ctx(), Vec::new());
         assert_eq!(bench.sent().len(), 1);
         bench.state.members.clear();
-        exchange.set_alarms(&mut bench.around(), Vec::new());
+        exchange.set_alarms(&mut bench.ctx(), Vec::new());
         assert_eq!(bench.sent(), []);
     }
 
@@ -211,9 +206,9 @@ mod tests {
             step: AwaitedStep::Vote,
             application: application.map(str::to_owned),
         };
-        exchange.look(&mut bench.around(), vec![wait(None)]);
+        exchange.look(&mut bench.ctx(), vec![wait(None)]);
         let named = MemberReport { alarms: Vec::new(), waits: vec![wait(Some("routes"))] };
-        exchange.heard(&mut bench.around(), Incarnation(2), Serial::default(), named);
+        exchange.heard(&mut bench.ctx(), Incarnation(2), Serial::default(), named);
         assert_eq!(exchange.known().waits(), [wait(Some("routes"))]);
     }
 }

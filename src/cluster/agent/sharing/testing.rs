@@ -39,7 +39,7 @@ impl Bench {
         }
     }
 
-    pub(super) fn around(&mut self) -> ShareContext<'_> {
+    pub(super) fn ctx(&mut self) -> ShareContext<'_> {
         ShareContext {
             now: self.now,
             own: Incarnation(1),

@@ -23,28 +23,28 @@ impl WaitWatch {
 /// Returns the waits for the applications of this member, and on the leader those for all members.
 pub(super) fn present(agent: &Agent) -> BTreeSet<(CommitWait, u64)> {
     let wait = |member: Incarnation, step| CommitWait {
-        member: agent.around.state.name_of(member).to_owned(),
+        member: agent.ctx.state.name_of(member).to_owned(),
         step,
         application: None,
     };
     let mut all = BTreeSet::new();
     for (name, call) in agent.member.awaited_applications() {
-        let own = wait(agent.around.parameters.incarnation, AwaitedStep::Vote);
+        let own = wait(agent.ctx.parameters.incarnation, AwaitedStep::Vote);
         all.insert((CommitWait { application: Some(name.to_owned()), ..own }, call.0));
     }
-    if agent.around.node.is_leader() {
+    if agent.ctx.node.is_leader() {
         all.extend(
             agent.leader.awaited_votes().map(|(it, slot)| (wait(it, AwaitedStep::Vote), slot)),
         );
-        let committed = agent.around.node.committed();
-        if agent.around.node.last_index() > committed {
-            let voters = agent.around.node.conf_state().voters.into_iter();
-            let behind = voters
-                .filter(|it| agent.around.node.matched(*it).is_some_and(|it| it <= committed));
+        let committed = agent.ctx.node.committed();
+        if agent.ctx.node.last_index() > committed {
+            let voters = agent.ctx.node.conf_state().voters.into_iter();
+            let behind =
+                voters.filter(|it| agent.ctx.node.matched(*it).is_some_and(|it| it <= committed));
             all.extend(behind.map(|it| (wait(it, AwaitedStep::Store), committed.0)));
         }
         if let Some(ack) = agent.leader.first_unacknowledged() {
-            let behind = agent.around.peers.awaited_for(&agent.around.context, ack);
+            let behind = agent.ctx.peers.awaited_for(&agent.ctx.core, ack);
             all.extend(behind.map(|it| (wait(it, AwaitedStep::Apply), ack.index.0)));
         }
     }

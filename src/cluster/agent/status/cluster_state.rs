@@ -7,7 +7,7 @@ use crate::agent::member::overload::Slowness;
 use crate::agent::peers::Peers;
 use crate::agent::peers::settings::SettingDifferences;
 use crate::agent::sharing::{KnownDevices, KnownReports};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::{Agent, OwnValidators};
 use crate::limits::{EMPTY_MEMBER_MS, HISTORY_SHOWN_MAX, KEEPALIVE_MS};
 use crate::raft::{PeerState, RaftStatus, Role};
@@ -38,50 +38,50 @@ const ACTIVE_MS: u64 = KEEPALIVE_MS * 10;
 impl Agent {
     /// Returns the state of the cluster. It is computed only when somebody reads it.
     pub(super) fn cluster_view(&self) -> ClusterView {
-        let parameters = &self.around.parameters;
+        let parameters = &self.ctx.parameters;
         let reports = self.sharing.reports();
         let snapshot = Snapshot {
             cluster_id: parameters.cluster.0,
             lineage: parameters.lineage.0,
             node_name: parameters.name.clone(),
             boot: parameters.boot.counter,
-            schema: Arc::clone(&self.around.schema),
-            phase: node_phase(&self.around),
-            status: self.around.node.status(),
-            last_term: self.around.node.last_position().term,
-            applied: self.around.applied,
-            state: self.around.state.clone(),
+            schema: Arc::clone(&self.ctx.schema),
+            phase: node_phase(&self.ctx),
+            status: self.ctx.node.status(),
+            last_term: self.ctx.node.last_position().term,
+            applied: self.ctx.applied,
+            state: self.ctx.state.clone(),
             queue: self.leader.queue_length(),
-            facts: self.around.facts.clone(),
-            now: self.around.now.monotonic,
-            wall: self.around.now.wall,
-            heard: self.around.peers.heard_all(&self.around.context),
-            connected: self.around.peers.connected().clone(),
-            broken_links: self.around.peers.links.broken().to_vec(),
-            disks_full: self.around.peers.disks_full(&self.around.context),
-            differences: self.around.peers.settings.differences(),
-            member_facts: Arc::clone(self.around.peers.settings.facts()),
-            confirm_within_s: self.around.confirm_within_s(),
-            served_models: self.around.switchover.served(&self.around.state, self.around.applied),
-            learner_timeout_ms: self.around.parameters.seeds.learner_timeout_ms,
-            excused_applications: self.member.excused_applications(&self.around, &reports),
-            awaited_applications: self.member.applications_elsewhere(&self.around, &reports),
-            knows_validators: self.around.knows_validators(&self.around.state),
+            facts: self.ctx.facts.clone(),
+            now: self.ctx.now.monotonic,
+            wall: self.ctx.now.wall,
+            heard: self.ctx.peers.heard_all(&self.ctx.core),
+            connected: self.ctx.peers.connected().clone(),
+            broken_links: self.ctx.peers.links.broken().to_vec(),
+            disks_full: self.ctx.peers.disks_full(&self.ctx.core),
+            differences: self.ctx.peers.settings.differences(),
+            member_facts: Arc::clone(self.ctx.peers.settings.facts()),
+            confirm_within_s: self.ctx.confirm_within_s(),
+            served_models: self.ctx.switchover.served(&self.ctx.state, self.ctx.applied),
+            learner_timeout_ms: self.ctx.parameters.seeds.learner_timeout_ms,
+            excused_applications: self.member.excused_applications(&self.ctx, &reports),
+            awaited_applications: self.member.applications_elsewhere(&self.ctx, &reports),
+            knows_validators: self.ctx.knows_validators(&self.ctx.state),
             validators: Arc::clone(&parameters.validators),
-            seed_count: self.around.parameters.seeds.count,
-            offers: self.around.switchover.offers(&self.around.state),
+            seed_count: self.ctx.parameters.seeds.count,
+            offers: self.ctx.switchover.offers(&self.ctx.state),
             reports,
             copies: self.sharing.copies(),
-            own_data: self.member.own_data_state(&self.around),
-            before_unconfirmed: self.member.before_unconfirmed(&self.around),
+            own_data: self.member.own_data_state(&self.ctx),
+            before_unconfirmed: self.member.before_unconfirmed(&self.ctx),
             slowness: self.member.slowness(),
-            running_bytes_max: self.around.memory_for_running(),
-            devices: self.around.peers.devices.clone(),
-            attend_trouble: self.around.peers.attend_trouble(&self.around.context),
-            held_addresses: self.around.peers.held_addresses(),
-            address_claim: self.member.claim(&self.around),
+            running_bytes_max: self.ctx.memory_for_running(),
+            devices: self.ctx.peers.devices.clone(),
+            attend_trouble: self.ctx.peers.attend_trouble(&self.ctx.core),
+            held_addresses: self.ctx.peers.held_addresses(),
+            address_claim: self.member.claim(&self.ctx),
             keeps_data: parameters.keeps_data,
-            pair: self.around.pair.pair_state(),
+            pair: self.ctx.pair.pair_state(),
             locks: self.lock_states(),
             editors: self
                 .candidate_content()
@@ -94,36 +94,31 @@ impl Agent {
     }
 }
 
-fn node_phase(around: &Surroundings) -> NodePhase {
-    let has_others = matches!(around.phase, Phase::Recovering | Phase::Ready);
-    let has_others = has_others && !around.state.members.is_empty();
-    if has_others && around.leaderless_since.is_some() && around.peers.are_all_strangers() {
+fn node_phase(ctx: &AgentContext) -> NodePhase {
+    let has_others = matches!(ctx.phase, Phase::Recovering | Phase::Ready);
+    let has_others = has_others && !ctx.state.members.is_empty();
+    if has_others && ctx.leaderless_since.is_some() && ctx.peers.are_all_strangers() {
         return NodePhase::Outdated;
     }
-    match around.phase {
-        Phase::Recovering if around.state.members.is_empty() && !around.peers.alone => {
-            NodePhase::Joining
-        }
-        Phase::Recovering if around.state.former.is_some() => NodePhase::Converting,
-        Phase::Recovering if around.node.leader().is_some() => NodePhase::Syncing,
-        Phase::Recovering | Phase::Starting if around.is_open => NodePhase::Stale,
+    match ctx.phase {
+        Phase::Recovering if ctx.state.members.is_empty() && !ctx.peers.alone => NodePhase::Joining,
+        Phase::Recovering if ctx.state.former.is_some() => NodePhase::Converting,
+        Phase::Recovering if ctx.node.leader().is_some() => NodePhase::Syncing,
+        Phase::Recovering | Phase::Starting if ctx.is_open => NodePhase::Stale,
         Phase::Recovering => NodePhase::Recovering,
-        Phase::Starting if around.awaits_configuration() => NodePhase::Unconfigured,
+        Phase::Starting if ctx.awaits_configuration() => NodePhase::Unconfigured,
         Phase::Starting => NodePhase::Subscribers,
         Phase::Unfounded => NodePhase::Unfounded,
-        Phase::Ready if around.is_diverged => NodePhase::Diverged,
-        Phase::Ready if Peers::falls_behind(around) => NodePhase::Syncing,
+        Phase::Ready if ctx.is_diverged => NodePhase::Diverged,
+        Phase::Ready if Peers::falls_behind(ctx) => NodePhase::Syncing,
         Phase::Ready
-            if !around.is_open
-                && around
-                    .parameters
-                    .seeds
-                    .are_awaited(&around.state, &around.node.conf_state()) =>
+            if !ctx.is_open
+                && ctx.parameters.seeds.are_awaited(&ctx.state, &ctx.node.conf_state()) =>
         {
             NodePhase::Recovering
         }
-        Phase::Ready if !around.is_open => NodePhase::Subscribers,
-        Phase::Ready if around.leaderless_since.is_some() => NodePhase::Stale,
+        Phase::Ready if !ctx.is_open => NodePhase::Subscribers,
+        Phase::Ready if ctx.leaderless_since.is_some() => NodePhase::Stale,
         Phase::Ready => NodePhase::Ready,
         Phase::Quarantined => NodePhase::Quarantined,
         Phase::Stopped => NodePhase::Stopped,

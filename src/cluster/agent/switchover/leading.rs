@@ -2,7 +2,7 @@
 
 use crate::agent::effects::{ModelsNote, ToPeer};
 use crate::agent::status::pending_commit;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::switchover::plan::SwitchFacts;
 use crate::agent::{Agent, fault};
 use crate::limits::{LINKS_REPORT_MS, SWITCH_LAG_ENTRIES};
@@ -27,49 +27,50 @@ enum SwitchObstacle {
 impl Agent {
     /// Takes the next step of a switch to these models, if this member leads.
     pub(super) fn lead_switch(&mut self, schema_id: Digest) {
-        let Some(head) = self.around.head.state() else { return };
+        let Some(head) = self.ctx.head.state() else { return };
         let obstacle = self.switch_obstacle(head);
         let facts = SwitchFacts { is_possible: obstacle.is_none(), ..self.switch_facts(head) };
-        let is_due =
-            self.around.context.switchover.plan.advance(self.around.context.now.monotonic, facts);
+        let is_due = self.ctx.core.switchover.plan.advance(self.ctx.core.now.monotonic, facts);
 
         if let Some(obstacle) = obstacle
-            && let Some(txid) = self.around.switchover.command.take()
+            && let Some(txid) = self.ctx.switchover.command.take()
         {
-            let error = refusal_of_switch(&self.around, obstacle);
-            self.leader.abort(&mut self.around, txid, vec![error]);
+            let error = refusal_of_switch(&self.ctx, obstacle);
+            self.leader.abort(&mut self.ctx, txid, vec![error]);
             self.pass_on();
         }
 
         if is_due {
             self.order_switch(schema_id);
-        } else if self.around.switchover.plan.awaits_dry_runs() {
-            order_dry_runs(&mut self.around);
-        } else if !self.around.switchover.plan.holds_requests() {
-            for asked in std::mem::take(&mut self.around.switchover.held) {
-                self.leader.lead(&mut self.around, asked);
+        } else if self.ctx.switchover.plan.awaits_dry_runs() {
+            order_dry_runs(&mut self.ctx);
+        } else if !self.ctx.switchover.plan.holds_requests() {
+            for asked in std::mem::take(&mut self.ctx.switchover.held) {
+                self.leader.lead(&mut self.ctx, asked);
                 self.pass_on();
             }
         }
     }
 
     fn switch_obstacle(&self, head: &State) -> Option<SwitchObstacle> {
-        let forced = self.around.switchover.plan.forced;
-        let needs_all = forced.is_none() && self.around.rules.hold(Rule::AllOffer);
-        if let Some(member) = self.around.switchover.dissenter(head, |member| {
-            needs_all || self.around.peers.reaches(&self.around.context, member)
-        }) {
+        let forced = self.ctx.switchover.plan.forced;
+        let needs_all = forced.is_none() && self.ctx.rules.hold(Rule::AllOffer);
+        if let Some(member) = self
+            .ctx
+            .switchover
+            .dissenter(head, |member| needs_all || self.ctx.peers.reaches(&self.ctx.core, member))
+        {
             return Some(SwitchObstacle::OtherFiles(member.incarnation));
         }
 
-        for (member, prospect) in prospects(&self.around) {
+        for (member, prospect) in prospects(&self.ctx) {
             if prospect.lacks_memory() {
                 return Some(SwitchObstacle::NoMemory(member));
             }
             let minds_loss = match forced {
-                None => self.around.rules.hold(Rule::LossBlocksSwitch),
+                None => self.ctx.rules.hold(Rule::LossBlocksSwitch),
                 // The operator may have repaired the data just before the command.
-                Some(OnLoss::Refuse) => is_about_attempt(&self.around, prospect),
+                Some(OnLoss::Refuse) => is_about_attempt(&self.ctx, prospect),
                 Some(OnLoss::Accept) => false,
             };
             if minds_loss && prospect.loss.is_some() {
@@ -84,58 +85,55 @@ impl Agent {
         }
 
         let must_wait = head.confirmed.is_some()
-            || self.around.node.transferring_to().is_some()
+            || self.ctx.node.transferring_to().is_some()
             || self.member.is_about_to_end();
         must_wait.then_some(SwitchObstacle::NotNow)
     }
 
     fn switch_facts(&self, head: &State) -> SwitchFacts {
-        let last = self.around.node.last_index();
-        let is_idle = self.leader.is_idle_except(self.around.switchover.command)
-            && self.around.applied == last
-            && self.around.peers.shown_by_all(&self.around.context) >= last;
-        let is_tried = prospects(&self.around).all(|(member, prospect)| {
+        let last = self.ctx.node.last_index();
+        let is_idle = self.leader.is_idle_except(self.ctx.switchover.command)
+            && self.ctx.applied == last
+            && self.ctx.peers.shown_by_all(&self.ctx.core) >= last;
+        let is_tried = prospects(&self.ctx).all(|(member, prospect)| {
             // Writers must not wait for a member that does not catch up.
             let is_behind =
-                member != self.around.switchover.own && self.around.peers.applied_by(member) < last;
-            is_behind || is_about_attempt(&self.around, prospect)
+                member != self.ctx.switchover.own && self.ctx.peers.applied_by(member) < last;
+            is_behind || is_about_attempt(&self.ctx, prospect)
         });
-        let drains = self.around.rules.hold(Rule::SwitchDrains);
-        let recent = LogIndex(self.around.applied.0.saturating_sub(SWITCH_LAG_ENTRIES));
+        let drains = self.ctx.rules.hold(Rule::SwitchDrains);
+        let recent = LogIndex(self.ctx.applied.0.saturating_sub(SWITCH_LAG_ENTRIES));
 
         SwitchFacts {
             is_possible: true,
             is_in_use: !head.locks.is_empty()
                 || head.partial_locks.node_count() > 0
                 || head.candidate.is_some(),
-            has_laggard: !self.around.peers.have_applied(recent)
-                || self.around.pair.awaits_arming(&self.around.context, &self.around.peers),
+            has_laggard: !self.ctx.peers.have_applied(recent)
+                || self.ctx.pair.awaits_arming(&self.ctx.core, &self.ctx.peers),
             is_quiet: is_idle || !drains,
-            is_tried: is_tried || !drains || !self.around.rules.hold(Rule::LastDataAreTried),
+            is_tried: is_tried || !drains || !self.ctx.rules.hold(Rule::LastDataAreTried),
             is_clear: !drains
-                || self.around.peers.have_applied(last)
-                    && !self.around.peers.address.may_hold()
-                    && !self
-                        .around
-                        .pair
-                        .partner_would_fence(&self.around.context, &self.around.peers),
+                || self.ctx.peers.have_applied(last)
+                    && !self.ctx.peers.address.may_hold()
+                    && !self.ctx.pair.partner_would_fence(&self.ctx.core, &self.ctx.peers),
         }
     }
 
     fn order_switch(&mut self, schema_id: Digest) {
         let order = SwitchOrder {
             models: self
-                .around
+                .ctx
                 .switchover
-                .served(&self.around.state, self.around.applied)
+                .served(&self.ctx.state, self.ctx.applied)
                 .followed_by(schema_id),
-            last: self.around.node.last_position(),
-            vacated: self.around.peers.address.vacated_at_end(),
+            last: self.ctx.node.last_position(),
+            vacated: self.ctx.peers.address.vacated_at_end(),
         };
-        for to in self.around.peers.connected() {
-            if self.around.switchover.others.of(*to).is_some() {
-                self.around
-                    .context
+        for to in self.ctx.peers.connected() {
+            if self.ctx.switchover.others.of(*to).is_some() {
+                self.ctx
+                    .core
                     .effects
                     .sends
                     .push(ToPeer { to: *to, message: PeerMessage::SwitchModels(order) });
@@ -146,7 +144,7 @@ impl Agent {
     }
 }
 
-impl Surroundings {
+impl AgentContext {
     /// Handles a command to switch. Returns `None` if its answer waits until the switch is decided or
     /// refused, and ok if there are no new models.
     pub(in crate::agent) fn command_switch(
@@ -186,34 +184,33 @@ impl Surroundings {
 }
 
 /// Returns the prospects of this member and of the connected ones.
-fn prospects(around: &Surroundings) -> impl Iterator<Item = (Incarnation, &SwitchProspect)> {
-    let members = std::iter::once(&around.switchover.own).chain(around.peers.connected());
-    members.filter_map(|member| {
-        Some((*member, around.switchover.offer_of(*member)?.prospect.as_ref()?))
-    })
+fn prospects(ctx: &AgentContext) -> impl Iterator<Item = (Incarnation, &SwitchProspect)> {
+    let members = std::iter::once(&ctx.switchover.own).chain(ctx.peers.connected());
+    members
+        .filter_map(|member| Some((*member, ctx.switchover.offer_of(*member)?.prospect.as_ref()?)))
 }
 
-fn dry_run_order(around: &Surroundings) -> DryRunOrder {
-    let plan = &around.switchover.plan;
+fn dry_run_order(ctx: &AgentContext) -> DryRunOrder {
+    let plan = &ctx.switchover.plan;
     DryRunOrder {
-        last: around.node.last_index(),
+        last: ctx.node.last_index(),
         attempt: plan.attempt,
         on_loss: plan.forced.unwrap_or_default(),
     }
 }
 
 /// Returns whether a prospect is about the data of the present attempt.
-fn is_about_attempt(around: &Surroundings, prospect: &SwitchProspect) -> bool {
-    around.switchover.plan.holds_requests() && prospect.order == Some(dry_run_order(around))
+fn is_about_attempt(ctx: &AgentContext, prospect: &SwitchProspect) -> bool {
+    ctx.switchover.plan.holds_requests() && prospect.order == Some(dry_run_order(ctx))
 }
 
-fn refusal_of_switch(around: &Surroundings, obstacle: SwitchObstacle) -> RequestError {
-    let head = around.head.state().unwrap_or(&around.state);
+fn refusal_of_switch(ctx: &AgentContext, obstacle: SwitchObstacle) -> RequestError {
+    let head = ctx.head.state().unwrap_or(&ctx.state);
     let message = match obstacle {
         SwitchObstacle::OtherFiles(member) => format!(
             "{} and {} have different YANG modules in their files: install the same ones on both",
             head.name_of(member),
-            around.own_name()
+            ctx.own_name()
         ),
         SwitchObstacle::Loss(member) => format!(
             "the switch to the YANG modules of {} would lose configuration: `quorate cluster status` \
@@ -237,20 +234,20 @@ fn refusal_of_switch(around: &Surroundings, obstacle: SwitchObstacle) -> Request
 }
 
 /// Asks the members for a dry run on the present data. It repeats that, because a message can be lost.
-fn order_dry_runs(around: &mut Surroundings) {
-    let order = dry_run_order(around);
-    if around
+fn order_dry_runs(ctx: &mut AgentContext) {
+    let order = dry_run_order(ctx);
+    if ctx
         .switchover
         .sent_order
-        .is_some_and(|(sent, again)| sent == order && around.now.monotonic < again)
+        .is_some_and(|(sent, again)| sent == order && ctx.now.monotonic < again)
     {
         return;
     }
-    around.switchover.sent_order = Some((order, around.now.monotonic.plus_ms(LINKS_REPORT_MS)));
+    ctx.switchover.sent_order = Some((order, ctx.now.monotonic.plus_ms(LINKS_REPORT_MS)));
 
-    around.switchover.order_dry_run(order);
-    let others = prospects(around).filter(|(member, _)| *member != around.switchover.own);
+    ctx.switchover.order_dry_run(order);
+    let others = prospects(ctx).filter(|(member, _)| *member != ctx.switchover.own);
     let messages: Vec<_> =
         others.map(|(to, _)| ToPeer { to, message: PeerMessage::DryRun(order) }).collect();
-    around.effects.sends.extend(messages);
+    ctx.effects.sends.extend(messages);
 }

@@ -173,7 +173,7 @@ impl Cluster {
         log: RecoveredLog,
     ) {
         let mut agent = agent(&self.schema, (id, boot), voters, participants, log.clone());
-        agent.around.parameters.newest_level = self.newest_level;
+        agent.ctx.parameters.newest_level = self.newest_level;
         agent.start(self.now());
         let node = Node {
             agent,
@@ -225,15 +225,15 @@ impl Cluster {
 
     /// Returns whether there was a deferred commit index, which is sent now.
     fn hurry_deferred_commits(&mut self) -> bool {
-        let mut agents = self.nodes.values_mut().map(|node| &mut node.agent.around);
-        let Some(around) =
+        let mut agents = self.nodes.values_mut().map(|node| &mut node.agent.ctx);
+        let Some(ctx) =
             agents.find(|it| it.takes_part() && it.peers.deferred_commit_due().is_some())
         else {
             return false;
         };
 
         if !self.defers_commits {
-            around.peers.hurry_deferred_commits(&mut around.context);
+            ctx.peers.hurry_deferred_commits(&mut ctx.core);
         }
         !self.defers_commits
     }
@@ -331,7 +331,7 @@ impl Cluster {
     }
 
     fn leader(&self) -> u64 {
-        let leads = |(_, node): &(&u64, &Node)| node.agent.around.leading_term().is_some();
+        let leads = |(_, node): &(&u64, &Node)| node.agent.ctx.leading_term().is_some();
         *self.nodes.iter().find(leads).expect("a leader").0
     }
 

@@ -19,9 +19,9 @@ impl World {
 
     /// Sends a change that is too costly for the agent's thread.
     fn begin_costly(&mut self, session: SessionKey, request: Request) -> ReplyTo {
-        let usual = std::mem::replace(&mut self.agent.around.parameters.steps_at_once, 0);
+        let usual = std::mem::replace(&mut self.agent.ctx.parameters.steps_at_once, 0);
         let reply = self.begin(session, request);
-        self.agent.around.parameters.steps_at_once = usual;
+        self.agent.ctx.parameters.steps_at_once = usual;
         reply
     }
 
@@ -30,12 +30,11 @@ impl World {
     /// and otherwise on a separate thread.
     fn end_evaluation(&mut self, steps_at_once: u64) {
         let started = self.waiting_evaluations().remove(0);
-        let usual =
-            std::mem::replace(&mut self.agent.around.parameters.steps_at_once, steps_at_once);
+        let usual = std::mem::replace(&mut self.agent.ctx.parameters.steps_at_once, steps_at_once);
         let now = self.now();
         evaluate(&mut self.agent, now, started);
         self.settle();
-        self.agent.around.parameters.steps_at_once = usual;
+        self.agent.ctx.parameters.steps_at_once = usual;
     }
 
     fn set_running(&self, leaf: &str, value: Option<&str>) -> Request {

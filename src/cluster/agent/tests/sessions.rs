@@ -40,7 +40,7 @@ fn new_sessions_get_ids_while_the_disk_is_slow() {
         world.agent.step(world.now(), reply, SessionEvent::Open(client()));
         replies.push(reply);
     }
-    assert_eq!(world.agent.around.head.state().map(|head| head.next_session_id), Some(2049));
+    assert_eq!(world.agent.ctx.head.state().map(|head| head.next_session_id), Some(2049));
     world.settle();
     let opened = |reply| matches!(world.answers.get(reply), Some(Answer::Opened(_)));
     assert!(replies.iter().all(opened));

@@ -150,7 +150,7 @@ fn started_with(initial: &Request, log: RecoveredLog) -> World {
     world.ready = false;
     world.view = None;
     world.agent = new_agent(&world.schema, world.boot, world.log.clone(), Vec::new());
-    world.agent.around.parameters.initial = Some(edit.clone());
+    world.agent.ctx.parameters.initial = Some(edit.clone());
     world.agent.start(world.now());
     world.settle();
     world
@@ -184,8 +184,8 @@ fn listening(log: RecoveredLog, boot: u64) -> World {
     let Request::EditConfig { edit, .. } = initial else { panic!("no edit") };
     (world.boot, world.log, world.ready, world.view) = (boot, log, false, None);
     world.agent = new_agent(&world.schema, boot, world.log.clone(), Vec::new());
-    world.agent.around.parameters.listens = true;
-    world.agent.around.parameters.initial = Some(edit);
+    world.agent.ctx.parameters.listens = true;
+    world.agent.ctx.parameters.initial = Some(edit);
     world.agent.start(world.now());
     world.settle();
     world

@@ -14,7 +14,7 @@ use quorate_model::management::view::OwnDataState;
 
 impl Agent {
     pub(super) fn measured(&mut self, measured: Measured) {
-        self.member.measured(&mut self.around, measured);
+        self.member.measured(&mut self.ctx, measured);
     }
 
     pub(super) fn prepare_to_end(&mut self) {
@@ -22,17 +22,17 @@ impl Agent {
     }
 
     pub(super) fn peer_refused(&mut self, now: Now, peer: Incarnation, why: String) {
-        self.around.now = now;
-        Peers::peer_refused(&mut self.around.context, peer, why);
+        self.ctx.now = now;
+        Peers::peer_refused(&mut self.ctx.core, peer, why);
     }
 
     pub(super) fn member_asked(&mut self, now: Now, leader: Incarnation, question: Question) {
-        self.around.now = now;
-        self.member.member_asked(&mut self.around, leader, question);
+        self.ctx.now = now;
+        self.member.member_asked(&mut self.ctx, leader, question);
     }
 
     pub(super) fn propose(&mut self, body: Body) -> Result<LogIndex, NotProposed> {
-        propose(&mut self.around, body)
+        propose(&mut self.ctx, body)
     }
 
     pub(super) fn long_write(&self) -> Option<ReadyNumber> {
@@ -40,10 +40,10 @@ impl Agent {
     }
 
     pub(super) fn own_data_state(&self) -> OwnDataState {
-        self.member.own_data_state(&self.around)
+        self.member.own_data_state(&self.ctx)
     }
 
     pub(super) fn before_unconfirmed(&self) -> Option<Revision> {
-        self.member.before_unconfirmed(&self.around)
+        self.member.before_unconfirmed(&self.ctx)
     }
 }

@@ -498,7 +498,7 @@ impl Payload<'_, '_> {
             let Some(value) = key_value(&self.top, at, *key) else {
                 let name = &*self.schema.node(*key).name;
                 let kind = DataErrorKind::MissingKey { key: name.to_owned() };
-                let path = self.path_around().child(id, Selector::None);
+                let path = self.parent_path().child(id, Selector::None);
                 let fault = DataError::new(kind, format!("the key {name} is missing")).at(path);
                 return Err(Box::new(fault));
             };
@@ -532,7 +532,7 @@ impl Payload<'_, '_> {
     }
 
     /// Returns the path of the parent of the innermost node.
-    fn path_around(&self) -> InstancePath {
+    fn parent_path(&self) -> InstancePath {
         let around = self.open.split_last();
         around.map_or_else(InstancePath::default, |(outer, before)| self.path_to(before, outer))
     }

@@ -96,7 +96,7 @@ impl<'a> TrailFollower<'a> {
     /// Returns whether a leaf by which the trail selects nodes has no instance that outlasts the change.
     fn is_unused(&self, trail: &Trail) -> bool {
         trail.guards.iter().any(|guard| {
-            let GuardValue::Of { source: source @ Trail { node: Some(leaf), .. }, around: None } =
+            let GuardValue::Of { source: source @ Trail { node: Some(leaf), .. }, affixes: None } =
                 &*guard.value
             else {
                 return false;
@@ -209,7 +209,7 @@ impl<'a> TrailFollower<'a> {
                 GuardValue::OneOf(wanted) => {
                     values.retain(|value| wanted.iter().any(|it| it == value))
                 }
-                GuardValue::Of { source, around } => {
+                GuardValue::Of { source, affixes: around } => {
                     if let Some([before, after]) = around {
                         values = values
                             .into_iter()

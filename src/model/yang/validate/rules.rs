@@ -330,7 +330,7 @@ impl ValidationRule {
     fn affected_by(&self, schema: &Schema, trails: &Trails) -> AffectedBy {
         let mut nodes = trails.reads.iter().filter_map(|(it, _)| it.node);
         // A parent reference can have any predicate.
-        let is_mounted = self.at.is_some_and(|id| schema.mounts.around(schema, id).is_some());
+        let is_mounted = self.at.is_some_and(|id| schema.mounts.enclosing(schema, id).is_some());
         match matches!(self.kind, RuleKind::Reference(_))
             && !is_mounted
             && nodes.all(|id| schema.node(id).defaults().is_empty())

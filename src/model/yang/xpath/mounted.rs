@@ -38,7 +38,7 @@ pub(in crate::yang) fn parent_reference(
 
 /// Rewrites an expression of `owner`, if that is mounted. `context` is its context node.
 pub(super) fn confine(schema: &Schema, owner: NodeId, context: Option<NodeId>, expr: &mut Expr) {
-    let Some((point, mount)) = schema.mounts.around(schema, owner) else { return };
+    let Some((point, mount)) = schema.mounts.enclosing(schema, owner) else { return };
     let up = vec![
         LocationStep::along(Axis::Parent);
         schema.path_to(context).into_iter().filter(|id| *id > point).count()

@@ -114,7 +114,7 @@ impl Expressions {
         for id in (0..)
             .map(NodeId)
             .take(schema.nodes.len())
-            .filter(|id| schema.mounts.around(schema, *id).is_some())
+            .filter(|id| schema.mounts.enclosing(schema, *id).is_some())
         {
             let (mut open, mut seen) = (Vec::from_iter(schema.type_of(id)), BTreeSet::new());
             while let Some(type_id) = open.pop() {

@@ -40,10 +40,10 @@ pub(crate) struct TrailGuard {
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum GuardValue {
     OneOf(Vec<Text>),
-    /// That of another leaf. If it is converted to a string, `around` has the texts before and after it.
+    /// That of another leaf. If it is converted to a string, `affixes` has the texts before and after it.
     Of {
         source: Trail,
-        around: Option<[Text; 2]>,
+        affixes: Option<[Text; 2]>,
     },
 }
 
@@ -481,17 +481,17 @@ impl<'a> Tracer<'a> {
                 continue;
             }
             let WantedValue::Equal(expr) = test.wanted else { return None };
-            let (nodes, around) = source_of(expr)?;
+            let (nodes, affixes) = source_of(expr)?;
             let sources = self.value(frame, nodes, frame.current).filter(|it| !it.is_empty())?;
             for source in sources {
                 let types = [schema.type_of(source.node?)?, schema.type_of(test.leaf)?];
                 // As strings, names have other prefixes than in the tree.
                 if source.node == self.missing
-                    || around.is_some() && types.iter().any(|it| schema.needs_prefixes(*it))
+                    || affixes.is_some() && types.iter().any(|it| schema.needs_prefixes(*it))
                 {
                     return None;
                 }
-                add(GuardValue::Of { source, around: around.clone() });
+                add(GuardValue::Of { source, affixes: affixes.clone() });
             }
         }
         Some(guards)

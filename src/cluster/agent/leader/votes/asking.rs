@@ -15,7 +15,7 @@ use crate::agent::leader::votes::concerned::{Voter, Voters};
 use crate::agent::leader::votes::{Participation, Slot, VoteEnd, VoteStage, Votes};
 use crate::agent::notice::Notice;
 use crate::agent::question::{ArrivedQuestion, QuestionId};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_TIMEOUT_MS, VOTE_MARGIN_MS, VOTE_SILENCE_MS, VOTES_OVERTAKEN_MAX};
 use crate::logging;
 use crate::replication::message::{
@@ -55,7 +55,7 @@ impl Slot {
 
 impl Votes {
     /// Begins the vote on a change.
-    pub(super) fn open_slot(&mut self, around: &mut Surroundings, slot: Slot) -> Option<VoteEnd> {
+    pub(super) fn open_slot(&mut self, ctx: &mut AgentContext, slot: Slot) -> Option<VoteEnd> {
         let number = self.last_number.saturating_add(1);
         self.last_number = number;
         if slot.attempt.overtaken >= VOTES_OVERTAKEN_MAX {
@@ -65,17 +65,17 @@ impl Votes {
         let may_rewrite = slot.voters.iter().any(|voter| voter.rewrites);
         self.open.insert(number, slot);
         if may_rewrite {
-            return self.ask_next_rewriter(around, number);
+            return self.ask_next_rewriter(ctx, number);
         }
 
-        self.begin_vote(around, number);
+        self.begin_vote(ctx, number);
         None
     }
 
     /// Asks the next participants, or ends the vote.
     pub(in crate::agent::leader) fn advance_slot(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         number: u64,
     ) -> Option<VoteEnd> {
         // The end of another vote may have closed this slot.
@@ -85,21 +85,21 @@ impl Votes {
             VoteStage::Rewrite { waits_for: Some((asked, _)), .. } => {
                 // If the participant is starting again, its member does not answer. Then begin the
                 // vote again (PROTOCOL F13).
-                if !self.voters(around, changed).contains(asked) {
-                    self.restart_vote(around, number);
+                if !self.voters(ctx, changed).contains(asked) {
+                    self.restart_vote(ctx, number);
                 }
             }
-            VoteStage::Rewrite { .. } => return self.ask_next_rewriter(around, number),
+            VoteStage::Rewrite { .. } => return self.ask_next_rewriter(ctx, number),
             VoteStage::Vote { missing, .. } => {
-                if self.has_other_voters(around, changed, &slot.voters, missing) {
-                    self.restart_vote(around, number);
+                if self.has_other_voters(ctx, changed, &slot.voters, missing) {
+                    self.restart_vote(ctx, number);
                 } else if missing.is_empty() && self.may_decide(number) {
-                    return self.end_vote(around, number);
+                    return self.end_vote(ctx, number);
                 }
             }
             VoteStage::Refused(error) => {
                 let error = (**error).clone();
-                return Some(self.fail_slot(around, number, vec![error]));
+                return Some(self.fail_slot(ctx, number, vec![error]));
             }
         }
         None
@@ -107,26 +107,26 @@ impl Votes {
 
     /// Ends a vote that nobody has refused, unless a starting application has no stand-in
     /// (PROTOCOL M8).
-    fn end_vote(&mut self, around: &mut Surroundings, number: u64) -> Option<VoteEnd> {
+    fn end_vote(&mut self, ctx: &mut AgentContext, number: u64) -> Option<VoteEnd> {
         let turnouts = &self.slot(number).turnouts;
-        let lacking = around.head.state().and_then(|head| without_stand_in(turnouts, head));
-        let Some((member, name)) = lacking.filter(|_| around.rules.hold(Rule::StandInVotes)) else {
+        let lacking = ctx.head.state().and_then(|head| without_stand_in(turnouts, head));
+        let Some((member, name)) = lacking.filter(|_| ctx.rules.hold(Rule::StandInVotes)) else {
             return Some(VoteEnd::Agreed(number));
         };
 
         let refusal = DetailedRefusal { participant: name.to_owned(), ..fault::AWAY.into() };
-        self.refuse_slot(around, number, member, refusal);
-        self.advance_slot(around, number)
+        self.refuse_slot(ctx, number, member, refusal);
+        self.advance_slot(ctx, number)
     }
 
     /// Asks the next participant that may amend the change. If none is left, begins the vote.
-    fn ask_next_rewriter(&mut self, around: &mut Surroundings, number: u64) -> Option<VoteEnd> {
+    fn ask_next_rewriter(&mut self, ctx: &mut AgentContext, number: u64) -> Option<VoteEnd> {
         let slot = self.slot(number);
         // An amendment can concern further voters. Their open votes must give way.
-        let voters = Arc::new(self.voters(around, &slot.evaluated.difference.paths));
+        let voters = Arc::new(self.voters(ctx, &slot.evaluated.difference.paths));
         let rivals = self.numbers(|other| !other.voters.is_disjoint(&voters));
         for rival in rivals.into_iter().rev().filter(|rival| *rival != number) {
-            self.restart_vote(around, rival);
+            self.restart_vote(ctx, rival);
         }
 
         let slot = self.slot_mut(number);
@@ -143,37 +143,37 @@ impl Votes {
 
             // The amendments may have left no voter. Then no answer would end the vote.
             let is_unopposed = slot.voters.is_empty();
-            self.begin_vote(around, number);
-            return if is_unopposed { self.advance_slot(around, number) } else { None };
+            self.begin_vote(ctx, number);
+            return if is_unopposed { self.advance_slot(ctx, number) } else { None };
         };
-        let timeout_ms = around.head.voting_ms(next.member).saturating_add(PREPARE_TIMEOUT_MS);
+        let timeout_ms = ctx.head.voting_ms(next.member).saturating_add(PREPARE_TIMEOUT_MS);
         asked.insert(next);
-        *waits_for = Some((next, around.now.monotonic.plus_ms(timeout_ms)));
+        *waits_for = Some((next, ctx.now.monotonic.plus_ms(timeout_ms)));
         let ask = PrepareAsk::Rewrite { participant: next.participant };
-        self.ask_member(around, number, next.member, ask);
+        self.ask_member(ctx, number, next.member, ask);
         None
     }
 
-    fn begin_vote(&mut self, around: &mut Surroundings, number: u64) {
+    fn begin_vote(&mut self, ctx: &mut AgentContext, number: u64) {
         let height = self.height(self.slot(number));
         let slot = self.slot_mut(number);
         let members: BTreeSet<Incarnation> = slot.voters.iter().map(|voter| voter.member).collect();
-        let voting_ms = members.iter().map(|member| around.head.voting_ms(*member)).max();
+        let voting_ms = members.iter().map(|member| ctx.head.voting_ms(*member)).max();
         // The voters answer for the changes below this one first.
         let all_ms = voting_ms.unwrap_or(0).saturating_mul(u64::try_from(height).unwrap_or(1));
-        let until = around.now.monotonic.plus_ms(all_ms.saturating_add(PREPARE_TIMEOUT_MS));
+        let until = ctx.now.monotonic.plus_ms(all_ms.saturating_add(PREPARE_TIMEOUT_MS));
         slot.stage = VoteStage::Vote { missing: members.clone(), until };
         let is_test = slot.attempt.asked.test_only;
         let ask = if is_test { PrepareAsk::Validate } else { PrepareAsk::Prepare };
         for member in members {
-            self.ask_member(around, number, member, ask);
+            self.ask_member(ctx, number, member, ask);
         }
     }
 
     /// Sends a question to one member, which may be this one.
     fn ask_member(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         number: u64,
         to: Incarnation,
         ask: PrepareAsk,
@@ -181,9 +181,9 @@ impl Votes {
         let slot = self.slot_mut(number);
         slot.asked.insert(to);
         let (asked, evaluated) = (&slot.attempt.asked, &slot.evaluated);
-        let is_own = to == around.parameters.incarnation;
+        let is_own = to == ctx.parameters.incarnation;
         let prepare = Box::new(Prepare {
-            term: around.node.term(),
+            term: ctx.node.term(),
             slot: number,
             base: evaluated.base,
             base_digest: evaluated.difference.base_digest,
@@ -194,21 +194,19 @@ impl Votes {
             ask,
         });
         let voters = slot.voters.iter().filter(|voter| voter.member == to);
-        let wait_ms = slot.deadline().map_or(0, |until| until.ms_since(around.now.monotonic));
+        let wait_ms = slot.deadline().map_or(0, |until| until.ms_since(ctx.now.monotonic));
         let scope = VoteScope {
             txid: asked.txid(),
             voters: voters.map(|voter| voter.participant).collect(),
             below: slot.below,
             within_ms: wait_ms.saturating_sub(VOTE_MARGIN_MS),
-            policy: around.state.policy,
+            policy: ctx.state.policy,
         };
         if is_own {
-            let (result, arrived) = (
-                Some(evaluated.result.clone()),
-                ArrivedQuestion::new(around.now, to, prepare, scope),
-            );
+            let (result, arrived) =
+                (Some(evaluated.result.clone()), ArrivedQuestion::new(ctx.now, to, prepare, scope));
             let question = Box::new(ArrivedQuestion { result, ..arrived });
-            return around.notices.push(Notice::Asked(question));
+            return ctx.notices.push(Notice::Asked(question));
         }
 
         let message = if evaluated.result.layout().is_some() {
@@ -216,18 +214,18 @@ impl Votes {
         } else {
             PeerMessage::ScopedPrepare(prepare, Box::new(scope))
         };
-        around.effects.sends.push(ToPeer { to, message });
+        ctx.effects.sends.push(ToPeer { to, message });
     }
 
     /// Counts the answer of the participants of a member. Returns whether a slot may move on now.
     pub(in crate::agent::leader) fn count_vote(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         member: Incarnation,
         QuestionId { term, slot: number, ask }: QuestionId,
         verdict: Verdict,
     ) -> bool {
-        let leads = around.leading_term() == Some(term);
+        let leads = ctx.leading_term() == Some(term);
         let slot = self.open.get_mut(&number);
         let Some(slot) = slot.filter(|_| leads) else { return false };
         let expected = match (&mut slot.stage, ask) {
@@ -246,7 +244,7 @@ impl Votes {
         if let PrepareAsk::Rewrite { participant } = ask
             && expected
         {
-            slot.participation.amended.extend(amender(around, (member, participant), &verdict));
+            slot.participation.amended.extend(amender(ctx, (member, participant), &verdict));
         }
 
         match verdict {
@@ -262,23 +260,21 @@ impl Votes {
                 }
             }
             Verdict::Amend(edit) if matches!(ask, PrepareAsk::Rewrite { .. }) => {
-                self.amend(around, number, member, edit);
+                self.amend(ctx, number, member, edit);
             }
-            Verdict::Amend(_) => {
-                self.refuse_slot(around, number, member, "it amended a vote".into())
-            }
+            Verdict::Amend(_) => self.refuse_slot(ctx, number, member, "it amended a vote".into()),
             Verdict::Stale => {
                 slot.attempt.may_stack = false;
-                self.restart_vote(around, number);
+                self.restart_vote(ctx, number);
             }
             Verdict::No { participant, reason } => {
                 let refusal = DetailedRefusal { participant, reason, app_tag: None, path: None };
-                self.refuse_slot(around, number, member, refusal);
+                self.refuse_slot(ctx, number, member, refusal);
             }
-            Verdict::Refuses(refusal) => self.refuse_slot(around, number, member, *refusal),
-            Verdict::RefusesWithTag(..) if !around.rules.hold(Rule::TaggedIsNo) => {}
+            Verdict::Refuses(refusal) => self.refuse_slot(ctx, number, member, *refusal),
+            Verdict::RefusesWithTag(..) if !ctx.rules.hold(Rule::TaggedIsNo) => {}
             Verdict::RefusesWithTag(refusal, tag) => {
-                self.refuse_slot(around, number, member, *refusal);
+                self.refuse_slot(ctx, number, member, *refusal);
                 if let Some(Slot { stage: VoteStage::Refused(error), .. }) =
                     self.open.get_mut(&number)
                 {
@@ -289,7 +285,7 @@ impl Votes {
         true
     }
 
-    fn amend(&mut self, around: &mut Surroundings, number: u64, member: Incarnation, edit: Edit) {
+    fn amend(&mut self, ctx: &mut AgentContext, number: u64, member: Incarnation, edit: Edit) {
         let slot = self.slot_mut(number);
         slot.is_busy = true;
         slot.amendments.push(Arc::new(edit));
@@ -301,15 +297,14 @@ impl Votes {
         };
         let evaluation = Evaluation {
             is_amendable: !evaluated.faults.is_empty(),
-            ..around.evaluation_on(evaluated.base, evaluated.views.clone(), subject)
+            ..ctx.evaluation_on(evaluated.base, evaluated.views.clone(), subject)
         };
-        match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
-            Ok(outcome) => self.amended(around, number, member, outcome),
+        match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
+            Ok(outcome) => self.amended(ctx, number, member, outcome),
             Err(Stopped) => {
                 let purpose = VotePurpose::Amendment { slot: number, member };
-                if self.start_evaluation(around, LeaderPurpose::Vote(purpose), evaluation).is_err()
-                {
-                    self.amended(around, number, member, refused_outcome());
+                if self.start_evaluation(ctx, LeaderPurpose::Vote(purpose), evaluation).is_err() {
+                    self.amended(ctx, number, member, refused_outcome());
                 }
             }
         }
@@ -318,7 +313,7 @@ impl Votes {
     /// Handles the result of evaluating an amendment to the change in a slot.
     pub(in crate::agent::leader) fn amended(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         number: u64,
         member: Incarnation,
         outcome: Outcome,
@@ -328,16 +323,16 @@ impl Votes {
         let (earlier, owner) = (&slot.evaluated.result, &slot.evaluated.views.member);
         match outcome {
             Outcome::Change(amended)
-                if around.state.name_of(member) != owner
+                if ctx.state.name_of(member) != owner
                     && amended.result.local(owner) != earlier.local(owner) =>
             {
                 let reason = format!("its amendment would change the node-local data of {owner}");
-                self.refuse_slot(around, number, member, reason.as_str().into());
+                self.refuse_slot(ctx, number, member, reason.as_str().into());
             }
             Outcome::Change(evaluated) => slot.evaluated = evaluated,
             Outcome::Errors(errors) => {
                 let reason = format!("its amendment cannot be made: {}", messages(&errors));
-                self.refuse_slot(around, number, member, reason.as_str().into());
+                self.refuse_slot(ctx, number, member, reason.as_str().into());
             }
             Outcome::Candidate(..)
             | Outcome::ForLeader(_)
@@ -350,7 +345,7 @@ impl Votes {
     /// lost, so the question or the answer may be lost too.
     pub(in crate::agent::leader) fn restart_waiting_for(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         member: Incarnation,
     ) {
         let waiting = self.numbers(|slot| match &slot.stage {
@@ -360,50 +355,44 @@ impl Votes {
             VoteStage::Vote { missing, .. } => missing.contains(&member),
             VoteStage::Refused(_) => false,
         });
-        waiting.into_iter().rev().for_each(|number| self.restart_vote(around, number));
+        waiting.into_iter().rev().for_each(|number| self.restart_vote(ctx, number));
     }
 
     /// With `fully-synchronous`, a missing answer counts as a refusal. Otherwise the change goes on
     /// if a majority of the voters has agreed or was not asked (PROTOCOL F17). But it does not pass
     /// the required application of a member that is alive, and only late (M7).
-    pub(in crate::agent::leader) fn time_out(&mut self, around: &mut Surroundings, number: u64) {
+    pub(in crate::agent::leader) fn time_out(&mut self, ctx: &mut AgentContext, number: u64) {
         let slot = self.slot_mut(number);
         match &mut slot.stage {
             VoteStage::Rewrite { waits_for, .. } => {
                 if let Some((voter, _)) = waits_for.take() {
-                    self.refuse_slot(
-                        around,
-                        number,
-                        voter.member,
-                        "it did not answer in time".into(),
-                    );
+                    self.refuse_slot(ctx, number, voter.member, "it did not answer in time".into());
                 }
             }
             VoteStage::Vote { missing, .. } => {
                 let silent = std::mem::take(missing);
-                let conf = around.node.conf_state();
-                let strict = around.state.policy == Policy::FullySynchronous;
+                let conf = ctx.node.conf_state();
+                let strict = ctx.state.policy == Policy::FullySynchronous;
                 let is_alive = |member| {
-                    let heard = around.peers.heard_at(member);
-                    heard.is_some_and(|at| around.now.monotonic.ms_since(at) < VOTE_SILENCE_MS)
+                    let heard = ctx.peers.heard_at(member);
+                    heard.is_some_and(|at| ctx.now.monotonic.ms_since(at) < VOTE_SILENCE_MS)
                 };
                 let required = slot.voters.iter().filter(|it| it.is_requirement);
                 let mut needed = required
                     .map(|it| it.member)
                     .filter(|it| is_alive(*it))
-                    .chain([around.parameters.incarnation]);
+                    .chain([ctx.parameters.incarnation]);
                 let needed = needed.find(|member| silent.contains(member));
                 if !strict && needed.is_none() && conf.is_majority(|voter| !silent.contains(&voter))
                 {
-                    let names =
-                        silent.iter().filter_map(|it| Some(&*around.state.member(*it)?.name));
+                    let names = silent.iter().filter_map(|it| Some(&*ctx.state.member(*it)?.name));
                     logging::warn!(
                         silent = names.collect::<Vec<_>>().join(", "),
                         "some members did not answer in time whether their applications accept a \
                          change; it is committed, because a majority has accepted it"
                     );
                 } else if let Some(member) = needed.or(silent.first().copied()) {
-                    self.refuse_slot(around, number, member, "it did not vote in time".into());
+                    self.refuse_slot(ctx, number, member, "it did not vote in time".into());
                 }
             }
             VoteStage::Refused(_) => {}
@@ -413,35 +402,35 @@ impl Votes {
     /// Records a refusal. The changes on top of the slot are voted on again.
     fn refuse_slot(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         number: u64,
         member: Incarnation,
         why: DetailedRefusal,
     ) {
-        let member = around.head.state().and_then(|head| head.member(member));
+        let member = ctx.head.state().and_then(|head| head.member(member));
         let member = member.map_or("", |member| &member.name);
         let mut error = fault::refused(member, &why.participant, &why.reason);
         let is_away = [fault::AWAY, fault::ON_TRIAL].contains(&&*why.reason);
-        if is_away && around.needs_release(&around.state, &why.participant) {
+        if is_away && ctx.needs_release(&ctx.state, &why.participant) {
             error.message += &fault::release_advice(&why.participant);
         }
         error.app_tag = why.app_tag.or(error.app_tag);
         error.path = why.path;
-        self.restart_above(around, number);
+        self.restart_above(ctx, number);
         let slot = self.slot_mut(number);
         slot.stage = VoteStage::Refused(Box::new(error));
         let asked = std::mem::take(&mut slot.asked);
-        self.release(around, number, &asked);
+        self.release(ctx, number, &asked);
     }
 }
 
 /// Returns the name of the participant that was asked for amendments, if the answer is its own.
 fn amender(
-    around: &Surroundings,
+    ctx: &AgentContext,
     (member, number): (Incarnation, u32),
     verdict: &Verdict,
 ) -> Option<String> {
-    let participants = &around.head.state()?.member(member)?.participants;
+    let participants = &ctx.head.state()?.member(member)?.participants;
     let name = &participants.iter().find(|participant| participant.number == number)?.name;
     let has_answered = matches!(verdict, Verdict::Amend(_))
         || matches!(verdict, Verdict::YesWith(turnout) if turnout.present.contains(name));

@@ -3,7 +3,7 @@
 use crate::agent::evaluated::Evaluated;
 use crate::agent::leader::votes::Votes;
 use crate::agent::question::concerns;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::views::ChangedPaths;
 use crate::limits::VOTER_RECONNECT_MS;
 use crate::replication::state::{FIRST_APPLICATION, Member, RegisteredParticipant, State};
@@ -101,17 +101,17 @@ impl Votes {
     /// that are not connected or have diverged are left out.
     pub(in crate::agent::leader) fn concerned<'a>(
         &self,
-        around: &'a Surroundings,
+        ctx: &'a AgentContext,
         changed: &ChangedPaths,
     ) -> Vec<Concern<'a>> {
-        let Some(head) = around.head.state() else { return Vec::new() };
-        let in_reach = |member| self.is_in_reach(around, member);
-        concerned(&around.schema, head, changed, &in_reach)
+        let Some(head) = ctx.head.state() else { return Vec::new() };
+        let in_reach = |member| self.is_in_reach(ctx, member);
+        concerned(&ctx.schema, head, changed, &in_reach)
     }
 
     /// Returns the concerned participants that have started.
-    pub(super) fn voters(&self, around: &Surroundings, changed: &ChangedPaths) -> Voters {
-        self.concerned(around, changed).iter().filter_map(Concern::voter).collect()
+    pub(super) fn voters(&self, ctx: &AgentContext, changed: &ChangedPaths) -> Voters {
+        self.concerned(ctx, changed).iter().filter_map(Concern::voter).collect()
     }
 
     /// Returns whether the participants have changed since the vote began: one has started that was
@@ -119,45 +119,43 @@ impl Votes {
     /// F13).
     pub(super) fn has_other_voters(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         changed: &ChangedPaths,
         voters: &Voters,
         missing: &BTreeSet<Incarnation>,
     ) -> bool {
-        let current = self.voters(around, changed);
+        let current = self.voters(ctx, changed);
         let is_gone = |voter: &Voter| missing.contains(&voter.member) && !current.contains(voter);
-        around.rules.hold(Rule::RegistrationsCompared)
+        ctx.rules.hold(Rule::RegistrationsCompared)
             && (current.iter().any(|voter| !voters.contains(voter)) || voters.iter().any(is_gone))
     }
 
-    fn is_in_reach(&self, around: &Surroundings, member: Incarnation) -> bool {
-        member == around.parameters.incarnation
-            || (around.peers.connected().contains(&member)
-                || self.reconnecting.contains_key(&member))
-                && !around.peers.has_diverged(member)
+    fn is_in_reach(&self, ctx: &AgentContext, member: Incarnation) -> bool {
+        member == ctx.parameters.incarnation
+            || (ctx.peers.connected().contains(&member) || self.reconnecting.contains_key(&member))
+                && !ctx.peers.has_diverged(member)
     }
 
     /// Lets votes wait a moment for a member with applications whose connection was lost. Otherwise
     /// changes would pass them while the member only reconnects (PROTOCOL M7).
     pub(in crate::agent::leader) fn expect_reconnect(
         &mut self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         member: Incarnation,
     ) {
         let is_application = |it: &RegisteredParticipant| !it.is_linked();
-        if around.state.member(member).is_some_and(|it| it.participants.iter().any(is_application))
-        {
-            self.reconnecting.insert(member, around.now.monotonic.plus_ms(VOTER_RECONNECT_MS));
+        if ctx.state.member(member).is_some_and(|it| it.participants.iter().any(is_application)) {
+            self.reconnecting.insert(member, ctx.now.monotonic.plus_ms(VOTER_RECONNECT_MS));
         }
     }
 
     /// Ends the wait for a member whose time to reconnect is over, and returns this member.
     pub(in crate::agent::leader) fn end_reconnect(
         &mut self,
-        around: &Surroundings,
+        ctx: &AgentContext,
     ) -> Option<Incarnation> {
         let (&member, _) =
-            self.reconnecting.iter().find(|(_, until)| around.now.monotonic >= **until)?;
+            self.reconnecting.iter().find(|(_, until)| ctx.now.monotonic >= **until)?;
         self.reconnecting.remove(&member);
         Some(member)
     }

@@ -12,7 +12,7 @@ use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose, VotePurpose};
 use crate::agent::leader::subjects::evaluation_of;
 use crate::agent::leader::votes::{BlockedRequest, Participation, Slot, VoteEnd, Votes};
 use crate::agent::notice::Notice;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::views::ChangedPaths;
 use crate::replication::message::PeerMessage;
 use crate::rules::Rule;
@@ -44,28 +44,28 @@ impl Votes {
     /// Evaluates the change in a slot again, because the head has moved during its vote.
     pub(in crate::agent::leader) fn merge_slot(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         number: u64,
     ) -> Option<VoteEnd> {
         let slot = self.slot(number);
         // A new evaluation would not contain the amendments.
         let may_merge = slot.amendments.is_empty() && self.exclusive != Some(number);
         let earlier = Some(Arc::clone(&slot.evaluated));
-        let evaluation = evaluation_of(around, &slot.attempt.asked, earlier);
+        let evaluation = evaluation_of(ctx, &slot.attempt.asked, earlier);
         let Some(evaluation) = evaluation.filter(|_| may_merge) else {
-            self.was_overtaken(around, number);
+            self.was_overtaken(ctx, number);
             return None;
         };
 
-        if let Ok(outcome) = evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
-            return self.merged(around, number, outcome);
+        if let Ok(outcome) = evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
+            return self.merged(ctx, number, outcome);
         }
 
         let slot = self.slot_mut(number);
         slot.is_busy = true;
         let purpose = VotePurpose::Merge { slot: number, is_last: slot.attempt.count_merge() };
-        if self.start_evaluation(around, LeaderPurpose::Vote(purpose), evaluation).is_err() {
-            self.was_overtaken(around, number);
+        if self.start_evaluation(ctx, LeaderPurpose::Vote(purpose), evaluation).is_err() {
+            self.was_overtaken(ctx, number);
         }
         None
     }
@@ -73,42 +73,40 @@ impl Votes {
     /// Handles the result of `merge_slot`.
     pub(in crate::agent::leader) fn merged(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         number: u64,
         outcome: Outcome,
     ) -> Option<VoteEnd> {
         let slot = self.slot(number);
         if let Outcome::Change(merged) = outcome
-            && (self.vote_stands(around, slot, &merged)
-                || !around.rules.hold(Rule::VotedIsCommitted))
+            && (self.vote_stands(ctx, slot, &merged) || !ctx.rules.hold(Rule::VotedIsCommitted))
         {
             let slot = self.slot_mut(number);
             slot.evaluated = merged;
             slot.is_busy = false;
-            return self.advance_slot(around, number);
+            return self.advance_slot(ctx, number);
         }
 
-        self.was_overtaken(around, number);
+        self.was_overtaken(ctx, number);
         None
     }
 
     /// Returns whether `merged` is the same change to the voters as the one that they have accepted.
-    fn vote_stands(&self, around: &Surroundings, slot: &Slot, merged: &Evaluated) -> bool {
-        let Some(head) = around.head.state() else { return false };
+    fn vote_stands(&self, ctx: &AgentContext, slot: &Slot, merged: &Evaluated) -> bool {
+        let Some(head) = ctx.head.state() else { return false };
         let look_alike = |one: &Running, other: &Running| {
-            self.voters(around, &ChangedPaths::between(head, one, other)).is_disjoint(&slot.voters)
+            self.voters(ctx, &ChangedPaths::between(head, one, other)).is_disjoint(&slot.voters)
         };
         let voted = &slot.evaluated;
-        self.voters(around, &merged.difference.paths)
-            == self.voters(around, &voted.difference.paths)
+        self.voters(ctx, &merged.difference.paths) == self.voters(ctx, &voted.difference.paths)
             && look_alike(&voted.views.running, &merged.views.running)
             && look_alike(&voted.result, &merged.result)
     }
 
-    fn was_overtaken(&mut self, around: &mut Surroundings, number: u64) {
+    fn was_overtaken(&mut self, ctx: &mut AgentContext, number: u64) {
         let attempt = &mut self.slot_mut(number).attempt;
         attempt.overtaken = attempt.overtaken.saturating_add(1);
-        self.restart_vote(around, number);
+        self.restart_vote(ctx, number);
     }
 
     /// Closes a slot after `VoteEnd::Agreed`, and returns its change. Then the leader must call
@@ -134,56 +132,52 @@ impl Votes {
     /// Releases an agreed change that was not proposed. The changes on top of it are voted on again.
     pub(in crate::agent::leader) fn was_dropped(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         closed: ClosedSlot,
     ) {
         // A new vote on the dropped change may have restarted them already.
         if let Some(above) = closed.above.filter(|above| self.open.contains_key(above)) {
-            self.restart_vote(around, above);
+            self.restart_vote(ctx, above);
         }
-        self.release(around, closed.number, &closed.asked);
+        self.release(ctx, closed.number, &closed.asked);
     }
 
     /// Tells the members to release a change that they have prepared, because the vote has ended
     /// without a decision.
     pub(super) fn release(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         slot: u64,
         asked: &BTreeSet<Incarnation>,
     ) {
-        self.stop_evaluations(around, |purpose| purpose.slot() == Some(slot));
-        let term = around.node.term();
+        self.stop_evaluations(ctx, |purpose| purpose.slot() == Some(slot));
+        let term = ctx.node.term();
         for member in asked {
-            if *member == around.parameters.incarnation {
-                around.notices.push(Notice::SlotAborted { term, slot });
+            if *member == ctx.parameters.incarnation {
+                ctx.notices.push(Notice::SlotAborted { term, slot });
             } else {
                 let message = PeerMessage::SlotAbort { term, slot };
-                around.effects.sends.push(ToPeer { to: *member, message });
+                ctx.effects.sends.push(ToPeer { to: *member, message });
             }
         }
     }
 
     /// Ends a vote, and those on top of it, because its conditions have changed. `next_work`
     /// evaluates the changes again.
-    pub(in crate::agent::leader) fn restart_vote(
-        &mut self,
-        around: &mut Surroundings,
-        number: u64,
-    ) {
-        self.restart_above(around, number);
-        self.put_back(around, number);
+    pub(in crate::agent::leader) fn restart_vote(&mut self, ctx: &mut AgentContext, number: u64) {
+        self.restart_above(ctx, number);
+        self.put_back(ctx, number);
     }
 
     /// Ends the votes on top of a slot, newest first.
-    pub(super) fn restart_above(&mut self, around: &mut Surroundings, number: u64) {
+    pub(super) fn restart_above(&mut self, ctx: &mut AgentContext, number: u64) {
         let above: Vec<u64> = self.above(number).collect();
-        above.into_iter().rev().for_each(|above| self.put_back(around, above));
+        above.into_iter().rev().for_each(|above| self.put_back(ctx, above));
     }
 
-    fn put_back(&mut self, around: &mut Surroundings, number: u64) {
+    fn put_back(&mut self, ctx: &mut AgentContext, number: u64) {
         let slot = self.take(number);
-        self.release(around, number, &slot.asked);
+        self.release(ctx, number, &slot.asked);
         let blocked = BlockedRequest { attempt: slot.attempt, voters: Some(slot.voters) };
         self.blocked.push_front(blocked);
     }
@@ -191,22 +185,22 @@ impl Votes {
     /// Ends a vote with an error for the client.
     pub(in crate::agent::leader) fn fail_slot(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         number: u64,
         errors: Vec<RequestError>,
     ) -> VoteEnd {
-        VoteEnd::Failed { txid: self.give_up_slot(around, number).asked.txid(), errors }
+        VoteEnd::Failed { txid: self.give_up_slot(ctx, number).asked.txid(), errors }
     }
 
     /// Ends a vote without a decision, and returns its change.
     pub(in crate::agent::leader) fn give_up_slot(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         number: u64,
     ) -> Attempt {
-        self.restart_above(around, number);
+        self.restart_above(ctx, number);
         let slot = self.take(number);
-        self.release(around, number, &slot.asked);
+        self.release(ctx, number, &slot.asked);
         slot.attempt
     }
 
@@ -214,12 +208,12 @@ impl Votes {
     /// now. Participants release what they have prepared before they get the revision (PROTOCOL N1).
     pub(in crate::agent::leader) fn restart_before(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         revision: Revision,
     ) {
         let is_old = |slot: &Slot| slot.below.is_none() && slot.evaluated.base < revision;
         for number in self.numbers(is_old).into_iter().rev() {
-            self.restart_vote(around, number);
+            self.restart_vote(ctx, number);
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::agent::evaluation::Evaluation;
 use crate::agent::evaluation::purpose::{Attempt, EvaluationPurpose, LeaderPurpose};
 use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::leader::votes::concerned::{Voter, Voters};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::validators::ValidatorCopy;
 use crate::replication::turnout::Turnout;
 use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
@@ -287,14 +287,13 @@ impl Votes {
     /// Returns the purpose if too many evaluations wait.
     pub(super) fn start_evaluation(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         purpose: LeaderPurpose,
         evaluation: Evaluation,
     ) -> Result<(), EvaluationPurpose> {
         let purpose = EvaluationPurpose::Leader(purpose);
         let is_last = purpose.is_awaited();
-        let id =
-            around.context.evaluations.start(&mut around.context.effects, purpose, evaluation)?;
+        let id = ctx.core.evaluations.start(&mut ctx.core.effects, purpose, evaluation)?;
         if is_last {
             self.alone = Some(id);
         }
@@ -304,10 +303,10 @@ impl Votes {
     /// Stops the evaluations for which `is_needless` returns true.
     pub(super) fn stop_evaluations(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         is_needless: impl Fn(&EvaluationPurpose) -> bool,
     ) {
-        for id in around.context.evaluations.stop(&mut around.context.effects, is_needless) {
+        for id in ctx.core.evaluations.stop(&mut ctx.core.effects, is_needless) {
             self.stop_waiting_for(id);
         }
     }

@@ -13,7 +13,7 @@ use crate::agent::leader::proposals::to_decide_on;
 use crate::agent::leader::subjects::evaluation_of;
 use crate::agent::leader::votes::concerned::Voters;
 use crate::agent::leader::votes::{BlockedRequest, Slot, VoteEnd, VoteStage, Votes};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::limits::{VOTES_OVERTAKEN_MAX, VOTES_STACKED_MAX};
 use crate::rules::Rule;
 use quorate_model::base::ids::Revision;
@@ -42,19 +42,19 @@ impl Votes {
     /// Begins the vote on a change, unless it must wait for its voters.
     pub(in crate::agent::leader) fn place_vote(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         mut attempt: Attempt,
         evaluated: Arc<Evaluated>,
         voters: Arc<Voters>,
     ) -> Placement {
-        match self.place_in_turn(around, &attempt, &voters) {
+        match self.place_in_turn(ctx, &attempt, &voters) {
             Place::Free => {
                 let slot = Slot::new(attempt, evaluated, voters, None);
-                return Placement::Opened(self.open_slot(around, slot));
+                return Placement::Opened(self.open_slot(ctx, slot));
             }
-            Place::On(below) => match self.evaluate_on_slot(around, &attempt.asked, below) {
+            Place::On(below) => match self.evaluate_on_slot(ctx, &attempt.asked, below) {
                 Some(stacked) => {
-                    self.stack(around, attempt, stacked, below);
+                    self.stack(ctx, attempt, stacked, below);
                     return Placement::Opened(None);
                 }
                 None => attempt.may_stack = false,
@@ -71,42 +71,42 @@ impl Votes {
     /// the head.
     pub(in crate::agent::leader) fn evaluate_on_newest_stack(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         attempt: &Attempt,
     ) -> Option<(Arc<Evaluated>, u64)> {
         let (&number, top) = self.open.last_key_value()?;
         // With this policy, `place_change` also looks for participants that are starting.
-        let is_strict = around.head.state()?.policy == Policy::FullySynchronous;
-        if is_strict || self.place_in_turn(around, attempt, &top.voters) != Place::On(number) {
+        let is_strict = ctx.head.state()?.policy == Policy::FullySynchronous;
+        if is_strict || self.place_in_turn(ctx, attempt, &top.voters) != Place::On(number) {
             return None;
         }
 
-        let stacked = self.evaluate_on_slot(around, &attempt.asked, number)?;
-        has_space_for(around, &attempt.asked, &stacked, None).then_some((stacked, number))
+        let stacked = self.evaluate_on_slot(ctx, &attempt.asked, number)?;
+        has_space_for(ctx, &attempt.asked, &stacked, None).then_some((stacked, number))
     }
 
     /// Begins the vote on a change that was evaluated on the result of the slot `below`.
     pub(in crate::agent::leader) fn stack(
         &mut self,
-        around: &mut Surroundings,
+        ctx: &mut AgentContext,
         attempt: Attempt,
         stacked: Arc<Evaluated>,
         below: u64,
     ) {
         let voters = Arc::clone(&self.slot(below).voters);
-        let end = self.open_slot(around, Slot::new(attempt, stacked, voters, Some(below)));
+        let end = self.open_slot(ctx, Slot::new(attempt, stacked, voters, Some(below)));
         assert!(end.is_none(), "a stacked vote ends after the one below it");
     }
 
     /// Returns the place of a change, which must not pass the requests that wait for its voters.
-    fn place_in_turn(&self, around: &Surroundings, attempt: &Attempt, voters: &Voters) -> Place {
+    fn place_in_turn(&self, ctx: &AgentContext, attempt: &Attempt, voters: &Voters) -> Place {
         let is_behind = !attempt.has_waited && self.is_claimed(voters);
-        if is_behind { Place::Blocked } else { self.place_of(around, attempt, voters) }
+        if is_behind { Place::Blocked } else { self.place_of(ctx, attempt, voters) }
     }
 
-    fn place_of(&self, around: &Surroundings, attempt: &Attempt, voters: &Voters) -> Place {
+    fn place_of(&self, ctx: &AgentContext, attempt: &Attempt, voters: &Voters) -> Place {
         let top = self.open.iter().rev().find(|(_, slot)| !slot.voters.is_disjoint(voters));
-        let Some((number, top)) = top.filter(|_| around.rules.hold(Rule::VotesInOrder)) else {
+        let Some((number, top)) = top.filter(|_| ctx.rules.hold(Rule::VotesInOrder)) else {
             return Place::Free;
         };
         // A linked participant without a pipeline prepares one change at a time, and an amendment can add voters.
@@ -118,15 +118,15 @@ impl Votes {
             && !top.attempt.asked.test_only
             && matches!(top.stage, VoteStage::Vote { .. })
             && *top.voters == *voters;
-        if may_stack && self.has_room_on(around, top) { Place::On(*number) } else { Place::Blocked }
+        if may_stack && self.has_room_on(ctx, top) { Place::On(*number) } else { Place::Blocked }
     }
 
     /// Returns whether a stack may grow. It may not if other changes were decided since it began,
     /// because its data would never include them.
-    fn has_room_on(&self, around: &Surroundings, top: &Slot) -> bool {
+    fn has_room_on(&self, ctx: &AgentContext, top: &Slot) -> bool {
         let height = self.height(top);
         let below = u64::try_from(height.saturating_sub(1)).unwrap_or(u64::MAX);
-        let expected = to_decide_on(around).map(|head| head.revision.0.saturating_add(below));
+        let expected = to_decide_on(ctx).map(|head| head.revision.0.saturating_add(below));
         height < VOTES_STACKED_MAX && expected == Some(top.evaluated.base.0)
     }
 
@@ -134,23 +134,23 @@ impl Votes {
     /// has the same voters. Errors are not reported, because that slot may be refused.
     fn evaluate_on_slot(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         asked: &LeaderRequest,
         below: u64,
     ) -> Option<Arc<Evaluated>> {
         let below = self.slot(below);
         let (below, voters) = (&below.evaluated, &below.voters);
-        let mut evaluation = evaluation_of(around, asked, None)?;
+        let mut evaluation = evaluation_of(ctx, asked, None)?;
         evaluation.base = Revision(below.base.0.saturating_add(1));
         evaluation.views.running = below.result.clone();
         evaluation.before = evaluation.views.view();
-        if below.result.layout().is_none() || below.views.member == around.parameters.name {
+        if below.result.layout().is_none() || below.views.member == ctx.parameters.name {
             evaluation.indexes.own = below.index.clone()?;
         }
 
-        let steps = Steps::only(around.parameters.steps_at_once);
+        let steps = Steps::only(ctx.parameters.steps_at_once);
         let Ok(Outcome::Change(stacked)) = evaluation.run(&steps) else { return None };
-        let is_same = self.voters(around, &stacked.difference.paths) == **voters;
+        let is_same = self.voters(ctx, &stacked.difference.paths) == **voters;
         is_same.then_some(stacked)
     }
 
@@ -158,11 +158,11 @@ impl Votes {
     /// before it.
     pub(in crate::agent::leader) fn may_go_on(
         &self,
-        around: &Surroundings,
+        ctx: &AgentContext,
         BlockedRequest { attempt, voters }: &BlockedRequest,
     ) -> bool {
         let is_free = |voters: &Arc<Voters>| {
-            !self.is_claimed(voters) && self.place_of(around, attempt, voters) != Place::Blocked
+            !self.is_claimed(voters) && self.place_of(ctx, attempt, voters) != Place::Blocked
         };
         !self.is_closed() && voters.as_ref().map_or(self.is_idle(), is_free)
     }

@@ -10,7 +10,7 @@ use crate::agent::leader::subjects::evaluation_of;
 use crate::agent::leader::votes::placement::Placement;
 use crate::agent::leader::votes::{VoteEnd, Votes};
 use crate::agent::question::QuestionId;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::AgentContext;
 use crate::agent::tests::set;
 use crate::level::NEWEST;
 use crate::replication::entry::{Author, Task};
@@ -27,37 +27,36 @@ const MODEL: &str = r#"module m { namespace "urn:m"; prefix m;
 
 struct Bench {
     votes: Votes,
-    around: Surroundings,
+    ctx: AgentContext,
 }
 
 impl Bench {
     /// `n2` votes on the leafs `both` and `second`, and `n3` on `both` and `third`.
     fn new() -> Self {
         let schema = quorate_model::yang::libyang::compile_for_test(&[("m", MODEL)]);
-        let mut around = Surroundings::new(AgentStart::for_test(&schema, 1, &[1, 2, 3])).unwrap();
+        let mut ctx = AgentContext::new(AgentStart::for_test(&schema, 1, &[1, 2, 3])).unwrap();
         let leader = Member::joining(Incarnation(1), "n1", "");
-        around.state.members =
-            [leader, voter(2, "second"), voter(3, "third")].into_iter().collect();
-        around.state.level = NEWEST;
-        around.context.head.begin(around.context.state.clone());
+        ctx.state.members = [leader, voter(2, "second"), voter(3, "third")].into_iter().collect();
+        ctx.state.level = NEWEST;
+        ctx.core.head.begin(ctx.core.state.clone());
 
         // The creation of the container would concern all voters.
-        let (_, first) = evaluate(&mut around, "both");
-        around.state.running = first.result.clone();
-        around.context.head.begin(around.context.state.clone());
+        let (_, first) = evaluate(&mut ctx, "both");
+        ctx.state.running = first.result.clone();
+        ctx.core.head.begin(ctx.core.state.clone());
 
-        around.peers.greet(&mut around.context, &mut around.pair, Incarnation(2));
-        around.peers.greet(&mut around.context, &mut around.pair, Incarnation(3));
-        around.effects.sends.clear();
-        Self { votes: Votes::default(), around }
+        ctx.peers.greet(&mut ctx.core, &mut ctx.pair, Incarnation(2));
+        ctx.peers.greet(&mut ctx.core, &mut ctx.pair, Incarnation(3));
+        ctx.effects.sends.clear();
+        Self { votes: Votes::default(), ctx }
     }
 
     /// Begins the vote on a new value of a leaf. Returns false if the change must wait.
     fn open(&mut self, leaf: &str) -> bool {
-        let around = &mut self.around;
-        let (asked, evaluated) = evaluate(around, leaf);
-        let voters = self.votes.voters(around, &evaluated.difference.paths);
-        match self.votes.place_vote(around, Attempt::first(asked), evaluated, voters.into()) {
+        let ctx = &mut self.ctx;
+        let (asked, evaluated) = evaluate(ctx, leaf);
+        let voters = self.votes.voters(ctx, &evaluated.difference.paths);
+        match self.votes.place_vote(ctx, Attempt::first(asked), evaluated, voters.into()) {
             Placement::Opened(end) => {
                 assert_eq!(end, None);
                 true
@@ -71,22 +70,22 @@ impl Bench {
 
     /// Counts an answer, and returns the votes that end by it.
     fn vote(&mut self, member: u64, slot: u64, verdict: Verdict) -> Vec<VoteEnd> {
-        let question = QuestionId { term: self.around.node.term(), slot, ask: PrepareAsk::Prepare };
-        self.votes.count_vote(&mut self.around, Incarnation(member), question, verdict);
+        let question = QuestionId { term: self.ctx.node.term(), slot, ask: PrepareAsk::Prepare };
+        self.votes.count_vote(&mut self.ctx, Incarnation(member), question, verdict);
         self.ends()
     }
 
     /// Lets the next deadline pass, and returns the votes that end by it.
     fn wait(&mut self) -> Vec<VoteEnd> {
-        self.around.now.monotonic = self.votes.deadline().unwrap();
-        let slot = self.votes.overdue(self.around.now.monotonic).unwrap();
-        self.votes.time_out(&mut self.around, slot);
+        self.ctx.now.monotonic = self.votes.deadline().unwrap();
+        let slot = self.votes.overdue(self.ctx.now.monotonic).unwrap();
+        self.votes.time_out(&mut self.ctx, slot);
         self.ends()
     }
 
     fn ends(&mut self) -> Vec<VoteEnd> {
         let slots = self.votes.first_slots().into_iter();
-        slots.filter_map(|slot| self.votes.advance_slot(&mut self.around, slot)).collect()
+        slots.filter_map(|slot| self.votes.advance_slot(&mut self.ctx, slot)).collect()
     }
 
     /// Returns the messages since the last call.
@@ -96,19 +95,16 @@ impl Bench {
             PeerMessage::SlotAbort { slot, .. } => format!("n{to} abort {slot}"),
             other => panic!("{other:?}"),
         };
-        self.around.effects.sends.drain(..).map(text).collect()
+        self.ctx.effects.sends.drain(..).map(text).collect()
     }
 }
 
 /// Returns a request for a new value of a leaf, with its result on the head.
-fn evaluate(around: &mut Surroundings, leaf: &str) -> (LeaderRequest, Arc<Evaluated>) {
-    let head = around.context.request_head(
-        Author::Agent(Task::Provisional),
-        "".into(),
-        around.context.now.wall,
-    );
+fn evaluate(ctx: &mut AgentContext, leaf: &str) -> (LeaderRequest, Arc<Evaluated>) {
+    let head =
+        ctx.core.request_head(Author::Agent(Task::Provisional), "".into(), ctx.core.now.wall);
     let value = head.txid.seq.to_string();
-    let mut request = set(&around.schema, Datastore::Running, leaf, Some(&value));
+    let mut request = set(&ctx.schema, Datastore::Running, leaf, Some(&value));
     let content =
         RequestContent::of(RequestedChange::Edit(request.edit_mut().unwrap().clone().into()));
     let asked = LeaderRequest {
@@ -124,7 +120,7 @@ fn evaluate(around: &mut Surroundings, leaf: &str) -> (LeaderRequest, Arc<Evalua
         empties_candidate: false,
     };
 
-    let outcome = evaluation_of(around, &asked, None).unwrap().run(&Steps::only(u64::MAX));
+    let outcome = evaluation_of(ctx, &asked, None).unwrap().run(&Steps::only(u64::MAX));
     let Ok(Outcome::Change(evaluated)) = outcome else { panic!("the change is not valid") };
     (asked, evaluated)
 }
@@ -248,7 +244,7 @@ fn silence_is_a_refusal_of_a_majority_or_under_the_strict_policy() {
     bench.open("both");
     check_refused(&bench.wait(), "did not vote in time");
 
-    bench.around.state.policy = Policy::FullySynchronous;
+    bench.ctx.state.policy = Policy::FullySynchronous;
     bench.open("second");
     check_refused(&bench.wait(), "did not vote in time");
 }

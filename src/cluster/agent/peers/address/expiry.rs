@@ -1,6 +1,6 @@
 //! Finds out when the virtual addresses of earlier leaders have expired (PROTOCOL VA9).
 
-use crate::agent::context::Context;
+use crate::agent::context::Core;
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::Peers;
 use crate::limits::GATE_CLOSED_MS;
@@ -75,23 +75,22 @@ impl AddressExpiry {
 
 impl Peers {
     /// Assumes the longest expiry, because this member has started or the members have changed.
-    pub(in crate::agent) fn doubt_address_expiry(&mut self, context: &Context) {
+    pub(in crate::agent) fn doubt_address_expiry(&mut self, core: &Core) {
         let expiry = &mut self.address.expiry;
-        expiry.doubted_at = Some(context.now.monotonic);
+        expiry.doubted_at = Some(core.now.monotonic);
         expiry.answers.clear();
     }
 
     /// Returns the message for the answer to a keepalive. It promises a gate, if this leader can.
     pub(in crate::agent) fn with_gate_promise(
         &mut self,
-        context: &Context,
+        core: &Core,
         ok: KeepaliveOk,
     ) -> PeerMessage {
         // A witness has no addresses, but may lead for a moment between two members that do.
-        let matters =
-            context.parameters.is_attended || context.is_witness(context.parameters.incarnation);
+        let matters = core.parameters.is_attended || core.is_witness(core.parameters.incarnation);
         let is_gated =
-            self.has_gate(context) && context.now.monotonic >= self.address.expiry.ungated_until;
+            self.has_gate(core) && core.now.monotonic >= self.address.expiry.ungated_until;
         if !matters || !is_gated {
             return PeerMessage::KeepaliveOk(ok);
         }
@@ -103,25 +102,25 @@ impl Peers {
     }
 
     /// Records an answer to a keepalive that promises no gate.
-    pub(in crate::agent) fn support_ungated(&mut self, context: &Context, ok: &KeepaliveOk) {
-        if ok.term == context.node.term() {
-            self.address.expiry.support(ok.term, context.now.monotonic.plus_ms(UNGATED_MS));
+    pub(in crate::agent) fn support_ungated(&mut self, core: &Core, ok: &KeepaliveOk) {
+        if ok.term == core.node.term() {
+            self.address.expiry.support(ok.term, core.now.monotonic.plus_ms(UNGATED_MS));
         }
     }
 
     /// Records an answer to a keepalive that promises a gate.
     pub(in crate::agent) fn support_gated(
         &mut self,
-        context: &Context,
+        core: &Core,
         ok: &KeepaliveOk,
         is_cleared: bool,
     ) {
-        if ok.term != context.node.term() {
+        if ok.term != core.node.term() {
             return;
         }
 
         let expiry = &mut self.address.expiry;
-        expiry.support(ok.term, context.now.monotonic.plus_ms(GATED_MS));
+        expiry.support(ok.term, core.now.monotonic.plus_ms(GATED_MS));
 
         // No address is left but those behind the gate of this leader.
         if is_cleared && expiry.doubted_at < Some(ok.sent) {
@@ -132,60 +131,57 @@ impl Peers {
     /// Answers the leader of `term`, unless this member could still confirm an earlier one.
     pub(in crate::agent) fn expiry_queried(
         &mut self,
-        context: &mut Context,
+        core: &mut Core,
         from: Incarnation,
         term: Term,
     ) {
-        if context.node.term() < term {
+        if core.node.term() < term {
             return;
         }
 
-        let within_ms = self.address.expiry.before(term).ms_since(context.now.monotonic);
+        let within_ms = self.address.expiry.before(term).ms_since(core.now.monotonic);
         let message = PeerMessage::ExpiryIs { term, within_ms };
-        context.effects.sends.push(ToPeer { to: from, message });
+        core.effects.sends.push(ToPeer { to: from, message });
     }
 
     pub(in crate::agent) fn heard_expiry(
         &mut self,
-        context: &Context,
+        core: &Core,
         from: Incarnation,
         term: Term,
         within_ms: u64,
     ) {
-        let expiry = context.now.monotonic.plus_ms(on_any_clock(within_ms));
+        let expiry = core.now.monotonic.plus_ms(on_any_clock(within_ms));
         self.address.expiry.answers.insert(from, (term, expiry));
     }
 
     /// Asks the voters that have not answered in this term.
-    pub(super) fn query_expiry(&mut self, context: &mut Context, term: Term) {
-        for to in context.node.conf_state().voters {
+    pub(super) fn query_expiry(&mut self, core: &mut Core, term: Term) {
+        for to in core.node.conf_state().voters {
             let has_answered = self.address.expiry.answer_of(to, term).is_some();
             if !has_answered && self.connected.contains(&to) {
-                context
-                    .effects
-                    .sends
-                    .push(ToPeer { to, message: PeerMessage::ExpiryQuery { term } });
+                core.effects.sends.push(ToPeer { to, message: PeerMessage::ExpiryQuery { term } });
             }
         }
     }
 
     /// Returns whether the addresses before `term` have expired for this member and a majority.
-    pub(super) fn have_addresses_expired(&self, context: &Context, term: Term) -> bool {
-        let now = context.now.monotonic;
+    pub(super) fn have_addresses_expired(&self, core: &Core, term: Term) -> bool {
+        let now = core.now.monotonic;
         let expiry = &self.address.expiry;
         let agrees = |voter: Incarnation| {
-            voter == context.parameters.incarnation
+            voter == core.parameters.incarnation
                 || expiry.answer_of(voter, term).is_some_and(|at| at <= now)
-                || !context.rules.hold(Rule::ExpiryOfMajority)
+                || !core.rules.hold(Rule::ExpiryOfMajority)
         };
 
-        expiry.before(term) <= now && context.node.conf_state().is_majority(agrees)
+        expiry.before(term) <= now && core.node.conf_state().is_majority(agrees)
     }
 
     /// Returns false if a `quorate attend` without a working gate is connected.
-    pub(super) fn has_gate(&self, context: &Context) -> bool {
+    pub(super) fn has_gate(&self, core: &Core) -> bool {
         self.address.report.as_ref().is_none_or(|report| report.has_gate)
-            || !context.rules.hold(Rule::ShortWaitNeedsGate)
+            || !core.rules.hold(Rule::ShortWaitNeedsGate)
     }
 }
 

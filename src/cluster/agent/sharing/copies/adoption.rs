@@ -17,14 +17,14 @@ impl CopyStore {
     /// The member runs or has no such state.
     pub(in crate::agent::sharing) fn orphan(
         &self,
-        around: &ShareContext<'_>,
+        ctx: &ShareContext<'_>,
         member: &str,
         application: SmolStr,
     ) -> Result<ShareAnswer, RequestError> {
-        around.check_data()?;
-        let writer = around.state.member_named(member);
-        let writer = writer.ok_or_else(|| fault::no_member(member, around.state))?.incarnation;
-        if writer == around.own || around.connected.contains(&writer) {
+        ctx.check_data()?;
+        let writer = ctx.state.member_named(member);
+        let writer = writer.ok_or_else(|| fault::no_member(member, ctx.state))?.incarnation;
+        if writer == ctx.own || ctx.connected.contains(&writer) {
             let message = format!("{member} runs, so its state cannot be adopted");
             return Err(RequestError::new(ErrorType::Application, ErrorTag::InUse, message));
         }
@@ -42,7 +42,7 @@ impl CopyStore {
     /// Replaces a version by the mark that it is adopted, and answers when a majority holds the mark.
     pub(in crate::agent::sharing) fn adopted(
         &mut self,
-        around: &mut ShareContext<'_>,
+        ctx: &mut ShareContext<'_>,
         reply: ReplyTo,
         name: CopyName,
         version: Serial,
@@ -51,11 +51,11 @@ impl CopyStore {
         if self.serials.get(&name).is_none_or(|held| *held > mark) {
             let message = "this application has got the state, but that of the other member has \
                            changed in the meantime, and stays";
-            return around.refuse(reply, outcome_unknown(message.to_owned()));
+            return ctx.refuse(reply, outcome_unknown(message.to_owned()));
         }
 
-        self.store(around, name.clone(), mark, StateCopy::new(Vec::new(), around.now, 0));
-        announce(around, &name, mark);
-        self.confirmations.wait(around, reply, name, mark);
+        self.store(ctx, name.clone(), mark, StateCopy::new(Vec::new(), ctx.now, 0));
+        announce(ctx, &name, mark);
+        self.confirmations.wait(ctx, reply, name, mark);
     }
 }

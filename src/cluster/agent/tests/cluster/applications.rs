@@ -166,7 +166,7 @@ impl Cluster {
     }
 
     fn last_index(&self) -> LogIndex {
-        self.nodes[&1].agent.around.applied
+        self.nodes[&1].agent.ctx.applied
     }
 }
 
@@ -224,7 +224,7 @@ fn a_voter_that_comes_back_needs_no_log_entry_and_leaves_the_log_later() {
     cluster.wait(50);
     assert_eq!(cluster.last_index(), index);
     cluster.wait(50);
-    assert!(cluster.nodes[&1].agent.around.state.members[0].participants.is_empty());
+    assert!(cluster.nodes[&1].agent.ctx.state.members[0].participants.is_empty());
 }
 
 #[test]

@@ -15,12 +15,12 @@ impl Cluster {
         let agent = &mut self.nodes.get_mut(&id).unwrap().agent;
         let edited = quorate_model::datastore::apply::apply_edit(
             &self.schema,
-            &agent.around.state.running.shared,
+            &agent.ctx.state.running.shared,
             &edit,
         );
-        agent.around.state.running.shared = edited.unwrap().tree;
-        if agent.around.head.state().is_some() {
-            agent.around.context.head.begin(agent.around.context.state.clone());
+        agent.ctx.state.running.shared = edited.unwrap().tree;
+        if agent.ctx.head.state().is_some() {
+            agent.ctx.core.head.begin(agent.ctx.core.state.clone());
         }
     }
 
@@ -261,7 +261,7 @@ fn reports_of_divergence_form_a_majority_only_if_they_are_recent() {
     for (pause_ms, diverges) in [(DIVERGED_COUNTS_MS - 1, true), (DIVERGED_COUNTS_MS, false)] {
         let mut cluster = Cluster::new(3);
         let follower = cluster.follower();
-        let index = cluster.nodes[&follower].agent.around.applied;
+        let index = cluster.nodes[&follower].agent.ctx.applied;
         for other in (1..=3).filter(|id| *id != follower) {
             cluster.clock_ms += pause_ms;
             let now = cluster.now();

@@ -10,7 +10,7 @@ fn the_next_leader_evaluates_a_change_that_the_last_one_has_not_finished() {
     let session = cluster.open(follower);
     cluster.evaluations = Some(Vec::new());
     for node in cluster.nodes.values_mut() {
-        node.agent.around.parameters.steps_at_once = 0;
+        node.agent.ctx.parameters.steps_at_once = 0;
     }
     let edit = cluster.set(Datastore::Running, "a", Some("x"));
     let reply = cluster.begin(session, edit);
@@ -54,7 +54,7 @@ impl Cluster {
 fn members_go_on_while_they_read_a_long_entry() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.leader();
-    let term = cluster.nodes[&leader].agent.around.leading_term();
+    let term = cluster.nodes[&leader].agent.ctx.leading_term();
     let followers: Vec<u64> = cluster.nodes.keys().copied().filter(|id| *id != leader).collect();
     let at = cluster.open(leader);
     cluster.ok(at, cluster.set(Datastore::Running, "b", Some("6")));
@@ -70,7 +70,7 @@ fn members_go_on_while_they_read_a_long_entry() {
     assert_eq!(cluster.answer(leader, long), Some(Answer::Ok));
     cluster.ok(at, cluster.set(Datastore::Running, "b", Some("7")));
     cluster.check_running(&format!("a={text} b=7"));
-    assert_eq!(cluster.nodes[&leader].agent.around.leading_term(), term);
+    assert_eq!(cluster.nodes[&leader].agent.ctx.leading_term(), term);
 }
 
 /// Otherwise, the answer to the client would have to wait for this member.

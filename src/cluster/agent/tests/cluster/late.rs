@@ -52,7 +52,7 @@ impl Cluster {
     }
 
     fn leadership_changes(&self, id: u64) -> u64 {
-        self.nodes[&id].agent.around.facts.leadership_changes
+        self.nodes[&id].agent.ctx.facts.leadership_changes
     }
 }
 
@@ -103,7 +103,7 @@ fn if_no_member_can_hold_the_virtual_addresses_each_one_leads_once() {
     let mut cluster = Cluster::new(3);
     let first = cluster.leader();
     let changes_before = cluster.leadership_changes(first);
-    cluster.nodes.values_mut().for_each(|node| node.agent.around.parameters.is_attended = true);
+    cluster.nodes.values_mut().for_each(|node| node.agent.ctx.parameters.is_attended = true);
     cluster.wait(30_000);
     // The first leader can still take the others for fit, which gives one more change.
     assert!(matches!(cluster.leadership_changes(first) - changes_before, 3 | 4));
@@ -161,7 +161,7 @@ fn a_slow_leader_whose_successor_does_not_take_over_steps_down() {
     cluster.measure(leader, SLOW);
     let changes_before = cluster.leadership_changes(other);
     cluster.wait(400);
-    assert!(cluster.nodes.values().all(|node| node.agent.around.leading_term().is_none()));
+    assert!(cluster.nodes.values().all(|node| node.agent.ctx.leading_term().is_none()));
     cluster.wait(1_500);
     assert!(cluster.leadership_changes(other) > changes_before);
     let edit = cluster.set(Datastore::Running, "a", Some("x"));

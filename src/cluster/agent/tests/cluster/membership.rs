@@ -16,7 +16,7 @@ impl Cluster {
     /// Creates the same cluster as `of_one`, with participants.
     pub(super) fn of_one_with(participants: Vec<LocalParticipant>) -> (Self, At) {
         let mut cluster = Self::with(1, |_| participants.clone());
-        cluster.nodes.get_mut(&1).unwrap().agent.around.parameters.listens = true;
+        cluster.nodes.get_mut(&1).unwrap().agent.ctx.parameters.listens = true;
         let at = cluster.open(1);
         let init =
             ClusterRequest::Init { name: "lab".to_owned(), address: "192.0.2.1:4000".to_owned() };
@@ -39,7 +39,7 @@ fn a_cluster_grows_by_joining_and_shrinks_by_leaving() {
         cluster.wait(3000);
         assert!(cluster.nodes[&id].ready, "node {id} is not ready");
         assert_eq!(
-            cluster.nodes[&1].agent.around.node.conf_state().voters.len(),
+            cluster.nodes[&1].agent.ctx.node.conf_state().voters.len(),
             usize::try_from(id).unwrap()
         );
         cluster.check_running("a=x");
@@ -183,7 +183,7 @@ fn a_removed_member_that_was_away_learns_of_its_removal() {
 fn only_a_new_leader_is_a_change_of_leadership() {
     let mut cluster = Cluster::new(3);
     let (leader, other) = (cluster.leader(), cluster.follower());
-    let changes = |cluster: &Cluster| cluster.nodes[&other].agent.around.facts.leadership_changes;
+    let changes = |cluster: &Cluster| cluster.nodes[&other].agent.ctx.facts.leadership_changes;
     let before = changes(&cluster);
     cluster.kill(leader);
     cluster.settle();
@@ -201,7 +201,7 @@ fn a_delivered_snapshot_ends_a_refusal() {
     agent.peer_refused(now, Incarnation(2), "other modules".to_owned());
     for (delivery, is_refused) in [(Delivery::Failed, true), (Delivery::Arrived, false)] {
         agent.snapshot_sent(now, Incarnation(2), delivery);
-        assert_eq!(agent.around.facts.refused.contains_key(&Incarnation(2)), is_refused);
+        assert_eq!(agent.ctx.facts.refused.contains_key(&Incarnation(2)), is_refused);
     }
 }
 
@@ -212,7 +212,7 @@ fn the_reason_of_a_refusal_names_members() {
     let agent = &mut cluster.nodes.get_mut(&1).unwrap().agent;
     let why = "member 2 has other modules than member 1, and member 12 and member x do not exist";
     agent.peer_refused(Now::default(), Incarnation(2), why.to_owned());
-    let (shown, _) = &agent.around.facts.refused[&Incarnation(2)];
+    let (shown, _) = &agent.ctx.facts.refused[&Incarnation(2)];
     let names = "node-2 has other modules than node-1, and member 12 and member x do not exist";
     assert_eq!(shown, names);
 }
@@ -235,7 +235,7 @@ fn a_node_becomes_ready_if_its_first_snapshot_contains_its_boot() {
     };
     cluster.nodes.get_mut(&1).unwrap().agent.propose(up).unwrap();
     cluster.wait(100);
-    let voters = cluster.nodes[&1].agent.around.node.conf_state().voters;
+    let voters = cluster.nodes[&1].agent.ctx.node.conf_state().voters;
     assert_eq!(voters, [Incarnation(1)], "a node without log entries does not vote");
     let node = cluster.nodes.get_mut(&1).unwrap();
     let snapshot = node.agent.snapshot();
@@ -260,7 +260,7 @@ fn the_next_leader_sends_a_snapshot_to_a_node_that_has_just_joined() {
     let authority = Authority { certificate: vec![1], key: vec![2] };
     for node in cluster.nodes.values_mut() {
         let authority = authority.clone();
-        node.agent.around.state.cluster_identity =
+        node.agent.ctx.state.cluster_identity =
             Some(Arc::new(ClusterIdentity { name: "lab".to_owned(), authority }));
     }
     let to = cluster.follower();
@@ -283,7 +283,7 @@ fn followers_do_not_log_an_entry_that_cannot_be_decoded() {
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let decision = {
         let agent = &mut cluster.nodes.get_mut(&leader).unwrap().agent;
-        let head = agent.around.request_head(Author::Agent(Task::Rollback), "".into(), WallTime(0));
+        let head = agent.ctx.request_head(Author::Agent(Task::Rollback), "".into(), WallTime(0));
         let digest = Digest::default();
         Body::Decision(Box::new(Decision {
             view: None,
@@ -301,15 +301,15 @@ fn followers_do_not_log_an_entry_that_cannot_be_decoded() {
             diff: b"garbage".to_vec().into(),
         }))
     };
-    let term = cluster.nodes[&leader].agent.around.node.term();
+    let term = cluster.nodes[&leader].agent.ctx.node.term();
     let entry = Entry { level: level::NEWEST, term, body: decision }.encode().unwrap();
-    let last = cluster.nodes[&follower].agent.around.node.last_index();
+    let last = cluster.nodes[&follower].agent.ctx.node.last_index();
     for garbage in [entry, b"garbage".to_vec()] {
-        let node = &mut cluster.nodes.get_mut(&leader).unwrap().agent.around.node;
+        let node = &mut cluster.nodes.get_mut(&leader).unwrap().agent.ctx.node;
         node.propose(term, garbage).unwrap();
         cluster.wait(200);
         for (id, node) in cluster.nodes.iter().filter(|(id, _)| **id != leader) {
-            assert_eq!(node.agent.around.node.last_index(), last, "node {id}");
+            assert_eq!(node.agent.ctx.node.last_index(), last, "node {id}");
             assert_eq!(node.fatal, None);
         }
     }
@@ -341,11 +341,11 @@ fn a_cluster_has_a_limited_number_of_members() {
 fn the_token_of_a_node_that_was_removed_before_its_start_is_invalid() {
     let (mut cluster, at) = Cluster::of_one();
     cluster.admit(2, at);
-    assert_eq!(cluster.nodes[&at.0].agent.around.state.tokens.len(), 1);
+    assert_eq!(cluster.nodes[&at.0].agent.ctx.state.tokens.len(), 1);
     let member = Some("node-2".to_owned());
     let reply = cluster.cluster(at, ClusterRequest::Remove { member });
     assert_eq!(cluster.answer(at.0, reply), Some(Answer::Ok));
-    assert_eq!(cluster.nodes[&at.0].agent.around.state.tokens, []);
+    assert_eq!(cluster.nodes[&at.0].agent.ctx.state.tokens, []);
 }
 
 /// The member has not applied the entry with the new seat yet.
@@ -354,7 +354,7 @@ fn a_node_that_has_just_joined_is_not_told_that_it_was_removed() {
     let mut cluster = Cluster::new(3);
     let now = cluster.now();
     let agent = &mut cluster.nodes.get_mut(&1).unwrap().agent;
-    agent.peer_connected(now, Incarnation(agent.around.state.next_incarnation));
+    agent.peer_connected(now, Incarnation(agent.ctx.state.next_incarnation));
     let sends = agent.take_effects(now).sends;
     assert!(!sends.is_empty());
     assert!(!sends.iter().any(|send| matches!(send.message, PeerMessage::Removed)));
@@ -364,8 +364,8 @@ fn a_node_that_has_just_joined_is_not_told_that_it_was_removed() {
 fn a_node_without_the_list_of_members_is_joining_even_if_only_strangers_connect() {
     let mut cluster = Cluster::new(1);
     cluster.add(2, &[], Vec::new());
-    let around = &mut cluster.nodes.get_mut(&2).unwrap().agent.around;
-    around.peers.stranger_came(&mut around.context, Incarnation(3));
+    let ctx = &mut cluster.nodes.get_mut(&2).unwrap().agent.ctx;
+    ctx.peers.stranger_came(&mut ctx.core, Incarnation(3));
     cluster.wait(3000);
     assert_eq!(cluster.phase(2), quorate_model::management::view::NodePhase::Joining);
 }

@@ -28,7 +28,7 @@ fn the_outcome_of_a_commit_is_found_on_every_node() {
             let expected = [("outcome", "committed".to_owned()), ("revision", "1".to_owned())];
             assert_eq!(output, expected);
         }
-        assert_eq!(cluster.nodes[&id].agent.around.facts.committed, 1);
+        assert_eq!(cluster.nodes[&id].agent.ctx.facts.committed, 1);
     }
 }
 
@@ -42,7 +42,7 @@ fn a_change_of_the_cluster_is_committed_without_a_revision() {
     );
     let own = cluster.nodes[&1]
         .agent
-        .around
+        .ctx
         .state
         .applied_requests
         .iter()
@@ -60,7 +60,7 @@ fn a_change_of_the_cluster_is_committed_without_a_revision() {
 fn an_unknown_transaction_is_open_or_had_no_effect() {
     let mut cluster = Cluster::new(3);
     let at = cluster.open(1);
-    let boot = cluster.nodes[&1].agent.around.state.member(Incarnation(1)).unwrap().boot.counter;
+    let boot = cluster.nodes[&1].agent.ctx.state.member(Incarnation(1)).unwrap().boot.counter;
     for (boot, expected) in [(boot, "open"), (boot - 1, "never-or-forgotten")] {
         let transaction = TransactionName::Id(format!("1.{boot}.999999"));
         let reply = cluster.cluster(at, ClusterRequest::Outcome { transaction });
@@ -335,7 +335,7 @@ fn of_two_requests_with_one_name_at_the_same_time_only_one_takes_effect() {
         let sessions = [cluster.open(leader), cluster.open(follower)];
         cluster.evaluations = Some(Vec::new());
         for node in cluster.nodes.values_mut() {
-            node.agent.around.parameters.steps_at_once = 0;
+            node.agent.ctx.parameters.steps_at_once = 0;
         }
         cluster.named = named("change-7", None);
         let one = cluster.begin(sessions[0], cluster.set(Datastore::Running, "a", Some("one")));
@@ -400,7 +400,7 @@ fn a_named_change_that_was_delayed_for_a_long_time_has_no_effect() {
     // Only the rule about the age of names prevents the change. Without this rule, it takes effect.
     let mut cluster = Cluster::new(3);
     for node in cluster.nodes.values_mut() {
-        node.agent.around.rules = Rules::default().without(Rule::AgeOfNames);
+        node.agent.ctx.rules = Rules::default().without(Rule::AgeOfNames);
     }
     assert_eq!(late_change(&mut cluster), "a=x b=1");
 }

@@ -88,7 +88,7 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
     let txid = TxId { incarnation: Incarnation(leader), boot: 1, seq: 99 };
     let policy = Policy::Synchronous;
     let question = Question {
-        term: cluster.nodes[&follower].agent.around.node.term(),
+        term: cluster.nodes[&follower].agent.ctx.node.term(),
         slot: 99,
         scope: VoteScope { txid, voters: vec![0], below: None, within_ms: 5000, policy },
         due: cluster.now().monotonic.plus_ms(5000),

@@ -11,7 +11,7 @@ impl Cluster {
     pub(super) fn founded() -> Self {
         let mut cluster = Self::new(1);
         let at = cluster.open(1);
-        cluster.nodes.get_mut(&1).unwrap().agent.around.parameters.listens = true;
+        cluster.nodes.get_mut(&1).unwrap().agent.ctx.parameters.listens = true;
         let address = "192.0.2.1:4000".to_owned();
         let init = ClusterRequest::Init { name: "lab".to_owned(), address };
         let reply = cluster.cluster(at, init);
@@ -27,7 +27,7 @@ impl Cluster {
 
     /// Kills the member, and starts it in this boot with an older copy of its data.
     fn restore(&mut self, id: u64, SnapshotContent { meta, state }: SnapshotContent, boot: Boot) {
-        let parameters = Parameters { boot, ..self.nodes[&id].agent.around.parameters.clone() };
+        let parameters = Parameters { boot, ..self.nodes[&id].agent.ctx.parameters.clone() };
         self.kill(id);
         let LogPosition { index: committed, term } = meta.position;
         let hard_state = HardState { term, vote: None, committed };
@@ -42,7 +42,7 @@ impl Cluster {
     }
 
     fn has_member(&self, id: u64, name: &str) -> bool {
-        self.nodes[&id].agent.around.state.member_named(name).is_some()
+        self.nodes[&id].agent.ctx.state.member_named(name).is_some()
     }
 }
 
@@ -112,7 +112,7 @@ fn a_member_that_has_lost_acknowledged_entries_gives_up_its_membership() {
     cluster.add(5, &[], Vec::new());
     cluster.connect_all();
     cluster.wait(3_000);
-    let state = &cluster.nodes[&leader].agent.around.state;
+    let state = &cluster.nodes[&leader].agent.ctx.state;
     assert!(!state.member(Incarnation(5)).unwrap().has_not_started());
     assert!(state.tokens.is_empty(), "the token is used up");
 }
@@ -196,7 +196,7 @@ fn a_member_that_accepted_its_boot_alone_is_quarantined() {
     let now = cluster.now();
     let agent = &mut cluster.nodes.get_mut(&1).unwrap().agent;
     agent.peer(now, Incarnation(2), PeerMessage::Restored);
-    assert!(!agent.around.takes_part());
+    assert!(!agent.ctx.takes_part());
 }
 
 /// The member was quarantined, and has started again, but could not join again yet. The others may
@@ -209,7 +209,7 @@ fn a_quarantined_member_is_quarantined_again_after_a_restart() {
     let leader = cluster.leader();
     let name = format!("node-{id}");
     let old = cluster.nodes[&id].agent.snapshot();
-    cluster.nodes.get_mut(&id).unwrap().agent.around.parameters.was_quarantined = true;
+    cluster.nodes.get_mut(&id).unwrap().agent.ctx.parameters.was_quarantined = true;
     cluster.restore(id, old.clone(), Boot { counter: 9, nonce: 77 });
     cluster.wait(100);
     assert_eq!(cluster.phase(id), NodePhase::Quarantined);

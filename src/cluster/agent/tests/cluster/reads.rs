@@ -40,7 +40,7 @@ fn a_new_read_lease_counts_only_when_the_node_has_caught_up() {
     assert_eq!(cluster.answer(leader, reply), Some(Answer::Ok));
     cluster.nodes.insert(behind, node);
     let now = cluster.now();
-    let raft = &cluster.nodes[&leader].agent.around.node;
+    let raft = &cluster.nodes[&leader].agent.ctx.node;
     let lease = PeerMessage::KeepaliveOk(KeepaliveOk {
         sent: now.monotonic,
         term: raft.term(),

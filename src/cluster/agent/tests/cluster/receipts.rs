@@ -115,7 +115,7 @@ fn a_change_of_logins_gets_no_receipt() {
 
     cluster.wait(10);
     assert_eq!(cluster.answer(at.0, reply), Some(Answer::Ok));
-    assert!(cluster.nodes[&follower].agent.around.state.web_logins.epochs.contains_key("ann"));
+    assert!(cluster.nodes[&follower].agent.ctx.state.web_logins.epochs.contains_key("ann"));
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn each_step_of_a_confirmed_commit_is_applied_everywhere_before_its_ok() {
 
     for step in [confirmed(3, None, None), confirmed(9, None, None), commit(None)] {
         cluster.ok(at, step);
-        let timers = [at.0, follower].map(|id| cluster.nodes[&id].agent.around.confirmed_since);
+        let timers = [at.0, follower].map(|id| cluster.nodes[&id].agent.ctx.confirmed_since);
         assert_eq!(timers[0], timers[1]);
     }
 }

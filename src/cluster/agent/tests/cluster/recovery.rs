@@ -8,7 +8,7 @@ impl Cluster {
     /// Gives these members the setting `leads = false`.
     fn make_witnesses(&mut self, witnesses: &[u64]) {
         for id in witnesses {
-            self.nodes.get_mut(id).unwrap().agent.around.parameters.leads = false;
+            self.nodes.get_mut(id).unwrap().agent.ctx.parameters.leads = false;
         }
         self.wait(2000);
     }
@@ -84,11 +84,11 @@ fn a_witness_is_not_elected_if_another_voter_has_its_entries() {
     for witness in 1..=3 {
         let mut cluster = Cluster::new(3);
         cluster.make_witnesses(&[witness]);
-        let term = cluster.nodes[&witness].agent.around.node.term();
+        let term = cluster.nodes[&witness].agent.ctx.node.term();
         cluster.kill(cluster.leader());
         cluster.wait(1000);
         assert_ne!(cluster.leader(), witness);
-        assert_eq!(cluster.nodes[&witness].agent.around.node.term().0, term.0 + 1);
+        assert_eq!(cluster.nodes[&witness].agent.ctx.node.term().0, term.0 + 1);
     }
 }
 
@@ -104,7 +104,7 @@ fn a_majority_of_witnesses_has_no_leader_until_one_of_them_may_lead() {
     assert_eq!(errors[0].app_tag.as_deref(), Some("quorate:no-leader"));
     // Each of them takes the other one for a witness, and ignores `IGNORED_PRE_VOTES_MAX` pre-votes.
     for node in cluster.nodes.values_mut() {
-        node.agent.around.parameters.leads = true;
+        node.agent.ctx.parameters.leads = true;
     }
     cluster.wait(5000);
     cluster.set_a(1, "y");

@@ -102,11 +102,11 @@ fn a_member_keeps_its_locks_while_a_new_leader_waits_for_disk_space() {
     cluster.ok(owner, Request::Lock { target: Datastore::Running });
     cluster.nodes.get_mut(&full).unwrap().agent.set_room(Room::NONE);
     cluster.kill(leader);
-    let lease_ms = cluster.nodes[&full].agent.around.parameters.session_lease_ms;
+    let lease_ms = cluster.nodes[&full].agent.ctx.parameters.session_lease_ms;
     cluster.wait(lease_ms + 1000);
     cluster.nodes.get_mut(&full).unwrap().agent.set_room(Room::ENOUGH);
     cluster.wait(2000);
     let next = cluster.leader();
-    assert!(cluster.nodes[&next].agent.around.leading_term().is_some());
-    assert_eq!(cluster.nodes[&next].agent.around.state.locks.len(), 1);
+    assert!(cluster.nodes[&next].agent.ctx.leading_term().is_some());
+    assert_eq!(cluster.nodes[&next].agent.ctx.state.locks.len(), 1);
 }

@@ -8,12 +8,12 @@ use quorate_model::management::split::OtherSide;
 
 /// Returns the fork of a takeover by this member.
 fn fork_at(cluster: &Cluster, id: u64) -> Fork {
-    let around = &cluster.nodes[&id].agent.around;
+    let ctx = &cluster.nodes[&id].agent.ctx;
     Fork {
-        lineage: around.parameters.lineage,
+        lineage: ctx.parameters.lineage,
         survivor: Incarnation(id),
-        last: around.node.last_position(),
-        content: content_digest(&around.state, &cluster.schema),
+        last: ctx.node.last_position(),
+        content: content_digest(&ctx.state, &cluster.schema),
     }
 }
 
@@ -40,7 +40,7 @@ fn check(cluster: &mut Cluster, id: u64, input: Input, leaves: bool) {
     let agent = &mut cluster.nodes.get_mut(&id).unwrap().agent;
     agent.take_in(now, input);
 
-    assert_eq!(agent.around.effects.next_start.is_some(), leaves);
+    assert_eq!(agent.ctx.effects.next_start.is_some(), leaves);
     assert_eq!(agent.view().cluster.foreign_members.is_empty(), leaves);
 }
 
@@ -134,7 +134,7 @@ fn rejoin_is_refused_unless_another_cluster_can_admit_the_node() {
 
     check(&mut cluster, 1, meeting(false), false);
     cluster.check_refused(1, rejoin(), "has no seeds");
-    cluster.nodes.get_mut(&1).unwrap().agent.around.parameters.seeds.count = 3;
+    cluster.nodes.get_mut(&1).unwrap().agent.ctx.parameters.seeds.count = 3;
     cluster.check_refused(1, rejoin(), "has no leader");
 
     check(&mut cluster, 1, meeting(true), false);

@@ -55,7 +55,7 @@ fn only_netconf_clients_wait_for_a_participant_that_starts_slowly() {
     let reply = cluster.send(2, SessionEvent::Open(Client { admin: false, ..client() }));
     assert!(matches!(cluster.answer(2, reply), Some(Answer::Refused(_))));
     // The member is a voter and needed for a majority, but its participant is not asked.
-    assert_eq!(cluster.nodes[&1].agent.around.node.conf_state().voters.len(), 2);
+    assert_eq!(cluster.nodes[&1].agent.ctx.node.conf_state().voters.len(), 2);
     cluster.ok(at, cluster.set(Datastore::Running, "a", Some("x")));
     cluster.check_running("a=x");
     assert_eq!(cluster.new_calls(), ["commit"]);
@@ -126,7 +126,7 @@ fn a_member_that_restarts_after_its_vote_is_asked_again() {
         cluster.answer_call(2, HookAnswer::Yes);
     }
     let participants =
-        cluster.nodes[&1].agent.around.state.member(Incarnation(2)).unwrap().participants.to_vec();
+        cluster.nodes[&1].agent.ctx.state.member(Incarnation(2)).unwrap().participants.to_vec();
     let up = Body::NodeUp {
         newest_level: level::NEWEST,
         incarnation: Incarnation(2),

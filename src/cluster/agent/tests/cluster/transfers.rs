@@ -91,7 +91,7 @@ fn a_broken_link_is_named_and_bypassed_although_another_member_is_down() {
 #[ignore = "slow"]
 fn the_leader_stays_if_nobody_is_better_connected() {
     let mut cluster = Cluster::new(4);
-    let term = |cluster: &Cluster| cluster.nodes[&cluster.leader()].agent.around.node.term();
+    let term = |cluster: &Cluster| cluster.nodes[&cluster.leader()].agent.ctx.node.term();
     let before = term(&cluster);
     cluster.cut_link(1, 2);
     cluster.cut_link(3, 4);

@@ -9,7 +9,7 @@ impl Cluster {
     }
 
     fn levels(&self) -> Vec<FeatureLevel> {
-        self.nodes.values().map(|node| node.agent.around.state.level).collect()
+        self.nodes.values().map(|node| node.agent.ctx.state.level).collect()
     }
 
     /// Starts the member again with a newer program.

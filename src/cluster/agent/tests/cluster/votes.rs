@@ -7,7 +7,7 @@ use crate::raft::ConfState;
 
 impl Cluster {
     fn conf_state(&self, id: u64) -> ConfState {
-        self.nodes[&id].agent.around.node.conf_state()
+        self.nodes[&id].agent.ctx.node.conf_state()
     }
 
     #[track_caller]
@@ -23,7 +23,7 @@ impl Cluster {
 
     /// Returns the lines of the history about votes, the oldest first.
     fn votes_given(&self, id: u64) -> Vec<String> {
-        let lines = self.nodes[&id].agent.around.state.history.iter();
+        let lines = self.nodes[&id].agent.ctx.state.history.iter();
         let lines = lines.filter_map(|line| line.comment.clone());
         lines.filter(|line| line.contains("vote")).collect()
     }

@@ -93,7 +93,7 @@ fn the_end_of_a_lock_on_the_candidate_of_the_cluster_waits_for_the_other_members
         cluster.cut.clear();
         cluster.wait(500);
         assert_eq!(cluster.answer(leader, reply), Some(Answer::Ok));
-        assert!(cluster.nodes[&behind].agent.around.state.candidate.is_none());
+        assert!(cluster.nodes[&behind].agent.ctx.state.candidate.is_none());
     }
 }
 

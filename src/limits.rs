@@ -396,7 +396,7 @@ pub(crate) const TRACES_MAX: usize = 4;
 pub(crate) const MOCK_DEVICES_MAX: u16 = 500;
 /// The faults of one file that a mock names.
 #[cfg(feature = "kit")]
-pub(crate) const MOCK_FAULTS_SHOWN_MAX: usize = 20;
+pub(crate) const MOCK_ERRORS_LISTED_MAX: usize = 20;
 /// The invalid nodes that a mock leaves out one by one, before it gives up a configuration.
 #[cfg(feature = "kit")]
 pub(crate) const MOCK_REPAIRS_MAX: usize = 1000;

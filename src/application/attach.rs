@@ -234,7 +234,7 @@ impl Attach {
 
         let commits = phases.contains(&ChangePhase::Commit);
         let is_awaited = given.wait.unwrap_or(commits && given.merge_ms == 0);
-        let fault = if given.protocol < PROTOCOL {
+        let error = if given.protocol < PROTOCOL {
             format!("protocol must be at least {PROTOCOL}")
         } else if offers + given.subscriptions.len() + given.notifications.len()
             > APPLICATION_PATHS_MAX
@@ -285,7 +285,7 @@ impl Attach {
                 trial: None,
             });
         };
-        Err(invalid(fault))
+        Err(invalid(error))
     }
 
     /// Returns whether the application does more than a user does.

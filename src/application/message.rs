@@ -81,12 +81,12 @@ pub(crate) struct NamedFailures {
 /// The reason why the agent closes the connection of an application.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
-pub(crate) struct ConnectionFault {
+pub(crate) struct ConnectionError {
     code: i64,
     pub(crate) reason: String,
 }
 
-impl From<String> for ConnectionFault {
+impl From<String> for ConnectionError {
     fn from(reason: String) -> Self {
         Self { code: INVALID_REQUEST, reason }
     }
@@ -150,10 +150,10 @@ fn even_if_null<'a, D: Deserializer<'a>>(from: D) -> Result<Option<&'a RawValue>
 ///
 /// # Errors
 /// The line is not a message. The text says why.
-pub(crate) fn parse(line: &[u8]) -> Result<ReceivedMessage, ConnectionFault> {
+pub(crate) fn parse(line: &[u8]) -> Result<ReceivedMessage, ConnectionError> {
     parse_message(line).map_err(|reason| {
         let is_json = serde_json::from_slice::<&RawValue>(line).is_ok();
-        ConnectionFault { code: if is_json { INVALID_REQUEST } else { PARSE_ERROR }, reason }
+        ConnectionError { code: if is_json { INVALID_REQUEST } else { PARSE_ERROR }, reason }
     })
 }
 
@@ -324,8 +324,8 @@ pub(crate) fn unknown_method(id: &str) -> Vec<u8> {
 }
 
 /// Returns the last line before the agent closes a connection because of a fault of the application.
-pub(crate) fn farewell(fault: &ConnectionFault) -> Vec<u8> {
-    error_line("null", &json!({ "code": fault.code, "message": fault.reason }))
+pub(crate) fn farewell(error: &ConnectionError) -> Vec<u8> {
+    error_line("null", &json!({ "code": error.code, "message": error.reason }))
 }
 
 fn error_line(id: &str, error: &Value) -> Vec<u8> {

@@ -146,14 +146,14 @@ impl Offers {
         let path = state_path(schema, text)?;
         let is_above = |one: &KeyedPath, other: &KeyedPath| is_inside(schema, other.node, one.node);
         // Each device has its own configuration in use.
-        let fault = if schema.node(path.node).config {
+        let error = if schema.node(path.node).config {
             "is configuration: only nodes with `config false` can be replicated"
         } else if self.states.iter().any(|it| is_above(it, &path) || is_above(&path, it)) {
             "overlaps a path in `states`"
         } else {
             return Ok(path);
         };
-        Err(invalid(format!("{} {fault}", printable(text))))
+        Err(invalid(format!("{} {error}", printable(text))))
     }
 }
 
@@ -182,14 +182,14 @@ fn keyed(schema: &Schema, path: &str) -> Result<Option<KeyedPath>, RequestError>
 
 fn state_path(schema: &Schema, path: &str) -> Result<KeyedPath, RequestError> {
     let is_keyless = |id: NodeId| schema.node(id).list().is_some_and(|list| list.keys.is_empty());
-    let fault = match keyed(schema, path)?.filter(|it| is_data(schema, it.node)) {
+    let error = match keyed(schema, path)?.filter(|it| is_data(schema, it.node)) {
         None => "is not the path of a data node",
         Some(it) if is_own(schema, it.node) => "is state of the agent",
         Some(it) if schema.node(it.node).is_key() => "is a key",
         Some(it) if schema.ancestors(it.node).any(is_keyless) => "is inside a list without keys",
         Some(it) => return Ok(it),
     };
-    Err(invalid(format!("{} {fault}", printable(path))))
+    Err(invalid(format!("{} {error}", printable(path))))
 }
 
 /// Returns whether a node belongs to the agent itself.

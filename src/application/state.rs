@@ -121,8 +121,8 @@ impl ProviderAnswer {
         for KeyedValue { keys, value } in values {
             let parent = match self.parent(schema, &parser, &keys) {
                 Ok(parent) => parent,
-                Err(fault) => {
-                    self.notes.count_dropped(1, fault);
+                Err(error) => {
+                    self.notes.count_dropped(1, error);
                     continue;
                 }
             };
@@ -182,7 +182,7 @@ impl ProviderAnswer {
 
         match (parser.add_valid(self.node, data, &value), parser.notes.take()) {
             (Ok(()), notes) => self.notes.add_below(parent, notes),
-            (Err(fault), _) => self.notes.count_dropped(1, fault.below(parent)),
+            (Err(error), _) => self.notes.count_dropped(1, error.below(parent)),
         }
         Ok(())
     }
@@ -266,9 +266,9 @@ impl ProviderAnswer {
                 tree.merge(schema, root.as_ref());
             }
         }
-        let loss = self.notes.dropped.map(|(count, fault)| match count {
-            1 => invalid_data(schema, &fault),
-            _ => format!("{} (the first of {count} faults)", invalid_data(schema, &fault)),
+        let loss = self.notes.dropped.map(|(count, error)| match count {
+            1 => invalid_data(schema, &error),
+            _ => format!("{} (the first of {count} faults)", invalid_data(schema, &error)),
         });
         let marks =
             self.notes.marks.iter().map(|(path, mark)| (key_path(schema, path), *mark)).collect();

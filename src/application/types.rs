@@ -287,30 +287,30 @@ impl Checker<'_> {
     ) -> Result<(), String> {
         let schema = self.schema;
         let by_name = map_of(children.iter().map(|id| (schema.member_name(*id), *id)));
-        let fault =
+        let error =
             |name: &str, what: &str| Err(format!("{}/{name} {what}", schema.path_names(parent)));
 
         for (name, shape) in members {
-            let Some(&child) = by_name.get(name) else { return fault(name, "does not exist") };
+            let Some(&child) = by_name.get(name) else { return error(name, "does not exist") };
             let node = schema.node(child);
             if self.needs_configuration && !node.config {
-                return fault(name, "is no configuration");
+                return error(name, "is no configuration");
             }
 
             match (shape, node.elements()) {
                 (Shape::Many(_), Some(_)) | (Shape::Optional(_), None) => {}
-                (Shape::Many(_), None) => return fault(name, "is no list"),
-                (_, Some(_)) => return fault(name, "is a list"),
+                (Shape::Many(_), None) => return error(name, "is no list"),
+                (_, Some(_)) => return error(name, "is a list"),
                 (Shape::Empty, None) => {}
                 (_, None) if is_always_there(schema, child) => {}
-                (_, None) => return fault(name, "can be absent"),
+                (_, None) => return error(name, "can be absent"),
             }
             self.instances(child, shape)?;
         }
 
         for name in schema.keys(parent).iter().map(|key| schema.member_name(*key)) {
             if matches!(members.get(&name), None | Some(Shape::Optional(_))) {
-                return fault(&name, "is a new key");
+                return error(&name, "is a new key");
             }
         }
         Ok(())
@@ -323,14 +323,14 @@ fn check_value(schema: &Schema, node: NodeId, shape: &Shape) -> Result<(), Strin
         None => Shape::Nodes(BTreeMap::new()),
     };
 
-    let fault = match (shape, &actual) {
+    let error = match (shape, &actual) {
         (Shape::Names(known), Shape::Names(all)) | (Shape::Bits(known), Shape::Bits(all)) => {
             let all = BTreeSet::from_iter(all);
             known.iter().find(|name| !all.contains(name)).map(|name| format!("has no value {name}"))
         }
         _ => (*shape != actual).then(|| format!("is {actual}, not {shape}")),
     };
-    fault.map_or(Ok(()), |fault| Err(format!("{} {fault}", schema.path_names(node))))
+    error.map_or(Ok(()), |error| Err(format!("{} {error}", schema.path_names(node))))
 }
 
 #[cfg(test)]

@@ -41,9 +41,9 @@ pub(super) struct GenerateArguments {
 
 impl GenerateArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
-        let FolderModels { schema, faults } = FolderModels::open(&self.models)?;
-        if !faults.is_empty() {
-            faults.into_keys().for_each(|error| super::report(&anyhow!(error)));
+        let FolderModels { schema, errors } = FolderModels::open(&self.models)?;
+        if !errors.is_empty() {
+            errors.into_keys().for_each(|error| super::report(&anyhow!(error)));
             return Ok(ExitCode::FAILURE);
         }
         let plan =

@@ -38,8 +38,8 @@ pub fn misfits(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
     let (nothing, index) = (Tree::empty(tree.seed), Index::empty(tree.seed));
     let before =
         TreeBefore { tree: &DiffBase::new(&nothing), known: Before::Unknown, index: &index };
-    if let Ok(Err(faults)) = settle(schema, before, tree, &|_| Ok(true), &growth::steps()) {
-        misfits.extend(faults.iter().map(|fault| located(schema, fault)));
+    if let Ok(Err(errors)) = settle(schema, before, tree, &|_| Ok(true), &growth::steps()) {
+        misfits.extend(errors.iter().map(|error| located(schema, error)));
     }
     misfits
 }
@@ -62,7 +62,7 @@ fn differences(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
         .map_err(|error| error.to_string())
         .and_then(|edit| {
             quorate_model::datastore::apply::tree_of(schema, tree.seed, &edit)
-                .map_err(|fault| located(schema, &fault))
+                .map_err(|failure| located(schema, &failure))
         });
     let read = match read {
         Ok(read) if read == *tree => return Vec::new(),
@@ -101,9 +101,9 @@ pub fn rival_case(schema: &Schema, data: ContainerRef<'_>) -> Option<String> {
 }
 
 /// Returns the message of a fault with its path.
-fn located(schema: &Schema, fault: &DataError) -> String {
-    let path = fault.path.as_ref().map(|path| quorate_model::yang::path_text::print(schema, path));
-    path.map_or_else(|| fault.message.clone(), |path| format!("{path}: {}", fault.message))
+fn located(schema: &Schema, error: &DataError) -> String {
+    let path = error.path.as_ref().map(|path| quorate_model::yang::path_text::print(schema, path));
+    path.map_or_else(|| error.message.clone(), |path| format!("{path}: {}", error.message))
 }
 
 #[cfg(test)]

@@ -153,11 +153,11 @@ impl UserList {
         let hashes = match &self.model {
             UserModel::Other(leafs) if !leafs.is_enabled(&self.schema, user) => return None,
             UserModel::Other(leafs) => {
-                for (keys, faults) in
+                for (keys, errors) in
                     leafs.key.iter().flat_map(|path| values(user, path)).map(public_keys)
                 {
                     account.keys.extend(keys);
-                    faults.iter().for_each(|reason| complain(name, reason));
+                    errors.iter().for_each(|reason| complain(name, reason));
                 }
                 [values(user, &leafs.password).pop(), None]
             }

@@ -22,7 +22,7 @@ pub(crate) static LOST_BY_SYSLOG: LostLines = LostLines(AtomicU64::new(0));
 pub(crate) static LOST_BY_LIMIT: LostLines = LostLines(AtomicU64::new(0));
 
 /// The last error of each syslog receiver that does not work.
-pub(crate) static SYSLOG_FAULTS: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
+pub(crate) static SYSLOG_ERRORS: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
 
 /// A flood at one port must not hide the failures at the other.
 static SSH_FAILURES: LazyLock<RareLine> = LazyLock::new(|| RareLine::up_to(FAILED_LOGINS_LOGGED));
@@ -101,7 +101,7 @@ impl LostLines {
 
 /// Returns an alarm for each syslog receiver that does not work.
 pub(crate) fn syslog_alarms() -> Vec<NodeAlarm> {
-    lock(&SYSLOG_FAULTS).iter().map(|(receiver, reason)| syslog_failed(receiver, reason)).collect()
+    lock(&SYSLOG_ERRORS).iter().map(|(receiver, reason)| syslog_failed(receiver, reason)).collect()
 }
 
 /// Replaces the users whose requests are traced. This also concerns their open sessions.

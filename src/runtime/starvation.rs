@@ -40,8 +40,8 @@ pub(crate) fn wait_with_output(child: Child) -> io::Result<Output> {
 /// Returns `None` if `/proc` does not say it.
 fn starves(child: Pid) -> Option<bool> {
     let directory = format!("/proc/{}", child.as_raw_nonzero());
-    let faults = major_faults(&fs::read_to_string(format!("{directory}/stat")).ok()?)?;
-    if faults < STARVED_PAGE_FAULTS {
+    let errors = major_faults(&fs::read_to_string(format!("{directory}/stat")).ok()?)?;
+    if errors < STARVED_PAGE_FAULTS {
         return Some(false);
     }
 

@@ -13,7 +13,7 @@ use quorate_cluster::notification::event::StreamEvent;
 use quorate_model::base::report::ReportedAlarm;
 use quorate_model::base::time::Now;
 use quorate_model::management::alarms::clocks::ClockOffsets;
-use quorate_model::management::alarms::subscriptions::SubscriptionFaults;
+use quorate_model::management::alarms::subscriptions::SubscriptionErrors;
 use quorate_model::management::alarms::tracker::{AlarmChange, AlarmTracker, DatedAlarm};
 use quorate_model::management::alarms::transports::{TransportSource, TransportState};
 use quorate_model::management::alarms::{AlarmSeverity, NodeAlarm, alarms, rank};
@@ -27,7 +27,7 @@ use std::time::Duration;
 #[derive(Default)]
 pub(super) struct AlarmState {
     transports: Mutex<BTreeMap<TransportSource, TransportState>>,
-    subscriptions: Mutex<SubscriptionFaults>,
+    subscriptions: Mutex<SubscriptionErrors>,
     clocks: Arc<MemberClocks>,
     tracker: Mutex<AlarmTracker>,
 }
@@ -44,8 +44,8 @@ impl AlarmState {
     }
 
     /// Replaces the faults of the configured subscriptions.
-    pub(super) fn set_subscriptions(&self, faults: SubscriptionFaults) {
-        *lock(&self.subscriptions) = faults;
+    pub(super) fn set_subscriptions(&self, errors: SubscriptionErrors) {
+        *lock(&self.subscriptions) = errors;
     }
 
     /// Returns the offsets of the clocks of the other members.

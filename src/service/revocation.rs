@@ -239,7 +239,7 @@ impl SessionService {
             && let Some(list) = self.accounts.fresh_revoked_keys(Timestamp(0)).await
         {
             let state = TransportState {
-                faults: Vec::from_iter(list.fault()),
+                errors: Vec::from_iter(list.error()),
                 ..TransportState::default()
             };
             self.report_transport(TransportSource::RevokedKeys, state);

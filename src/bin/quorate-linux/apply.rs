@@ -5,7 +5,7 @@ use crate::configuration::{
 };
 use crate::dhcp::DhcpClients;
 use crate::dropped_routes::DroppedRoutes;
-use crate::job::{Job, NAMED_FAULTS_MAX, Outcome, wait};
+use crate::job::{Job, LISTED_ERRORS_MAX, Outcome, wait};
 use crate::leases::Leases;
 use crate::links::{Link, Links};
 use crate::neighbours::Neighbour;
@@ -44,7 +44,7 @@ pub(crate) struct Applier {
     dhcp: DhcpClients,
     dropped_routes: DroppedRoutes,
     /// The failures. Each commit tries these parts again.
-    faults: Vec<String>,
+    errors: Vec<String>,
     /// The interfaces that wait for their link or their lease. Events tell when these come.
     waiting: Vec<String>,
     /// True if interfaces have changed, so that the kernel may drop the routes of others.
@@ -132,7 +132,7 @@ impl Applier {
             routes: StaticRoutes::default(),
             dhcp: DhcpClients::new(state_dir, lease_signal),
             dropped_routes: DroppedRoutes::open(state_dir),
-            faults: Vec::new(),
+            errors: Vec::new(),
             waiting: Vec::new(),
             endangers_routes: false,
             due: None,
@@ -164,7 +164,7 @@ impl Applier {
             || is_first
             || !hostname.is_empty()
             || !interfaces.is_empty()
-            || !self.faults.is_empty()
+            || !self.errors.is_empty()
         {
             self.due = Some(Duration::ZERO);
         }
@@ -183,7 +183,7 @@ impl Applier {
     }
 
     fn synchronize(&mut self) {
-        self.faults = self.change_kernel().unwrap_or_else(|error| vec![format!("{error:#}")]);
+        self.errors = self.change_kernel().unwrap_or_else(|error| vec![format!("{error:#}")]);
 
         let (interfaces, instance, missing_routes) = (
             Arc::clone(&self.interfaces),
@@ -202,8 +202,8 @@ impl Applier {
         if std::mem::take(&mut self.endangers_routes) {
             self.dropped_routes.remember(&mut self.kernel)?;
         }
-        let mut faults = self.change_interfaces()?;
-        faults.extend(self.routes.apply(&mut self.kernel)?);
+        let mut errors = self.change_interfaces()?;
+        errors.extend(self.routes.apply(&mut self.kernel)?);
 
         if self.dropped_routes.restore(&mut self.kernel)? {
             // They may lead to the gateways of our own routes.
@@ -212,42 +212,42 @@ impl Applier {
 
         // This comes last, because it can take seconds.
         unusable::await_detection(&mut self.kernel, &std::mem::take(&mut self.changed))?;
-        faults.extend(unusable::faults(&mut self.kernel, &self.interfaces)?);
-        Ok(faults)
+        errors.extend(unusable::errors(&mut self.kernel, &self.interfaces)?);
+        Ok(errors)
     }
 
     /// Compares everything with the kernel, and changes all but the static routes.
     fn change_interfaces(&mut self) -> Result<Vec<String>> {
         let kernel = &mut self.kernel;
-        let (links, mut faults) = virtual_links::synchronize(kernel, &self.interfaces)?;
+        let (links, mut errors) = virtual_links::synchronize(kernel, &self.interfaces)?;
         let configured: Vec<_> =
             self.interfaces.values().filter_map(|it| Some((links.get(&it.name)?, &**it))).collect();
 
         let absent = self.interfaces.values().filter(|it| !links.contains_key(&it.name));
         self.waiting = absent
             .filter_map(|it| virtual_links::why_absent(it, &links))
-            .take(NAMED_FAULTS_MAX + 1)
+            .take(LISTED_ERRORS_MAX + 1)
             .collect();
         let leases = self.dhcp.synchronize(&configured, &mut self.waiting);
 
         let mut wanted = wanted_settings(&links, &configured, &leases);
         wanted.extend(self.hostname.clone().map(|name| ((0, Setting::Hostname), name)));
         match self.settings.synchronize(kernel, &links, &wanted) {
-            Ok(failed) => faults.extend(failed),
-            Err(error) => faults.push(format!("{error:#}")),
+            Ok(failed) => errors.extend(failed),
+            Err(error) => errors.push(format!("{error:#}")),
         }
 
-        faults.extend(addresses::synchronize(kernel, &links, &configured, &leases)?);
-        faults.extend(leases::synchronize_routes(kernel, &leases)?);
-        faults.extend(neighbours::synchronize(kernel, &configured)?);
+        errors.extend(addresses::synchronize(kernel, &links, &configured, &leases)?);
+        errors.extend(leases::synchronize_routes(kernel, &leases)?);
+        errors.extend(neighbours::synchronize(kernel, &configured)?);
         self.routes.compare(kernel, &links)?;
-        Ok(faults)
+        Ok(errors)
     }
 
     /// Describes the parts of the configuration that the kernel lacks.
     fn unapplied(&self) -> Vec<String> {
-        let faults = self.faults.iter().take(NAMED_FAULTS_MAX + 1);
-        faults.chain(&self.waiting).cloned().chain(self.routes.waiting()).collect()
+        let errors = self.errors.iter().take(LISTED_ERRORS_MAX + 1);
+        errors.chain(&self.waiting).cloned().chain(self.routes.waiting()).collect()
     }
 }
 

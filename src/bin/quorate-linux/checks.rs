@@ -74,7 +74,7 @@ fn refusal_of(kernel: &mut Netlink, entry: Entry<Interface>) -> Result<Option<Fa
     // A fault that came with other hardware must not block other changes.
     let mut known = Vec::new();
     if let Some(before) = &entry.before {
-        known = faults(before, link.as_ref());
+        known = errors(before, link.as_ref());
         if let Some(link) = &mut link
             && before.ipv4.mtu.is_some()
         {
@@ -83,30 +83,30 @@ fn refusal_of(kernel: &mut Netlink, entry: Entry<Interface>) -> Result<Option<Fa
         }
     }
 
-    let new = faults(&after, link.as_ref()).into_iter().find(|fault| !known.contains(fault));
+    let new = errors(&after, link.as_ref()).into_iter().find(|error| !known.contains(error));
     let Some((node, message)) = new else { return Ok(None) };
     let path = format!("{INTERFACE}[name='{}']/{node}", after.name);
     Ok(Some(Failure::new(message).with_tag("invalid-value").with_path(path)))
 }
 
 /// Returns the nodes of an interface that cannot be applied, each with the reason.
-fn faults(
+fn errors(
     Interface { name, kind, ipv4, ipv6, .. }: &Interface,
     link: Option<&Link>,
 ) -> Vec<(&'static str, String)> {
-    let mut faults = Vec::new();
+    let mut errors = Vec::new();
     if !is_name(name) {
-        faults.push((
+        errors.push((
             "name",
             "the name of an interface has 1 to 15 bytes, without spaces, `/` and `:`".to_owned(),
         ));
     }
     if ipv4.dhcp && programs::find(dhcp::CLIENT).is_none() {
         let message = format!("DHCP needs the program {0}: install the package {0}", dhcp::CLIENT);
-        faults.push(("ietf-ip:ipv4/quorate-linux:dhcp", message));
+        errors.push(("ietf-ip:ipv4/quorate-linux:dhcp", message));
     }
     if let Some(mtu) = ipv4.mtu.filter(|mtu| *mtu < IPV6_MTU_MIN && ipv6.enabled.is_some()) {
-        faults.push((
+        errors.push((
             "ietf-ip:ipv4/mtu",
             format!("{name} has ipv6, which needs an MTU of {IPV6_MTU_MIN}, not {mtu}"),
         ));
@@ -114,33 +114,33 @@ fn faults(
     for (node, version) in [("ietf-ip:ipv4", ipv4), ("ietf-ip:ipv6", ipv6)] {
         let addresses =
             version.address.iter().filter(|it| it.ip.is_multicast() || it.ip.is_unspecified());
-        faults.extend(
+        errors.extend(
             addresses.map(|it| (node, format!("{} cannot be the address of an interface", it.ip))),
         );
         let Some(len) = link.map(|it| it.hardware_address.len()) else { continue };
         let neighbours = version.neighbor.iter().filter(|it| it.hardware_address().len() != len);
-        faults.extend(neighbours.map(|it| {
+        errors.extend(neighbours.map(|it| {
             (node, format!("the link-layer address of {} must have {len} bytes", it.ip))
         }));
     }
-    let Some(link) = link else { return faults };
+    let Some(link) = link else { return errors };
     let is_ethernet = link.layer == LinkLayerType::Ether && kind == "iana-if-type:ethernetCsmacd";
     if !is_ethernet && ![kind, "iana-if-type:other"].contains(&link.kind()) {
-        faults.push(("type", format!("{name} has the type {}, not {kind}", link.kind())));
+        errors.push(("type", format!("{name} has the type {}, not {kind}", link.kind())));
     }
     let (min, max) = link.mtu_range().into_inner();
     if let Some(mtu) = ipv4.mtu.filter(|mtu| !(min..=max).contains(mtu)) {
-        faults.push((
+        errors.push((
             "ietf-ip:ipv4/mtu",
             format!("the MTU of {name} can be {min} to {max}, not {mtu}"),
         ));
     }
     let of_link = ipv4.mtu.unwrap_or(link.mtu);
     if let Some(mtu) = ipv6.mtu.filter(|mtu| *mtu > of_link) {
-        faults.push((
+        errors.push((
             "ietf-ip:ipv6/mtu",
             format!("{mtu} is more than the MTU of {name}, which is {of_link}: set ipv4/mtu, too"),
         ));
     }
-    faults
+    errors
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The number of faults that a message names.
-pub(crate) const NAMED_FAULTS_MAX: usize = 5;
+pub(crate) const LISTED_ERRORS_MAX: usize = 5;
 
 /// The work on one connection.
 pub(crate) trait Job: Send {
@@ -93,15 +93,15 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
-    /// Answers the commit with this id. `faults` are the parts that are not applied.
+    /// Answers the commit with this id. `errors` are the parts that are not applied.
     pub(crate) fn answer(
         &mut self,
         agent: &Connection,
         id: u64,
         revision: Option<u64>,
-        faults: &[String],
+        errors: &[String],
     ) -> Result<()> {
-        *self = Self { revision, failure: summary(faults) };
+        *self = Self { revision, failure: summary(errors) };
         let answer = match &self.failure {
             Some(failure) => Answer::Failed(Failure::new(failure)),
             None => Answer::Done,
@@ -110,8 +110,8 @@ impl Outcome {
     }
 
     /// Tells the agent if the faults have changed without a commit.
-    pub(crate) fn restate(&mut self, agent: &mut Connection, faults: &[String]) -> Result<()> {
-        let failure = summary(faults);
+    pub(crate) fn restate(&mut self, agent: &mut Connection, errors: &[String]) -> Result<()> {
+        let failure = summary(errors);
         let Some(revision) = self.revision.filter(|_| failure != self.failure) else {
             return Ok(());
         };
@@ -127,10 +127,10 @@ impl Outcome {
     }
 }
 
-fn summary(faults: &[String]) -> Option<String> {
-    match faults.split_at_checked(NAMED_FAULTS_MAX) {
-        _ if faults.is_empty() => None,
+fn summary(errors: &[String]) -> Option<String> {
+    match errors.split_at_checked(LISTED_ERRORS_MAX) {
+        _ if errors.is_empty() => None,
         Some((named, [_, ..])) => Some(format!("{}; and more", named.join("; "))),
-        _ => Some(faults.join("; ")),
+        _ => Some(errors.join("; ")),
     }
 }

@@ -64,13 +64,13 @@ pub(crate) fn synchronize(
     let permanent =
         Neighbour::all(kernel)?.into_iter().filter(|it| it.state == NeighbourState::Permanent);
     let mut present: BTreeMap<_, _> = permanent.map(|it| ((it.link, it.ip), it)).collect();
-    let (mut requests, mut faults) = (Vec::new(), Vec::new());
+    let (mut requests, mut errors) = (Vec::new(), Vec::new());
     for (link, interface) in configured {
         for wanted in interface.versions().flat_map(|it| &it.neighbor) {
             match present.remove(&(link.index, wanted.ip)) {
                 Some(it) if it.hardware_address == wanted.hardware_address() => {}
                 Some(it) if !it.is_own => {
-                    faults.push(format!("neighbour {}: another program has set it", it.ip))
+                    errors.push(format!("neighbour {}: another program has set it", it.ip))
                 }
                 Some(_) | None => {
                     let mut message = message(link.index, wanted.ip);
@@ -92,10 +92,10 @@ pub(crate) fn synchronize(
             .filter(|it| it.is_own)
             .map(|it| (it.ip, (RouteNetlinkMessage::DelNeighbour(message(it.link, it.ip)), 0))),
     );
-    faults.extend(
+    errors.extend(
         kernel.change(requests)?.iter().map(|(ip, error)| format!("neighbour {ip}: {error}")),
     );
-    Ok(faults)
+    Ok(errors)
 }
 
 fn message(link: u32, ip: IpAddr) -> NeighbourMessage {

@@ -121,7 +121,7 @@ impl Settings {
             return Ok(Vec::new());
         }
         self.store()?;
-        let mut faults = Vec::new();
+        let mut errors = Vec::new();
         for (place @ (index, setting), mut value) in writes {
             let Some(link) = links.get(&index) else { continue };
             if setting == Setting::Ipv6Mtu && !wanted.contains_key(&place) {
@@ -132,13 +132,13 @@ impl Settings {
                 Ok(()) => {
                     self.settled.extend(wanted.contains_key(&place).then_some((place, value)))
                 }
-                Err(error) => faults.push(
+                Err(error) => errors.push(
                     format!("{} {}: {error}", link.name, setting.leaf()).trim_start().to_owned(),
                 ),
             }
         }
         self.changed.retain(|place, _| wanted.contains_key(place));
-        self.store().map(|()| faults)
+        self.store().map(|()| errors)
     }
 
     fn store(&self) -> Result<()> {

@@ -1,7 +1,7 @@
 //! Keeps the configured routes in the kernel. A commit costs only what it changes.
 
 use crate::configuration::{Entry, NextHop, Prefix, StaticRoute};
-use crate::job::NAMED_FAULTS_MAX;
+use crate::job::LISTED_ERRORS_MAX;
 use crate::links::Links;
 use crate::netlink::{KernelError, Netlink};
 use crate::routes::{Hop, OWN, Route, default_metric};
@@ -76,7 +76,7 @@ impl StaticRoutes {
 
     /// Describes the first routes that wait for a next hop.
     pub(crate) fn waiting(&self) -> impl Iterator<Item = String> {
-        self.out_of_reach.iter().take(NAMED_FAULTS_MAX + 1).map(|prefix| {
+        self.out_of_reach.iter().take(LISTED_ERRORS_MAX + 1).map(|prefix| {
             let article = if self.missing.contains(prefix) { "the" } else { "a" };
             format!("route {prefix}: {article} next hop is out of reach")
         })
@@ -146,7 +146,7 @@ impl StaticRoutes {
         }
 
         // A gateway must not be reached by a route that is about to go.
-        let mut faults = self.withdraw(kernel, &std::mem::take(&mut unwanted))?;
+        let mut errors = self.withdraw(kernel, &std::mem::take(&mut unwanted))?;
         additions.sort_by_key(|(route, _)| !route.is_on_link());
         let failed = kernel.change(additions.iter().map(|it| (it, it.0.addition(flag(it.1)))))?;
 
@@ -161,14 +161,14 @@ impl StaticRoutes {
                 self.foreign.insert(prefix);
                 continue;
             } else if error.errno == EEXIST && route.hops.len() <= 1 {
-                faults.push(format!(
+                errors.push(format!(
                     "route {prefix}: another program has one with the metric {}",
                     route.metric
                 ));
             } else if is_out_of_reach(&error) {
                 self.out_of_reach.insert(prefix);
             } else {
-                faults.push(format!("route {prefix}: {error}"));
+                errors.push(format!("route {prefix}: {error}"));
             }
 
             if route.hops.len() > 1 && add_reachable_hops(kernel, route, *is_present)? {
@@ -177,9 +177,9 @@ impl StaticRoutes {
             unwanted.push((prefix, is_present.then_some(route.metric)));
         }
 
-        faults.extend(self.withdraw(kernel, &unwanted)?);
-        faults.extend(delete(kernel, self.duplicates.drain(..))?);
-        Ok(faults)
+        errors.extend(self.withdraw(kernel, &unwanted)?);
+        errors.extend(delete(kernel, self.duplicates.drain(..))?);
+        Ok(errors)
     }
 
     /// Returns the routes of others that have the prefix and the metric of a configured one.

@@ -146,10 +146,10 @@ impl Daemons {
 
     /// Applies all parts, and returns the faults. `leased` are the name servers from DHCP.
     pub(crate) fn apply(self, system: &System, leased: &[IpAddr], state_dir: &Path) -> Vec<String> {
-        let mut faults = Vec::new();
+        let mut errors = Vec::new();
         for part in [SystemPart::Dns, SystemPart::Ntp, SystemPart::TimeZone] {
             if let Some(obstacle) = self.obstacle(system, part) {
-                faults.extend(system.has(part).then_some(obstacle));
+                errors.extend(system.has(part).then_some(obstacle));
                 continue;
             }
 
@@ -161,9 +161,9 @@ impl Daemons {
                 }),
                 SystemPart::TimeZone => change(&marker, system.zone(), set_zone),
             };
-            faults.extend(result.err().map(|error| format!("{}: {error:#}", part.node())));
+            errors.extend(result.err().map(|error| format!("{}: {error:#}", part.node())));
         }
-        faults
+        errors
     }
 }
 

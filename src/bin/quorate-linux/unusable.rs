@@ -15,9 +15,9 @@ const DETECTION_MAX: Duration = Duration::from_millis(3500);
 const DETECTION_LOOK: Duration = Duration::from_millis(50);
 
 /// Returns a fault for each such address that is configured.
-pub(crate) fn faults(kernel: &mut Netlink, interfaces: &Interfaces) -> io::Result<Vec<String>> {
+pub(crate) fn errors(kernel: &mut Netlink, interfaces: &Interfaces) -> io::Result<Vec<String>> {
     let links = Link::all(kernel)?;
-    let mut faults = Vec::new();
+    let mut errors = Vec::new();
 
     for (name, interface) in interfaces {
         let Some(link) = links.get(name).filter(|link| link.master != 0) else { continue };
@@ -26,19 +26,19 @@ pub(crate) fn faults(kernel: &mut Netlink, interfaces: &Interfaces) -> io::Resul
         let Some(Link { name: master, .. }) = links.values().find(takes_traffic) else { continue };
 
         for prefix in interface.versions().flat_map(|version| &version.address) {
-            faults.push(format!(
+            errors.push(format!(
                 "address {prefix} of {name}: a port gets no traffic, so give it to {master}"
             ));
         }
     }
 
     for (name, prefix) in with_flag(kernel, &links, interfaces, AddressFlags::DadFailed)? {
-        faults.push(format!(
+        errors.push(format!(
             "address {prefix} of {name}: it is a duplicate of another machine's, so delete it. If \
              that machine has given it up, set it again in a later commit"
         ));
     }
-    Ok(faults)
+    Ok(errors)
 }
 
 /// Waits until the kernel knows whether the IPv6 addresses of the interfaces in `changed` are duplicates.

@@ -115,7 +115,7 @@ pub(crate) fn synchronize(
     interfaces: &Interfaces,
 ) -> Result<(Links, Vec<String>)> {
     let mut links = Link::all(kernel)?;
-    let mut faults = Vec::new();
+    let mut errors = Vec::new();
 
     let mut stale = Vec::new();
     for link in links.values() {
@@ -123,7 +123,7 @@ pub(crate) fn synchronize(
         match recipe {
             Some(recipe) if recipe.fits(link) => {}
             _ if link.is_own && !link.driver.is_empty() => stale.push(link),
-            Some(_) => faults.push(format!(
+            Some(_) => errors.push(format!(
                 "{}: another program has created this link with other properties",
                 link.name
             )),
@@ -131,7 +131,7 @@ pub(crate) fn synchronize(
         }
     }
     if !stale.is_empty() {
-        faults.extend(delete(kernel, &links, &stale)?);
+        errors.extend(delete(kernel, &links, &stale)?);
         links = Link::all(kernel)?;
     }
 
@@ -149,11 +149,11 @@ pub(crate) fn synchronize(
             }
         }
         if missing.is_empty() {
-            return Ok((links, faults));
+            return Ok((links, errors));
         }
 
         for ((name, module), error) in kernel.change(missing)? {
-            faults.push(match error.errno {
+            errors.push(match error.errno {
                 EOPNOTSUPP => format!("{name}: {error} (it needs the kernel's module {module})"),
                 _ => format!("{name}: {error}"),
             });

@@ -23,7 +23,7 @@ pub(super) struct PreparedModels {
     pub(super) companions: Vec<String>,
     pub(super) selection: Option<ModuleSelection>,
     /// The faults to report, by their kind.
-    pub(super) faults: Vec<(String, Vec<String>)>,
+    pub(super) problems: Vec<(String, Vec<String>)>,
 }
 
 impl PreparedModels {

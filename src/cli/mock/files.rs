@@ -117,10 +117,10 @@ impl<'a> WatchedFiles<'a> {
     /// Reads the files that have changed, and returns their faults. It waits for a second look, because
     /// an editor saves in steps.
     pub(super) fn refresh(&mut self) -> anyhow::Result<Vec<String>> {
-        let mut faults = Vec::new();
+        let mut errors = Vec::new();
         let now = stamps(self.folder);
         if std::mem::replace(&mut self.seen, now.clone()) != now || self.read == now {
-            return Ok(faults);
+            return Ok(errors);
         }
 
         let schema = self.schema()?;
@@ -128,19 +128,19 @@ impl<'a> WatchedFiles<'a> {
         self.contents.retain(|path, _| now.contains_key(path));
         for path in now.keys().filter(|path| now.get(*path) != before.get(*path)) {
             if has_data(path) {
-                faults.extend(self.read_file(&schema, path));
+                errors.extend(self.read_file(&schema, path));
             } else if self.version > 0 {
-                faults.push(format!(
+                errors.push(format!(
                     "{} has changed: to use it, start the mock again",
                     path.display()
                 ));
             }
         }
 
-        faults.extend(self.merge_contents());
+        errors.extend(self.merge_contents());
         self.version += 1;
         self.warnings.clear();
-        Ok(faults)
+        Ok(errors)
     }
 
     /// Returns the new notes about files that are ignored or overridden.
@@ -160,19 +160,19 @@ impl<'a> WatchedFiles<'a> {
         let text = read_text(path).map_err(|error| format!("{error:#}"));
         let is_library = text.as_deref().is_ok_and(looks_like_library);
         match text.and_then(|text| MockData::parse(schema, &name, &text)) {
-            Ok((data, mut faults)) => {
-                if data.is_empty() && faults.is_empty() && !is_library {
-                    faults.push(format!(
+            Ok((data, mut errors)) => {
+                if data.is_empty() && errors.is_empty() && !is_library {
+                    errors.push(format!(
                         "{name}: it is ignored, because it has no data of the device"
                     ));
                 }
                 self.contents.insert(path.to_owned(), data);
-                faults
+                errors
             }
-            Err(fault) if self.contents.contains_key(path) => {
-                vec![format!("{fault} (its earlier data stay)")]
+            Err(error) if self.contents.contains_key(path) => {
+                vec![format!("{error} (its earlier data stay)")]
             }
-            Err(fault) => vec![fault],
+            Err(error) => vec![error],
         }
     }
 

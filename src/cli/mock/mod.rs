@@ -189,7 +189,7 @@ impl Mock<'_> {
         poll(&mut watched, Some(&Timespec::try_from(pause)?)).unwrap_or_default();
 
         if pause == WATCH_PAUSE {
-            self.files.refresh()?.iter().for_each(|fault| warn(fault));
+            self.files.refresh()?.iter().for_each(|error| warn(error));
         }
 
         let mut updated = Vec::new();

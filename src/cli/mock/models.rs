@@ -106,7 +106,7 @@ impl MockModels {
     fn adopt(&mut self, prepared: PreparedModels, report: &StartReport) -> std::io::Result<()> {
         let companion = |name: &String| ModuleChoice { name: name.clone(), revision: None };
         self.settings.modules.extend(prepared.companions.iter().map(companion));
-        prepared.faults.iter().for_each(|(kind, faults)| report.list(kind, faults.clone()));
+        prepared.problems.iter().for_each(|(kind, errors)| report.list(kind, errors.clone()));
 
         self.prepared = prepared;
         let mut files = self.prepared.files.iter();

@@ -83,8 +83,8 @@ fn repair_folder(folder: &Path) -> anyhow::Result<Repaired> {
         repaired = repair(selected, &progress)?;
     }
 
-    models.faults = vec![("notes are about the list of modules".to_owned(), notes)];
-    models.faults.extend(faults_of(&repaired)?);
+    models.problems = vec![("notes are about the list of modules".to_owned(), notes)];
+    models.problems.extend(problems_by_kind(&repaired)?);
 
     let RepairedModels { mut schema, options, files, left_out, .. } = repaired;
     let has_less = !left_out.is_empty() || options.features.len() < feature_count;
@@ -102,7 +102,7 @@ fn repair_folder(folder: &Path) -> anyhow::Result<Repaired> {
 ///
 /// # Errors
 /// No module of the folder is left.
-fn faults_of(repaired: &RepairedModels) -> anyhow::Result<[(String, Vec<String>); 2]> {
+fn problems_by_kind(repaired: &RepairedModels) -> anyhow::Result<[(String, Vec<String>); 2]> {
     let RepairedModels { options, left_out, repairs, .. } = repaired;
     let is_of_agent = |name: &String| options.sources.iter().any(|(own, _)| own == name);
     if let Some(error) = left_out.values().next()

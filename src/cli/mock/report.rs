@@ -38,16 +38,16 @@ impl StartReport {
     }
 
     /// Reports the faults of one kind.
-    pub(super) fn list(&self, kind: &str, faults: impl IntoIterator<Item = String>) {
-        let faults = Vec::from_iter(faults);
+    pub(super) fn list(&self, kind: &str, errors: impl IntoIterator<Item = String>) {
+        let errors = Vec::from_iter(errors);
         let file = OpenOptions::new().create(true).append(true).open(&self.details);
         let saved =
-            file.and_then(|mut file| faults.iter().try_for_each(|fault| writeln!(file, "{fault}")));
+            file.and_then(|mut file| errors.iter().try_for_each(|error| writeln!(file, "{error}")));
 
-        let shown = if saved.is_ok() { SHOWN_MAX } else { faults.len() };
-        faults.iter().take(shown).for_each(|fault| warn(fault));
-        if faults.len() > shown {
-            warn(&format!("in all, {} {kind}: see {}", faults.len(), self.details.display()));
+        let shown = if saved.is_ok() { SHOWN_MAX } else { errors.len() };
+        errors.iter().take(shown).for_each(|error| warn(error));
+        if errors.len() > shown {
+            warn(&format!("in all, {} {kind}: see {}", errors.len(), self.details.display()));
         }
     }
 }

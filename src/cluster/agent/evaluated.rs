@@ -17,7 +17,7 @@ use smol_str::SmolStr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A change of running. It is valid unless it has `faults`.
+/// A change of running. It is valid unless it has `violations`.
 #[derive(Debug, Clone)]
 pub struct Evaluated {
     /// The revision on which the change was evaluated, and its content.
@@ -39,7 +39,7 @@ pub struct Evaluated {
     /// True if the user only validates a change that it may not be able to make.
     pub(super) is_unchecked: bool,
     /// The violated constraints. Only applications that amend see such a change (PROTOCOL L5).
-    pub(super) faults: Vec<RequestError>,
+    pub(super) violations: Vec<RequestError>,
 }
 
 /// A change in the form in which the log contains it and participants receive it.
@@ -105,7 +105,7 @@ impl Evaluated {
             difference,
             rights,
             is_unchecked,
-            faults: Vec::new(),
+            violations: Vec::new(),
         }
     }
 }

@@ -45,7 +45,7 @@ pub(super) struct SpreadChange {
     /// The indexes of the other views that had to be validated.
     pub(super) indexes: BTreeMap<SmolStr, Index>,
     /// The errors of the first view that would become invalid.
-    pub(super) faults: Vec<RequestError>,
+    pub(super) violations: Vec<RequestError>,
 }
 
 /// Everything that is needed to validate the views of other members.
@@ -114,12 +114,12 @@ impl Indexes {
 
 impl OtherViews<'_> {
     /// Returns the effect of a change that leads to the view `after`, and touches `paths` in it. The other
-    /// views are validated unless this one has `faults`.
+    /// views are validated unless this one has `violations`.
     pub(super) fn spread(
         &self,
         after: &Tree,
         paths: Vec<KeyPath>,
-        mut faults: Vec<RequestError>,
+        mut violations: Vec<RequestError>,
         steps: &Steps<'_>,
     ) -> Result<SpreadChange, Stopped> {
         let Views { running, member, members } = self.views;
@@ -130,7 +130,7 @@ impl OtherViews<'_> {
                 result,
                 paths: ChangedPaths::Everywhere(paths),
                 indexes,
-                faults,
+                violations,
             });
         };
         let mut by_member = BTreeMap::from([(member.clone(), paths)]);
@@ -138,7 +138,7 @@ impl OtherViews<'_> {
         for (name, incarnation) in members.iter().filter(|(name, _)| is_shared && name != member) {
             let (before, after) = (running.view(name), result.view(name));
             let paths = diff_within(&before, &after, steps)?.roots(FOOTPRINT_ROOTS_MAX);
-            if faults.is_empty()
+            if violations.is_empty()
                 && layout.is_crossed_by(self.schema, &paths)
                 && self.rules.hold(Rule::EveryViewValid)
             {
@@ -151,14 +151,14 @@ impl OtherViews<'_> {
                             && self
                                 .settled(name, [&before; 2], Before::Unknown, steps)?
                                 .is_err() => {}
-                    Err(errors) => faults.extend(
+                    Err(errors) => violations.extend(
                         fault::of_data(errors).into_iter().map(|it| fault::in_other_view(name, it)),
                     ),
                 }
             }
             by_member.insert(name.clone(), paths);
         }
-        Ok(SpreadChange { result, paths: ChangedPaths::ByMember(by_member), indexes, faults })
+        Ok(SpreadChange { result, paths: ChangedPaths::ByMember(by_member), indexes, violations })
     }
 
     /// Validates a view. A false `when` is an error here, because a change must not delete the data of

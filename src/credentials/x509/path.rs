@@ -3,7 +3,7 @@
 
 use super::constraints;
 use super::names::ComparableName;
-use super::signatures::{SignatureFault, oid_name, uses_sha1, verify};
+use super::signatures::{SignatureError, oid_name, uses_sha1, verify};
 use super::trust::{CheckTime, Distrust, wall_time};
 use crate::credentials::certificates::parse;
 use quorate_model::base::time::WallTime;
@@ -68,8 +68,8 @@ impl<'a> ChainLink<'a> {
         }
     }
 
-    fn refusal(&self, error: CertificateError, fault: &str) -> Distrust {
-        (error, format!("the certificate {} {fault}", self.certificate.subject()))
+    fn refusal(&self, error: CertificateError, failure: &str) -> Distrust {
+        (error, format!("the certificate {} {failure}", self.certificate.subject()))
     }
 
     /// Checks that the extensions are understood.
@@ -80,13 +80,13 @@ impl<'a> ChainLink<'a> {
                 let is_damaged =
                     matches!(extension.parsed_extension(), ParsedExtension::ParseError { .. });
                 if is_damaged || self.certificate.get_extension_unique(oid).is_err() {
-                    let fault = format!("has a damaged or repeated extension {}", oid_name(oid));
-                    return Err(self.refusal(CertificateError::BadEncoding, &fault));
+                    let error = format!("has a damaged or repeated extension {}", oid_name(oid));
+                    return Err(self.refusal(CertificateError::BadEncoding, &error));
                 }
             } else if extension.critical && WITHOUT_EFFECT.iter().all(|known| known != oid) {
-                let fault =
+                let error =
                     format!("has the critical extension {}, which is not supported", oid_name(oid));
-                return Err(self.refusal(CertificateError::UnhandledCriticalExtension, &fault));
+                return Err(self.refusal(CertificateError::UnhandledCriticalExtension, &error));
             }
         }
         Ok(())
@@ -101,7 +101,7 @@ impl<'a> ChainLink<'a> {
         let depth = u32::try_from(depth).unwrap_or(u32::MAX);
 
         for extension in self.certificate.extensions() {
-            let fault = match extension.parsed_extension() {
+            let error = match extension.parsed_extension() {
                 ParsedExtension::ExtendedKeyUsage(usage) if is_for_server && !usage.server_auth => {
                     "lacks serverAuth in its extended key usage"
                 }
@@ -136,7 +136,7 @@ impl<'a> ChainLink<'a> {
                 }
                 _ => continue,
             };
-            return Err(self.refusal(CertificateError::InvalidPurpose, fault));
+            return Err(self.refusal(CertificateError::InvalidPurpose, error));
         }
         Ok(())
     }
@@ -147,24 +147,24 @@ pub(super) fn check_signatures(chain: &[&ChainLink<'_>]) -> Result<(), Distrust>
     for (link, issuer) in chain.iter().zip(chain.iter().skip(1)).rev() {
         let algorithm = &link.certificate.signature_algorithm.algorithm;
         let result = if *algorithm != link.certificate.signature.algorithm {
-            Err(SignatureFault::Wrong)
+            Err(SignatureError::Wrong)
         } else if uses_sha1(algorithm) {
-            Err(SignatureFault::Unsupported("SHA-1".to_owned()))
+            Err(SignatureError::Unsupported("SHA-1".to_owned()))
         } else {
             verify(link.der, issuer.certificate.public_key())
         };
 
-        let fault = match result {
+        let error = match result {
             Ok(()) => continue,
-            Err(SignatureFault::Wrong) => format!(
+            Err(SignatureError::Wrong) => format!(
                 "names the issuer {}, but another key has signed the certificate",
                 issuer.certificate.subject()
             ),
-            Err(SignatureFault::Unsupported(what)) => {
+            Err(SignatureError::Unsupported(what)) => {
                 format!("is signed with {what}, which is not supported")
             }
         };
-        return Err(link.refusal(CertificateError::BadSignature, &fault));
+        return Err(link.refusal(CertificateError::BadSignature, &error));
     }
     Ok(())
 }
@@ -180,8 +180,8 @@ pub(super) fn check_extensions(
 
         let is_intermediate = at > 0 && at + 1 < chain.len();
         if is_intermediate && !link.certificate.is_ca() {
-            let fault = "lacks CA:TRUE, so the chain of certificates is not valid";
-            return Err(link.refusal(CertificateError::InvalidPurpose, fault));
+            let error = "lacks CA:TRUE, so the chain of certificates is not valid";
+            return Err(link.refusal(CertificateError::InvalidPurpose, error));
         }
         link.check_place(below, purpose)?;
         constraints::check(link, below)

@@ -3,7 +3,7 @@
 use super::list_scope::{ListScope, Reasons};
 use super::names::ComparableName;
 use super::path::ChainLink;
-use super::signatures::{SignatureFault, oid_name, verify};
+use super::signatures::{SignatureError, oid_name, verify};
 use super::trust::wall_time;
 use crate::credentials::split_list::SplitList;
 use quorate_model::base::time::WallTime;
@@ -166,9 +166,9 @@ impl RevocationList {
 
     fn check_signer(&self, authority: &X509Certificate<'_>) -> Result<(), String> {
         if !self.is_known_signer(authority) {
-            verify(&self.der, authority.public_key()).map_err(|fault| match fault {
-                SignatureFault::Wrong => "has a wrong signature".to_owned(),
-                SignatureFault::Unsupported(what) => {
+            verify(&self.der, authority.public_key()).map_err(|error| match error {
+                SignatureError::Wrong => "has a wrong signature".to_owned(),
+                SignatureError::Unsupported(what) => {
                     format!("is signed with {what}, which is not supported")
                 }
             })?;

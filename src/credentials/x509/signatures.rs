@@ -19,7 +19,7 @@ const ECDSA_WITH_SHA1: &str = "1.2.840.10045.4.1";
 
 /// The reason why a signature does not count.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum SignatureFault {
+pub(crate) enum SignatureError {
     /// Another key has made it, or the data have changed.
     Wrong,
     /// The text names the algorithm or the key.
@@ -39,21 +39,21 @@ pub(super) fn oid_name(oid: &Oid<'_>) -> String {
 }
 
 /// Checks that `key` has signed a certificate or a revocation list.
-pub(super) fn verify(der: &[u8], key: &SubjectPublicKeyInfo<'_>) -> Result<(), SignatureFault> {
-    let (message, algorithm, signature) = parts(der).ok_or(SignatureFault::Wrong)?;
+pub(super) fn verify(der: &[u8], key: &SubjectPublicKeyInfo<'_>) -> Result<(), SignatureError> {
+    let (message, algorithm, signature) = parts(der).ok_or(SignatureError::Wrong)?;
     if let Some(hash) = ecdsa_hash(&algorithm.algorithm) {
         return verify_ecdsa(key, hash, message, &signature.data);
     }
 
     match x509_parser::verify::verify_signature(key, &algorithm, &signature, message) {
         Ok(()) => Ok(()),
-        Err(X509Error::SignatureUnsupportedAlgorithm) => Err(SignatureFault::Unsupported(format!(
+        Err(X509Error::SignatureUnsupportedAlgorithm) => Err(SignatureError::Unsupported(format!(
             "the algorithm {}",
             oid_name(&algorithm.algorithm)
         ))),
         Err(_) => {
             Err(rsa_limit(key, &algorithm)
-                .map_or(SignatureFault::Wrong, SignatureFault::Unsupported))
+                .map_or(SignatureError::Wrong, SignatureError::Unsupported))
         }
     }
 }
@@ -116,21 +116,21 @@ pub(crate) fn verify_ecdsa(
     hash: &'static digest::Algorithm,
     message: &[u8],
     signature: &[u8],
-) -> Result<(), SignatureFault> {
+) -> Result<(), SignatureError> {
     if key.algorithm.algorithm != oids::OID_KEY_TYPE_EC_PUBLIC_KEY {
-        return Err(SignatureFault::Wrong);
+        return Err(SignatureError::Wrong);
     }
     let Some(curve) = key.algorithm.parameters.as_ref().and_then(|any| any.as_oid().ok()) else {
-        return Err(SignatureFault::Unsupported("a curve with explicit parameters".to_owned()));
+        return Err(SignatureError::Unsupported("a curve with explicit parameters".to_owned()));
     };
     let point: &[u8] = &key.subject_public_key.data;
 
     macro_rules! verifies_on {
         ($curve:ident) => {{
             let key = $curve::ecdsa::VerifyingKey::from_sec1_bytes(point)
-                .or(Err(SignatureFault::Wrong))?;
+                .or(Err(SignatureError::Wrong))?;
             let signature =
-                $curve::ecdsa::Signature::from_der(signature).or(Err(SignatureFault::Wrong))?;
+                $curve::ecdsa::Signature::from_der(signature).or(Err(SignatureError::Wrong))?;
             key.verify_prehash(digest::digest(hash, message).as_ref(), &signature).is_ok()
         }};
     }
@@ -151,7 +151,7 @@ pub(crate) fn verify_ecdsa(
     } else if curve == oids::OID_NIST_EC_P521 {
         verifies_on!(p521)
     } else {
-        return Err(SignatureFault::Unsupported(format!("the curve {}", oid_name(&curve))));
+        return Err(SignatureError::Unsupported(format!("the curve {}", oid_name(&curve))));
     };
-    if is_valid { Ok(()) } else { Err(SignatureFault::Wrong) }
+    if is_valid { Ok(()) } else { Err(SignatureError::Wrong) }
 }

@@ -115,13 +115,13 @@ impl ClientTrust {
 
     /// Returns what is wrong with the lists of the trusted authorities. Other lists can only be verified when a
     /// client sends their authority.
-    pub(crate) fn list_faults(&self) -> BTreeSet<String> {
+    pub(crate) fn list_errors(&self) -> BTreeSet<String> {
         let authorities = self.parsed_authorities();
-        let fault = |list: &RevocationList| {
+        let error = |list: &RevocationList| {
             let all = authorities.iter().map(|authority| &authority.certificate);
             list.check(&Vec::from_iter(all.filter(|authority| list.claims(authority)))).err()
         };
-        self.lists.iter().filter_map(fault).collect()
+        self.lists.iter().filter_map(error).collect()
     }
 
     /// Leaves out the certificates of single clients.

@@ -55,14 +55,14 @@ impl ApplicationSettings {
             .as_deref()
             .map(check_name)
             .transpose()
-            .map_err(|fault| format!("applications.logins: {fault}"))?;
+            .map_err(|error| format!("applications.logins: {error}"))?;
         for name in &retired {
-            check_name(name).map_err(|fault| format!("applications.retired: {fault}"))?;
+            check_name(name).map_err(|error| format!("applications.retired: {error}"))?;
         }
         let mut names = BTreeSet::new();
         for RequiredTable { name, paths, .. } in &required {
-            let fault = if let Err(fault) = check_name(name) {
-                fault
+            let error = if let Err(error) = check_name(name) {
+                error
             } else if !names.insert(name) {
                 format!("`{name}` is required twice")
             } else if retired.contains(name) {
@@ -76,7 +76,7 @@ impl ApplicationSettings {
             } else {
                 continue;
             };
-            return Err(format!("applications.required: {fault}"));
+            return Err(format!("applications.required: {error}"));
         }
         Ok(Self {
             path,

@@ -94,20 +94,20 @@ impl SeedSettings {
 }
 
 fn check_cluster_name(name: &str, seeds: &[String]) -> Result<(), String> {
-    let fault = if seeds.is_empty() {
+    let error = if seeds.is_empty() {
         "it needs seeds. Without them, `quorate cluster init` names the cluster"
     } else if !is_cluster_name(name) {
         "it must begin with a letter or digit, be short, and contain only letters, digits, '.', '_' and '-'"
     } else {
         return Ok(());
     };
-    Err(format!("cluster.cluster-name: {fault}"))
+    Err(format!("cluster.cluster-name: {error}"))
 }
 
 /// Refuses the settings with which one card could not go on without the other.
 fn check_pair(flags: &Overrides, file: &file::ClusterTable, seeds: usize) -> Result<(), String> {
     let name = flags.node_name.as_ref().or(file.node_name.as_ref());
-    let fault = if seeds != 2 {
+    let error = if seeds != 2 {
         "seeds must list exactly two addresses, one for each card"
     } else if file.leads == Some(false) {
         "each card must be able to lead: remove leads = false"
@@ -117,5 +117,5 @@ fn check_pair(flags: &Overrides, file: &file::ClusterTable, seeds: usize) -> Res
         return Ok(());
     };
 
-    Err(format!("cluster.pair: {fault}"))
+    Err(format!("cluster.pair: {error}"))
 }

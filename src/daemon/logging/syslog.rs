@@ -5,7 +5,7 @@ use crate::limits::{
     SYSLOG_BATCH_BYTES, SYSLOG_FLUSH_MS, SYSLOG_LINE_BYTES_MAX, SYSLOG_QUEUE_MAX,
     SYSLOG_REPEATED_BYTES_MAX, SYSLOG_RETRY_MS, SYSLOG_SENDS_MAX,
 };
-use crate::runtime::audit::{LOST_BY_SYSLOG, SYSLOG_FAULTS};
+use crate::runtime::audit::{LOST_BY_SYSLOG, SYSLOG_ERRORS};
 use crate::runtime::{clock, host, lock};
 use crate::transport::syslog::{SyslogAddress, SyslogConnection};
 use portable_atomic::{AtomicU64, Ordering};
@@ -115,7 +115,7 @@ impl SyslogLayer {
         for (_, receiver) in &self.queues {
             let unsent = || receiver.unsent.load(Ordering::SeqCst);
             while unsent() > 0
-                && !lock(&SYSLOG_FAULTS).contains_key(&receiver.address.to_string())
+                && !lock(&SYSLOG_ERRORS).contains_key(&receiver.address.to_string())
                 && clock::now() < deadline
             {
                 std::thread::park_timeout(Duration::from_millis(2));
@@ -214,14 +214,14 @@ impl SyslogReceiver {
                     if self.address.is_stream() {
                         link.note_delivery(batch);
                     }
-                    self.clear_fault();
+                    self.clear_error();
                     return true;
                 };
                 // A receiver that pauses keeps its connection, which holds a part of the lines.
                 if error.kind() != io::ErrorKind::WouldBlock {
                     link.close(&error);
                 }
-                self.report_fault_and_pause(&error);
+                self.report_error_and_pause(&error);
             }
         }
 
@@ -247,13 +247,13 @@ impl SyslogReceiver {
         while let Err(error) = SyslogConnection::open(&self.address, link.refusals)
             .and_then(|open| link.connection.insert(open).send(&messages))
         {
-            self.report_fault_and_pause(&error);
+            self.report_error_and_pause(&error);
         }
     }
 
-    fn report_fault_and_pause(&self, error: &io::Error) {
+    fn report_error_and_pause(&self, error: &io::Error) {
         let error = error.to_string();
-        if lock(&SYSLOG_FAULTS).insert(self.address.to_string(), error.clone()).is_none() {
+        if lock(&SYSLOG_ERRORS).insert(self.address.to_string(), error.clone()).is_none() {
             tracing::warn!(receiver = %self.address, error, "could not send to syslog, trying again");
         }
 
@@ -261,8 +261,8 @@ impl SyslogReceiver {
         std::thread::sleep(Duration::from_millis(SYSLOG_RETRY_MS));
     }
 
-    fn clear_fault(&self) {
-        if lock(&SYSLOG_FAULTS).remove(&self.address.to_string()).is_some() {
+    fn clear_error(&self) {
+        if lock(&SYSLOG_ERRORS).remove(&self.address.to_string()).is_some() {
             tracing::info!(receiver = %self.address, "sending to syslog again");
         }
     }

@@ -409,7 +409,7 @@ impl ModelChange<'_> {
                 "could not hash stored passwords: they are keys, empty or too long"
             );
         }
-        let tree = tree_of(self.schema, seed, &edit).map_err(|fault| fault.without_values())?;
+        let tree = tree_of(self.schema, seed, &edit).map_err(|error| error.without_values())?;
         Ok(ParsedConfiguration { tree, misfits })
     }
 
@@ -490,7 +490,7 @@ impl ModelChange<'_> {
                  {DATA_BYTES_MAX}"
             ));
         }
-        let misfit = |path: Option<&InstancePath>, fault: &DataError, xml| {
+        let misfit = |path: Option<&InstancePath>, error: &DataError, xml| {
             // A top-level element declares its namespace itself.
             let steps = path.map_or(&[][..], |path| &path.0);
             let nested = steps.get(1..).and_then(<[_]>::last);
@@ -498,8 +498,8 @@ impl ModelChange<'_> {
                 nested.map(|step| self.schema.module_of(step.node).namespace.to_string());
             Misfit {
                 path: path.map_or("/".to_owned(), |path| path_text::print(self.schema, path)),
-                reason: fault.message.as_str().into(),
-                logged_reason: fault.without_values().into(),
+                reason: error.message.as_str().into(),
+                logged_reason: error.without_values().into(),
                 namespace: namespace.unwrap_or_default().into(),
                 prefixes: Vec::new(),
                 xml,
@@ -511,7 +511,7 @@ impl ModelChange<'_> {
             misfit(Some(&path), &reason, String::from_utf8_lossy(&xml).into_owned())
         });
         let lacking =
-            lacking.into_iter().map(|fault| misfit(fault.path.as_ref(), &fault, String::new()));
+            lacking.into_iter().map(|error| misfit(error.path.as_ref(), &error, String::new()));
         // The required nodes of the initial configuration are in the tree in any case.
         let (nothing, steps) = (Tree::empty(initial.seed), Steps::only(FITTING_STEPS_MAX));
         let required = valid_part(self.schema, &nothing, initial, &steps);

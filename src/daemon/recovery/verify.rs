@@ -248,14 +248,14 @@ impl Verification<'_> {
 
     fn encrypted_files(&mut self) -> anyhow::Result<()> {
         for file in undecryptable_files(&*self.disk)? {
-            let fault = format!("{file} is damaged, or encrypted with another key");
+            let error = format!("{file} is damaged, or encrypted with another key");
             if file == STARTUP_FILE {
-                self.add_finding(format!("{fault}. Delete it to keep running as it was"));
+                self.add_finding(format!("{error}. Delete it to keep running as it was"));
             } else if file.ends_with(".xml") {
-                self.report.notes.push(format!("{fault}. A start does not need it"));
+                self.report.notes.push(format!("{error}. A start does not need it"));
             } else {
                 self.add_finding(format!(
-                    "{fault}. Replace it with a copy, or see `man quorate-lost-disk`"
+                    "{error}. Replace it with a copy, or see `man quorate-lost-disk`"
                 ));
             }
         }

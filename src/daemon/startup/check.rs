@@ -203,7 +203,7 @@ fn read_once(
 fn check_initial(settings: &Settings, schema: &Arc<Schema>) -> anyhow::Result<()> {
     let Some(edit) = super::initial::read_initial(settings, schema)? else { return Ok(()) };
     let paths: Vec<_> = settings.initial_config.iter().map(|it| it.to_string_lossy()).collect();
-    let faults = match apply_edit(schema, &Tree::default(), &edit) {
+    let errors = match apply_edit(schema, &Tree::default(), &edit) {
         Ok(edited) => {
             let bytes = edited.tree.bytes_beside(&Tree::default(), usize::MAX);
             warn_of_memory("the initial configuration", bytes);
@@ -212,10 +212,10 @@ fn check_initial(settings: &Settings, schema: &Arc<Schema>) -> anyhow::Result<()
         Err(error) => vec![error.message],
     };
     ensure!(
-        faults.is_empty(),
+        errors.is_empty(),
         "the initial configuration {} is not valid: {}",
         paths.join(", "),
-        faults.join("; ")
+        errors.join("; ")
     );
     Ok(())
 }

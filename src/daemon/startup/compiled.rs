@@ -66,7 +66,7 @@ pub(super) fn find_or_compile(
         return Ok((recipe.compile(&ReadingLog::default())?, CacheUpdate::None));
     };
 
-    let mut faults = Vec::new();
+    let mut errors = Vec::new();
     for dir in key.dirs.iter().chain([&settings.data_dir]) {
         let path = dir.join(FILE);
         match read(&path, &key) {
@@ -77,11 +77,11 @@ pub(super) fn find_or_compile(
                 let is_own = *dir == settings.data_dir;
                 return Ok((schema, if is_own { CacheUpdate::None } else { CacheUpdate::Remove }));
             }
-            Err(fault) => faults.push((path, fault)),
+            Err(error) => errors.push((path, error)),
         }
     }
 
-    log_compilation(settings, &faults);
+    log_compilation(settings, &errors);
     compile(recipe, &key, compiler)
 }
 
@@ -103,17 +103,17 @@ pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// Logs one line. It is usual that the agent's own file is outdated, but not that of the firmware.
-fn log_compilation(settings: &Settings, faults: &[(PathBuf, anyhow::Error)]) {
-    let is_usual = |(path, fault): &(PathBuf, anyhow::Error)| {
+fn log_compilation(settings: &Settings, errors: &[(PathBuf, anyhow::Error)]) {
+    let is_usual = |(path, error): &(PathBuf, anyhow::Error)| {
         *path == settings.data_dir.join(FILE)
-            && fault.downcast_ref().is_some_and(|it: &UnusableFile| *it != UnusableFile::Damaged)
+            && error.downcast_ref().is_some_and(|it: &UnusableFile| *it != UnusableFile::Damaged)
     };
     let modules = Vec::from_iter(settings.modules.iter().map(|module| &*module.name)).join(" ");
     let reasons =
-        faults.iter().map(|(path, fault)| format!("cannot use {}: {fault}", path.display()));
+        errors.iter().map(|(path, error)| format!("cannot use {}: {error}", path.display()));
     let reason = Some(Vec::from_iter(reasons).join("; ")).filter(|text| !text.is_empty());
 
-    if faults.iter().all(is_usual) {
+    if errors.iter().all(is_usual) {
         tracing::info!(modules, reason, "compiling the models");
     } else {
         tracing::warn!(modules, reason, "compiling the models");

@@ -25,7 +25,7 @@ const COMPANIONS: [(&str, &str); 3] = [
 pub(crate) struct FolderModels {
     pub(crate) schema: Schema,
     /// The modules that are left out, by their first error.
-    pub(crate) faults: BTreeMap<String, Vec<String>>,
+    pub(crate) errors: BTreeMap<String, Vec<String>>,
 }
 
 impl FolderModels {
@@ -35,7 +35,7 @@ impl FolderModels {
     /// The settings have an error, or no module can be used.
     pub(crate) fn open(path: &Path) -> anyhow::Result<Self> {
         let mut settings = settings_of(path)?;
-        let mut faults: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut errors: BTreeMap<_, Vec<_>> = BTreeMap::new();
         if let Err(error) = trial::try_models(&options(&settings)?) {
             // libyang must not crash in this process.
             let first: CompileError = error.downcast()?;
@@ -43,7 +43,7 @@ impl FolderModels {
 
             for (module, error) in unusable_modules(options(&settings)?) {
                 settings.modules.push(choice(&format!("!{module}")));
-                faults.entry(error.to_string()).or_default().push(module);
+                errors.entry(error.to_string()).or_default().push(module);
             }
 
             let mut of_agent = settings.clone();
@@ -55,7 +55,7 @@ impl FolderModels {
         if path.is_dir() && add_companions(&mut settings, &schema) {
             schema = compile(&options(&settings)?)?;
         }
-        Ok(Self { schema, faults })
+        Ok(Self { schema, errors })
     }
 }
 

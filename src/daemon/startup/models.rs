@@ -136,8 +136,8 @@ pub(in crate::daemon) fn warn_of_requirements(schema: &Schema, nothing: &Tree) {
     let before =
         TreeBefore { tree: &DiffBase::new(nothing), known: Before::Unknown, index: &index };
     let steps = Steps::only(VALIDATION_STEPS_MAX);
-    let Ok(Err(faults)) = settle(schema, before, nothing, &|_| Ok(true), &steps) else { return };
-    for DataError { path, message, .. } in faults {
+    let Ok(Err(errors)) = settle(schema, before, nothing, &|_| Ok(true), &steps) else { return };
+    for DataError { path, message, .. } in errors {
         let path = path.map_or("/".to_owned(), |path| path_text::print(schema, &path));
         tracing::warn!(
             path,

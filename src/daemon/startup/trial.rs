@@ -29,7 +29,8 @@ pub(crate) const COMMAND: &str = "try-models";
 const NO_MEMORY: &str = "memory allocation";
 
 /// The signals of a crash. Any other signal comes from outside.
-const FAULTS: [Signal; 5] = [Signal::SEGV, Signal::BUS, Signal::ABORT, Signal::ILL, Signal::FPE];
+const CRASH_SIGNALS: [Signal; 5] =
+    [Signal::SEGV, Signal::BUS, Signal::ABORT, Signal::ILL, Signal::FPE];
 
 /// The input of the child, in JSON.
 #[derive(Serialize, Deserialize)]
@@ -197,7 +198,7 @@ fn outcome_of(mut child: Child, task: ChildTask) -> anyhow::Result<TrialOutcome>
     Ok(match output.status {
         status if status.success() => TrialOutcome::Passed(output.stdout),
         _ if is_killed || message.to_lowercase().contains(NO_MEMORY) => TrialOutcome::NoMemory,
-        status if is_fault(status) => TrialOutcome::Crashed(status),
+        status if is_crash(status) => TrialOutcome::Crashed(status),
         status if status.signal().is_some() => {
             anyhow::bail!("the child process was stopped: {status}")
         }
@@ -208,8 +209,8 @@ fn outcome_of(mut child: Child, task: ChildTask) -> anyhow::Result<TrialOutcome>
     })
 }
 
-fn is_fault(status: ExitStatus) -> bool {
-    status.signal().is_some_and(|signal| FAULTS.iter().any(|fault| fault.as_raw() == signal))
+fn is_crash(status: ExitStatus) -> bool {
+    status.signal().is_some_and(|signal| CRASH_SIGNALS.iter().any(|error| error.as_raw() == signal))
 }
 
 /// Returns the error in the models. If they would be valid with more features enabled, the error

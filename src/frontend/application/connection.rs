@@ -66,7 +66,7 @@ pub(super) enum Parting {
     EndOfInput,
     /// The application has broken the protocol or a limit.
     #[error("{0}")]
-    Fault(message::ConnectionFault),
+    Violation(message::ConnectionError),
     #[error("its session has ended")]
     SessionEnded,
     #[error("the node is shutting down")]
@@ -96,7 +96,7 @@ impl ApplicationConnection<'_> {
                 Ok(Err(parting)) => return parting,
                 Err(_) => {
                     let reason = format!("no attach within {APPLICATION_ATTACH_TIMEOUT_S} s");
-                    return Parting::Fault(reason.into());
+                    return Parting::Violation(reason.into());
                 }
             },
         };
@@ -160,7 +160,8 @@ impl ApplicationConnection<'_> {
         let sessions = &self.service.sessions;
         let schema = &sessions.server().schema;
         loop {
-            let message = reader.next().await.map_err(Parting::Fault)?.ok_or(Parting::Closed)?;
+            let message =
+                reader.next().await.map_err(Parting::Violation)?.ok_or(Parting::Closed)?;
             let ReceivedMessage::Request(ApplicationRequest { id, method, params }) = message
             else {
                 continue;
@@ -335,7 +336,7 @@ impl ApplicationConnection<'_> {
                     tokio::task::yield_now().await;
                     return Parting::EndOfInput;
                 }
-                Err(fault) => return Parting::Fault(fault),
+                Err(error) => return Parting::Violation(error),
             };
             let bytes = u32::try_from(request.params.len().max(share)).unwrap_or(u32::MAX);
             let Ok(permit) = Arc::clone(&unanswered).acquire_many_owned(bytes).await else {
@@ -410,7 +411,7 @@ impl AttachedApplication {
         listening
             .run(&self.user.session, &self.user.link)
             .await
-            .unwrap_or_else(|error| Parting::Fault(error.to_string().into()))
+            .unwrap_or_else(|error| Parting::Violation(error.to_string().into()))
     }
 }
 
@@ -451,7 +452,7 @@ async fn respond_to_push(
 impl Parting {
     /// Shows a fault as the last error of the application.
     fn noted(self, link: &ApplicationLink) -> Self {
-        if let Self::Fault(_) = self {
+        if let Self::Violation(_) = self {
             link.note_error(&format!("lost its connection: {self}"));
         }
         self

@@ -1,6 +1,6 @@
 //! Reads the messages of an application.
 
-use crate::application::message::{self, ConnectionFault, ReceivedMessage};
+use crate::application::message::{self, ConnectionError, ReceivedMessage};
 use crate::device::traces::Tap;
 use crate::limits::{APPLICATION_LINE_BYTES_MAX, APPLICATION_PART_BYTES};
 use crate::runtime::admission::MemoryAccount;
@@ -42,7 +42,7 @@ impl MessageReader {
     ///
     /// # Errors
     /// The line is too long or no message. The text says why the connection must be closed.
-    pub(super) async fn next(&mut self) -> Result<Option<ReceivedMessage>, ConnectionFault> {
+    pub(super) async fn next(&mut self) -> Result<Option<ReceivedMessage>, ConnectionError> {
         loop {
             let bytes = tokio::select! {
                 biased;
@@ -73,7 +73,7 @@ impl MessageReader {
     }
 
     /// Parses a line. A long one would delay the sessions on this thread.
-    async fn parse(&mut self, line: Vec<u8>) -> Result<ReceivedMessage, ConnectionFault> {
+    async fn parse(&mut self, line: Vec<u8>) -> Result<ReceivedMessage, ConnectionError> {
         if line.len() <= SHORT_LINE_BYTES {
             return message::parse(&line);
         }

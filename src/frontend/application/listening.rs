@@ -50,12 +50,12 @@ impl Listening {
                 let event = match notice {
                     Notice::Event(event) => event,
                     Notice::Missing(_) => {
-                        return Ok(Parting::Fault(
+                        return Ok(Parting::Violation(
                             "it would miss events that could not be stored".to_owned().into(),
                         ));
                     }
                     Notice::Complete(_) => {
-                        return Ok(Parting::Fault(
+                        return Ok(Parting::Violation(
                             "it may no longer subscribe to events".to_owned().into(),
                         ));
                     }

@@ -111,7 +111,7 @@ impl Service for ApplicationService {
             tokio::select! {
                 () = stopped_reading => Parting::Closed,
                 error = failure => match error {
-                    Ok(error) if error.raw_os_error().is_none() => Parting::Fault(error.to_string().into()),
+                    Ok(error) if error.raw_os_error().is_none() => Parting::Violation(error.to_string().into()),
                     Ok(_) | Err(_) => Parting::Closed,
                 },
             }
@@ -123,14 +123,14 @@ impl Service for ApplicationService {
                 MessageReader::new(reader, memory, threads, Arc::from(account), Arc::clone(&tap));
             let connection =
                 ApplicationConnection { service: self, client: &peer, process, outbox };
-            if let Parting::Fault(fault) = Box::pin(connection.serve(&mut reader, gone)).await {
+            if let Parting::Violation(error) = Box::pin(connection.serve(&mut reader, gone)).await {
                 tracing::warn!(
                     account,
                     process,
-                    reason = fault.reason,
+                    reason = error.reason,
                     "closing the connection of an application"
                 );
-                drop(connection.outbox.try_send(QueuedMessage::Line(message::farewell(&fault))));
+                drop(connection.outbox.try_send(QueuedMessage::Line(message::farewell(&error))));
             }
             // If the application does not read, the writer ends after its time limit.
             connection.outbox.send(QueuedMessage::End).await.unwrap_or_default();

@@ -14,7 +14,7 @@ use hyper::body::{Body, Frame, Incoming, SizeHint};
 use quorate_model::base::limits::RECEIVED_FREE_BYTES;
 use quorate_model::management::error::{ErrorTag, RequestError};
 use quorate_protocols::limits::MESSAGE_BYTES_MAX;
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::print::BodyPieces;
 use std::future::poll_fn;
 use std::io;
@@ -169,7 +169,7 @@ pub(super) async fn receive(
     body: &mut Incoming,
     memory: &mut MemoryAccount,
     bytes_max: usize,
-) -> Result<Vec<u8>, HttpFault> {
+) -> Result<Vec<u8>, HttpError> {
     receive_if(body, memory, bytes_max, async { Ok(()) }).await
 }
 
@@ -180,7 +180,7 @@ pub(super) async fn receive_if(
     memory: &mut MemoryAccount,
     bytes_max: usize,
     permission: impl Future<Output = Result<(), RequestError>>,
-) -> Result<Vec<u8>, HttpFault> {
+) -> Result<Vec<u8>, HttpError> {
     let mut permission = Some(permission);
     let mut bytes = Vec::new();
     let elapsed = clock::stopwatch();
@@ -197,9 +197,9 @@ pub(super) async fn receive_if(
             received = next => received,
         };
         let frame = match received {
-            Ok(Some(frame)) => frame.map_err(HttpFault::malformed)?,
+            Ok(Some(frame)) => frame.map_err(HttpError::malformed)?,
             Ok(None) => break,
-            Err(_) => return Err(HttpFault::malformed("it arrives too slowly").with_status(408)),
+            Err(_) => return Err(HttpError::malformed("it arrives too slowly").with_status(408)),
         };
         bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
 
@@ -236,19 +236,19 @@ fn frame_timeout(received_bytes: usize, elapsed: Duration) -> Duration {
     allowed.saturating_sub(elapsed).min(READ_TIMEOUT)
 }
 
-fn memory_refusal(memory: &MemoryAccount) -> HttpFault {
+fn memory_refusal(memory: &MemoryAccount) -> HttpError {
     match memory.exceeded_limit() {
         Some(limit) => too_big(limit / BODY_WEIGHT),
-        None => HttpFault::new(ErrorTag::ResourceDenied, SHORTAGE).with_status(503),
+        None => HttpError::new(ErrorTag::ResourceDenied, SHORTAGE).with_status(503),
     }
 }
 
-fn too_big(bytes_max: usize) -> HttpFault {
+fn too_big(bytes_max: usize) -> HttpError {
     let size = if bytes_max.is_multiple_of(1 << 20) {
         format!("{} MiB", bytes_max >> 20)
     } else {
         format!("{} KiB", bytes_max >> 10)
     };
     let remedy = if is_frugal() { ": divide the change, or raise memory-mib" } else { "" };
-    HttpFault::new(ErrorTag::TooBig, format!("a body can have {size}{remedy}"))
+    HttpError::new(ErrorTag::TooBig, format!("a body can have {size}{remedy}"))
 }

@@ -12,7 +12,7 @@ use crate::service::auth::tickets::LoginTicket;
 use hyper::http::request::Parts;
 use quorate_model::management::error::ErrorTag;
 use quorate_model::management::view::Transport;
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use ring::hmac;
 
 const COOKIE: &str = "__Host-quorate=";
@@ -20,7 +20,7 @@ const COOKIE_ATTRIBUTES: &str = "Path=/; Secure; HttpOnly; SameSite=Strict";
 
 impl WebClient {
     /// Gives the web page a new cookie.
-    pub(super) async fn log_in(&self, head: &Parts) -> Result<HttpReply, HttpFault> {
+    pub(super) async fn log_in(&self, head: &Parts) -> Result<HttpReply, HttpError> {
         self.service.renew_cookie_key().await;
         // A renewal must not carry a cookie over to a key that is set meanwhile.
         let key = self.service.cookie_key();
@@ -28,7 +28,7 @@ impl WebClient {
         let Authenticated { client, ticket } = self.authenticate(head).await?;
         if client.login.state(None).await != LoginState::Valid {
             // With the status 401, the page would drop its buttons for the pending commit.
-            return Err(HttpFault::new(ErrorTag::AccessDenied, "a commit has ended this login"));
+            return Err(HttpError::new(ErrorTag::AccessDenied, "a commit has ended this login"));
         }
 
         let cookie = match ticket {
@@ -81,17 +81,17 @@ impl WebClient {
 
     /// Ends the login of the cookie on all members. The browser loses the cookie even if that
     /// fails.
-    pub(super) async fn log_out(&self, head: &Parts) -> Result<HttpReply, HttpFault> {
+    pub(super) async fn log_out(&self, head: &Parts) -> Result<HttpReply, HttpError> {
         refuse_other_sites(head)?;
 
         let reply = match Box::pin(self.sign_out(head)).await {
             Ok(()) => HttpReply::empty(204),
-            Err(fault) => HttpReply::fault(&self.service.server().schema, head, &fault),
+            Err(error) => HttpReply::from_error(&self.service.server().schema, head, &error),
         };
         Ok(reply.with("set-cookie", format!("{COOKIE}; Max-Age=0; {COOKIE_ATTRIBUTES}")))
     }
 
-    async fn sign_out(&self, head: &Parts) -> Result<(), HttpFault> {
+    async fn sign_out(&self, head: &Parts) -> Result<(), HttpError> {
         let key = self.service.cookie_key().ok_or_else(no_key)?;
         let Some(ticket) = self.ticket_in(head, key).await else { return Ok(()) };
 
@@ -120,7 +120,7 @@ fn signing_key(key: [u8; 32]) -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, &key)
 }
 
-fn no_key() -> HttpFault {
+fn no_key() -> HttpError {
     let message = "this member cannot check cookies now: try again, or use another member";
-    HttpFault::new(ErrorTag::ResourceDenied, message).with_status(503)
+    HttpError::new(ErrorTag::ResourceDenied, message).with_status(503)
 }

@@ -7,7 +7,7 @@ use crate::service::write::requests::NotAccepted;
 use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::input::invalid_value;
 use quorate_model::management::request::{MayEnd, Transaction, TransactionKind};
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::query::Query;
 
 /// The beginning of the family of a persist-id that the page has chosen. The rest is random.
@@ -30,9 +30,9 @@ impl Exchange<'_> {
         &self,
         family: String,
         mut query: Query,
-    ) -> Result<HttpReply, HttpFault> {
+    ) -> Result<HttpReply, HttpError> {
         let kind = query.one_of("action", &ACTIONS)?.filter(|_| family.starts_with(FAMILY_PREFIX));
-        let kind = kind.ok_or_else(|| HttpFault::invalid("the action must be keep or undo"))?;
+        let kind = kind.ok_or_else(|| HttpError::invalid("the action must be keep or undo"))?;
         query.finish()?;
 
         let transaction =

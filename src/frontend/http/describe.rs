@@ -7,7 +7,7 @@ use crate::service::permissions::{permissions, unusable_operations};
 use quorate_model::yang::path::{InstancePath, Selector};
 use quorate_model::yang::schema::NodeId;
 use quorate_protocols::restconf::describe::{describe, operations, rpc_names, search};
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::query::Query;
 use quorate_protocols::restconf::uri::last_node;
 use serde_json::{Map, Value, json};
@@ -19,7 +19,7 @@ impl Exchange<'_> {
         &self,
         node: Option<NodeId>,
         mut query: Query,
-    ) -> Result<HttpReply, HttpFault> {
+    ) -> Result<HttpReply, HttpError> {
         let words = query.text("search");
         let wants_operations = query.flag("operations")?;
         let wants_session = query.flag("session")?;
@@ -64,7 +64,7 @@ impl Exchange<'_> {
         &self,
         path: InstancePath,
         query: Query,
-    ) -> Result<HttpReply, HttpFault> {
+    ) -> Result<HttpReply, HttpError> {
         query.finish()?;
 
         let schema = self.session.schema();

@@ -15,7 +15,7 @@ use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::tree::{KeyPath, Tree};
 use quorate_protocols::restconf::commit_options::CommitOptions;
 use quorate_protocols::restconf::draft::{Difference, ParsedDraft, PreviewedEdit, preview};
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::query::Query;
 use quorate_protocols::restconf::selection::DataSelection;
 use quorate_protocols::restconf::uri::{DataResource, ResourceStore};
@@ -28,7 +28,7 @@ impl Exchange<'_> {
         &self,
         path: InstancePath,
         mut query: Query,
-    ) -> Result<HttpReply, HttpFault> {
+    ) -> Result<HttpReply, HttpError> {
         let resource =
             DataResource { store: ResourceStore::Conventional(Datastore::Running), path };
         let selection = DataSelection::parse(self.session.schema(), resource, &mut query)?;
@@ -40,7 +40,7 @@ impl Exchange<'_> {
     }
 
     /// Returns running after the commit of the edits in the body, if it has any.
-    pub(super) async fn draft_content(&self, scope: &ViewScope) -> Result<Option<Tree>, HttpFault> {
+    pub(super) async fn draft_content(&self, scope: &ViewScope) -> Result<Option<Tree>, HttpError> {
         let ParsedDraft { edits, .. } = self.parse(ParsedDraft::parse).await?;
         if edits.is_empty() {
             return Ok(None);
@@ -50,7 +50,7 @@ impl Exchange<'_> {
 
     /// Answers a POST to `/changes`: with the preview, or with a commit if the request has the digest
     /// of a preview.
-    pub(super) async fn changes(&self, mut query: Query) -> Result<HttpReply, HttpFault> {
+    pub(super) async fn changes(&self, mut query: Query) -> Result<HttpReply, HttpError> {
         let scope = member_scope(&mut query);
         let draft = self.parse(ParsedDraft::parse).await?;
         if let Some(digest) = query.text("digest") {
@@ -78,7 +78,7 @@ impl Exchange<'_> {
         digest: String,
         scope: ViewScope,
         mut query: Query,
-    ) -> Result<HttpReply, HttpFault> {
+    ) -> Result<HttpReply, HttpError> {
         let options = RequestOptions { scope, ..self.options().await? };
         let commit = CommitOptions::parse(&mut query, || self.persist_id(&options))?;
         query.finish()?;

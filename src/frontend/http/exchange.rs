@@ -16,7 +16,7 @@ use quorate_model::base::text::decode_request;
 use quorate_model::management::passwords::{CLEAR, with_prefixes};
 use quorate_model::management::request::ClientName;
 use quorate_protocols::restconf::body::{DataBody, with_advice};
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::media::{BodyType, Encoding};
 use quorate_protocols::restconf::query::Query;
 use sha2::{Digest, Sha256};
@@ -45,12 +45,12 @@ impl Exchange<'_> {
     }
 
     /// Parses the query parameters.
-    pub(super) fn query(&self) -> Result<Query, HttpFault> {
+    pub(super) fn query(&self) -> Result<Query, HttpError> {
         Query::parse(self.head.uri.query().unwrap_or_default())
     }
 
     /// Returns the type of the body. An empty body needs no valid type.
-    pub(super) fn body_type(&self) -> Result<BodyType, HttpFault> {
+    pub(super) fn body_type(&self) -> Result<BodyType, HttpError> {
         let is_compressed =
             header(self.head, "content-encoding").is_some_and(|coding| coding != "identity");
         if let Some(stated) = content_type(self.head)
@@ -65,21 +65,21 @@ impl Exchange<'_> {
 
         let message = "the Content-Type must be application/yang-data+json or \
                        application/yang-data+xml, without compression";
-        Err(HttpFault::invalid(message).with_status(415))
+        Err(HttpError::invalid(message).with_status(415))
     }
 
     /// Parses the body, on another thread if it is long.
     pub(super) async fn parse<T: Send + 'static>(
         &self,
-        parse: impl FnOnce(DataBody<'_>) -> Result<T, HttpFault> + Send + 'static,
-    ) -> Result<T, HttpFault> {
+        parse: impl FnOnce(DataBody<'_>) -> Result<T, HttpError> + Send + 'static,
+    ) -> Result<T, HttpError> {
         let encoding = self.body_type()?.encoding;
         let bytes = self.body.clone();
         let schema = Arc::clone(self.session.schema());
         let task = move || {
-            let text = decode_request(&bytes).map_err(HttpFault::malformed)?;
+            let text = decode_request(&bytes).map_err(HttpError::malformed)?;
             let body = DataBody { schema: &schema, encoding, text: &text };
-            parse(body).map_err(|fault| with_advice(fault, encoding))
+            parse(body).map_err(|error| with_advice(error, encoding))
         };
 
         if self.body.len() <= SHORT_MESSAGE_BYTES {
@@ -90,7 +90,7 @@ impl Exchange<'_> {
     }
 
     /// Returns the options for a change, with its idempotency key.
-    pub(super) async fn options(&self) -> Result<RequestOptions, HttpFault> {
+    pub(super) async fn options(&self) -> Result<RequestOptions, HttpError> {
         let transaction = self.idempotency_key().await?;
         Ok(RequestOptions {
             transaction,
@@ -99,7 +99,7 @@ impl Exchange<'_> {
         })
     }
 
-    async fn idempotency_key(&self) -> Result<Option<ClientName>, HttpFault> {
+    async fn idempotency_key(&self) -> Result<Option<ClientName>, HttpError> {
         let Some(name) = header(self.head, "quorate-transaction") else { return Ok(None) };
         if !(1..=TRANSACTION_ID_CHARS_MAX).contains(&name.chars().count()) {
             return Err(invalid_idempotency_key());
@@ -145,7 +145,7 @@ pub(super) fn request_target(head: &Parts) -> &str {
 }
 
 /// Returns the encoding for the reply: the one that the client accepts, or else that of its body.
-pub(super) fn reply_encoding(head: &Parts) -> Result<Encoding, HttpFault> {
+pub(super) fn reply_encoding(head: &Parts) -> Result<Encoding, HttpError> {
     let body_encoding = content_type(head).unwrap_or_default().encoding;
     match header(head, "accept") {
         Some(accept) => body_encoding.or_accepted(&accept),
@@ -157,8 +157,8 @@ fn content_type(head: &Parts) -> Option<BodyType> {
     BodyType::parse(&header(head, "content-type")?)
 }
 
-fn invalid_idempotency_key() -> HttpFault {
-    HttpFault::invalid(format!(
+fn invalid_idempotency_key() -> HttpError {
+    HttpError::invalid(format!(
         "Quorate-Transaction must have 1 to {TRANSACTION_ID_CHARS_MAX} characters, \
          and its age be seconds"
     ))

@@ -9,7 +9,7 @@ use quorate_model::management::read::{Read, ReadOutput};
 use quorate_model::management::request::Datastore;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::xpath::RetrievalMode;
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::query::Query;
 use serde_json::Value;
 
@@ -19,7 +19,7 @@ impl Exchange<'_> {
         &self,
         parent: InstancePath,
         mut query: Query,
-    ) -> Result<HttpReply, HttpFault> {
+    ) -> Result<HttpReply, HttpError> {
         let scope = member_scope(&mut query);
         query.finish()?;
 

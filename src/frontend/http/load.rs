@@ -14,7 +14,7 @@ use quorate_model::base::encoding::decode_file;
 use quorate_model::management::request::{RevisionName, ViewScope};
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::restconf::commit_options::CommitOptions;
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::print::{BodyPieces, ShownData};
 use quorate_protocols::restconf::query::Query;
 
@@ -22,7 +22,7 @@ const MODES: [(&str, LoadMode); 2] = [("merge", LoadMode::Merge), ("override", L
 
 impl Exchange<'_> {
     /// Answers the request.
-    pub(super) async fn load(&self, mut query: Query) -> Result<HttpReply, HttpFault> {
+    pub(super) async fn load(&self, mut query: Query) -> Result<HttpReply, HttpError> {
         let member = query.text("member").filter(|name| !self.session.is_on_member(name));
         let scope = ViewScope { member: member.map(Into::into), is_local: false };
         let options = RequestOptions { scope, ..self.options().await? };
@@ -65,7 +65,7 @@ impl Exchange<'_> {
         &self,
         candidate: &mut PrivateCandidate<'_>,
         mut query: Query,
-    ) -> Result<(), HttpFault> {
+    ) -> Result<(), HttpError> {
         let revision = query.number("revision")?;
         let mode = query.one_of("mode", &MODES)?;
         let part = if query.flag("shared")? { LoadedPart::Shared } else { LoadedPart::All };
@@ -86,7 +86,7 @@ impl Exchange<'_> {
                     part,
                 };
                 let warnings = candidate.load(text).await.map_err(|error| match error {
-                    LoadError::Text(fault) => HttpFault::invalid(fault.messages.join("\n")),
+                    LoadError::Text(failure) => HttpError::invalid(failure.messages.join("\n")),
                     LoadError::Refused(error) => error.into(),
                 })?;
                 if warnings.is_empty() {
@@ -95,11 +95,11 @@ impl Exchange<'_> {
 
                 // A reply without a body has no place for them, and they concern access rules.
                 let warnings = warnings.join("\n");
-                Err(HttpFault::invalid(format!(
+                Err(HttpError::invalid(format!(
                     "use quorate import for this file of ConfD:\n{warnings}"
                 )))
             }
-            _ => Err(HttpFault::invalid("give either mode with a file, or only revision")),
+            _ => Err(HttpError::invalid("give either mode with a file, or only revision")),
         }
     }
 }

@@ -18,7 +18,7 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::http::request::Parts;
 use quorate_model::management::error::{ErrorTag, RequestError};
 use quorate_model::management::view::Transport;
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use tokio::time::timeout;
@@ -51,7 +51,7 @@ impl Logins {
 impl WebClient {
     /// Returns the user of a request. A password comes before a cookie, and both before a
     /// certificate.
-    pub(super) async fn authenticate(&self, head: &Parts) -> Result<Authenticated, HttpFault> {
+    pub(super) async fn authenticate(&self, head: &Parts) -> Result<Authenticated, HttpError> {
         refuse_other_sites(head)?;
         self.catch_up().await?;
 
@@ -72,7 +72,7 @@ impl WebClient {
     pub(super) async fn authenticate_call(
         &self,
         head: &Parts,
-    ) -> Result<AuthenticatedClient, HttpFault> {
+    ) -> Result<AuthenticatedClient, HttpError> {
         self.catch_up().await?;
 
         let proven = if let Some(user) = header(head, "username")
@@ -113,7 +113,7 @@ impl WebClient {
         head: &Parts,
         transport: Transport,
         proven: Option<ProvenUser>,
-    ) -> Result<AuthenticatedClient, HttpFault> {
+    ) -> Result<AuthenticatedClient, HttpError> {
         let accounts = &self.logins.accounts;
         let no_login = || unauthorized("log in with a password or a certificate");
         let client = match (proven, &self.certified) {
@@ -141,7 +141,7 @@ impl WebClient {
         head: &Parts,
         transport: Transport,
         credentials: &str,
-    ) -> Result<ProvenUser, HttpFault> {
+    ) -> Result<ProvenUser, HttpError> {
         let text = decode_basic(credentials).unwrap_or_default();
         let Some((user, password)) = text.split_once(':') else {
             let reason = "the scheme of Authorization must be Basic";
@@ -159,7 +159,7 @@ impl WebClient {
         transport: Transport,
         user: &str,
         password: &str,
-    ) -> Result<ProvenUser, HttpFault> {
+    ) -> Result<ProvenUser, HttpError> {
         let Logins { accounts, remembered } = &*self.logins;
         let line = LoginLine { user, source: self.source_of(head), transport, method: "password" };
         let attempt = PasswordAttempt::new(accounts, user, password, line.source.ip());
@@ -187,7 +187,7 @@ impl WebClient {
 
         let id = random::bytes()
             .map(u128::from_le_bytes)
-            .map_err(|error| HttpFault::new(ErrorTag::OperationFailed, error.to_string()))?;
+            .map_err(|error| HttpError::new(ErrorTag::OperationFailed, error.to_string()))?;
         let ticket = LoginTicket {
             user: user.to_owned(),
             defined_in,
@@ -223,11 +223,11 @@ fn decode_basic(credentials: &str) -> Option<String> {
 
 /// Refuses changes from pages of other sites, because browsers add passwords and certificates to
 /// their requests too.
-pub(super) fn refuse_other_sites(head: &Parts) -> Result<(), HttpFault> {
+pub(super) fn refuse_other_sites(head: &Parts) -> Result<(), HttpError> {
     let site = header(head, "sec-fetch-site");
     if !head.method.is_safe() && matches!(site.as_deref(), Some("cross-site" | "same-site")) {
         let message = "pages of other sites cannot change anything";
-        return Err(HttpFault::new(ErrorTag::AccessDenied, message));
+        return Err(HttpError::new(ErrorTag::AccessDenied, message));
     }
     Ok(())
 }
@@ -247,6 +247,6 @@ pub(super) fn is_from_page(head: &Parts) -> bool {
     header(head, "sec-fetch-site").as_deref() == Some("same-origin")
 }
 
-fn unauthorized(message: &str) -> HttpFault {
-    HttpFault::new(ErrorTag::AccessDenied, message).with_status(401)
+fn unauthorized(message: &str) -> HttpError {
+    HttpError::new(ErrorTag::AccessDenied, message).with_status(401)
 }

@@ -15,7 +15,7 @@ use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::Container;
 use quorate_protocols::restconf::compare::{comparison, json_output, xml_output};
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::media::Encoding;
 use quorate_protocols::restconf::operation::{invocation, own_output, status_without_output};
 use quorate_protocols::restconf::print::{BodyPieces, ShownData};
@@ -35,7 +35,7 @@ impl Exchange<'_> {
         instance: InstancePath,
         operation: NodeId,
         mut query: Query,
-    ) -> Result<HttpReply, HttpFault> {
+    ) -> Result<HttpReply, HttpError> {
         let schema = self.session.schema();
         let encoding = reply_encoding(self.head)?;
         let other_member = query.text("member").filter(|name| !self.session.is_on_member(name));
@@ -56,7 +56,7 @@ impl Exchange<'_> {
             }
             (_, Some(_)) => {
                 let message = "members pass on only the operations of the device";
-                return Err(HttpFault::invalid(message));
+                return Err(HttpError::invalid(message));
             }
             (Invocation::Call(call), None) => {
                 let output = self.call(call).await?;
@@ -80,7 +80,7 @@ impl Exchange<'_> {
     }
 
     /// Compares two datastores (RFC 9144).
-    pub(super) async fn compare(&self, rpc: NodeId, query: Query) -> Result<HttpReply, HttpFault> {
+    pub(super) async fn compare(&self, rpc: NodeId, query: Query) -> Result<HttpReply, HttpError> {
         query.finish()?;
         let encoding = reply_encoding(self.head)?;
 
@@ -107,7 +107,7 @@ impl Exchange<'_> {
         operation: NodeId,
         request: ClusterRequest,
         member: Option<String>,
-    ) -> Result<Invoked, HttpFault> {
+    ) -> Result<Invoked, HttpError> {
         let mut options = self.options().await?;
         options.scope.member = member.map(Into::into);
         let accepted =
@@ -119,29 +119,29 @@ impl Exchange<'_> {
     }
 
     /// Carries out an operation of the device, or one on a subscription.
-    async fn call(&self, call: Call) -> Result<Container, HttpFault> {
+    async fn call(&self, call: Call) -> Result<Container, HttpError> {
         if let Some(operation) = own_operation(self.session.service().server(), &call) {
             return self.operate(operation, call).await;
         }
 
         let instance = call.instance.clone();
-        let fault = match self.session.call(call).await {
+        let error = match self.session.call(call).await {
             Ok(output) => return Ok(output),
-            Err(errors) => HttpFault::from(errors),
+            Err(errors) => HttpError::from(errors),
         };
 
         // The action of a missing node is a missing resource.
-        if let [only] = fault.errors.as_slice()
+        if let [only] = error.errors.as_slice()
             && only.tag == ErrorTag::DataMissing
             && only.path == Some(instance)
         {
-            return Err(HttpFault::not_found(&only.message));
+            return Err(HttpError::not_found(&only.message));
         }
-        Err(fault)
+        Err(error)
     }
 
     /// Carries out an operation of the module `ietf-netconf`.
-    pub(super) async fn control(&self, mut request: Request) -> Result<Accepted, HttpFault> {
+    pub(super) async fn control(&self, mut request: Request) -> Result<Accepted, HttpError> {
         // A confirmation commits an empty private candidate, which needs no room for edits.
         if let Request::Transact(transaction) = request {
             request = self.session.candidate(0).request_for(*transaction).await?;

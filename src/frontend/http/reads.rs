@@ -21,7 +21,7 @@ use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
 use quorate_model::yang::tree::{Child, Container, ContainerRef, Entries, Seed, Tree};
 use quorate_model::yang::xpath::Origins;
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::page::{
     CutPage, ListPage, count_with_short_sublists, shortened_content, with_short_sublists,
 };
@@ -82,7 +82,7 @@ impl Exchange<'_> {
         &self,
         resource: DataResource,
         mut query: Query,
-    ) -> Result<HttpReply, HttpFault> {
+    ) -> Result<HttpReply, HttpError> {
         let schema = self.session.schema();
         let selection = DataSelection::parse(schema, resource, &mut query)?;
         let scope = query.scope()?;
@@ -96,7 +96,7 @@ impl Exchange<'_> {
         &self,
         selection: DataSelection,
         source: ReadSource,
-    ) -> Result<HttpReply, HttpFault> {
+    ) -> Result<HttpReply, HttpError> {
         let schema = self.session.schema();
         let encoding = reply_encoding(self.head)?;
 
@@ -131,7 +131,7 @@ impl Exchange<'_> {
                 Some(target) => target,
                 None => Box::pin(self.empty_target(&selection, &source, node))
                     .await
-                    .map_err(|fault| unless_incomplete(fault, &found.incomplete))?,
+                    .map_err(|error| unless_incomplete(error, &found.incomplete))?,
             };
             BodyPieces::of_node(schema, encoding, node, target, found.shown)?
         } else if is_partial {
@@ -165,7 +165,7 @@ impl Exchange<'_> {
         &self,
         found: FoundData,
         limit: usize,
-    ) -> Result<FoundData, HttpFault> {
+    ) -> Result<FoundData, HttpError> {
         let whole =
             found.target.clone().unwrap_or_else(|| Child::Container(found.shown.content.clone()));
         let count =
@@ -181,7 +181,7 @@ impl Exchange<'_> {
         selection: &DataSelection,
         source: &ReadSource,
         text: String,
-    ) -> Result<HttpReply, HttpFault> {
+    ) -> Result<HttpReply, HttpError> {
         let FoundData { shown, revision, incomplete, is_stale, .. } =
             self.find(selection, source, None).await?;
 
@@ -199,7 +199,7 @@ impl Exchange<'_> {
         selection: &DataSelection,
         source: &ReadSource,
         entries: Option<Vec<InstanceStep>>,
-    ) -> Result<FoundData, HttpFault> {
+    ) -> Result<FoundData, HttpError> {
         let schema = self.session.schema();
         let options = self.read_options(selection, source)?;
         let read = match entries {
@@ -243,7 +243,7 @@ impl Exchange<'_> {
         &self,
         selection: &DataSelection,
         source: &ReadSource,
-    ) -> Result<ReadOptions, HttpFault> {
+    ) -> Result<ReadOptions, HttpError> {
         let schema = self.session.schema();
         let path = &selection.path;
 
@@ -278,9 +278,9 @@ impl Exchange<'_> {
         selection: &DataSelection,
         source: &ReadSource,
         node: NodeId,
-    ) -> Result<Child, HttpFault> {
+    ) -> Result<Child, HttpError> {
         let schema = self.session.schema();
-        let missing = || HttpFault::not_found("the resource does not exist");
+        let missing = || HttpError::not_found("the resource does not exist");
 
         let definition = schema.node(node);
         let can_exist = matches!(definition.kind, NodeKind::Container { .. })
@@ -304,7 +304,7 @@ impl Exchange<'_> {
         source: &ReadSource,
         page: ListPage,
         node: NodeId,
-    ) -> Result<FoundData, HttpFault> {
+    ) -> Result<FoundData, HttpError> {
         let schema = Arc::clone(self.session.schema());
         let whole_entries = selection.with_whole_entries(&schema);
         let has_pages = self.session.has_pages(node);
@@ -314,7 +314,7 @@ impl Exchange<'_> {
             return Ok(self.provided_page(found, (&selection.path, &page), end));
         }
         if page.cursor.is_some() {
-            return Err(HttpFault::invalid(WRONG_CURSOR));
+            return Err(HttpError::invalid(WRONG_CURSOR));
         }
 
         // The list has other sources beside its ordered provider, so the page is cut here.
@@ -333,7 +333,7 @@ impl Exchange<'_> {
         let end = page.end();
         let is_natural = page.is_natural;
         let is_short = end <= SHORT_FILTER_ELEMENTS && !is_natural;
-        let task = move || -> Result<_, HttpFault> {
+        let task = move || -> Result<_, HttpError> {
             let cut = page.cut(&schema, node, &list)?;
             let all = instance_steps(&schema, node, Some(cut.entries.clone()));
             let steps: Vec<_> =
@@ -419,7 +419,7 @@ impl Exchange<'_> {
 fn wanted_pages(
     session: &ClientSession,
     selection: &DataSelection,
-) -> Result<WantedPages, HttpFault> {
+) -> Result<WantedPages, HttpError> {
     if selection.search.is_some() {
         return Ok(WantedPages::default());
     }
@@ -429,7 +429,7 @@ fn wanted_pages(
         let mut after = page.after_keys.clone().map(PageStart::Keys);
         if let Some(text) = &page.cursor {
             let json = CursorSeal::of(session, &selection.path).and_then(|seal| seal.opened(text));
-            after = Some(PageStart::Cursor(json.ok_or_else(|| HttpFault::invalid(WRONG_CURSOR))?));
+            after = Some(PageStart::Cursor(json.ok_or_else(|| HttpError::invalid(WRONG_CURSOR))?));
         }
         request = Some(PageRequest { after, offset: page.offset, limit: page.limit });
     }
@@ -439,9 +439,9 @@ fn wanted_pages(
 }
 
 /// Replaces the error for a missing resource, if that may be among the state that is missing.
-fn unless_incomplete(fault: HttpFault, incomplete: &[String]) -> HttpFault {
-    if fault.status != 404 || incomplete.is_empty() {
-        return fault;
+fn unless_incomplete(error: HttpError, incomplete: &[String]) -> HttpError {
+    if error.status != 404 || incomplete.is_empty() {
+        return error;
     }
 
     let message = format!(

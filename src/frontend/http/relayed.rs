@@ -9,7 +9,7 @@ use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, Request};
 use quorate_model::management::error::ErrorTag;
 use quorate_protocols::limits::{RELAYED_REPLY_BYTES_MAX, RELAYED_REQUEST_BYTES_MAX};
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use serde::{Deserialize, Serialize};
 
 /// The beginning of our messages. No message of NETCONF has it.
@@ -63,10 +63,10 @@ impl<Line: Serialize + for<'de> Deserialize<'de>> RelayedHttp<Line> {
 
 impl Exchange<'_> {
     /// Lets another member answer.
-    pub(super) async fn relay(&self, member: &str) -> Result<HttpReply, HttpFault> {
+    pub(super) async fn relay(&self, member: &str) -> Result<HttpReply, HttpError> {
         if self.body.len() > RELAYED_REQUEST_BYTES_MAX {
             let message = format!("members pass on {} MiB", RELAYED_REQUEST_BYTES_MAX >> 20);
-            return Err(HttpFault::new(ErrorTag::TooBig, message));
+            return Err(HttpError::new(ErrorTag::TooBig, message));
         }
 
         let mut headers = Vec::new();
@@ -85,7 +85,7 @@ impl Exchange<'_> {
         // A program without RESTCONF takes the request for one of NETCONF.
         let Some(reply) = RelayedReply::decode(&answer.bytes) else {
             let message = format!("the program of {member} has no RESTCONF");
-            return Err(HttpFault::new(ErrorTag::OperationNotSupported, message));
+            return Err(HttpError::new(ErrorTag::OperationNotSupported, message));
         };
         let headers = reply.header_map();
         Ok(HttpReply { headers, content: reply.body.into(), ..HttpReply::empty(reply.line) })
@@ -113,12 +113,14 @@ pub(in crate::frontend) async fn reply_to(
     };
     let reply = match Box::pin(exchange.answer()).await {
         Ok(reply) => reply,
-        Err(fault) => HttpReply::fault(session.schema(), &head, &fault),
+        Err(error) => HttpReply::from_error(session.schema(), &head, &error),
     };
 
     match session.work(move || encode_reply(reply)).await {
         Some(message) => Some(message),
-        None => encode_reply(HttpReply::fault(session.schema(), &head, &too_long(&head.method))),
+        None => {
+            encode_reply(HttpReply::from_error(session.schema(), &head, &too_long(&head.method)))
+        }
     }
 }
 
@@ -140,15 +142,15 @@ fn encode_reply(reply: HttpReply) -> Option<RelayedMessage> {
     Some(RelayedMessage { bytes, is_error: !reply.status.is_success() })
 }
 
-fn too_long(method: &Method) -> HttpFault {
+fn too_long(method: &Method) -> HttpError {
     let mib = RELAYED_REPLY_BYTES_MAX >> 20;
     let reason = format!("the reply has more than the {mib} MiB that members pass on");
 
     if method.is_safe() {
         let message = format!("{reason}: read a part, or connect to that member");
-        HttpFault::new(ErrorTag::TooBig, message).with_status(400)
+        HttpError::new(ErrorTag::TooBig, message).with_status(400)
     } else {
         let message = format!("{reason}: the operation was executed");
-        HttpFault::new(ErrorTag::OperationFailed, message).with_status(500)
+        HttpError::new(ErrorTag::OperationFailed, message).with_status(500)
     }
 }

@@ -9,7 +9,7 @@ use hyper::header::{HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
 use quorate_model::management::notification::Subscribe;
 use quorate_model::yang::schema::Schema;
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::media::{Encoding, PATCH_TYPES};
 use quorate_protocols::restconf::print::BodyPieces;
 
@@ -70,11 +70,11 @@ impl HttpReply {
     }
 
     /// Returns the reply to a request that has failed.
-    pub(super) fn fault(schema: &Schema, head: &Parts, fault: &HttpFault) -> Self {
+    pub(super) fn from_error(schema: &Schema, head: &Parts, error: &HttpError) -> Self {
         // A client that accepts neither encoding still gets the reason.
         let encoding = reply_encoding(head).unwrap_or_default();
-        Self::data(fault.status, encoding, fault.print(schema, encoding))
-            .with_staleness(fault.is_stale)
+        Self::data(error.status, encoding, error.print(schema, encoding))
+            .with_staleness(error.is_stale)
     }
 
     /// Marks a reply that rests on data that may be old.

@@ -9,7 +9,7 @@ use quorate_model::management::error::ErrorTag;
 use quorate_model::management::read::{Read, ReadOutput, SchemaFormat};
 use quorate_protocols::restconf::ROOT;
 use quorate_protocols::restconf::api::api_body;
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::media::{Encoding, PATCH_TYPES};
 use quorate_protocols::restconf::query::Query;
 use quorate_protocols::restconf::uri::Resource;
@@ -19,15 +19,15 @@ const EVENT_STREAM_RANGES: [&str; 3] = ["text/event-stream", "text/*", "*/*"];
 
 impl Exchange<'_> {
     /// Answers a request for the API resource, or for one below it.
-    pub(super) async fn answer(&self) -> Result<HttpReply, HttpFault> {
+    pub(super) async fn answer(&self) -> Result<HttpReply, HttpError> {
         let (result, is_stale) = self.session.watch_staleness(Box::pin(self.dispatch())).await;
         match result {
             Ok(reply) => Ok(reply.with_staleness(is_stale)),
-            Err(fault) => Err(HttpFault { is_stale, ..fault }),
+            Err(error) => Err(HttpError { is_stale, ..error }),
         }
     }
 
-    async fn dispatch(&self) -> Result<HttpReply, HttpFault> {
+    async fn dispatch(&self) -> Result<HttpReply, HttpError> {
         let server = self.session.service().server();
         let method = &self.head.method;
         let path = self.head.uri.path().strip_prefix(ROOT).unwrap_or_default();
@@ -43,8 +43,10 @@ impl Exchange<'_> {
         let methods = resource.methods(&server.schema);
         if !methods.split(", ").any(|allowed| allowed == method.as_str()) {
             let message = format!("the methods of this resource are {methods}");
-            let fault = HttpFault::new(ErrorTag::OperationNotSupported, message).with_status(405);
-            return Ok(HttpReply::fault(&server.schema, self.head, &fault).with("allow", methods));
+            let error = HttpError::new(ErrorTag::OperationNotSupported, message).with_status(405);
+            return Ok(
+                HttpReply::from_error(&server.schema, self.head, &error).with("allow", methods)
+            );
         }
         if method == Method::OPTIONS {
             query.finish()?;
@@ -90,16 +92,16 @@ impl Exchange<'_> {
         name: String,
         encoding: Encoding,
         query: Query,
-    ) -> Result<HttpReply, HttpFault> {
+    ) -> Result<HttpReply, HttpError> {
         let server = self.session.service().server();
         if let Err(unknown) = server.streams().events(&server.schema, &name) {
-            return Err(HttpFault::not_found(unknown.message));
+            return Err(HttpError::not_found(unknown.message));
         }
 
         if let Some(accept) = header(self.head, "accept")
             && !EVENT_STREAM_RANGES.iter().any(|range| accept.contains(range))
         {
-            return Err(HttpFault::invalid("accept text/event-stream").with_status(406));
+            return Err(HttpError::invalid("accept text/event-stream").with_status(406));
         }
 
         let request = Box::new(query.subscription(&server.schema, name)?);
@@ -107,7 +109,7 @@ impl Exchange<'_> {
     }
 
     /// Returns the text of a YANG module (RFC 8040, 3.7).
-    async fn module(&self, name: &str, query: Query) -> Result<HttpReply, HttpFault> {
+    async fn module(&self, name: &str, query: Query) -> Result<HttpReply, HttpError> {
         query.finish()?;
 
         let (identifier, version) = match name.split_once('@') {
@@ -120,7 +122,7 @@ impl Exchange<'_> {
             Ok(ReadOutput::Schema(text)) => Ok(HttpReply::text("application/yang", &*text)),
             Ok(_) => unreachable!("this read returns a text"),
             Err(error) if error.tag == ErrorTag::InvalidValue => {
-                Err(HttpFault::not_found(error.message))
+                Err(HttpError::not_found(error.message))
             }
             Err(error) => Err(error.into()),
         }

@@ -21,7 +21,7 @@ use quorate_model::management::error::{ErrorTag, RequestError};
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::limits::MESSAGE_BYTES_MAX;
 use quorate_protocols::restconf::ROOT;
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::uri::Resource;
 use serde_json::json;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
     let mut session = None;
     let mut reply = match route(client, &head, &mut request_body, &mut session).await {
         Ok(reply) => reply,
-        Err(fault) => refusal(client, &head, &fault),
+        Err(error) => refusal(client, &head, &error),
     };
 
     // A read would send `100 Continue`, and so ask for a body that is not needed.
@@ -61,7 +61,7 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
     {
         match open_events(source, session).await {
             Ok(body) => events = Some(body),
-            Err(fault) => reply = refusal(client, &head, &fault),
+            Err(error) => reply = refusal(client, &head, &error),
         }
     }
 
@@ -71,15 +71,15 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
     response(&head.method, status, headers, body)
 }
 
-fn refusal(client: &WebClient, head: &Parts, fault: &HttpFault) -> HttpReply {
-    let reply = HttpReply::fault(&client.service.server().schema, head, fault);
+fn refusal(client: &WebClient, head: &Parts, error: &HttpError) -> HttpReply {
+    let reply = HttpReply::from_error(&client.service.server().schema, head, error);
     if reply.status == StatusCode::UNAUTHORIZED {
         return reply.with("www-authenticate", login::challenge(head));
     }
     reply
 }
 
-async fn open_events(source: ReplyEvents, session: SessionLease) -> Result<ReplyBody, HttpFault> {
+async fn open_events(source: ReplyEvents, session: SessionLease) -> Result<ReplyBody, HttpError> {
     match source {
         ReplyEvents::Stream { request, encoding } => {
             Ok(streams::open(session, *request, encoding).await?)
@@ -132,7 +132,7 @@ async fn route(
     head: &Parts,
     body: &mut Incoming,
     session: &mut Option<SessionLease>,
-) -> Result<HttpReply, HttpFault> {
+) -> Result<HttpReply, HttpError> {
     check_length(head)?;
 
     let path = head.uri.path();
@@ -149,7 +149,7 @@ async fn route(
             reply = Box::pin(answer) => reply,
             () = session.closed() => {
                 let message = "the login has ended: the operation may have taken effect";
-                Err(HttpFault::new(ErrorTag::AccessDenied, message))
+                Err(HttpError::new(ErrorTag::AccessDenied, message))
             }
         };
     }
@@ -176,7 +176,7 @@ async fn answer_restconf(
     head: &Parts,
     path: &str,
     body: &mut Incoming,
-) -> Result<HttpReply, HttpFault> {
+) -> Result<HttpReply, HttpError> {
     let is_operation = path.starts_with("/operations/");
     let bytes_max = if is_operation { OPERATION_INPUT_BYTES_MAX } else { MESSAGE_BYTES_MAX };
     let mut memory = session.memory();
@@ -197,7 +197,7 @@ async fn answer_restconf(
 
     let method = head.method.as_str();
     match &result {
-        Err(fault) => session.note_failure(mark, method, &fault.errors),
+        Err(error) => session.note_failure(mark, method, &error.errors),
         // Some errors have a reply of their own, such as the status of a YANG Patch.
         Ok(reply) if reply.status.as_u16() >= 400 => session.note_failure(mark, method, &[]),
         Ok(_) => {}
@@ -217,18 +217,18 @@ async fn may_send(session: &ClientSession, path: &str) -> Result<(), RequestErro
 }
 
 /// Checks the length of a head. For HTTP/1.1, the limit of hyper depends on how the bytes arrive.
-fn check_length(head: &Parts) -> Result<(), HttpFault> {
+fn check_length(head: &Parts) -> Result<(), HttpError> {
     let field_bytes: usize =
         head.headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
     if field_bytes + request_target(head).len() > HTTP_HEAD_BYTES_MAX.into() {
         let message = format!("the URI and the headers can have {HTTP_HEAD_BYTES_MAX} bytes");
-        return Err(HttpFault::new(ErrorTag::TooBig, message).with_status(431));
+        return Err(HttpError::new(ErrorTag::TooBig, message).with_status(431));
     }
     Ok(())
 }
 
 /// Returns a file of the page, or the link to the API resource (RFC 8040, 3.1).
-fn public_file(product: &Product, head: &Parts) -> Result<HttpReply, HttpFault> {
+fn public_file(product: &Product, head: &Parts) -> Result<HttpReply, HttpError> {
     let path = head.uri.path();
     if path == "/.well-known/host-meta" {
         let links = format!(
@@ -249,7 +249,7 @@ fn public_file(product: &Product, head: &Parts) -> Result<HttpReply, HttpFault> 
         (_, _, Some(file)) => (file.media_type, file.content.as_bytes(), PAGE_POLICY),
         (_, _, None) => {
             let message = format!("there is no such resource: RESTCONF is at {ROOT}");
-            return Err(HttpFault::not_found(message));
+            return Err(HttpError::not_found(message));
         }
     };
 

@@ -8,7 +8,7 @@ use crate::runtime::lock;
 use crate::runtime::tasks::boxed;
 use crate::service::{ClientSession, SessionService};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -64,7 +64,7 @@ impl SessionPool {
     pub(super) fn lease(
         self: &Arc<Self>,
         client: AuthenticatedClient,
-    ) -> Result<SessionLease, HttpFault> {
+    ) -> Result<SessionLease, HttpError> {
         let mut idle = lock(&self.idle);
         idle.retain(|pooled| pooled.can_serve(&client));
 
@@ -75,9 +75,9 @@ impl SessionPool {
         Ok(SessionLease { pooled, pool: Arc::clone(self), stream: OnceLock::new() })
     }
 
-    fn begin_session(&self, client: AuthenticatedClient) -> Result<PooledSession, HttpFault> {
+    fn begin_session(&self, client: AuthenticatedClient) -> Result<PooledSession, HttpError> {
         let place = self.admission.begin_session(&client).map_err(|SessionRefusal(reason)| {
-            HttpFault::new(ErrorTag::ResourceDenied, reason).with_status(503)
+            HttpError::new(ErrorTag::ResourceDenied, reason).with_status(503)
         })?;
         let session = Arc::new(ClientSession::new(&self.service, client));
         let (alive, mut dropped) = mpsc::channel(1);

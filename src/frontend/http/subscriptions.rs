@@ -22,7 +22,7 @@ use quorate_protocols::push::operation::SubscriptionOperation;
 use quorate_protocols::push::parameters::Parameters;
 use quorate_protocols::push::refusal::no_such_subscription;
 use quorate_protocols::restconf::event::escape_line_breaks;
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::media::Encoding;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -57,7 +57,7 @@ enum Command {
 }
 
 /// Takes the output of a command, or its error.
-type OutcomeSender = oneshot::Sender<Result<Container, HttpFault>>;
+type OutcomeSender = oneshot::Sender<Result<Container, HttpError>>;
 
 /// The reply to the GET that receives the notifications.
 struct EventStream {
@@ -72,7 +72,7 @@ impl Exchange<'_> {
         &self,
         operation: SubscriptionOperation,
         call: Call,
-    ) -> Result<Container, HttpFault> {
+    ) -> Result<Container, HttpError> {
         let user = self.session.client().identity.user.to_string();
         let subscription = if operation == SubscriptionOperation::Establish {
             self.spawn_subscription(user)?
@@ -90,11 +90,11 @@ impl Exchange<'_> {
     }
 
     /// Starts the task for a subscription that is about to be established.
-    fn spawn_subscription(&self, user: String) -> Result<WebSubscription, HttpFault> {
+    fn spawn_subscription(&self, user: String) -> Result<WebSubscription, HttpError> {
         // The URI should not be predictable (RFC 8650, 9).
         let name = random::bytes()
             .map(u128::from_le_bytes)
-            .map_err(|error| HttpFault::new(ErrorTag::OperationFailed, error.to_string()))?;
+            .map_err(|error| HttpError::new(ErrorTag::OperationFailed, error.to_string()))?;
         let (commands, receiver) = mpsc::channel(1);
         let subscription = WebSubscription { user, name: format!("{name:032x}"), commands };
         let uri = format!("{}/restconf/subscriptions/{}", self.origin(), subscription.name);
@@ -128,7 +128,7 @@ impl Exchange<'_> {
     }
 
     /// Answers a request for the URI of a subscription.
-    pub(super) fn subscription(&self, name: &str) -> Result<HttpReply, HttpFault> {
+    pub(super) fn subscription(&self, name: &str) -> Result<HttpReply, HttpError> {
         let user = self.session.client().identity.user.as_str();
         let found = lock(&self.subscriptions)
             .values()
@@ -149,7 +149,7 @@ impl Exchange<'_> {
 
 impl WebSubscription {
     /// Returns the body with the notifications.
-    pub(super) async fn open(&self, session: SessionLease) -> Result<ReplyBody, HttpFault> {
+    pub(super) async fn open(&self, session: SessionLease) -> Result<ReplyBody, HttpError> {
         session.begin_stream().await?;
 
         let (sender, body) = ReplyBody::channel(&session);
@@ -163,7 +163,7 @@ impl WebSubscription {
         &self,
         operation: Option<SubscriptionOperation>,
         command: impl FnOnce(OutcomeSender) -> Command,
-    ) -> Result<Container, HttpFault> {
+    ) -> Result<Container, HttpError> {
         let (outcome, result) = oneshot::channel();
         // If the task has ended, the command is dropped, and there is no result.
         drop(self.commands.send(command(outcome)).await);
@@ -243,7 +243,7 @@ impl SubscriptionTask<'_> {
             }
             Command::Receive { outcome, .. } if self.stream.is_some() => {
                 let message = "another GET receives this subscription";
-                report(outcome, Err(HttpFault::new(ErrorTag::InUse, message)));
+                report(outcome, Err(HttpError::new(ErrorTag::InUse, message)));
             }
             Command::Receive { stream, outcome } => {
                 // If the client has left, `run` notices that next.
@@ -263,7 +263,7 @@ impl SubscriptionTask<'_> {
     }
 }
 
-fn report(outcome: OutcomeSender, result: Result<Container, HttpFault>) {
+fn report(outcome: OutcomeSender, result: Result<Container, HttpError>) {
     // The client may have left.
     drop(outcome.send(result));
 }

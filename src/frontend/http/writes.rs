@@ -26,8 +26,8 @@ use quorate_model::yang::xpath::RetrievalMode;
 use quorate_protocols::restconf::body::DataBody;
 use quorate_protocols::restconf::commit_options::CommitOptions;
 use quorate_protocols::restconf::edit::{EntryPlace, TargetEdit, is_plain_value};
-use quorate_protocols::restconf::fault::HttpFault;
-use quorate_protocols::restconf::patch::{ParsedPatch, PatchEdits, PatchFault, YangPatch};
+use quorate_protocols::restconf::fault::HttpError;
+use quorate_protocols::restconf::patch::{ParsedPatch, PatchEdits, PatchError, YangPatch};
 use quorate_protocols::restconf::query::Query;
 use quorate_protocols::restconf::uri::{DataResource, whole_list};
 
@@ -44,7 +44,7 @@ impl Exchange<'_> {
         &self,
         resource: DataResource,
         mut query: Query,
-    ) -> Result<HttpReply, HttpFault> {
+    ) -> Result<HttpReply, HttpError> {
         let place = match self.head.method {
             Method::POST | Method::PUT => EntryPlace::parse(self.session.schema(), &mut query)?,
             _ => EntryPlace::default(),
@@ -70,10 +70,10 @@ impl Exchange<'_> {
     }
 
     /// Answers a PUT to startup, which is a `<copy-config>` (RFC 8527, 3.1).
-    pub(super) async fn replace_startup(&self) -> Result<HttpReply, HttpFault> {
+    pub(super) async fn replace_startup(&self) -> Result<HttpReply, HttpError> {
         self.query()?.finish()?;
         if !Preconditions::of(self.head).is_empty() {
-            return Err(HttpFault::invalid("a PUT to startup cannot have conditions"));
+            return Err(HttpError::invalid("a PUT to startup cannot have conditions"));
         }
 
         let running = self.readable_running().await?;
@@ -83,7 +83,7 @@ impl Exchange<'_> {
     }
 
     /// Returns running as the user sees it, or `None` if the user may not read at all.
-    async fn readable_running(&self) -> Result<Option<Tree>, HttpFault> {
+    async fn readable_running(&self) -> Result<Option<Tree>, HttpError> {
         let read = Read::GetConfig {
             source: Datastore::Running,
             filter: None,
@@ -114,7 +114,7 @@ impl Exchange<'_> {
     }
 
     /// Makes the edit that the method stands for.
-    async fn plain_edit(&self, head: EditHead, place: EntryPlace) -> Result<HttpReply, HttpFault> {
+    async fn plain_edit(&self, head: EditHead, place: EntryPlace) -> Result<HttpReply, HttpError> {
         let operation = match self.head.method {
             Method::POST => EditOperation::Create,
             Method::PUT => EditOperation::Replace,
@@ -136,7 +136,7 @@ impl Exchange<'_> {
         let edits = vec![Compact::Plain(Box::new(edit))];
         let targets = [Compact::Plain(Box::new(target))];
         let EditedResource { accepted, is_new, version } =
-            self.commit(head, edits, &targets).await.map_err(plain_edit_fault)?;
+            self.commit(head, edits, &targets).await.map_err(plain_edit_error)?;
 
         let is_created = location.is_some() || (is_new && operation == EditOperation::Replace);
         let status = if is_created { 201 } else { 204 };
@@ -157,7 +157,7 @@ impl Exchange<'_> {
         format!("{}{parent}{child}", self.origin())
     }
 
-    async fn yang_patch(&self, mut head: EditHead) -> Result<HttpReply, HttpFault> {
+    async fn yang_patch(&self, mut head: EditHead) -> Result<HttpReply, HttpError> {
         let schema = self.session.schema();
         let encoding = reply_encoding(self.head)?;
         let path = head.resource.path.clone();
@@ -176,7 +176,7 @@ impl Exchange<'_> {
         let result = match edits {
             Ok(PatchEdits { edits, targets, positions }) => {
                 let committed = self.commit(head, edits, &targets).await;
-                committed.map_err(|refusal| patch_fault(refusal, &targets, &positions))
+                committed.map_err(|refusal| patch_error(refusal, &targets, &positions))
             }
             Err(failure) => Err(failure),
         };
@@ -186,7 +186,7 @@ impl Exchange<'_> {
             Ok(edited) => HttpReply::data(200, encoding, body)
                 .with_version(edited.version, encoding)
                 .with_commit(edited.accepted),
-            Err(failure) => HttpReply::data(failure.fault.status, encoding, body),
+            Err(failure) => HttpReply::data(failure.error.status, encoding, body),
         })
     }
 
@@ -251,7 +251,7 @@ impl Exchange<'_> {
 }
 
 /// Parses the body of a PUT to startup. `running` is the part of running that the user can read.
-fn startup_source(body: DataBody<'_>, running: Option<Tree>) -> Result<ConfigSource, HttpFault> {
+fn startup_source(body: DataBody<'_>, running: Option<Tree>) -> Result<ConfigSource, HttpError> {
     let root = InstancePath::default();
     let TargetEdit { edit, .. } =
         TargetEdit::of_method(EditOperation::Replace, &root, body, EntryPlace::default())?;
@@ -266,7 +266,7 @@ fn startup_source(body: DataBody<'_>, running: Option<Tree>) -> Result<ConfigSou
 }
 
 /// Gives the errors of an edit the tags that its method has for them (RFC 8040, 4.4.1 and 7).
-fn plain_edit_fault(refusal: EditRefusal) -> HttpFault {
+fn plain_edit_error(refusal: EditRefusal) -> HttpError {
     let mut errors = refusal.errors;
     match errors.as_mut_slice() {
         [only] if only.tag == ErrorTag::DataExists => {
@@ -275,28 +275,28 @@ fn plain_edit_fault(refusal: EditRefusal) -> HttpFault {
         }
         [only] if is_missing(only) => {
             only.tag = ErrorTag::InvalidValue;
-            HttpFault::from(errors).with_status(404)
+            HttpError::from(errors).with_status(404)
         }
         _ => errors.into(),
     }
 }
 
 /// Assigns the errors of a YANG Patch to one of its edits, if possible.
-fn patch_fault(
+fn patch_error(
     refusal: EditRefusal,
     targets: &[Compact<InstancePath>],
     positions: &[usize],
-) -> PatchFault {
+) -> PatchError {
     let EditRefusal { edit_index, errors } = refusal;
     let edit_index = edit_index.or_else(|| failed_edit(targets, errors.first()?));
     let position = edit_index.and_then(|index| positions.get(index).copied());
 
-    let fault = if errors.iter().all(is_missing) {
-        HttpFault::from(errors).with_status(404)
+    let error = if errors.iter().all(is_missing) {
+        HttpError::from(errors).with_status(404)
     } else {
         errors.into()
     };
-    PatchFault { position, fault }
+    PatchError { position, error }
 }
 
 /// Returns the index of the edit whose target exists or is missing, for edits that were made as

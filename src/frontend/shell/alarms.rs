@@ -9,7 +9,7 @@ use crate::status::show::{self, status_in};
 use quorate_model::management::operational::ietf_alarms;
 use quorate_model::management::read::Read;
 use quorate_model::yang::xpath::RetrievalMode;
-use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::ShellError;
 use quorate_protocols::shell::alarms::{
     AlarmTable, DEVICE_ALARMS, NO_PROVIDER, SHOW_DEVICE_ALARMS,
 };
@@ -69,7 +69,8 @@ impl ShellSession<'_> {
 
             // The other alarms are needed most when these cannot be read.
             if let Err(stop) = self.add_device_alarms(table, member, &source).await {
-                table.add_gap(&format!("the {source}"), &self.fault_of(stop)?.messages.join("; "));
+                table
+                    .add_gap(&format!("the {source}"), &self.error_from(stop)?.messages.join("; "));
             }
         }
         Ok(())
@@ -92,11 +93,11 @@ impl ShellSession<'_> {
             let asked = self.relay_with_warnings(member, SHOW_DEVICE_ALARMS.to_owned());
             let answer = timeout(Duration::from_secs(MEMBER_ANSWER_S), asked).await;
             let (lines, warnings) =
-                answer.map_err(|_late| ShellFault::new("it does not answer"))??;
+                answer.map_err(|_late| ShellError::new("it does not answer"))??;
             table.add_printed(source, lines);
             warnings.iter().all(|warning| warning == STALE_WARNING)
         };
 
-        if is_complete { Ok(()) } else { Err(ShellFault::new(NO_PROVIDER).into()) }
+        if is_complete { Ok(()) } else { Err(ShellError::new(NO_PROVIDER).into()) }
     }
 }

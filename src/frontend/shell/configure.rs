@@ -19,7 +19,7 @@ use quorate_model::yang::path::InstancePath;
 use quorate_protocols::shell::NOTHING_TO_COMMIT;
 use quorate_protocols::shell::command::EntryCopy;
 use quorate_protocols::shell::words::quoted;
-use quorate_protocols::shell::{ShellFault, junos};
+use quorate_protocols::shell::{ShellError, junos};
 
 /// The family of the persist-ids of the command line.
 const FAMILY: &str = "cli";
@@ -41,7 +41,7 @@ impl<'a> ShellSession<'a> {
     }
 
     pub(super) fn configuring(&mut self) -> ShellResult<&mut Configuring> {
-        self.configuring.as_mut().ok_or_else(|| ShellFault::new("enter `configure` first").into())
+        self.configuring.as_mut().ok_or_else(|| ShellError::new("enter `configure` first").into())
     }
 
     pub(super) async fn configure(
@@ -56,7 +56,7 @@ impl<'a> ShellSession<'a> {
             if let Some(pending) = pending.filter(|it| Some(it.owner.session) != self.session.id())
             {
                 self.session.note_refusal("lock", ErrorTag::LockDenied);
-                return Err(ShellFault::new(pending_text(pending)).into());
+                return Err(ShellError::new(pending_text(pending)).into());
             }
             self.request(Request::Lock { target: Datastore::Running }).await?;
         }
@@ -82,7 +82,7 @@ impl<'a> ShellSession<'a> {
                 "this session keeps changes: commit or discard them after `configure{}`",
                 command.unwrap_or_default()
             );
-            return Err(ShellFault::new(message).into());
+            return Err(ShellError::new(message).into());
         }
 
         let scope = ViewScope { member: member.map(Into::into), is_local: false };
@@ -115,7 +115,7 @@ impl<'a> ShellSession<'a> {
         if self.candidate.has_changes() {
             if self.console.screen.is_none() {
                 return Err(
-                    ShellFault::new("there are changes: commit or discard them first").into()
+                    ShellError::new("there are changes: commit or discard them first").into()
                 );
             }
             if self.speaks_junos {
@@ -263,7 +263,7 @@ impl<'a> ShellSession<'a> {
                 self.console.print("The changes have no effect.")
             }
             // A script that confirms too late must not succeed.
-            TransactionKind::Commit => return Err(ShellFault::new(NOTHING_TO_COMMIT).into()),
+            TransactionKind::Commit => return Err(ShellError::new(NOTHING_TO_COMMIT).into()),
         }
         if kind != TransactionKind::Check {
             self.has_edits_of_driver = false;
@@ -272,12 +272,12 @@ impl<'a> ShellSession<'a> {
         Ok(())
     }
 
-    fn too_late(&self) -> ShellFault {
+    fn too_late(&self) -> ShellError {
         let mut message = TOO_LATE.to_owned();
         if self.candidate.has_changes() {
             message += ". To commit what `compare` shows, repeat the command";
         }
-        ShellFault::new(message)
+        ShellError::new(message)
     }
 
     /// Replaces advice for NETCONF clients by advice for this command line.

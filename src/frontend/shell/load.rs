@@ -7,7 +7,7 @@ use crate::runtime::memory_turns::{ImportTurn, TURNS};
 use crate::runtime::{clock, memory};
 use crate::service::write::candidate::LoadedText;
 use quorate_model::base::text::decode;
-use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::ShellError;
 use quorate_protocols::shell::command::{LoadMode, LoadedPart};
 use quorate_protocols::shell::words::{ends_in_quotes, printable};
 
@@ -65,7 +65,7 @@ impl ShellSession<'_> {
         let limit = if is_admin { IMPORT_BYTES_MAX } else { SHELL_LOAD_BYTES_MAX };
         if length > limit {
             let message = format!("a file of this user can have at most {} MiB", limit >> 20);
-            return Err(ShellFault::new(message).into());
+            return Err(ShellError::new(message).into());
         }
 
         let fitting = memory::shares().received();
@@ -74,7 +74,7 @@ impl ShellSession<'_> {
             let message = format!(
                 "this node has memory for a file of {mib} MiB: raise memory-mib, or use JSON, which is shorter than XML"
             );
-            return Err(ShellFault::new(message).into());
+            return Err(ShellError::new(message).into());
         }
 
         let candidate = self.candidate()?;
@@ -85,17 +85,17 @@ impl ShellSession<'_> {
         let held = candidate.bytes();
         let bytes = self.console.read_bytes(length, held).await?;
         if bytes.len() < length {
-            return Err(ShellFault::new("the input has ended too early: nothing was loaded").into());
+            return Err(ShellError::new("the input has ended too early: nothing was loaded").into());
         }
         Ok(bytes)
     }
 
     /// Reads the text of a `load`. A wrong text is read to its end, so that no line of it becomes a command.
     async fn read_text(&mut self) -> ShellResult<String> {
-        let (mut text, mut fault, bytes) = (String::new(), None, self.candidate()?.bytes());
+        let (mut text, mut error, bytes) = (String::new(), None, self.candidate()?.bytes());
         // The rule for the lines outside a value, while one goes on in further lines.
         let mut usual: Option<Unseen> = None;
-        while fault.is_none() || self.console.screen.is_some() {
+        while error.is_none() || self.console.screen.is_some() {
             let typed = self.console.read_text_line(bytes + text.len()).await?;
             if let Typed::Line(line) = &typed
                 && self.has_person()
@@ -110,19 +110,19 @@ impl ShellSession<'_> {
                     text.extend([&line, "\n"])
                 }
                 Typed::Line(_) => {
-                    fault = Some(format!(
+                    error = Some(format!(
                         "a text can have at most {} MiB: load it in parts, or use NETCONF",
                         SHELL_LOAD_BYTES_MAX >> 20
                     ))
                 }
-                Typed::Unusable(reason) => fault = Some(reason),
+                Typed::Unusable(reason) => error = Some(reason),
                 Typed::Cancel | Typed::Tab | Typed::Help => {
-                    return Err(ShellFault::new("cancelled: nothing was loaded").into());
+                    return Err(ShellError::new("cancelled: nothing was loaded").into());
                 }
             }
             self.console.memory.hold(bytes + text.len(), false);
         }
-        fault.map_or(Ok(text), |reason| Err(ShellFault::new(reason).into()))
+        error.map_or(Ok(text), |reason| Err(ShellError::new(reason).into()))
     }
 
     /// Decides what the screen shows of the lines after this one.

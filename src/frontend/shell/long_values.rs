@@ -3,7 +3,7 @@
 use super::console::{Typed, Unseen, too_long};
 use super::{ShellResult, ShellSession};
 use quorate_protocols::limits::SHELL_LINE_BYTES_MAX;
-use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::ShellError;
 use quorate_protocols::shell::words::{LINE_BREAK, ends_in_quotes};
 
 const CONTINUATION_PROMPT: &str = "\"> ";
@@ -37,7 +37,7 @@ impl ShellSession<'_> {
                         return Ok(Some(joined));
                     }
                 }
-                Typed::Unusable(reason) => return Err(ShellFault::new(reason).into()),
+                Typed::Unusable(reason) => return Err(ShellError::new(reason).into()),
                 // The command reports the missing quote.
                 Typed::End => return Ok(Some(joined)),
                 Typed::Cancel | Typed::Tab | Typed::Help => return Ok(None),

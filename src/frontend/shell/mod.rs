@@ -31,12 +31,12 @@ use quorate_model::management::path_edit::combined;
 use quorate_model::management::request::Request;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::{NodeId, Schema};
-use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::ShellError;
 use quorate_protocols::shell::command::{self, ShellCommand};
 use quorate_protocols::shell::complete::{Completing, Completions};
 use quorate_protocols::shell::junos;
 use quorate_protocols::shell::line::width;
-use quorate_protocols::shell::names::{fault_of, path_text};
+use quorate_protocols::shell::names::{path_text, shell_error};
 use quorate_protocols::shell::own_commands::OwnCommands;
 use quorate_protocols::shell::pipes::Pipes;
 use quorate_protocols::shell::words::{joined_lines, printable, split};
@@ -45,7 +45,7 @@ use std::sync::Arc;
 
 /// The reason why a command is not carried out to its end.
 enum ShellStop {
-    Fault(ShellFault),
+    Error(ShellError),
     /// A request has failed. There is at least one error.
     Refused(Vec<RequestError>),
     /// The user ends the session.
@@ -53,9 +53,9 @@ enum ShellStop {
     Ending(Ending),
 }
 
-impl From<ShellFault> for ShellStop {
-    fn from(fault: ShellFault) -> Self {
-        Self::Fault(fault)
+impl From<ShellError> for ShellStop {
+    fn from(error: ShellError) -> Self {
+        Self::Error(error)
     }
 }
 
@@ -68,7 +68,7 @@ impl From<RequestError> for ShellStop {
 impl From<LoadError> for ShellStop {
     fn from(error: LoadError) -> Self {
         match error {
-            LoadError::Text(fault) => fault.into(),
+            LoadError::Text(failure) => failure.into(),
             LoadError::Refused(error) => error.into(),
         }
     }
@@ -169,7 +169,7 @@ impl<'a> ShellSession<'a> {
     fn conclude(&mut self, stop: ShellStop) -> (u8, EndCause) {
         let (status, cause) = match stop {
             ShellStop::Exit => (0, EndCause::Closed),
-            ShellStop::Fault(_) | ShellStop::Refused(_) => {
+            ShellStop::Error(_) | ShellStop::Refused(_) => {
                 self.report(stop);
                 (1, EndCause::Closed)
             }
@@ -196,17 +196,17 @@ impl<'a> ShellSession<'a> {
         }
     }
 
-    fn fault_of(&self, stop: ShellStop) -> ShellResult<ShellFault> {
+    fn error_from(&self, stop: ShellStop) -> ShellResult<ShellError> {
         match stop {
-            ShellStop::Fault(fault) => Ok(fault),
-            ShellStop::Refused(errors) => Ok(fault_of(self.schema, &errors)),
+            ShellStop::Error(error) => Ok(error),
+            ShellStop::Refused(errors) => Ok(shell_error(self.schema, &errors)),
             ShellStop::Exit | ShellStop::Ending(_) => Err(stop),
         }
     }
 
     fn report(&mut self, stop: ShellStop) {
         self.session.record("command").end("failed");
-        for message in self.fault_of(stop).map(|fault| fault.messages).unwrap_or_default() {
+        for message in self.error_from(stop).map(|error| error.messages).unwrap_or_default() {
             self.complain(format!("error: {message}"));
         }
     }
@@ -221,16 +221,16 @@ impl<'a> ShellSession<'a> {
             let number = self.console.lines_read + 1;
             let (prompt, mut line) = (self.prompt(), String::new());
             let Err(stop) = self.take_turn(&prompt, &mut line).await else { continue };
-            let mut fault = self.fault_of(stop)?;
+            let mut error = self.error_from(stop)?;
             if self.console.screen.is_none() {
-                fault
+                error
                     .messages
                     .iter_mut()
                     .for_each(|message| message.insert_str(0, &format!("line {number}: ")));
-                return Err(fault.into());
+                return Err(error.into());
             }
             self.session.record("command").end("failed");
-            self.show_fault(&prompt, &line, fault);
+            self.show_error(&prompt, &line, error);
             if self.console.skip_paste().await? {
                 self.console.print("The rest of the pasted text was not carried out.");
             }
@@ -262,7 +262,7 @@ impl<'a> ShellSession<'a> {
                     *line = text;
                     return self.run_lines(line).await;
                 }
-                Typed::Unusable(reason) => return Err(ShellFault::new(reason).into()),
+                Typed::Unusable(reason) => return Err(ShellError::new(reason).into()),
                 Typed::Tab => self.complete_typed(prompt, true).await?,
                 Typed::Help => self.complete_typed(prompt, false).await?,
                 Typed::Cancel => return Ok(()),
@@ -317,13 +317,13 @@ impl<'a> ShellSession<'a> {
     }
 
     /// Shows an error below its line, with a mark if the line takes only one row.
-    fn show_fault(&mut self, prompt: &str, line: &str, fault: ShellFault) {
+    fn show_error(&mut self, prompt: &str, line: &str, error: ShellError) {
         let column = |text: &str| width(prompt) + width(&printable(text));
-        let before = fault.at.and_then(|at| line.get(..at));
+        let before = error.at.and_then(|at| line.get(..at));
         if let Some(before) = before.filter(|_| column(line) < self.console.columns()) {
             self.console.print(&format!("{}^", " ".repeat(column(before))));
         }
-        self.report(fault.into());
+        self.report(error.into());
     }
 
     /// Carries out commands, up to the first one that fails.
@@ -421,9 +421,9 @@ impl<'a> ShellSession<'a> {
         let own = self.own.without(self.schema, &forbidden);
         let completing = match Completing::new(self.schema, &own, self.level(), line) {
             Ok(completing) => completing,
-            Err(fault) => {
+            Err(error) => {
                 self.console.leave_row(prompt);
-                self.show_fault(prompt, line, fault);
+                self.show_error(prompt, line, error);
                 return Ok(());
             }
         };

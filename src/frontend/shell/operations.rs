@@ -13,7 +13,7 @@ use quorate_model::management::input::decoded::Invocation;
 use quorate_model::management::path_edit::PathEdit;
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::limits::SHELL_LINE_BYTES_MAX;
-use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::ShellError;
 use quorate_protocols::shell::command::{MemberCommand, OutputSource};
 use quorate_protocols::shell::pipes::Pipes;
 use quorate_protocols::shell::plain_text::{LongValues, PlainText, lines_of, with_long_values};
@@ -152,8 +152,8 @@ impl ShownText<'_, '_> {
                 () = ended.notified() => break Ok(()),
                 cancelled = self.console.cancelled() => {
                     cancelled?;
-                    let fault = ShellFault::new("cancelled: the operation may have taken effect");
-                    break Err(ShellStop::from(fault));
+                    let error = ShellError::new("cancelled: the operation may have taken effect");
+                    break Err(ShellStop::from(error));
                 }
                 () = progress.arrived() => {}
             }

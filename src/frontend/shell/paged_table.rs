@@ -11,7 +11,7 @@ use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::Container;
 use quorate_model::yang::xpath::{Narrowing, Origins, RetrievalMode};
 use quorate_protocols::limits::RELAYED_REPLY_BYTES_MAX;
-use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::ShellError;
 use quorate_protocols::shell::command::OutputSource;
 use quorate_protocols::shell::pipes::Pipes;
 use quorate_protocols::shell::show::Lines;
@@ -118,7 +118,7 @@ impl ShellSession<'_> {
         let mut bytes = 0;
         while !table.has_ended && bytes < RELAYED_REPLY_BYTES_MAX / 3 {
             let Some((next, page)) = self.next_page(table).await? else {
-                return Err(ShellFault::new("cancelled").into());
+                return Err(ShellError::new("cancelled").into());
             };
             table = next;
             bytes += page.iter().map(|line| line.len() + 1).sum::<usize>();
@@ -170,7 +170,7 @@ impl ShellSession<'_> {
     ) -> ShellResult<Option<(PagedTable, Vec<String>)>> {
         if table.pages == PROVIDER_PIECES_MAX {
             let message = format!("a table can have at most {} rows", table.pages * PAGE_ENTRIES);
-            return Err(ShellFault::new(message).into());
+            return Err(ShellError::new(message).into());
         }
         table.pages += 1;
         drop(self.session.take_copies());
@@ -187,7 +187,7 @@ impl ShellSession<'_> {
         let end = answered.page_end.take();
         let end_is_missing = end.is_none();
         if end_is_missing && table.pages > 1 {
-            return Err(ShellFault::new("the sources of the list have changed: try again").into());
+            return Err(ShellError::new("the sources of the list have changed: try again").into());
         }
         table.after = end.and_then(|end| end.next_after);
         table.has_ended = table.after.is_none();

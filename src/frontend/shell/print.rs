@@ -13,7 +13,7 @@ use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::path_text;
 use quorate_model::yang::tree::{Container, Tree};
 use quorate_model::yang::xpath::{Narrowing, Origins, RetrievalMode};
-use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::ShellError;
 use quorate_protocols::shell::changes::change_lines;
 use quorate_protocols::shell::command::OutputSource;
 use quorate_protocols::shell::pipes::{DataFormat, Pipes};
@@ -77,7 +77,7 @@ impl ShellSession<'_> {
             OutputSource::Log => Box::new(self.session.recent_log().await?.into_iter()),
             OutputSource::PastEvents(stream) => self.past_events(stream).await?,
             OutputSource::LiveEvents(_) => {
-                return Err(ShellFault::new("live events need a session of their own").into());
+                return Err(ShellError::new("live events need a session of their own").into());
             }
             OutputSource::Version => self.version_lines(),
             OutputSource::OnMember(command) => Box::pin(self.lines_of_member(*command)).await?,
@@ -222,7 +222,7 @@ impl ShellSession<'_> {
     /// Returns the filter for a path. An empty one means everything.
     pub(super) fn filter(&self, path: &str) -> ShellResult<Option<Filter>> {
         let filter = (!path.is_empty()).then(|| by_module_names(self.schema, path));
-        Ok(filter.transpose().map_err(ShellFault::new)?)
+        Ok(filter.transpose().map_err(ShellError::new)?)
     }
 
     /// Returns the configuration and the state at a path.

@@ -8,7 +8,7 @@ use quorate_model::yang::path::{InstancePath, Selector};
 use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::Child;
 use quorate_model::yang::types::short_values::parse_value;
-use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::ShellError;
 use quorate_protocols::shell::command::OutputSource;
 use quorate_protocols::shell::names::path_text;
 use quorate_protocols::shell::request::is_disruptive;
@@ -51,7 +51,7 @@ impl ShellSession<'_> {
             word if YES.contains(&word) => Ok(true),
             word if NO.contains(&word) => Ok(false),
             // The error stops pasted text, whose next line was taken for the answer.
-            _ => Err(ShellFault::new("the answer must be yes or no").into()),
+            _ => Err(ShellError::new("the answer must be yes or no").into()),
         }
     }
 
@@ -68,7 +68,7 @@ impl ShellSession<'_> {
 
         match self.agrees(&format!("{} on {member}?", path_text(self.schema, path))).await? {
             true => Ok(()),
-            false => Err(ShellFault::new(NOT_DONE).into()),
+            false => Err(ShellError::new(NOT_DONE).into()),
         }
     }
 
@@ -81,7 +81,7 @@ impl ShellSession<'_> {
         for leaf in missing_secrets(self.schema, operation.node, input) {
             let text = self.secret_for(leaf).await?;
             let value = parse_value(self.schema, leaf, &text).map_err(|_names_the_value| {
-                ShellFault::new(format!("this is no valid {}", self.schema.node(leaf).name))
+                ShellError::new(format!("this is no valid {}", self.schema.node(leaf).name))
             })?;
 
             let place = path.child(leaf, Selector::None);
@@ -95,7 +95,7 @@ impl ShellSession<'_> {
         let name = &self.schema.node(leaf).name;
         let text = self.unseen_line(&format!("{name}: ")).await?;
         if name.starts_with("new") && self.unseen_line(&format!("{name} again: ")).await? != text {
-            return Err(ShellFault::new(format!("the two differ, so {NOT_DONE}")).into());
+            return Err(ShellError::new(format!("the two differ, so {NOT_DONE}")).into());
         }
         Ok(text)
     }
@@ -107,7 +107,7 @@ impl ShellSession<'_> {
 
         match typed? {
             Typed::Line(text) => Ok(text),
-            _ => Err(ShellFault::new(NOT_DONE).into()),
+            _ => Err(ShellError::new(NOT_DONE).into()),
         }
     }
 }

@@ -9,7 +9,7 @@ use quorate_model::base::ids::Revision;
 use quorate_model::base::screen::ScreenSize;
 use quorate_model::management::input::decoded::Invocation;
 use quorate_protocols::limits::RELAYED_REPLY_BYTES_MAX;
-use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::ShellError;
 use quorate_protocols::shell::command::{self, MemberCommand, OutputSource, ShellCommand};
 use quorate_protocols::shell::own_commands::OwnCommands;
 use quorate_protocols::shell::pipes::Pipes;
@@ -71,8 +71,8 @@ pub(in crate::frontend) async fn reply_to(
     match Box::pin(shell.relayed_lines(&line)).await {
         Ok(lines) => output.lines = lines,
         Err(stop) => {
-            let ended = ShellFault::new("the session has ended on that member");
-            output.errors = shell.fault_of(stop).unwrap_or(ended).messages;
+            let ended = ShellError::new("the session has ended on that member");
+            output.errors = shell.error_from(stop).unwrap_or(ended).messages;
         }
     }
     output.warnings = shell.complaints;
@@ -169,11 +169,11 @@ impl ShellSession<'_> {
     ) -> ShellResult<(Lines, Vec<String>)> {
         let Some(RelayedOutput { lines, warnings, errors }) = decode(&reply.bytes) else {
             let message = format!("the answer of {member} cannot be read: log in there");
-            return Err(ShellFault::new(message).into());
+            return Err(ShellError::new(message).into());
         };
         if !errors.is_empty() {
             warnings.into_iter().for_each(|warning| self.complain(warning));
-            return Err(ShellFault { at: None, messages: errors }.into());
+            return Err(ShellError { at: None, messages: errors }.into());
         }
         Ok((Box::new(lines.into_iter()), warnings))
     }
@@ -209,7 +209,7 @@ impl ShellSession<'_> {
     /// Parses a command. The agent of this member does not know the session, so it can change nothing.
     fn relayed_output(&self, line: &str) -> ShellResult<(OutputSource, Pipes)> {
         let refusal =
-            || ShellFault::new("members pass on only reads, and the operations of the device");
+            || ShellError::new("members pass on only reads, and the operations of the device");
         // The other member has replaced the commands of the product.
         let parsed = command::parse(self.schema, &OwnCommands::default(), None, &split(line)?)?;
         let ShellCommand::Print(printed, pipes) = parsed else {

@@ -6,7 +6,7 @@ use crate::runtime::clock;
 use crate::service::subscription::{Notice, Subscription};
 use quorate_model::base::time::EventTime;
 use quorate_model::management::notification::Subscribe;
-use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::ShellError;
 use quorate_protocols::shell::command::OutputSource;
 use quorate_protocols::shell::events::event_line;
 use quorate_protocols::shell::pipes::Pipes;
@@ -80,7 +80,7 @@ impl ShellSession<'_> {
                 break;
             }
             if has_ended {
-                return Err(ShellFault::new("this user may no longer get events").into());
+                return Err(ShellError::new("this user may no longer get events").into());
             }
         }
         Ok(())
@@ -111,7 +111,7 @@ impl ShellSession<'_> {
         subscription: &mut Subscription<'_>,
     ) -> ShellResult<(Vec<String>, bool)> {
         let notices =
-            subscription.take().await.map_err(|error| ShellFault::new(error.to_string()))?;
+            subscription.take().await.map_err(|error| ShellError::new(error.to_string()))?;
 
         let schema = Arc::clone(self.schema);
         let print = move || {

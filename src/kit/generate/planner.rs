@@ -102,7 +102,7 @@ impl Plan {
 fn chosen_nodes(schema: &Schema, paths: &[String]) -> Result<BTreeSet<NodeId>, String> {
     let mut chosen = BTreeSet::new();
     for path in paths {
-        let fault = match KeyedPath::parse(schema, path)? {
+        let error = match KeyedPath::parse(schema, path)? {
             None => "is not in the models: a path looks like /module:container/list",
             Some(found) if !found.keys.0.is_empty() => "must be a path without keys",
             Some(found) if !can_be_place(schema, found.node) => {
@@ -113,7 +113,7 @@ fn chosen_nodes(schema: &Schema, paths: &[String]) -> Result<BTreeSet<NodeId>, S
                 continue;
             }
         };
-        return Err(format!("{path} {fault}"));
+        return Err(format!("{path} {error}"));
     }
 
     if paths.is_empty() {

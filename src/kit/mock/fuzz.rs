@@ -14,8 +14,8 @@ fn check(input: &[u8], _: &mut Chance) -> bool {
     let schema = schema();
     let configuration = |text: &str| {
         drop(super::replies::failure(text));
-        let (data, faults) = MockData::parse(&schema, "f", text).ok()?;
-        Some((data.configuration.to_json(&schema), faults))
+        let (data, errors) = MockData::parse(&schema, "f", text).ok()?;
+        Some((data.configuration.to_json(&schema), errors))
     };
     let Some((first, _)) = str::from_utf8(input).ok().and_then(configuration) else { return false };
 

@@ -14,7 +14,7 @@ mod tests;
 use self::items::Items;
 use self::reader::FileReader;
 use crate::application::offers::is_of_device;
-use crate::limits::MOCK_FAULTS_SHOWN_MAX;
+use crate::limits::MOCK_ERRORS_LISTED_MAX;
 use quorate_client::Failure;
 use quorate_model::datastore::apply::tree_of;
 use quorate_model::document::read_document;
@@ -65,14 +65,14 @@ impl MockData {
         let operations = operations_named(schema, &stem);
         if operations.is_empty() {
             let mut items = Items::default();
-            let mut faults = Vec::new();
+            let mut errors = Vec::new();
             for document in &documents {
-                let (more_items, more_faults) = FileReader::read(schema, name, document, None)?;
+                let (more_items, more_errors) = FileReader::read(schema, name, document, None)?;
                 items.merge(more_items);
-                faults.extend(more_faults);
+                errors.extend(more_errors);
             }
             (data.configuration, data.state) = items.inside_their_containers(schema).split(schema);
-            return Ok((data, shortened(name, faults)));
+            return Ok((data, shortened(name, errors)));
         }
 
         let text = documents.first().map_or("", String::as_str);
@@ -87,10 +87,10 @@ impl MockData {
         for operation in operations {
             readings.push((operation, FileReader::read(schema, name, text, Some(operation))?));
         }
-        let all_faults = readings.iter().map(|(_, (_, faults))| faults);
-        let fewest = all_faults.min_by_key(|faults| faults.len()).cloned().unwrap_or_default();
-        for (operation, (items, faults)) in readings {
-            if faults.len() == fewest.len() {
+        let all_errors = readings.iter().map(|(_, (_, errors))| errors);
+        let fewest = all_errors.min_by_key(|errors| errors.len()).cloned().unwrap_or_default();
+        for (operation, (items, errors)) in readings {
+            if errors.len() == fewest.len() {
                 data.replies.insert(schema.path_names(operation), Ok(items.to_json(schema)));
             }
         }
@@ -152,10 +152,10 @@ fn operations_named(schema: &Schema, name: &str) -> Vec<NodeId> {
         .collect()
 }
 
-fn shortened(name: &str, mut faults: Vec<String>) -> Vec<String> {
-    if let Some(more @ 1..) = faults.len().checked_sub(MOCK_FAULTS_SHOWN_MAX) {
-        faults.truncate(MOCK_FAULTS_SHOWN_MAX);
-        faults.push(format!("{name}: {more} more parts are left out"));
+fn shortened(name: &str, mut errors: Vec<String>) -> Vec<String> {
+    if let Some(more @ 1..) = errors.len().checked_sub(MOCK_ERRORS_LISTED_MAX) {
+        errors.truncate(MOCK_ERRORS_LISTED_MAX);
+        errors.push(format!("{name}: {more} more parts are left out"));
     }
-    faults
+    errors
 }

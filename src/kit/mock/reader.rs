@@ -27,7 +27,7 @@ pub(super) struct FileReader<'a> {
     /// The address of the text, and the offsets of its line breaks.
     start: usize,
     breaks: Vec<usize>,
-    faults: BTreeMap<usize, String>,
+    errors: BTreeMap<usize, String>,
 }
 
 /// The value or the children of an instance, or the reason why it is left out.
@@ -49,23 +49,23 @@ impl<'a> FileReader<'a> {
             goes_by_names: false,
             start: text.as_ptr().addr(),
             breaks: memchr::memchr_iter(b'\n', text).collect(),
-            faults: BTreeMap::new(),
+            errors: BTreeMap::new(),
         };
 
         let read = if text.trim_start().starts_with(['{', '[']) {
             json::with_data(text, schema, |text, data| {
                 let mut reader = reader_of(text.as_bytes());
                 let items = reader.members(operation, data);
-                (items.map_err(|why| format!("{file}: line 1: {why}")), reader.faults)
+                (items.map_err(|why| format!("{file}: line 1: {why}")), reader.errors)
             })
         } else {
             xml::read(text, schema, |xml, text| {
                 let mut reader = reader_of(text);
-                Ok((Ok(reader.elements(operation, xml)?), reader.faults))
+                Ok((Ok(reader.elements(operation, xml)?), reader.errors))
             })
         };
-        let (items, faults) = read.map_err(|error| format!("{file}: {error}"))?;
-        Ok((items?, faults.into_values().collect()))
+        let (items, errors) = read.map_err(|error| format!("{file}: {error}"))?;
+        Ok((items?, errors.into_values().collect()))
     }
 
     /// Reads the children of an element, up to its end.
@@ -278,9 +278,9 @@ impl<'a> FileReader<'a> {
     }
 
     fn note(&mut self, offset: usize, name: &str, reason: &str) {
-        let fault =
+        let error =
             format!("{}: line {}: {name} is left out: {reason}", self.file, self.line(offset));
-        self.faults.insert(offset, fault);
+        self.errors.insert(offset, error);
     }
 
     fn offset(&self, json: &RawValue) -> usize {

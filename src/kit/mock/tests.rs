@@ -18,11 +18,11 @@ fn schema() -> Arc<Schema> {
 /// Returns the configuration, the state and the replies of a file, and its faults.
 fn check(name: &str, text: &str) -> (Value, Vec<String>) {
     let schema = schema();
-    let (data, faults) = MockData::parse(&schema, name, text).unwrap();
+    let (data, errors) = MockData::parse(&schema, name, text).unwrap();
     let replies = Value::from_iter(data.replies.clone().into_iter().map(|(path, reply)| {
         (path, reply.unwrap_or_else(|failure| json!([failure.tag, failure.message])))
     }));
-    (json!([data.configuration.to_json(&schema), data.state_pieces(&schema), replies]), faults)
+    (json!([data.configuration.to_json(&schema), data.state_pieces(&schema), replies]), errors)
 }
 
 #[test]
@@ -47,11 +47,11 @@ fn each_part_that_does_not_fit_is_named_with_its_line() {
         "<fan><name>a</name>\n<max>300</max>\n<colour/></fan>\n<fan><max>1</max></fan>",
         "{\"fan\":[{\"name\":\"a\",\n\"max\":300,\n\"colour\":1},\n{\"max\":1}]}",
     ] {
-        let (data, faults) = check("f", text);
+        let (data, errors) = check("f", text);
         assert_eq!(data[0], json!({ "m:fan": [{ "name": "a" }] }));
 
         let places =
-            Vec::from_iter(faults.iter().map(|it| it.split(" is left out").next().unwrap()));
+            Vec::from_iter(errors.iter().map(|it| it.split(" is left out").next().unwrap()));
         assert_eq!(places, ["f: line 2: max", "f: line 3: colour", "f: line 4: fan"]);
     }
     assert_eq!(check("f", &"<x/>".repeat(50)).1.last().unwrap(), "f: 30 more parts are left out");

@@ -127,7 +127,7 @@ pub const VALIDATION_ERRORS_MAX: usize = 100;
 pub(crate) const FITTING_ROUNDS_MAX: u32 = if cfg!(test) { 32 } else { 4_096 };
 /// Errors that each of these rounds looks for. The limit is low in tests, so that they can reach
 /// it.
-pub(crate) const FITTING_FAULTS_MAX: usize = if cfg!(test) { 100 } else { 100_000 };
+pub(crate) const FITTING_ERRORS_MAX: usize = if cfg!(test) { 100 } else { 100_000 };
 /// Removed parts that are put back as an attempt, because they may have become valid.
 pub(crate) const FITTING_RETURNS_MAX: usize = if cfg!(test) { 10_000 } else { 1_000_000 };
 /// Roots in the footprint of one candidate. Beyond this, the deepest roots are replaced by their

@@ -3,7 +3,7 @@
 use super::apply::{apply_edit, tree_of};
 use super::candidate::Candidate;
 use super::edit::{EditEntry, EditNode, EditOperation, EditValue};
-use super::testing::{edit, edit_of, fault, outcome, schema, show, tree};
+use super::testing::{edit, edit_of, outcome, schema, show, show_error, tree};
 use crate::base::ids::Revision;
 use crate::yang::error::DataErrorKind;
 use crate::yang::libyang::compile_for_test;
@@ -349,7 +349,7 @@ fn insert_is_an_unknown_attribute_in_a_system_ordered_list() {
     };
     *entry.insert_mut() = Some(Box::new(super::edit::Insert::First));
     let error = apply_edit(&schema, &tree(""), &edit).unwrap_err();
-    assert_eq!(fault(&schema, &error), "unknown-attribute insert l /c/l[a]");
+    assert_eq!(show_error(&schema, &error), "unknown-attribute insert l /c/l[a]");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use super::footprint::Footprint;
 use super::graft::graft;
 use super::merge::merge;
 use super::stated::Stated;
-use super::testing::{Dice, MODEL, edit, fault, schema, show, tree};
+use super::testing::{Dice, MODEL, edit, schema, show, show_error, tree};
 use crate::base::ids::Revision;
 use crate::base::steps::Steps;
 use crate::yang::libyang::compile_for_test;
@@ -359,7 +359,7 @@ fn an_edit_agrees_with_the_naive_model() {
             (Ok(edited), None) => {
                 panic!("done: {} {}", show(random.schema, &edited.tree), context())
             }
-            (Err(error), Some(_)) => panic!("{} {}", fault(random.schema, &error), context()),
+            (Err(error), Some(_)) => panic!("{} {}", show_error(random.schema, &error), context()),
         }
     });
     assert!(done > ROUNDS / 4 && refused > ROUNDS / 10, "{done} {refused}");

@@ -49,7 +49,7 @@ struct LayoutNode {
 
 /// The reason why a layout is not possible.
 #[derive(Debug)]
-struct LayoutFault {
+struct LayoutError {
     message: String,
     /// The nearest path that can be node-local as a whole.
     nearest: Vec<NodeId>,
@@ -75,7 +75,7 @@ impl Layout {
             root.set(&nodes_of(schema, text)?, *class);
         }
         let layout = Self::of(schema, root);
-        layout.check_places(schema).map_err(|fault| fault.message)?;
+        layout.check_places(schema).map_err(|error| error.message)?;
         Ok(layout)
     }
 
@@ -117,7 +117,7 @@ impl Layout {
         }
         marks.iter().for_each(|path| root.set(path, DataClass::Local));
         let layout = Self::of(schema, root);
-        layout.check(schema).map_err(|fault| fault.message)?;
+        layout.check(schema).map_err(|error| error.message)?;
         if layout.paths.len() > LOCAL_PATHS_MAX {
             return Err(format!("a layout can have at most {LOCAL_PATHS_MAX} paths"));
         }
@@ -133,7 +133,7 @@ impl Layout {
         }
         marks(schema).iter().for_each(|path| root.set(path, DataClass::Local));
         let mut layout = Self::of(schema, root);
-        while let Err(LayoutFault { nearest, .. }) = layout.check(schema) {
+        while let Err(LayoutError { nearest, .. }) = layout.check(schema) {
             let mut root = layout.root.clone();
             root.set(&nearest, DataClass::Local);
             let earlier = std::mem::replace(&mut layout, Self::of(schema, root));
@@ -226,11 +226,11 @@ impl Layout {
     }
 
     /// Returns why these YANG modules do not allow the layout.
-    pub fn fault(&self, schema: &Schema) -> Option<String> {
-        self.check(schema).err().map(|fault| fault.message)
+    pub fn schema_conflict(&self, schema: &Schema) -> Option<String> {
+        self.check(schema).err().map(|error| error.message)
     }
 
-    fn check(&self, schema: &Schema) -> Result<(), LayoutFault> {
+    fn check(&self, schema: &Schema) -> Result<(), LayoutError> {
         self.check_places(schema)?;
         let class_of = |node: NodeId| self.root.class_of(&schema.path_to(Some(node)));
         let nodes = (0..).map(NodeId).zip(&schema.nodes).filter(|_| !self.paths.is_empty());
@@ -254,12 +254,12 @@ impl Layout {
             let message = format!(
                 "the when expression of the shared node {node} reads {read}. Make {whole} node-local, too"
             );
-            return Err(LayoutFault { message, nearest });
+            return Err(LayoutError { message, nearest });
         }
         Ok(())
     }
 
-    fn check_places(&self, schema: &Schema) -> Result<(), LayoutFault> {
+    fn check_places(&self, schema: &Schema) -> Result<(), LayoutError> {
         for (path, class) in self.root.boundaries() {
             let Some((&last, above)) = path.split_last() else { continue };
             let choice = |node: &NodeId| schema.node(*node).cases.first().map(|it| it.choice);
@@ -283,7 +283,7 @@ impl Layout {
             let message = format!(
                 "{text} cannot be {class} by itself: {why}. The nearest path that can is {whole}"
             );
-            return Err(LayoutFault { message, nearest });
+            return Err(LayoutError { message, nearest });
         }
         Ok(())
     }

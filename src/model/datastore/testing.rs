@@ -94,7 +94,7 @@ pub(crate) fn edit_of(schema: &Schema, text: &str) -> Edit {
 #[track_caller]
 pub fn tree(text: &str) -> Tree {
     let edited = apply_edit(&schema(), &Tree::empty(Seed::default()), &edit(text));
-    edited.unwrap_or_else(|error| panic!("{text}: {}", fault(&schema(), &error))).tree
+    edited.unwrap_or_else(|error| panic!("{text}: {}", show_error(&schema(), &error))).tree
 }
 
 /// Applies the edit `text` and returns the resulting tree, or the error, in the notation.
@@ -102,7 +102,7 @@ pub fn tree(text: &str) -> Tree {
 pub(super) fn outcome(before: &str, text: &str) -> String {
     match apply_edit(&schema(), &tree(before), &edit(text)) {
         Ok(Edited { tree, .. }) => show(&schema(), &tree),
-        Err(error) => fault(&schema(), &error),
+        Err(error) => show_error(&schema(), &error),
     }
 }
 
@@ -315,7 +315,7 @@ pub fn show_path(schema: &Schema, path: &InstancePath) -> String {
 }
 
 /// Returns an error in the notation, such as `data-missing /c/x`.
-pub(super) fn fault(schema: &Schema, error: &DataError) -> String {
+pub(super) fn show_error(schema: &Schema, error: &DataError) -> String {
     let kind = match &error.kind {
         DataErrorKind::DataExists => "data-exists".to_owned(),
         DataErrorKind::DataMissing => "data-missing".to_owned(),

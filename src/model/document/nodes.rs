@@ -33,18 +33,18 @@ pub struct NodeReader<'r, 'a> {
 }
 
 /// The reason why there are no nodes.
-pub enum NodeFault {
+pub enum NodeError {
     Xml(XmlError),
     Data(RequestError),
 }
 
-impl From<XmlError> for NodeFault {
+impl From<XmlError> for NodeError {
     fn from(error: XmlError) -> Self {
         Self::Xml(error)
     }
 }
 
-impl From<DataError> for NodeFault {
+impl From<DataError> for NodeError {
     fn from(error: DataError) -> Self {
         Self::Data(error.into())
     }
@@ -52,13 +52,13 @@ impl From<DataError> for NodeFault {
 
 impl NodeReader<'_, '_> {
     /// Moves to the next child of the element `parent`. Returns false at its end.
-    pub fn next_child(&mut self, parent: &str) -> Result<bool, NodeFault> {
+    pub fn next_child(&mut self, parent: &str) -> Result<bool, NodeError> {
         loop {
             match self.reader.next()? {
                 Event::Start => return Ok(true),
                 Event::Text if is_white_space(self.reader.text()) => {}
                 Event::Text => {
-                    return Err(NodeFault::Data(bad_element(
+                    return Err(NodeError::Data(bad_element(
                         parent,
                         format!("{parent} contains text between its elements"),
                     )));
@@ -69,12 +69,12 @@ impl NodeReader<'_, '_> {
     }
 
     /// Parses the children of the node at `path`, up to its end.
-    pub fn children(&mut self, path: &InstancePath) -> Result<Container, NodeFault> {
+    pub fn children(&mut self, path: &InstancePath) -> Result<Container, NodeError> {
         let mut siblings = ParsedSiblings::default();
         let mut tagged = BTreeSet::new();
         let mut result = self.fill(path, &mut siblings, &mut tagged);
         let content = siblings.finish();
-        if let Err(NodeFault::Data(RequestError { path: Some(wrong), .. })) = &mut result
+        if let Err(NodeError::Data(RequestError { path: Some(wrong), .. })) = &mut result
             && let Some(step) = path.0.len().checked_sub(1).and_then(|at| wrong.0.get_mut(at))
         {
             // The keys of an entry were not known when its path was made.
@@ -93,7 +93,7 @@ impl NodeReader<'_, '_> {
         path: &InstancePath,
         siblings: &mut ParsedSiblings,
         tagged: &mut BTreeSet<NodeId>,
-    ) -> Result<(), NodeFault> {
+    ) -> Result<(), NodeError> {
         let schema = self.schema;
         let mut lists = BTreeMap::<_, ParsedNode>::new();
         let mut put =
@@ -119,7 +119,7 @@ impl NodeReader<'_, '_> {
                 && self.reader.position() > OPERATION_INPUT_BYTES_MAX
             {
                 let message = format!("the input has more than {OPERATION_INPUT_BYTES_MAX} bytes");
-                return Err(NodeFault::Data(RequestError::new(
+                return Err(NodeError::Data(RequestError::new(
                     ErrorType::Protocol,
                     ErrorTag::TooBig,
                     message,
@@ -141,7 +141,7 @@ impl NodeReader<'_, '_> {
         parent: &InstancePath,
         node: NodeId,
         keys: &[Text],
-    ) -> Result<Option<Child>, NodeFault> {
+    ) -> Result<Option<Child>, NodeError> {
         let mut data = ParsedNode::default();
         self.add(parent, node, keys, &mut data)?;
         Ok(data.finish(self.schema, Seed::default(), node).map_err(|error| error.below(parent))?)
@@ -153,13 +153,13 @@ impl NodeReader<'_, '_> {
         node: NodeId,
         keys: &[Text],
         data: &mut ParsedNode,
-    ) -> Result<(), NodeFault> {
+    ) -> Result<(), NodeError> {
         let (schema, facts) = (self.schema, self.schema.node(node));
         if self.content == ParsedContent::Configuration
             && self.reader.attributes().any(|it| matches!(it.name, "operation" | "insert"))
         {
             let message = "the attributes operation and insert belong to NETCONF: use YANG Patch";
-            return Err(NodeFault::Data(RequestError::new(
+            return Err(NodeError::Data(RequestError::new(
                 ErrorType::Protocol,
                 ErrorTag::UnknownAttribute,
                 message,
@@ -205,7 +205,7 @@ impl NodeReader<'_, '_> {
     }
 
     /// Returns the child of the node at `path` that the element at the reader names.
-    pub fn node(&self, path: &InstancePath) -> Result<NodeId, NodeFault> {
+    pub fn node(&self, path: &InstancePath) -> Result<NodeId, NodeError> {
         let (namespace, name) = (self.reader.namespace().unwrap_or_default(), self.reader.name());
         let parent = path.0.last().map(|step| step.node);
         let is_inherited = (self.content == ParsedContent::Configuration
@@ -218,7 +218,7 @@ impl NodeReader<'_, '_> {
         } else if let Some(module) = self.schema.module_by_namespace(namespace) {
             find_child(self.schema, self.content, parent, Some(module), name)
         } else {
-            return Err(NodeFault::Data(foreign(self.schema, name, namespace.to_owned())));
+            return Err(NodeError::Data(foreign(self.schema, name, namespace.to_owned())));
         };
         found.map_err(|error| {
             DataError { path: Some(path.clone()).filter(|path| !path.0.is_empty()), ..error }.into()
@@ -226,9 +226,9 @@ impl NodeReader<'_, '_> {
     }
 
     /// Parses the value of a leaf or leaf-list in the node at `path`.
-    pub fn value(&mut self, node: NodeId, path: &InstancePath) -> Result<Text, NodeFault> {
+    pub fn value(&mut self, node: NodeId, path: &InstancePath) -> Result<Text, NodeError> {
         if let ElementContent::Element = self.reader.content()? {
-            return Err(NodeFault::Data(unknown_element(self.reader.name())));
+            return Err(NodeError::Data(unknown_element(self.reader.name())));
         }
         let value = self.schema.canonical_in_xml(node, self.reader.text(), self.reader.scope());
         // The filter of a subscription may have undeclared prefixes, as that of a read. Its parser reports mistakes.

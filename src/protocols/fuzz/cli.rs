@@ -2,7 +2,7 @@
 //! the text of operations. The changes are committed, and no output has a control character.
 
 use super::device::Device;
-use crate::shell::ShellFault;
+use crate::shell::ShellError;
 use crate::shell::command::{self, LoadMode, OutputSource, ShellCommand};
 use crate::shell::complete::Completing;
 use crate::shell::load::{self, Loaded};
@@ -83,14 +83,14 @@ impl Shell<'_> {
         Some(())
     }
 
-    fn parse(&self, line: &str) -> Result<ShellCommand, ShellFault> {
+    fn parse(&self, line: &str) -> Result<ShellCommand, ShellError> {
         let (schema, level) = (&self.device.schema, self.level.as_ref());
         for secret in secrets_in(schema, &self.own, level, line) {
             assert!(line.get(secret).is_some());
         }
 
         let parsed = command::parse(schema, &self.own, level, &split(line)?);
-        parsed.inspect_err(|fault| assert!(fault.at.is_none_or(|at| line.is_char_boundary(at))))
+        parsed.inspect_err(|error| assert!(error.at.is_none_or(|at| line.is_char_boundary(at))))
     }
 
     fn complete(&self, line: &str) {

@@ -79,7 +79,7 @@ fn check(schema: &Arc<Schema>, base: &Tree, input: &[u8]) -> bool {
     let printed = String::from_utf8(print_all(schema, &tree)).unwrap();
     let edit = read_fragment(&printed, schema).unwrap_or_else(|error| panic!("{error}: {printed}"));
     let read =
-        tree_of(schema, Seed(1), &edit).unwrap_or_else(|fault| panic!("{fault:?}: {printed}"));
+        tree_of(schema, Seed(1), &edit).unwrap_or_else(|error| panic!("{error:?}: {printed}"));
     assert!(read == tree, "{printed}");
     let mut decoder = TreeDecoder::new(&**schema, Seed(1));
     encode_tree(&tree, &**schema, &mut |piece| decoder.push(piece).unwrap());

@@ -1,7 +1,7 @@
 //! Parses the rpcs and actions of the device's models (RFC 7950, 7.14.4 and 7.15.2).
 
-use super::rpc::{RpcFault, RpcInput};
-use quorate_model::document::nodes::{NodeFault, NodeReader};
+use super::rpc::{RpcInput, RpcParseError};
+use quorate_model::document::nodes::{NodeError, NodeReader};
 use quorate_model::management::call::Call;
 use quorate_model::management::input::{missing_element, unknown_element};
 use quorate_model::yang::build::ParsedContent;
@@ -10,17 +10,17 @@ use quorate_model::yang::path::{InstancePath, Selector};
 use quorate_model::yang::schema::{NodeId, NodeKind};
 use quorate_model::yang::tree::Text;
 
-impl From<DataError> for RpcFault {
+impl From<DataError> for RpcParseError {
     fn from(error: DataError) -> Self {
         Self::Rpc(error.into())
     }
 }
 
-impl From<NodeFault> for RpcFault {
-    fn from(fault: NodeFault) -> Self {
-        match fault {
-            NodeFault::Xml(error) => error.into(),
-            NodeFault::Data(error) => error.into(),
+impl From<NodeError> for RpcParseError {
+    fn from(error: NodeError) -> Self {
+        match error {
+            NodeError::Xml(error) => error.into(),
+            NodeError::Data(error) => error.into(),
         }
     }
 }
@@ -31,23 +31,23 @@ impl<'a> RpcInput<'_, 'a> {
         &mut self,
         instance: InstancePath,
         operation: NodeId,
-    ) -> Result<Call, RpcFault> {
+    ) -> Result<Call, RpcParseError> {
         let depth = self.reader.depth();
         let input = match self.nodes().children(&instance.child(operation, Selector::None)) {
             Ok(input) => Ok(input),
-            Err(NodeFault::Data(error)) => {
+            Err(NodeError::Data(error)) => {
                 while self.reader.depth() >= depth {
                     self.reader.next()?;
                 }
                 Err(Box::new(error))
             }
-            Err(fault) => return Err(fault.into()),
+            Err(error) => return Err(error.into()),
         };
         Ok(Call { instance, operation, input })
     }
 
     /// Parses `<action>` up to its end. It contains the way to one action, and nothing else.
-    pub(super) fn action(&mut self) -> Result<Call, RpcFault> {
+    pub(super) fn action(&mut self) -> Result<Call, RpcParseError> {
         let (schema, mut instance) = (self.schema, InstancePath::default());
         let mut has_child = self.next_child("action")?;
         while has_child {
@@ -80,7 +80,7 @@ impl<'a> RpcInput<'_, 'a> {
     }
 
     /// Parses the next element, which must be this key of the list at `path` (RFC 7950, 7.8.5).
-    fn key(&mut self, key: NodeId, path: &InstancePath) -> Result<Text, RpcFault> {
+    fn key(&mut self, key: NodeId, path: &InstancePath) -> Result<Text, RpcParseError> {
         let node = self.schema.node(key);
         if self.next_child("action")? && self.nodes().node(path).ok() == Some(key) {
             return Ok(self.nodes().value(key, path)?);

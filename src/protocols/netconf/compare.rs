@@ -1,6 +1,6 @@
 //! The input and output of `<compare>` (RFC 9144).
 
-use super::rpc::{RpcFault, RpcInput};
+use super::rpc::{RpcInput, RpcParseError};
 use quorate_model::document::compare::{NAMESPACE, write_differences};
 use quorate_model::management::compare::{Compare, ComparedSide};
 use quorate_model::management::error::RequestError;
@@ -9,7 +9,7 @@ use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 
 impl RpcInput<'_, '_> {
-    pub(super) fn compare(&mut self) -> Result<Compare, RpcFault> {
+    pub(super) fn compare(&mut self) -> Result<Compare, RpcParseError> {
         let (mut source, mut target, mut filter, mut is_for_all, mut reports_origin) =
             (None, None, None, false, false);
         self.parameters("compare", NAMESPACE, &mut |input, name| {

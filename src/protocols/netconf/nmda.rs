@@ -4,7 +4,7 @@
 //! datastore than operational is an `unknown-element`, because its `when` is false (RFC 7950, 8.3.1).
 
 use super::parameters::DEFAULT_OPERATIONS;
-use super::rpc::{RpcFault, RpcInput};
+use super::rpc::{RpcInput, RpcParseError};
 use super::with_defaults;
 use quorate_model::document::Operations;
 use quorate_model::document::filter::{self, FilterTarget};
@@ -53,11 +53,11 @@ impl RpcInput<'_, '_> {
         self.schema.module_by_name(NMDA_MODULE).is_some()
     }
 
-    pub(super) fn get_data(&mut self) -> Result<Read, RpcFault> {
+    pub(super) fn get_data(&mut self) -> Result<Read, RpcParseError> {
         let mut all = GetDataParameters::default();
         self.parameters("get-data", NAMESPACE, &mut |input, name| {
             let mut parsed = input.get_data_parameter(name, &mut all);
-            if let Err(RpcFault::Rpc(error)) = &mut parsed {
+            if let Err(RpcParseError::Rpc(error)) = &mut parsed {
                 error.path = input.parameter_path(&["get-data", name]);
             }
             parsed
@@ -87,7 +87,7 @@ impl RpcInput<'_, '_> {
         &mut self,
         name: &str,
         all: &mut GetDataParameters,
-    ) -> Result<(), RpcFault> {
+    ) -> Result<(), RpcParseError> {
         match name {
             DATASTORE => all.store = Some(self.named_store(&["get-data", name])?),
             "subtree-filter" | "xpath-filter" => self.nmda_filter(name, &mut all.filter)?,
@@ -125,7 +125,7 @@ impl RpcInput<'_, '_> {
         &mut self,
         name: &str,
         filter: &mut Option<Filter>,
-    ) -> Result<(), RpcFault> {
+    ) -> Result<(), RpcParseError> {
         if filter.is_some() {
             return Err(bad_element(name, "there can be only one filter".to_owned()).into());
         }
@@ -141,7 +141,7 @@ impl RpcInput<'_, '_> {
     }
 
     /// Parses the identity of a datastore that is read without origins.
-    pub(super) fn data_source(&mut self, path: &[&str]) -> Result<DataSource, RpcFault> {
+    pub(super) fn data_source(&mut self, path: &[&str]) -> Result<DataSource, RpcParseError> {
         Ok(match self.named_store(path)? {
             NamedStore::Conventional(datastore) => DataSource::Configuration(datastore),
             NamedStore::Intended => DataSource::Configuration(Datastore::Running),
@@ -149,7 +149,7 @@ impl RpcInput<'_, '_> {
         })
     }
 
-    pub(super) fn edit_data(&mut self) -> Result<Request, RpcFault> {
+    pub(super) fn edit_data(&mut self) -> Result<Request, RpcParseError> {
         let (mut target, mut default_operation, mut edit) = (None, None, None);
         self.parameters("edit-data", NAMESPACE, &mut |input, name| {
             match name {
@@ -171,14 +171,14 @@ impl RpcInput<'_, '_> {
         })?;
         let (target, edit) = (required(target, DATASTORE)?, required(edit, "config")?);
         match default_operation {
-            Some(other) if other != edit.default_operation => Err(RpcFault::Again(other)),
+            Some(other) if other != edit.default_operation => Err(RpcParseError::Again(other)),
             Some(_) | None => {
                 Ok(Request::EditData { target, edit: self.features.dialect.meaning_of(edit) })
             }
         }
     }
 
-    fn writable_store(&mut self) -> Result<Datastore, RpcFault> {
+    fn writable_store(&mut self) -> Result<Datastore, RpcParseError> {
         let path = ["edit-data", DATASTORE];
         match self.named_store(&path)? {
             NamedStore::Conventional(Datastore::Candidate) => Ok(Datastore::Candidate),
@@ -192,7 +192,7 @@ impl RpcInput<'_, '_> {
     }
 
     /// Parses the leaf `datastore` of `<lock>`, `<unlock>` or `<validate>` (3.2).
-    pub(super) fn augmented_store(&mut self, operation: &str) -> Result<Datastore, RpcFault> {
+    pub(super) fn augmented_store(&mut self, operation: &str) -> Result<Datastore, RpcParseError> {
         let validates = operation == "validate";
         let path = [operation, if validates { "source" } else { "target" }, DATASTORE];
         match self.named_store(&path)? {
@@ -206,7 +206,7 @@ impl RpcInput<'_, '_> {
     }
 
     /// Parses the identity of a datastore that this server has.
-    fn named_store(&mut self, path: &[&str]) -> Result<NamedStore, RpcFault> {
+    fn named_store(&mut self, path: &[&str]) -> Result<NamedStore, RpcParseError> {
         let identity = self.parameter_value(path)?;
         let found = match identity.strip_prefix("ietf-datastores:") {
             Some("intended") => Some(NamedStore::Intended),
@@ -222,7 +222,7 @@ impl RpcInput<'_, '_> {
     }
 
     /// Parses the leaf at `path`, and returns its canonical value.
-    fn parameter_value(&mut self, path: &[&str]) -> Result<Text, RpcFault> {
+    fn parameter_value(&mut self, path: &[&str]) -> Result<Text, RpcParseError> {
         let name = self.reader.name();
         let text = self.text(name)?;
         let Some(leaf) = self.parameter_path(path).and_then(|mut path| path.0.pop()) else {

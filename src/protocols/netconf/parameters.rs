@@ -3,7 +3,7 @@
 //! `error-option` is checked, but has no effect. An edit is applied completely or not at all, and
 //! each of its values allows that.
 
-use super::rpc::{RpcFault, RpcInput};
+use super::rpc::{RpcInput, RpcParseError};
 use super::{nmda, txid, with_defaults};
 use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::datastore::edit::{DefaultOperation, Edit};
@@ -44,7 +44,7 @@ const LEAF_LISTS: [&str; 6] =
 
 impl RpcInput<'_, '_> {
     /// Parses the operation `name` up to its end. Returns `None` if there is no such operation.
-    pub(super) fn request(&mut self, name: &str) -> Result<Option<Request>, RpcFault> {
+    pub(super) fn request(&mut self, name: &str) -> Result<Option<Request>, RpcParseError> {
         Ok(Some(match name {
             "edit-config" => self.edit_config()?,
             "copy-config" => self.copy_config(|input, name| match name {
@@ -55,7 +55,7 @@ impl RpcInput<'_, '_> {
         }))
     }
 
-    pub(super) fn get(&mut self) -> Result<Read, RpcFault> {
+    pub(super) fn get(&mut self) -> Result<Read, RpcParseError> {
         let (mut filter, mut mode) = (None, RetrievalMode::default());
         self.parameters("get", BASE_NAMESPACE, &mut |input, name| {
             match name {
@@ -68,7 +68,7 @@ impl RpcInput<'_, '_> {
         Ok(Read::Get { filter, mode })
     }
 
-    pub(super) fn get_config(&mut self) -> Result<Read, RpcFault> {
+    pub(super) fn get_config(&mut self) -> Result<Read, RpcParseError> {
         let (mut source, mut filter, mut mode) = (None, None, RetrievalMode::default());
         self.parameters("get-config", BASE_NAMESPACE, &mut |input, name| {
             match name {
@@ -82,7 +82,7 @@ impl RpcInput<'_, '_> {
         Ok(Read::GetConfig { source: required(source, "source")?, filter, mode })
     }
 
-    pub(super) fn get_schema(&mut self) -> Result<Read, RpcFault> {
+    pub(super) fn get_schema(&mut self) -> Result<Read, RpcParseError> {
         let (mut identifier, mut version, mut format) = (None, None, SchemaFormat::Yang);
         self.parameters("get-schema", monitoring::NAMESPACE, &mut |input, name| {
             match name {
@@ -98,7 +98,7 @@ impl RpcInput<'_, '_> {
 
     /// Parses an identity of `schema-format`. A name without a prefix is accepted as one of RFC
     /// 6022.
-    fn schema_format(&mut self) -> Result<SchemaFormat, RpcFault> {
+    fn schema_format(&mut self) -> Result<SchemaFormat, RpcParseError> {
         let text = self.text("format")?;
         let text = trim(&text);
         let (prefix, name) = text.split_once(':').unwrap_or(("", text));
@@ -115,7 +115,7 @@ impl RpcInput<'_, '_> {
         }
     }
 
-    fn edit_config(&mut self) -> Result<Request, RpcFault> {
+    fn edit_config(&mut self) -> Result<Request, RpcParseError> {
         let (mut target, mut edit, mut file) = (None, None, None);
         let (mut default_operation, mut test_option) = (None, TestOption::default());
         let stores = self.written(Stores { names: &["candidate", "running"], ..ALL });
@@ -169,7 +169,7 @@ impl RpcInput<'_, '_> {
         }
         let edit = required(edit, "config")?;
         match default_operation {
-            Some(other) if other != edit.default_operation => Err(RpcFault::Again(other)),
+            Some(other) if other != edit.default_operation => Err(RpcParseError::Again(other)),
             Some(_) | None => {
                 let edit = self.features.dialect.meaning_of(edit);
                 Ok(Request::EditConfig { target, test_option, edit })
@@ -178,7 +178,7 @@ impl RpcInput<'_, '_> {
     }
 
     /// Parses the `<update>` of a private candidate.
-    pub(super) fn update(&mut self) -> Result<Resolution, RpcFault> {
+    pub(super) fn update(&mut self) -> Result<Resolution, RpcParseError> {
         let mut resolution = Resolution::Revert;
         self.parameters("update", PRIVATE_CANDIDATE_NAMESPACE, &mut |input, name| {
             if name != "resolution-mode" {
@@ -203,7 +203,7 @@ impl RpcInput<'_, '_> {
 
     /// Parses `<config>`. This element cannot have the attribute `operation`, because its content
     /// gets the default operation.
-    pub(super) fn config(&mut self, operations: Operations) -> Result<Edit, RpcFault> {
+    pub(super) fn config(&mut self, operations: Operations) -> Result<Edit, RpcParseError> {
         let is_operation = |attribute: &Attribute<'_>| {
             attribute.namespace.is_none_or(|it| it == BASE_NAMESPACE)
                 && attribute.name == "operation"
@@ -233,7 +233,7 @@ impl RpcInput<'_, '_> {
     }
 
     /// Parses a `<filter>` (RFC 6241, 6 and 8.9).
-    fn filter(&mut self) -> Result<Filter, RpcFault> {
+    fn filter(&mut self) -> Result<Filter, RpcParseError> {
         Ok(match self.xpath_of_filter()? {
             Some(expression) => {
                 let filter = Xpath::new(expression, self.schema);
@@ -245,7 +245,7 @@ impl RpcInput<'_, '_> {
 
     /// Parses a filter of type xpath, whose content is ignored. Returns `None` and reads nothing if the type
     /// is subtree, which is the default.
-    pub(super) fn xpath_of_filter(&mut self) -> Result<Option<CompiledExpression>, RpcFault> {
+    pub(super) fn xpath_of_filter(&mut self) -> Result<Option<CompiledExpression>, RpcParseError> {
         match self.filter_attribute("type").as_deref() {
             None | Some("subtree") => return Ok(None),
             Some("xpath") => {}
@@ -276,7 +276,7 @@ impl RpcInput<'_, '_> {
 }
 
 impl OperationInput for RpcInput<'_, '_> {
-    type Fault = RpcFault;
+    type Error = RpcParseError;
 
     fn features(&self) -> Features {
         self.features
@@ -287,7 +287,7 @@ impl OperationInput for RpcInput<'_, '_> {
         element: &str,
         namespace: &str,
         take: TakeParameter<'_, Self>,
-    ) -> Result<(), RpcFault> {
+    ) -> Result<(), RpcParseError> {
         // This list is short, because an unknown name is an error.
         let mut seen = Vec::new();
         while self.next_child(element)? {
@@ -325,7 +325,7 @@ impl OperationInput for RpcInput<'_, '_> {
         Ok(())
     }
 
-    fn text(&mut self, name: &str) -> Result<String, RpcFault> {
+    fn text(&mut self, name: &str) -> Result<String, RpcParseError> {
         if self.reader.content()? == ElementContent::Element {
             let child = self.reader.name();
             let message =
@@ -335,7 +335,7 @@ impl OperationInput for RpcInput<'_, '_> {
         Ok(self.reader.text().to_owned())
     }
 
-    fn other_source(&mut self, name: &str, stores: Stores) -> Result<ConfigSource, RpcFault> {
+    fn other_source(&mut self, name: &str, stores: Stores) -> Result<ConfigSource, RpcParseError> {
         match stores.nmda_operation.filter(|_| name == nmda::DATASTORE && self.has_nmda()) {
             Some(operation) => self.augmented_store(operation).map(ConfigSource::Datastore),
             None if stores.names.contains(&name) => {

@@ -1,7 +1,7 @@
 //! The operations of RFC 5717.
 
 use super::error::write_path;
-use super::rpc::{RpcFault, RpcInput};
+use super::rpc::{RpcInput, RpcParseError};
 use crate::limits::PARTIAL_LOCK_NODES_MAX;
 use quorate_model::datastore::partial_locks::PartialStep;
 use quorate_model::document::filter;
@@ -19,7 +19,7 @@ pub(super) const NAMESPACE: &str = "urn:ietf:params:xml:ns:netconf:partial-lock:
 
 impl RpcInput<'_, '_> {
     /// Parses `<partial-lock>`, and returns its expressions.
-    pub(super) fn partial_lock(&mut self) -> Result<Vec<CompiledExpression>, RpcFault> {
+    pub(super) fn partial_lock(&mut self) -> Result<Vec<CompiledExpression>, RpcParseError> {
         let mut all = Vec::new();
         self.parameters("partial-lock", NAMESPACE, &mut |input, name| {
             if name != "select" {
@@ -46,7 +46,7 @@ impl RpcInput<'_, '_> {
         if all.is_empty() { Err(missing_element("select").into()) } else { Ok(all) }
     }
 
-    pub(super) fn partial_unlock(&mut self) -> Result<Request, RpcFault> {
+    pub(super) fn partial_unlock(&mut self) -> Result<Request, RpcParseError> {
         let mut id = None;
         self.parameters("partial-unlock", NAMESPACE, &mut |input, name| {
             if name != "lock-id" {

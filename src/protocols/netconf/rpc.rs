@@ -287,7 +287,7 @@ impl RpcAttributes {
 
 /// The reason why parsing of an operation stopped.
 #[derive(Debug)]
-pub(super) enum RpcFault {
+pub(super) enum RpcParseError {
     /// The message is not well-formed, or exceeds a limit.
     Xml(XmlError),
     /// The message is well-formed, but not an `<rpc>`.
@@ -299,19 +299,19 @@ pub(super) enum RpcFault {
     Again(DefaultOperation),
 }
 
-impl From<XmlError> for RpcFault {
+impl From<XmlError> for RpcParseError {
     fn from(error: XmlError) -> Self {
         Self::Xml(error)
     }
 }
 
-impl From<RequestError> for RpcFault {
+impl From<RequestError> for RpcParseError {
     fn from(error: RequestError) -> Self {
         Self::Rpc(error)
     }
 }
 
-impl From<PayloadError> for RpcFault {
+impl From<PayloadError> for RpcParseError {
     fn from(error: PayloadError) -> Self {
         match error {
             PayloadError::Xml(error) => Self::Xml(error),
@@ -358,12 +358,15 @@ pub(super) fn parse_beside(
             Ok(operation)
         });
         match operation {
-            Err(RpcFault::Rpc(_)) => input.rest_of_message().and(operation),
-            Ok(_) | Err(RpcFault::Xml(_) | RpcFault::NotRpc | RpcFault::Again(_)) => operation,
+            Err(RpcParseError::Rpc(_)) => input.rest_of_message().and(operation),
+            Ok(_)
+            | Err(RpcParseError::Xml(_) | RpcParseError::NotRpc | RpcParseError::Again(_)) => {
+                operation
+            }
         }
     };
     let operation = match attempt(DefaultOperation::Merge) {
-        Err(RpcFault::Again(default_operation)) => attempt(default_operation),
+        Err(RpcParseError::Again(default_operation)) => attempt(default_operation),
         other => other,
     };
     let reason = match operation {
@@ -388,13 +391,15 @@ pub(super) fn parse_beside(
             }
             return Ok(Rpc { attributes, operation: Ok(operation) });
         }
-        Err(RpcFault::Rpc(error)) => return Ok(Rpc { attributes, operation: Err(error) }),
-        Err(RpcFault::Xml(error @ XmlError::Limit { .. })) => {
+        Err(RpcParseError::Rpc(error)) => return Ok(Rpc { attributes, operation: Err(error) }),
+        Err(RpcParseError::Xml(error @ XmlError::Limit { .. })) => {
             let error = RequestError::new(ErrorType::Rpc, ErrorTag::TooBig, error.to_string());
             return Ok(Rpc { attributes, operation: Err(error) });
         }
-        Err(RpcFault::Xml(error)) => error.to_string(),
-        Err(RpcFault::NotRpc | RpcFault::Again(_)) => "the message is not an rpc".to_owned(),
+        Err(RpcParseError::Xml(error)) => error.to_string(),
+        Err(RpcParseError::NotRpc | RpcParseError::Again(_)) => {
+            "the message is not an rpc".to_owned()
+        }
     };
     Err(NotRpc { attributes: Box::new(attributes), reason })
 }
@@ -421,9 +426,9 @@ pub(super) fn attributes_at_start(beginning: &[u8]) -> RpcAttributes {
 
 impl RpcInput<'_, '_> {
     /// Parses the complete document.
-    fn rpc(&mut self, attributes: &mut RpcAttributes) -> Result<Operation, RpcFault> {
+    fn rpc(&mut self, attributes: &mut RpcAttributes) -> Result<Operation, RpcParseError> {
         if self.reader.next()? != Event::Start || !is_base_element(self.reader, "rpc") {
-            return Err(RpcFault::NotRpc);
+            return Err(RpcParseError::NotRpc);
         }
         *attributes = RpcAttributes::of(self.reader);
         if self.features.dialect == Dialect::Netopeer2 {
@@ -448,14 +453,14 @@ impl RpcInput<'_, '_> {
     }
 
     /// Checks that the rest of the document is well-formed.
-    fn rest_of_message(&mut self) -> Result<(), RpcFault> {
+    fn rest_of_message(&mut self) -> Result<(), RpcParseError> {
         while self.reader.next()? != Event::Eof {}
         Ok(())
     }
 
     /// Continues to the next child of the element `parent`. Returns false at the end of this
     /// element.
-    pub(super) fn next_child(&mut self, parent: &str) -> Result<bool, RpcFault> {
+    pub(super) fn next_child(&mut self, parent: &str) -> Result<bool, RpcParseError> {
         while self.nodes().next_child(parent)? {
             if !self.is_added_parameter(parent) {
                 return Ok(true);
@@ -466,7 +471,7 @@ impl RpcInput<'_, '_> {
     }
 
     /// Parses an operation up to its end. Before the call, the reader is after its start tag.
-    fn operation(&mut self) -> Result<Operation, RpcFault> {
+    fn operation(&mut self) -> Result<Operation, RpcParseError> {
         if let Some(rpc) = self.rpc_by_name() {
             return self.call(InstancePath::default(), rpc).map(Operation::Call);
         }

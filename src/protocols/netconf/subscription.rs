@@ -1,6 +1,6 @@
 //! Parses `<create-subscription>` (RFC 5277, 2.1.1).
 
-use super::rpc::{RpcFault, RpcInput};
+use super::rpc::{RpcInput, RpcParseError};
 use crate::limits::SUBSCRIPTION_BYTES_MAX;
 use quorate_model::base::time::EventTime;
 use quorate_model::document::filter::{self, FilterTarget};
@@ -14,7 +14,7 @@ use quorate_model::yang::types::date_time::microseconds;
 
 impl RpcInput<'_, '_> {
     /// Parses the operation up to its end.
-    pub(super) fn create_subscription(&mut self) -> Result<Subscribe, RpcFault> {
+    pub(super) fn create_subscription(&mut self) -> Result<Subscribe, RpcParseError> {
         let (mut stream, mut filter, mut start, mut stop) = (None, None, None, None);
         let begin = self.reader.position();
         self.parameters(OPERATION, NAMESPACE, &mut |input, name| {
@@ -40,13 +40,13 @@ impl RpcInput<'_, '_> {
         }
     }
 
-    fn time(&mut self, name: &str) -> Result<EventTime, RpcFault> {
+    fn time(&mut self, name: &str) -> Result<EventTime, RpcParseError> {
         let time = microseconds(trim(&self.text(name)?)).map(EventTime);
         let message = || format!("{name} must be a date and time such as 2026-12-24T18:00:00Z");
         time.ok_or_else(|| bad_time(name, message()).into())
     }
 
-    fn event_filter(&mut self) -> Result<EventFilter, RpcFault> {
+    fn event_filter(&mut self) -> Result<EventFilter, RpcParseError> {
         Ok(match self.xpath_of_filter()? {
             Some(expression) => EventFilter::Xpath(expression),
             None => EventFilter::Subtree(filter::subtree(

@@ -1,6 +1,6 @@
 //! Finds the transaction ids in a request (draft-ietf-netconf-transaction-id).
 
-use super::rpc::RpcFault;
+use super::rpc::RpcParseError;
 use quorate_model::datastore::ages::{ClientEtags, Etag, VersionedNode};
 use quorate_model::management::input::invalid_value;
 use quorate_model::xml::{Event, Reader, trim};
@@ -36,7 +36,7 @@ enum Place {
 ///
 /// The id of a list entry or a leaf stands for the container above it. A read ignores it, because it would leave out
 /// the siblings too.
-pub(super) fn wishes(message: &[u8], schema: &Schema) -> Result<TxidWishes, RpcFault> {
+pub(super) fn wishes(message: &[u8], schema: &Schema) -> Result<TxidWishes, RpcParseError> {
     let mut found = TxidWishes::default();
     if memchr::memmem::find(message, b"txid").is_none() {
         return Ok(found);

@@ -1,6 +1,6 @@
 //! The capability and the parameter `with-defaults` (RFC 6243, 4).
 
-use super::rpc::{RpcFault, RpcInput};
+use super::rpc::{RpcInput, RpcParseError};
 use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::management::input::OperationInput;
 use quorate_model::yang::path::{InstancePath, Selector};
@@ -26,9 +26,12 @@ pub(super) const MODES: [(&str, RetrievalMode); 4] = [
 
 impl RpcInput<'_, '_> {
     /// Parses the parameter of `operation`. An unknown mode is an `invalid-value` (4.5.1).
-    pub(super) fn retrieval_mode(&mut self, operation: &str) -> Result<RetrievalMode, RpcFault> {
+    pub(super) fn retrieval_mode(
+        &mut self,
+        operation: &str,
+    ) -> Result<RetrievalMode, RpcParseError> {
         let mut mode = self.one_of(PARAMETER, &MODES);
-        if let Err(RpcFault::Rpc(error)) = &mut mode {
+        if let Err(RpcParseError::Rpc(error)) = &mut mode {
             error.path = self.path_of_mode(operation);
         }
         mode

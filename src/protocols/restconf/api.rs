@@ -1,7 +1,7 @@
 //! The API resource, and its children that are not datastores (RFC 8040, 3.3).
 
 use super::NAMESPACE;
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::media::Encoding;
 use super::operation::is_offered;
 use super::query::Query;
@@ -19,7 +19,7 @@ pub fn api_body(
     encoding: Encoding,
     resource: &Resource,
     mut query: Query,
-) -> Result<Vec<u8>, HttpFault> {
+) -> Result<Vec<u8>, HttpError> {
     let wanted = WantedChildren { depth: query.depth()?, fields: query.text("fields") };
     query.finish()?;
 

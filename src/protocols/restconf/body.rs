@@ -1,7 +1,7 @@
 //! Parses the data in the body of a request, in either encoding.
 
 use super::NAMESPACE;
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::media::Encoding;
 use super::uri::{child_named, last_node};
 use quorate_model::document::nodes::NodeReader;
@@ -29,14 +29,14 @@ pub struct DataBody<'a> {
 impl<'a> DataBody<'a> {
     /// Returns the top-level nodes in a body for a whole datastore. The element `data` around them
     /// may be missing.
-    pub(super) fn datastore(self) -> Result<Container, HttpFault> {
+    pub(super) fn datastore(self) -> Result<Container, HttpError> {
         match self.encoding {
             Encoding::Json => self.json_datastore(),
             Encoding::Xml => self.xml(ParsedContent::Configuration, xml_datastore),
         }
     }
 
-    fn json_datastore(self) -> Result<Container, HttpFault> {
+    fn json_datastore(self) -> Result<Container, HttpError> {
         let text = match self.first_members()?.as_slice() {
             [only] if matches!(only.name.as_str(), "ietf-restconf:data" | "data") => only.value,
             _ => self.text,
@@ -51,7 +51,7 @@ impl<'a> DataBody<'a> {
         self,
         path: &InstancePath,
         operation: NodeId,
-    ) -> Result<Container, HttpFault> {
+    ) -> Result<Container, HttpError> {
         if matches!(self.text.trim(), "" | "{}") {
             return Ok(Container::default());
         }
@@ -70,8 +70,8 @@ impl<'a> DataBody<'a> {
     pub(super) fn xml_input<T>(
         self,
         operation: NodeId,
-        read: impl FnOnce(&mut NodeReader<'_, 'a>) -> Result<T, HttpFault>,
-    ) -> Result<T, HttpFault> {
+        read: impl FnOnce(&mut NodeReader<'_, 'a>) -> Result<T, HttpError>,
+    ) -> Result<T, HttpError> {
         let wanted = &*self.schema.module_of(operation).namespace;
         self.xml(ParsedContent::Input, |nodes| {
             if !is_at_element(nodes, "input", wanted) {
@@ -82,7 +82,7 @@ impl<'a> DataBody<'a> {
     }
 
     /// Returns the value of the member `input`.
-    pub(super) fn json_input(self, operation: NodeId) -> Result<&'a str, HttpFault> {
+    pub(super) fn json_input(self, operation: NodeId) -> Result<&'a str, HttpError> {
         let module = self.schema.module_of(operation);
         let JsonMember { name, value } = self.only_member()?;
         if name != "input" && name.split_once(':') != Some((&module.name, "input")) {
@@ -91,9 +91,9 @@ impl<'a> DataBody<'a> {
         Ok(value)
     }
 
-    fn no_input(self, operation: NodeId) -> HttpFault {
+    fn no_input(self, operation: NodeId) -> HttpError {
         let module = &self.schema.module_of(operation).name;
-        HttpFault::malformed(format_args!("it must be the node input of the module {module}"))
+        HttpError::malformed(format_args!("it must be the node input of the module {module}"))
     }
 
     /// Returns the only instance in the body, which is a child of `parent`, and its data. If there
@@ -102,7 +102,7 @@ impl<'a> DataBody<'a> {
         self,
         parent: &InstancePath,
         target: Option<&InstanceStep>,
-    ) -> Result<(InstanceStep, Option<Child>), HttpFault> {
+    ) -> Result<(InstanceStep, Option<Child>), HttpError> {
         let (node, data) = self.child(parent, target)?;
 
         let mut steps = instance_steps(self.schema, node, data.clone());
@@ -118,7 +118,7 @@ impl<'a> DataBody<'a> {
         // An edit cannot change the keys of its target (RFC 8040, 4.5 and 4.6.1).
         if target.is_some_and(|target| *target != step) {
             let message = "the keys or the value in the data differ from those of the target";
-            return Err(HttpFault::invalid(message));
+            return Err(HttpError::invalid(message));
         }
         Ok((step, data))
     }
@@ -128,7 +128,7 @@ impl<'a> DataBody<'a> {
         self,
         parent: &InstancePath,
         target: Option<&InstanceStep>,
-    ) -> Result<(NodeId, Option<Child>), HttpFault> {
+    ) -> Result<(NodeId, Option<Child>), HttpError> {
         let keys = match target {
             Some(InstanceStep { selector: Selector::Keys(keys), .. }) => keys.as_slice(),
             _ => &[],
@@ -136,7 +136,7 @@ impl<'a> DataBody<'a> {
 
         match self.encoding {
             Encoding::Xml => self.xml(ParsedContent::Configuration, |nodes| {
-                let found = nodes.node(parent).map_err(HttpFault::from);
+                let found = nodes.node(parent).map_err(HttpError::from);
                 let node = self.check_target(found, target)?;
                 let data = nodes.instance(parent, node, keys)?;
                 Ok((node, data))
@@ -144,7 +144,7 @@ impl<'a> DataBody<'a> {
             Encoding::Json => {
                 let member = self.only_member()?;
                 let found = child_named(self.schema, last_node(parent), &member.name)
-                    .map_err(|error| HttpFault::new(ErrorTag::UnknownElement, error.to_string()));
+                    .map_err(|error| HttpError::new(ErrorTag::UnknownElement, error.to_string()));
                 let node = self.check_target(found, target)?;
                 let data = Self { text: member.value, ..self }.json_value(parent, node, keys)?;
                 Ok((node, data))
@@ -156,9 +156,9 @@ impl<'a> DataBody<'a> {
     /// the right beginning, also in place of the error for an unknown name.
     fn check_target(
         self,
-        found: Result<NodeId, HttpFault>,
+        found: Result<NodeId, HttpError>,
         target: Option<&InstanceStep>,
-    ) -> Result<NodeId, HttpFault> {
+    ) -> Result<NodeId, HttpError> {
         let Some(target) = target else { return found };
         if found.is_ok_and(|node| node == target.node) {
             return Ok(target.node);
@@ -171,7 +171,7 @@ impl<'a> DataBody<'a> {
             Encoding::Xml => format!("<{name} xmlns=\"{}\">", module.namespace),
         };
         let message = format!("the data must begin with their target: {start}");
-        Err(HttpFault::new(ErrorTag::UnknownElement, message))
+        Err(HttpError::new(ErrorTag::UnknownElement, message))
     }
 
     /// Parses the value of a member. With `keys`, it is one entry.
@@ -180,7 +180,7 @@ impl<'a> DataBody<'a> {
         parent: &InstancePath,
         node: NodeId,
         keys: &[Text],
-    ) -> Result<Option<Child>, HttpFault> {
+    ) -> Result<Option<Child>, HttpError> {
         let Self { schema, text, .. } = self;
         let parser = JsonParser::lenient(schema, ParsedContent::Configuration);
         check_content(schema, ParsedContent::Configuration, node)?;
@@ -199,23 +199,23 @@ impl<'a> DataBody<'a> {
     }
 
     /// Checks that the text is an object, and returns at most two of its members.
-    fn first_members(self) -> Result<Vec<JsonMember<'a>>, HttpFault> {
+    fn first_members(self) -> Result<Vec<JsonMember<'a>>, HttpError> {
         let mut json = serde_json::Deserializer::from_str(self.text);
         let members = match json.deserialize_map(FirstMembers) {
             Ok(members) => members,
             // The text may be a value in a YANG Patch, where the position would mislead. Such a
             // value has no syntax errors, because the patch was parsed before.
             Err(error) if error.is_data() => {
-                return Err(HttpFault::malformed(without_position(error)));
+                return Err(HttpError::malformed(without_position(error)));
             }
-            Err(error) => return Err(HttpFault::malformed(error)),
+            Err(error) => return Err(HttpError::malformed(error)),
         };
 
-        json.end().map_err(HttpFault::malformed)?;
+        json.end().map_err(HttpError::malformed)?;
         Ok(members)
     }
 
-    fn only_member(self) -> Result<JsonMember<'a>, HttpFault> {
+    fn only_member(self) -> Result<JsonMember<'a>, HttpError> {
         let mut members = self.first_members()?.into_iter();
         match (members.next(), members.next()) {
             (Some(only), None) => Ok(only),
@@ -227,15 +227,15 @@ impl<'a> DataBody<'a> {
     pub(super) fn xml<T>(
         self,
         content: ParsedContent,
-        read: impl FnOnce(&mut NodeReader<'_, 'a>) -> Result<T, HttpFault>,
-    ) -> Result<T, HttpFault> {
+        read: impl FnOnce(&mut NodeReader<'_, 'a>) -> Result<T, HttpError>,
+    ) -> Result<T, HttpError> {
         // Only a declaration must be at the very start. Other texts keep the positions of their
         // errors.
         let trimmed = self.text.trim_ascii();
         let text = if trimmed.starts_with("<?xml") { trimmed } else { self.text };
         let mut reader = Reader::new(text.as_bytes())?;
         if reader.next()? != Event::Start {
-            return Err(HttpFault::malformed("it has no element"));
+            return Err(HttpError::malformed("it has no element"));
         }
 
         let result = read(&mut NodeReader { reader: &mut reader, schema: self.schema, content })?;
@@ -251,7 +251,7 @@ pub(super) fn is_at_element(nodes: &NodeReader<'_, '_>, name: &str, namespace: &
     nodes.reader.name() == name && nodes.reader.namespace().is_none_or(|found| found == namespace)
 }
 
-fn xml_datastore(nodes: &mut NodeReader<'_, '_>) -> Result<Container, HttpFault> {
+fn xml_datastore(nodes: &mut NodeReader<'_, '_>) -> Result<Container, HttpError> {
     let top = InstancePath::default();
     if is_at_element(nodes, "data", NAMESPACE) {
         return Ok(nodes.children(&top)?);
@@ -266,7 +266,7 @@ fn xml_datastore(nodes: &mut NodeReader<'_, '_>) -> Result<Container, HttpFault>
 }
 
 /// Returns the JSON of a list entry, which may be alone or in an array of one.
-fn only_entry(text: &str) -> Result<&str, HttpFault> {
+fn only_entry(text: &str) -> Result<&str, HttpError> {
     if !text.starts_with('[') {
         return Ok(text);
     }
@@ -305,8 +305,8 @@ impl<'a> Visitor<'a> for FirstMembers {
 }
 
 /// Adds to the error of a body the advice that only RESTCONF has.
-pub fn with_advice(mut fault: HttpFault, encoding: Encoding) -> HttpFault {
-    for error in &mut fault.errors {
+pub fn with_advice(mut failure: HttpError, encoding: Encoding) -> HttpError {
+    for error in &mut failure.errors {
         error.message += match (error.cause, encoding) {
             (Some(Cause::StateData), _) => {
                 ": read data that you want to send back with ?content=config"
@@ -317,11 +317,11 @@ pub fn with_advice(mut fault: HttpFault, encoding: Encoding) -> HttpFault {
             _ => "",
         };
     }
-    fault
+    failure
 }
 
-fn not_one_instance() -> HttpFault {
-    HttpFault::invalid(
+fn not_one_instance() -> HttpError {
+    HttpError::invalid(
         "the data must be exactly one instance: to edit several, send a PATCH to their parent",
     )
 }

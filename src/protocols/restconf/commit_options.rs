@@ -1,6 +1,6 @@
 //! The query parameters that say how an edit is committed. They are our extension of RESTCONF.
 
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::query::Query;
 use crate::limits::HTTP_COMMENT_BYTES_MAX;
 use quorate_model::management::request::{Commit, Confirmed, Transaction, TransactionKind};
@@ -18,7 +18,7 @@ pub struct CommitOptions {
 
 impl CommitOptions {
     /// Takes the parameters. `new_id` makes the id of a confirmed commit if the client gives none.
-    pub fn parse(query: &mut Query, new_id: impl FnOnce() -> String) -> Result<Self, HttpFault> {
+    pub fn parse(query: &mut Query, new_id: impl FnOnce() -> String) -> Result<Self, HttpError> {
         let timeout_s = query.number("confirmed")?.map(NonZero::<u32>::get);
         let comment = take_line(query, "comment")?;
         let persist_id = take_line(query, "persist-id")?;
@@ -48,11 +48,11 @@ impl CommitOptions {
 }
 
 /// Takes a parameter whose value is one line of text.
-fn take_line(query: &mut Query, name: &str) -> Result<Option<String>, HttpFault> {
+fn take_line(query: &mut Query, name: &str) -> Result<Option<String>, HttpError> {
     let Some(text) = query.text(name) else { return Ok(None) };
     if text.is_empty() || text.len() > HTTP_COMMENT_BYTES_MAX || text.contains(char::is_control) {
         let message = format!("{name} must be one line of at most {HTTP_COMMENT_BYTES_MAX} bytes");
-        return Err(HttpFault::invalid(message));
+        return Err(HttpError::invalid(message));
     }
     Ok(Some(text))
 }

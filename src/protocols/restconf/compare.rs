@@ -1,7 +1,7 @@
 //! The input of `compare` (RFC 9144), and its output.
 
 use super::body::DataBody;
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::uri::ResourceStore;
 use quorate_model::document::compare::{NAMESPACE, write_differences};
 use quorate_model::document::filter::{self, FilterTarget};
@@ -29,7 +29,7 @@ pub fn comparison(
     server: &Server,
     operation: NodeId,
     body: DataBody<'_>,
-) -> Result<Compare, HttpFault> {
+) -> Result<Compare, HttpError> {
     let schema = body.schema;
     let path = InstancePath::default().child(operation, Selector::None);
     let input = body.input(&path, operation)?;
@@ -53,14 +53,14 @@ pub fn comparison(
     })
 }
 
-fn xpath_filter(schema: &Schema, text: &str) -> Result<Filter, HttpFault> {
+fn xpath_filter(schema: &Schema, text: &str) -> Result<Filter, HttpError> {
     let xpath = filter::xpath(text, &Scope::default(), schema)
         .and_then(|expression| Xpath::new(expression, schema))
-        .map_err(|error| HttpFault::invalid(error.to_string()))?;
+        .map_err(|error| HttpError::invalid(error.to_string()))?;
     Ok(Filter::Xpath(xpath))
 }
 
-fn subtree_filter(schema: &Schema, xml: &str) -> Result<Filter, HttpFault> {
+fn subtree_filter(schema: &Schema, xml: &str) -> Result<Filter, HttpError> {
     // The parser of filters begins after the start tag of the element around them.
     let document = format!("<filter>{xml}</filter>");
     let mut reader = Reader::new(document.as_bytes())?;
@@ -69,13 +69,13 @@ fn subtree_filter(schema: &Schema, xml: &str) -> Result<Filter, HttpFault> {
     Ok(Filter::Subtree(filter::subtree(&mut reader, schema, FilterTarget::Data)?))
 }
 
-fn data_source(server: &Server, identity: &str) -> Result<DataSource, HttpFault> {
+fn data_source(server: &Server, identity: &str) -> Result<DataSource, HttpError> {
     match ResourceStore::named(server, identity) {
         Some(ResourceStore::Conventional(datastore)) => Ok(DataSource::Configuration(datastore)),
         Some(ResourceStore::Intended) => Ok(DataSource::Configuration(Datastore::Running)),
         Some(ResourceStore::Operational) => Ok(DataSource::Operational(Origins::Hidden)),
         Some(ResourceStore::Unified) | None => {
-            Err(HttpFault::invalid(format!("this server does not have the datastore {identity}")))
+            Err(HttpError::invalid(format!("this server does not have the datastore {identity}")))
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use super::body::DataBody;
 use super::compare::json_instance;
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::patch::YangPatch;
 use quorate_model::base::limits::LISTED_CHANGES_MAX;
 use quorate_model::document::patch::{PatchEdit, printed_edits, resource_path};
@@ -28,7 +28,7 @@ pub struct ParsedDraft {
 impl ParsedDraft {
     /// Parses a YANG Patch. Its edits never create a list entry on the way to their target, because
     /// that would bring back a part of an entry that somebody else has deleted.
-    pub fn parse(body: DataBody<'_>) -> Result<Self, HttpFault> {
+    pub fn parse(body: DataBody<'_>) -> Result<Self, HttpError> {
         let mut draft = Self::default();
         if body.text.is_empty() {
             return Ok(draft);
@@ -53,8 +53,8 @@ impl ParsedDraft {
     }
 }
 
-fn first_error(fault: HttpFault) -> RequestError {
-    fault.errors.into_iter().next().unwrap_or_else(|| unreachable!("a fault has an error"))
+fn first_error(error: HttpError) -> RequestError {
+    error.errors.into_iter().next().unwrap_or_else(|| unreachable!("a fault has an error"))
 }
 
 /// Changes with their values in JSON.
@@ -109,7 +109,7 @@ pub fn preview(
                 json!({ "target": path, "effect": effect, "hidden": !is_readable, "idle": is_idle })
             }
             Err(error) => {
-                json!({ "problem": HttpFault::from(error).json(schema).pointer("/error/0") })
+                json!({ "problem": HttpError::from(error).json(schema).pointer("/error/0") })
             }
         });
     }

@@ -1,7 +1,7 @@
 //! The edits of POST, PUT, PATCH and DELETE (RFC 8040, 4.4 to 4.7).
 
 use super::body::DataBody;
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::query::Query;
 use super::uri::{is_whole_list, path_below, whole_list};
 use quorate_model::datastore::edit::{
@@ -26,9 +26,9 @@ impl TargetEdit {
         path: &InstancePath,
         body: DataBody<'_>,
         place: EntryPlace,
-    ) -> Result<Self, HttpFault> {
+    ) -> Result<Self, HttpError> {
         if body.text.is_empty() && !removes(operation) {
-            return Err(HttpFault::invalid("this method needs a body"));
+            return Err(HttpError::invalid("this method needs a body"));
         }
 
         // Some tools send entries to their list, although that is no resource (RFC 8040, 3.5.3).
@@ -66,7 +66,7 @@ impl TargetEdit {
         path: &InstancePath,
         body: DataBody<'_>,
         place: EntryPlace,
-    ) -> Result<Self, HttpFault> {
+    ) -> Result<Self, HttpError> {
         check_instance(body.schema, path)?;
         let Some(mut edit) = PathEdit::at(path.clone(), operation, None) else {
             return Self::of_datastore(operation, body, &place);
@@ -83,7 +83,7 @@ impl TargetEdit {
         operation: EditOperation,
         body: DataBody<'_>,
         place: &EntryPlace,
-    ) -> Result<Self, HttpFault> {
+    ) -> Result<Self, HttpError> {
         if place.is_given() {
             return Err(not_ordered());
         }
@@ -101,10 +101,10 @@ impl TargetEdit {
         schema: &Schema,
         mut edit: PathEdit,
         place: EntryPlace,
-    ) -> Result<Self, HttpFault> {
+    ) -> Result<Self, HttpError> {
         let node = schema.node(edit.target.node);
         if node.is_key() || !node.config {
-            return Err(HttpFault::invalid("keys and state cannot be edited"));
+            return Err(HttpError::invalid("keys and state cannot be edited"));
         }
 
         let target = edit.parent.child(edit.target.node, edit.target.selector.clone());
@@ -132,12 +132,12 @@ pub struct EntryPlace {
 
 impl EntryPlace {
     /// Takes `insert` and `point`.
-    pub fn parse(schema: &Schema, query: &mut Query) -> Result<Self, HttpFault> {
+    pub fn parse(schema: &Schema, query: &mut Query) -> Result<Self, HttpError> {
         let point = match query.text("point") {
             Some(text) => {
                 let parsed = path_below(schema, InstancePath::default(), &text);
                 // The status 404 would say that the resource of the request is missing.
-                Some(parsed.map_err(|fault| fault.with_status(400))?)
+                Some(parsed.map_err(|error| error.with_status(400))?)
             }
             None => None,
         };
@@ -148,7 +148,7 @@ impl EntryPlace {
         self.insert.is_some() || self.point.is_some()
     }
 
-    fn into_insert(self, schema: &Schema, edit: &PathEdit) -> Result<Option<Insert>, HttpFault> {
+    fn into_insert(self, schema: &Schema, edit: &PathEdit) -> Result<Option<Insert>, HttpError> {
         if !self.is_given() {
             return Ok(None);
         }
@@ -163,7 +163,7 @@ impl EntryPlace {
             (Some("after"), Some(point)) => Insert::After(sibling_key(schema, edit, point)?),
             _ => {
                 let message = "the place is first or last, or before or after with a point";
-                return Err(HttpFault::invalid(message));
+                return Err(HttpError::invalid(message));
             }
         };
         Ok(Some(insert))
@@ -175,7 +175,7 @@ fn sibling_key(
     schema: &Schema,
     edit: &PathEdit,
     mut point: InstancePath,
-) -> Result<Key, HttpFault> {
+) -> Result<Key, HttpError> {
     if let Some(entry) = point.0.pop()
         && entry.node == edit.target.node
         && point == edit.parent
@@ -183,11 +183,11 @@ fn sibling_key(
     {
         return Ok(key);
     }
-    Err(HttpFault::invalid("point must be an entry of the same list"))
+    Err(HttpError::invalid("point must be an entry of the same list"))
 }
 
-fn not_ordered() -> HttpFault {
-    HttpFault::invalid("only the entries of a list that is ordered by the user have a place")
+fn not_ordered() -> HttpError {
+    HttpError::invalid("only the entries of a list that is ordered by the user have a place")
 }
 
 /// Turns the values that are tagged as defaults into removals.
@@ -254,11 +254,11 @@ pub fn is_plain_value(schema: &Schema, path: &InstancePath) -> bool {
 }
 
 /// Checks that `path` names one instance, and not a whole list.
-pub(super) fn check_instance(schema: &Schema, path: &InstancePath) -> Result<(), HttpFault> {
+pub(super) fn check_instance(schema: &Schema, path: &InstancePath) -> Result<(), HttpError> {
     if let Some(list) = whole_list(schema, path) {
         let name = &schema.node(list).name;
         let message = format!("name one entry, as in {name}=KEY, or edit the parent of the list");
-        return Err(HttpFault::invalid(message));
+        return Err(HttpError::invalid(message));
     }
     Ok(())
 }

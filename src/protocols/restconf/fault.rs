@@ -3,7 +3,7 @@
 use super::NAMESPACE;
 use super::media::Encoding;
 use quorate_model::base::BASE_NAMESPACE;
-use quorate_model::document::nodes::NodeFault;
+use quorate_model::document::nodes::NodeError;
 use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::xml::{Writer, XmlError};
@@ -18,7 +18,7 @@ use serde_json::{Map, Value, json};
 
 /// A request that has failed.
 #[derive(Debug)]
-pub struct HttpFault {
+pub struct HttpError {
     pub status: u16,
     /// There is at least one.
     pub errors: Vec<RequestError>,
@@ -26,7 +26,7 @@ pub struct HttpFault {
     pub is_stale: bool,
 }
 
-impl HttpFault {
+impl HttpError {
     /// Returns an error of the protocol, with the usual status of its tag.
     pub fn new(tag: ErrorTag, message: impl Into<String>) -> Self {
         RequestError::new(ErrorType::Protocol, tag, message).into()
@@ -306,35 +306,35 @@ fn status_of_subscription_tag(app_tag: &str) -> Option<u16> {
     }
 }
 
-impl From<Vec<RequestError>> for HttpFault {
+impl From<Vec<RequestError>> for HttpError {
     fn from(errors: Vec<RequestError>) -> Self {
         Self { status: errors.first().map_or(500, status_of), errors, is_stale: false }
     }
 }
 
-impl From<RequestError> for HttpFault {
+impl From<RequestError> for HttpError {
     fn from(error: RequestError) -> Self {
         vec![error].into()
     }
 }
 
-impl From<DataError> for HttpFault {
+impl From<DataError> for HttpError {
     fn from(error: DataError) -> Self {
         RequestError::from(error).into()
     }
 }
 
-impl From<XmlError> for HttpFault {
+impl From<XmlError> for HttpError {
     fn from(error: XmlError) -> Self {
         Self::malformed(error)
     }
 }
 
-impl From<NodeFault> for HttpFault {
-    fn from(fault: NodeFault) -> Self {
-        match fault {
-            NodeFault::Xml(error) => error.into(),
-            NodeFault::Data(error) => error.into(),
+impl From<NodeError> for HttpError {
+    fn from(error: NodeError) -> Self {
+        match error {
+            NodeError::Xml(error) => error.into(),
+            NodeError::Data(error) => error.into(),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Fuzzes URIs and patches.
 
 use super::body::DataBody;
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::media::Encoding;
 use super::patch::YangPatch;
 use super::query::Query;
@@ -47,7 +47,7 @@ const PATCHES: [&str; 2] = [
 ];
 
 /// Runs a target. Each error must make a well-formed reply, whatever it repeats from the input.
-fn check(name: &'static str, corpus: &[&str], parse: fn(&Schema, &str) -> Result<(), HttpFault>) {
+fn check(name: &'static str, corpus: &[&str], parse: fn(&Schema, &str) -> Result<(), HttpError>) {
     let options = CompileOptions {
         modules: vec![("m".into(), None)],
         sources: vec![("m".into(), MODULE.into())],
@@ -56,10 +56,10 @@ fn check(name: &'static str, corpus: &[&str], parse: fn(&Schema, &str) -> Result
     let schema = compile(&options).unwrap();
 
     let check = |input: &[u8], _: &mut Chance| {
-        let Err(fault) = parse(&schema, &String::from_utf8_lossy(input)) else { return true };
-        assert!((400..500).contains(&fault.status), "{fault:?}");
+        let Err(error) = parse(&schema, &String::from_utf8_lossy(input)) else { return true };
+        assert!((400..500).contains(&error.status), "{error:?}");
 
-        let xml = fault.print(&schema, Encoding::Xml);
+        let xml = error.print(&schema, Encoding::Xml);
         let mut reader = Reader::new(&xml).unwrap();
         while reader.next().unwrap() != Event::Eof {}
         false
@@ -96,7 +96,7 @@ fn patch() {
         let encoding = if text.starts_with('<') { Encoding::Xml } else { Encoding::Json };
         let body = DataBody { schema, encoding, text };
         let parsed = YangPatch::parse(&InstancePath::default(), body)?;
-        let converted = parsed.edits.map_err(|failure| failure.fault)?;
+        let converted = parsed.edits.map_err(|failure| failure.error)?;
 
         let mut tree = Tree::default();
         for edit in converted.edits {

@@ -1,6 +1,6 @@
 //! The media types of requests and replies (RFC 8040, 5.2).
 
-use super::fault::HttpFault;
+use super::fault::HttpError;
 
 /// The value of `Accept-Patch`.
 pub const PATCH_TYPES: &str = "application/yang-data+json, application/yang-data+xml, \
@@ -48,7 +48,7 @@ impl Encoding {
     ///
     /// # Errors
     /// The client accepts neither encoding.
-    pub fn or_accepted(self, accept: &str) -> Result<Self, HttpFault> {
+    pub fn or_accepted(self, accept: &str) -> Result<Self, HttpError> {
         let other = match self {
             Self::Json => Self::Xml,
             Self::Xml => Self::Json,
@@ -59,7 +59,7 @@ impl Encoding {
             Ok(best)
         } else {
             let message = "accept application/yang-data+json or application/yang-data+xml";
-            Err(HttpFault::invalid(message).with_status(406))
+            Err(HttpError::invalid(message).with_status(406))
         }
     }
 

@@ -1,7 +1,7 @@
 //! Operations and actions (RFC 8040, 3.6).
 
 use super::body::DataBody;
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::media::Encoding;
 use quorate_model::base::limits::{OPERATION_INPUT_BYTES_MAX, SHORT_MESSAGE_BYTES};
 use quorate_model::management::access::{BASE_MODULE, operation_node};
@@ -36,7 +36,7 @@ pub(super) fn is_offered(schema: &Schema, rpc: NodeId) -> bool {
 }
 
 /// Checks that an rpc is a resource.
-pub(super) fn check_offered(schema: &Schema, rpc: NodeId) -> Result<(), HttpFault> {
+pub(super) fn check_offered(schema: &Schema, rpc: NodeId) -> Result<(), HttpError> {
     if is_offered(schema, rpc) {
         return Ok(());
     }
@@ -47,7 +47,7 @@ pub(super) fn check_offered(schema: &Schema, rpc: NodeId) -> Result<(), HttpFaul
     } else {
         "exists only in NETCONF"
     };
-    Err(HttpFault::not_found(format!("the operation {} {reason}", schema.node(rpc).name)))
+    Err(HttpError::not_found(format!("the operation {} {reason}", schema.node(rpc).name)))
 }
 
 /// Parses `copy-config` without the schema. The schema lacks `startup` if the agent has no such
@@ -56,7 +56,7 @@ fn copy_config(
     server: &Server,
     operation: NodeId,
     body: DataBody<'_>,
-) -> Result<Request, HttpFault> {
+) -> Result<Request, HttpError> {
     // The names of two datastores or files are short, so a long body must contain data.
     if body.text.len() > SHORT_MESSAGE_BYTES {
         return Err(inline_source());
@@ -64,7 +64,7 @@ fn copy_config(
 
     let input: Value = match body.encoding {
         Encoding::Json => serde_json::from_str(body.json_input(operation)?)
-            .map_err(|error| HttpFault::malformed(without_position(error)))?,
+            .map_err(|error| HttpError::malformed(without_position(error)))?,
         Encoding::Xml => {
             let element = body
                 .xml_input(operation, |nodes| Ok(AnyElement::read(body.schema, nodes.reader)?))?;
@@ -78,8 +78,8 @@ fn copy_config(
     Ok(copy_of_json(server.features, input)?)
 }
 
-fn inline_source() -> HttpFault {
-    HttpFault::invalid(
+fn inline_source() -> HttpError {
+    HttpError::invalid(
         "the source must be a datastore or a url: send data with a PUT to their datastore",
     )
 }
@@ -98,10 +98,10 @@ pub fn invocation(
     instance: InstancePath,
     operation: NodeId,
     body: DataBody<'_>,
-) -> Result<Invocation, HttpFault> {
+) -> Result<Invocation, HttpError> {
     if body.text.len() > OPERATION_INPUT_BYTES_MAX {
         let message = format!("the input has more than {OPERATION_INPUT_BYTES_MAX} bytes");
-        return Err(HttpFault::new(ErrorTag::TooBig, message));
+        return Err(HttpError::new(ErrorTag::TooBig, message));
     }
     if operation_node(body.schema, BASE_MODULE, "copy-config") == Some(operation) {
         return copy_config(server, operation, body).map(Invocation::Request);
@@ -109,7 +109,7 @@ pub fn invocation(
 
     let path = instance.child(operation, Selector::None);
     let input =
-        body.input(&path, operation).map_err(|mut fault| Box::new(fault.errors.swap_remove(0)));
+        body.input(&path, operation).map_err(|mut error| Box::new(error.errors.swap_remove(0)));
 
     match Invocation::of(server, Call { instance, operation, input })? {
         Invocation::Request(Request::Commit(commit)) => {
@@ -120,10 +120,10 @@ pub fn invocation(
 }
 
 /// Returns the request for a `commit` that belongs to no session of NETCONF.
-fn commit_request(commit: Commit) -> Result<Request, HttpFault> {
+fn commit_request(commit: Commit) -> Result<Request, HttpError> {
     if matches!(commit.confirmed, Some(Confirmed { persist: None, .. })) {
         let message = "a confirmed commit needs persist, because RESTCONF has no sessions";
-        return Err(HttpFault::invalid(message));
+        return Err(HttpError::invalid(message));
     }
     if commit.persist_id.is_none() {
         return Ok(Request::Commit(commit));
@@ -139,7 +139,7 @@ pub fn own_output(
     schema: &Schema,
     operation: NodeId,
     values: &[(&str, String)],
-) -> Result<Container, HttpFault> {
+) -> Result<Container, HttpError> {
     let mut output = Container::default();
     for node in schema.output(operation) {
         let definition = schema.node(*node);

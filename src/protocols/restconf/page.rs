@@ -1,6 +1,6 @@
 //! Pages of a list: the parameters `after`, `cursor`, `offset`, `limit`, `order` and `sublist-limit`.
 
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::query::Query;
 use super::uri::selector_of;
 use quorate_model::management::instances::in_natural_order;
@@ -42,7 +42,7 @@ impl ListPage {
         schema: &Schema,
         node: NodeId,
         query: &mut Query,
-    ) -> Result<Option<Self>, HttpFault> {
+    ) -> Result<Option<Self>, HttpError> {
         let selector = match query.text("after") {
             Some(keys) => selector_of(schema, node, &keys)?,
             None => Selector::None,
@@ -54,7 +54,7 @@ impl ListPage {
 
         let cursor = query.text("cursor");
         if cursor.is_some() && after.is_some() {
-            return Err(HttpFault::invalid("cursor cannot be used with after"));
+            return Err(HttpError::invalid("cursor cannot be used with after"));
         }
 
         let offset = query.number::<usize>("offset")?;
@@ -62,7 +62,7 @@ impl ListPage {
 
         let is_natural = query.one_of("order", &[("natural", ())])?.is_some();
         if is_natural && after.is_some() {
-            return Err(HttpFault::invalid("with order, use offset instead of after"));
+            return Err(HttpError::invalid("with order, use offset instead of after"));
         }
         if after.is_none() && cursor.is_none() && offset.is_none() && limit.is_none() && !is_natural
         {
@@ -97,7 +97,7 @@ impl ListPage {
 
     /// Returns this page of a list or leaf-list. The time grows with `offset` and `limit`, and for the
     /// natural order with the whole list.
-    pub fn cut(&self, schema: &Schema, node: NodeId, list: &Child) -> Result<CutPage, HttpFault> {
+    pub fn cut(&self, schema: &Schema, node: NodeId, list: &Child) -> Result<CutPage, HttpError> {
         match list {
             Child::List(entries) if self.is_natural => {
                 let sorted = in_natural_order(schema, node, entries.as_ref());
@@ -115,12 +115,12 @@ impl ListPage {
         &self,
         list: EntriesRef<'_, V>,
         wrap: fn(Entries<V>) -> Child,
-    ) -> Result<CutPage, HttpFault> {
+    ) -> Result<CutPage, HttpError> {
         let following = match &self.after {
             // Only in a sorted list does the key of a deleted entry still have a position.
             Some(key) if list.order() == OrderedBy::User && list.get(key).is_none() => {
                 let message = "the entry in after no longer exists: begin with the first page";
-                return Err(HttpFault::invalid(message));
+                return Err(HttpError::invalid(message));
             }
             Some(key) => list.iter_after(key),
             None => list.iter(),

@@ -2,7 +2,7 @@
 
 use super::body::{DataBody, is_at_element};
 use super::edit::{EntryPlace, TargetEdit, check_instance};
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::media::Encoding;
 use super::uri::path_below;
 use crate::limits::{DRAFT_EDITS_MAX, HTTP_COMMENT_BYTES_MAX, PATCH_EDITS_MAX};
@@ -46,16 +46,16 @@ pub struct PatchEdits {
 }
 
 /// An error that the client gets in a `yang-patch-status`.
-pub struct PatchFault {
+pub struct PatchError {
     /// The position in the patch of the edit that has caused the error, if it is known.
     pub position: Option<usize>,
-    pub fault: HttpFault,
+    pub error: HttpError,
 }
 
 /// A patch whose structure is valid. Its edits may still be wrong.
 pub struct ParsedPatch {
     pub patch: YangPatch,
-    pub edits: Result<PatchEdits, PatchFault>,
+    pub edits: Result<PatchEdits, PatchError>,
 }
 
 /// Converts each edit as soon as it is read, so that their texts are never all copied.
@@ -63,9 +63,9 @@ struct PatchReader<'a> {
     resource: &'a InstancePath,
     body: DataBody<'a>,
     patch: YangPatch,
-    edits: Result<PatchEdits, PatchFault>,
+    edits: Result<PatchEdits, PatchError>,
     /// For a draft, the edits go here instead, each with its own result.
-    draft: Option<Vec<Result<Vec<TargetEdit>, HttpFault>>>,
+    draft: Option<Vec<Result<Vec<TargetEdit>, HttpError>>>,
 }
 
 /// The container `yang-patch` in JSON, with its edits still as text.
@@ -137,11 +137,11 @@ impl YangPatch {
     ///
     /// # Errors
     /// The structure of the patch is wrong, or it has too many edits.
-    pub fn parse(resource: &InstancePath, body: DataBody<'_>) -> Result<ParsedPatch, HttpFault> {
+    pub fn parse(resource: &InstancePath, body: DataBody<'_>) -> Result<ParsedPatch, HttpError> {
         // The patch is read even for a wrong resource, because the reply needs its id.
         let edits = match check_instance(body.schema, resource) {
             Ok(()) => Ok(PatchEdits::default()),
-            Err(fault) => Err(PatchFault { position: None, fault }),
+            Err(error) => Err(PatchError { position: None, error }),
         };
 
         let mut reader = PatchReader { resource, body, patch: Self::default(), edits, draft: None };
@@ -150,13 +150,13 @@ impl YangPatch {
         let PatchReader { patch, edits, .. } = reader;
         if patch.edit_ids.len() > PATCH_EDITS_MAX {
             let message = format!("a patch can have {PATCH_EDITS_MAX} edits");
-            return Err(HttpFault::new(ErrorTag::TooBig, message));
+            return Err(HttpError::new(ErrorTag::TooBig, message));
         }
 
         let distinct_ids: BTreeSet<_> = patch.edit_ids.iter().flatten().collect();
         if patch.patch_id.is_none() || distinct_ids.len() < patch.edit_ids.len() {
             let message = "a patch needs a patch-id, and each edit its own edit-id";
-            return Err(HttpFault::new(ErrorTag::MissingElement, message));
+            return Err(HttpError::new(ErrorTag::MissingElement, message));
         }
         Ok(ParsedPatch { patch, edits })
     }
@@ -167,7 +167,7 @@ impl YangPatch {
     /// The structure of the patch is wrong, or it has too many edits.
     pub(super) fn parse_each(
         body: DataBody<'_>,
-    ) -> Result<Vec<Result<Vec<TargetEdit>, HttpFault>>, HttpFault> {
+    ) -> Result<Vec<Result<Vec<TargetEdit>, HttpError>>, HttpError> {
         let mut reader = PatchReader {
             resource: &InstancePath::default(),
             body,
@@ -180,7 +180,7 @@ impl YangPatch {
         if reader.patch.edit_ids.len() > DRAFT_EDITS_MAX {
             let message =
                 format!("{DRAFT_EDITS_MAX} edits are pending: commit or discard them first");
-            return Err(HttpFault::new(ErrorTag::TooBig, message));
+            return Err(HttpError::new(ErrorTag::TooBig, message));
         }
         Ok(reader.draft.unwrap_or_default())
     }
@@ -204,7 +204,7 @@ impl YangPatch {
         &self,
         schema: &Schema,
         encoding: Encoding,
-        failure: Option<&PatchFault>,
+        failure: Option<&PatchError>,
     ) -> Vec<u8> {
         match encoding {
             Encoding::Json => self.json_status(schema, failure),
@@ -212,10 +212,10 @@ impl YangPatch {
         }
     }
 
-    fn json_status(&self, schema: &Schema, failure: Option<&PatchFault>) -> Vec<u8> {
+    fn json_status(&self, schema: &Schema, failure: Option<&PatchError>) -> Vec<u8> {
         let id = self.patch_id.as_deref().unwrap_or_default();
         let status = if let Some(failure) = failure {
-            let errors = failure.fault.json(schema);
+            let errors = failure.error.json(schema);
             if let Some(edit_id) = self.failed_edit_id(failure) {
                 let edit = json!({ "edit-id": edit_id, "errors": errors });
                 json!({ "patch-id": id, "edit-status": { "edit": [edit] } })
@@ -229,7 +229,7 @@ impl YangPatch {
         format!("{}\n", json!({ "ietf-yang-patch:yang-patch-status": status })).into()
     }
 
-    fn xml_status(&self, schema: &Schema, failure: Option<&PatchFault>) -> Vec<u8> {
+    fn xml_status(&self, schema: &Schema, failure: Option<&PatchError>) -> Vec<u8> {
         let mut out = Vec::new();
         let mut writer = Writer::new(&mut out);
         writer.start("yang-patch-status").default_namespace(NAMESPACE);
@@ -238,10 +238,10 @@ impl YangPatch {
         if let Some(failure) = failure {
             if let Some(edit_id) = self.failed_edit_id(failure) {
                 writer.start("edit-status").start("edit").leaf("edit-id", edit_id);
-                failure.fault.write_xml(schema, NAMESPACE, &mut writer);
+                failure.error.write_xml(schema, NAMESPACE, &mut writer);
                 writer.end("edit").end("edit-status");
             } else {
-                failure.fault.write_xml(schema, NAMESPACE, &mut writer);
+                failure.error.write_xml(schema, NAMESPACE, &mut writer);
             }
         } else {
             writer.empty("ok");
@@ -251,13 +251,13 @@ impl YangPatch {
         out
     }
 
-    fn failed_edit_id(&self, failure: &PatchFault) -> Option<&str> {
+    fn failed_edit_id(&self, failure: &PatchError) -> Option<&str> {
         self.edit_ids.get(failure.position?)?.as_deref()
     }
 }
 
 impl PatchReader<'_> {
-    fn read(&mut self) -> Result<(), HttpFault> {
+    fn read(&mut self) -> Result<(), HttpError> {
         let body = self.body;
         match body.encoding {
             Encoding::Json => self.read_json(),
@@ -265,21 +265,21 @@ impl PatchReader<'_> {
         }
     }
 
-    fn read_json(&mut self) -> Result<(), HttpFault> {
+    fn read_json(&mut self) -> Result<(), HttpError> {
         let document: PatchDocument<'_> =
-            serde_json::from_str(self.body.text).map_err(HttpFault::malformed)?;
+            serde_json::from_str(self.body.text).map_err(HttpError::malformed)?;
         self.patch.patch_id = document.patch.patch_id;
         self.patch.comment = document.patch.comment;
 
         let Some(edits) = document.patch.edit else { return Ok(()) };
         let mut json = serde_json::Deserializer::from_str(edits.get());
-        json.deserialize_any(self).map_err(|error| HttpFault::malformed(without_position(error)))
+        json.deserialize_any(self).map_err(|error| HttpError::malformed(without_position(error)))
     }
 
-    fn read_xml(&mut self, nodes: &mut NodeReader<'_, '_>) -> Result<(), HttpFault> {
+    fn read_xml(&mut self, nodes: &mut NodeReader<'_, '_>) -> Result<(), HttpError> {
         if !is_at_element(nodes, "yang-patch", NAMESPACE) {
             let reason = format!("it must be yang-patch in the namespace {NAMESPACE}");
-            return Err(HttpFault::malformed(reason));
+            return Err(HttpError::malformed(reason));
         }
 
         while nodes.next_child("yang-patch")? {
@@ -319,9 +319,9 @@ impl PatchReader<'_> {
                     converted.positions.push(position);
                 }
             }
-            Err(fault) => {
-                let fault = fault.with_status(400);
-                self.edits = Err(PatchFault { position: Some(position), fault });
+            Err(error) => {
+                let error = error.with_status(400);
+                self.edits = Err(PatchError { position: Some(position), error });
             }
         }
     }
@@ -348,7 +348,7 @@ impl<'de> Visitor<'de> for &mut PatchReader<'_> {
 }
 
 impl WrittenEdit {
-    fn from_xml(nodes: &mut NodeReader<'_, '_>) -> Result<Self, HttpFault> {
+    fn from_xml(nodes: &mut NodeReader<'_, '_>) -> Result<Self, HttpError> {
         let mut edit = Self::default();
         while nodes.next_child("edit")? {
             match nodes.reader.name() {
@@ -368,7 +368,7 @@ impl WrittenEdit {
         self,
         resource: &InstancePath,
         body: DataBody<'_>,
-    ) -> Result<Vec<TargetEdit>, HttpFault> {
+    ) -> Result<Vec<TargetEdit>, HttpError> {
         use PatchOperation::{Create, Delete, Insert, Merge, Move, Remove, Replace};
 
         // The paths are relative to the resource of the request (RFC 8072, 2.4).
@@ -376,7 +376,7 @@ impl WrittenEdit {
         let resolve = |text: &str| path_below(schema, resource.clone(), text);
         let target = match self.target.as_deref().map(resolve).transpose()? {
             Some(target) if !target.0.is_empty() => target,
-            _ => return Err(HttpFault::invalid("the target must name a data node")),
+            _ => return Err(HttpError::invalid("the target must name a data node")),
         };
         let point = self.point.as_deref().map(resolve).transpose()?;
 
@@ -385,7 +385,7 @@ impl WrittenEdit {
         if matches!(operation, Some(Insert | Move)) {
             place.insert.get_or_insert_with(|| "last".to_owned());
         } else if place.insert.is_some() {
-            return Err(HttpFault::invalid("only insert and move have a place"));
+            return Err(HttpError::invalid("only insert and move have a place"));
         }
 
         let operation = match (operation, &self.value) {
@@ -396,7 +396,7 @@ impl WrittenEdit {
             (Some(Remove), None) => EditOperation::Remove,
             (Some(Move), None) => return move_edits(schema, &target, place),
             _ => {
-                return Err(HttpFault::invalid(
+                return Err(HttpError::invalid(
                     "the operation is create, insert, merge or replace with a value, \
                      or delete, remove or move without",
                 ));
@@ -418,7 +418,7 @@ fn move_edits(
     schema: &Schema,
     target: &InstancePath,
     place: EntryPlace,
-) -> Result<Vec<TargetEdit>, HttpFault> {
+) -> Result<Vec<TargetEdit>, HttpError> {
     // The entry of a leaf-list has no content to lose, so it is deleted and added again.
     let is_value = target.0.last().is_some_and(|step| schema.type_of(step.node).is_some());
     let check_operation = if is_value { EditOperation::Delete } else { EditOperation::None };
@@ -434,7 +434,7 @@ fn move_edits(
 }
 
 /// Reads the text of the current element into `leaf`, and refuses a repeated element.
-fn read_once(nodes: &mut NodeReader<'_, '_>, leaf: &mut Option<String>) -> Result<(), HttpFault> {
+fn read_once(nodes: &mut NodeReader<'_, '_>, leaf: &mut Option<String>) -> Result<(), HttpError> {
     if leaf.is_some() || matches!(nodes.reader.content()?, ElementContent::Element) {
         return Err(unexpected(nodes.reader.name()));
     }
@@ -443,6 +443,6 @@ fn read_once(nodes: &mut NodeReader<'_, '_>, leaf: &mut Option<String>) -> Resul
     Ok(())
 }
 
-fn unexpected(name: &str) -> HttpFault {
-    HttpFault::malformed(format_args!("{name} is not expected here"))
+fn unexpected(name: &str) -> HttpError {
+    HttpError::malformed(format_args!("{name} is not expected here"))
 }

@@ -1,7 +1,7 @@
 //! Prints the data in the body of a reply.
 
 use super::NAMESPACE;
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::media::Encoding;
 use crate::limits::REPLY_CHUNK_BYTES;
 use quorate_model::management::export_mark::{
@@ -102,14 +102,14 @@ impl BodyPieces {
         node: NodeId,
         instances: Child,
         mut data: ShownData,
-    ) -> Result<Self, HttpFault> {
+    ) -> Result<Self, HttpError> {
         let count = match &instances {
             Child::List(entries) => entries.len(),
             Child::LeafList(values) => values.len(),
             Child::Leaf(_) | Child::Container(_) | Child::Any(_) => 1,
         };
         if encoding == Encoding::Xml && count != 1 {
-            return Err(HttpFault::invalid(
+            return Err(HttpError::invalid(
                 "a reply in XML has exactly one entry: name it, read the parent, or accept JSON",
             ));
         }

@@ -1,6 +1,6 @@
 //! The query parameters of a request (RFC 8040, 4.8).
 
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::uri::decoded;
 use quorate_model::base::time::EventTime;
 use quorate_model::management::filter::event::EventFilter;
@@ -24,7 +24,7 @@ impl Query {
     ///
     /// # Errors
     /// A parameter is repeated, or its encoding is wrong.
-    pub fn parse(text: &str) -> Result<Self, HttpFault> {
+    pub fn parse(text: &str) -> Result<Self, HttpError> {
         let mut remaining = BTreeMap::new();
         for pair in text.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -38,7 +38,7 @@ impl Query {
             let name = decoded(name)?;
             let value = decoded(&value)?.into_owned();
             if remaining.insert(name.to_string(), value).is_some() {
-                return Err(HttpFault::invalid(format!("the parameter {name} is repeated")));
+                return Err(HttpError::invalid(format!("the parameter {name} is repeated")));
             }
         }
         Ok(Self { remaining })
@@ -55,25 +55,25 @@ impl Query {
         name: &str,
         expected: &str,
         parse: impl Fn(&str) -> Option<T>,
-    ) -> Result<Option<T>, HttpFault> {
+    ) -> Result<Option<T>, HttpError> {
         let Some(text) = self.text(name) else { return Ok(None) };
         match parse(&text) {
             Some(value) => Ok(Some(value)),
-            None => Err(HttpFault::invalid(format!("{name} must be {expected}"))),
+            None => Err(HttpError::invalid(format!("{name} must be {expected}"))),
         }
     }
 
     /// Takes a parameter whose value is a number.
-    pub fn number<T: FromStr>(&mut self, name: &str) -> Result<Option<T>, HttpFault> {
+    pub fn number<T: FromStr>(&mut self, name: &str) -> Result<Option<T>, HttpError> {
         self.parsed(name, "a positive number", |text| text.parse().ok())
     }
 
     /// Takes a parameter that has no value, and returns whether it is present.
-    pub fn flag(&mut self, name: &str) -> Result<bool, HttpFault> {
+    pub fn flag(&mut self, name: &str) -> Result<bool, HttpError> {
         match self.text(name).as_deref() {
             None => Ok(false),
             Some("") => Ok(true),
-            Some(_) => Err(HttpFault::invalid(format!("{name} must be without a value"))),
+            Some(_) => Err(HttpError::invalid(format!("{name} must be without a value"))),
         }
     }
 
@@ -82,34 +82,34 @@ impl Query {
         &mut self,
         name: &str,
         choices: &[(&str, T)],
-    ) -> Result<Option<T>, HttpFault> {
+    ) -> Result<Option<T>, HttpError> {
         let Some(text) = self.text(name) else { return Ok(None) };
         if let Some((_, meaning)) = choices.iter().find(|(keyword, _)| *keyword == text) {
             return Ok(Some(*meaning));
         }
 
         let keywords: Vec<_> = choices.iter().map(|(keyword, _)| *keyword).collect();
-        Err(HttpFault::invalid(format!("{name} must be {}", keywords.join(" or "))))
+        Err(HttpError::invalid(format!("{name} must be {}", keywords.join(" or "))))
     }
 
-    fn time(&mut self, name: &str) -> Result<Option<EventTime>, HttpFault> {
+    fn time(&mut self, name: &str) -> Result<Option<EventTime>, HttpError> {
         let expected = "a date and time such as 2026-12-24T18:00:00Z";
         self.parsed(name, expected, |text| microseconds(text).map(EventTime))
     }
 
     /// Takes `depth`. Returns `None` if the depth is unbounded, which is the default.
-    pub(super) fn depth(&mut self) -> Result<Option<u16>, HttpFault> {
+    pub(super) fn depth(&mut self) -> Result<Option<u16>, HttpError> {
         match self.text("depth").as_deref() {
             None | Some("unbounded") => Ok(None),
             Some(text) => match text.parse::<u16>() {
                 Ok(depth @ 1..) => Ok(Some(depth)),
-                _ => Err(HttpFault::invalid("depth must be unbounded, or 1 to 65535")),
+                _ => Err(HttpError::invalid("depth must be unbounded, or 1 to 65535")),
             },
         }
     }
 
     /// Takes `member` and `scope`.
-    pub fn scope(&mut self) -> Result<ViewScope, HttpFault> {
+    pub fn scope(&mut self) -> Result<ViewScope, HttpError> {
         Ok(ViewScope {
             member: self.text("member").map(Into::into),
             is_local: self.one_of("scope", &[("local", ())])?.is_some(),
@@ -117,20 +117,20 @@ impl Query {
     }
 
     /// Returns the subscription to a stream that these parameters describe.
-    pub fn subscription(mut self, schema: &Schema, stream: String) -> Result<Subscribe, HttpFault> {
+    pub fn subscription(mut self, schema: &Schema, stream: String) -> Result<Subscribe, HttpError> {
         let start = self.time("start-time")?;
         let stop = self.time("stop-time")?;
         // RFC 8040, 4.8.8.
         if let Some(stop) = stop
             && start.is_none_or(|start| stop <= start)
         {
-            return Err(HttpFault::invalid("stop-time needs an earlier start-time"));
+            return Err(HttpError::invalid("stop-time needs an earlier start-time"));
         }
 
         let filter = match self.text("filter") {
             Some(text) => {
                 let expression = expression_by_module_names(schema, &text)
-                    .map_err(|error| HttpFault::invalid(error.to_string()))?;
+                    .map_err(|error| HttpError::invalid(error.to_string()))?;
                 Some(EventFilter::Xpath(expression))
             }
             None => None,
@@ -141,10 +141,10 @@ impl Query {
     }
 
     /// Checks that all parameters were taken.
-    pub fn finish(self) -> Result<(), HttpFault> {
+    pub fn finish(self) -> Result<(), HttpError> {
         if let Some(name) = self.remaining.keys().next() {
             let message = format!("this method and this resource have no parameter {name}");
-            return Err(HttpFault::invalid(message));
+            return Err(HttpError::invalid(message));
         }
         Ok(())
     }

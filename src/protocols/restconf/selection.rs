@@ -1,6 +1,6 @@
 //! The data that a GET asks for (RFC 8040, 4.3 and 4.8).
 
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::fields::{Field, parse_fields};
 use super::page::ListPage;
 use super::query::Query;
@@ -57,7 +57,7 @@ impl DataSelection {
         schema: &Schema,
         resource: DataResource,
         query: &mut Query,
-    ) -> Result<Self, HttpFault> {
+    ) -> Result<Self, HttpError> {
         let DataResource { store, path } = resource;
         let node = last_node(&path);
 
@@ -80,7 +80,7 @@ impl DataSelection {
 
         let fields = match query.text("fields") {
             Some(text) => parse_fields(schema, node, &text)
-                .map_err(|error| HttpFault::invalid(format!("fields is not valid: {error}")))?,
+                .map_err(|error| HttpError::invalid(format!("fields is not valid: {error}")))?,
             None => Vec::new(),
         };
         let depth = match query.depth()? {
@@ -100,7 +100,7 @@ impl DataSelection {
         let is_natural = page.as_ref().is_some_and(|page| page.is_natural);
         if is_natural && (!fields.is_empty() || depth.is_some() || mode != RetrievalMode::Explicit)
         {
-            return Err(HttpFault::invalid(
+            return Err(HttpError::invalid(
                 "order cannot be used with fields, depth or with-defaults",
             ));
         }
@@ -177,7 +177,7 @@ fn data_source(
     store: ResourceStore,
     content: Content,
     query: &mut Query,
-) -> Result<DataSource, HttpFault> {
+) -> Result<DataSource, HttpError> {
     Ok(match store {
         ResourceStore::Unified => DataSource::Unified { has_state: content != Content::Config },
         ResourceStore::Conventional(datastore) => DataSource::Configuration(datastore),

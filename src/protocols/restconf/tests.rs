@@ -1,7 +1,7 @@
 //! Tests of URIs, query parameters, media types and errors. Each line is an input with its result.
 
 use super::commit_options::CommitOptions;
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::media::{BodyType, Encoding};
 use super::query::Query;
 use super::selection::DataSelection;
@@ -15,19 +15,19 @@ use serde_json::{Value, json};
 /// Checks the result for each input. An error is written as its status and the start of its
 /// message.
 #[track_caller]
-fn check(run: impl Fn(&str) -> Result<String, HttpFault>, cases: &[(&str, &str)]) {
+fn check(run: impl Fn(&str) -> Result<String, HttpError>, cases: &[(&str, &str)]) {
     for (input, expected) in cases {
         match run(input) {
             Ok(actual) => assert_eq!(actual, *expected, "{input}"),
-            Err(fault) => {
-                let actual = format!("{} {}", fault.status, fault.errors[0].message);
+            Err(error) => {
+                let actual = format!("{} {}", error.status, error.errors[0].message);
                 assert!(actual.starts_with(expected), "{input}: {actual}");
             }
         }
     }
 }
 
-fn resource(path: &str) -> Result<Resource, HttpFault> {
+fn resource(path: &str) -> Result<Resource, HttpError> {
     Resource::parse(&server(NO_FEATURES), path)
 }
 
@@ -205,7 +205,7 @@ fn the_status_follows_from_the_app_tag_or_else_the_tag() {
     for (tag, app_tag, status) in cases {
         let mut error = RequestError::new(ErrorType::Application, tag, "");
         error.app_tag = app_tag.map(str::to_owned);
-        assert_eq!(HttpFault::from(error).status, status, "{tag:?} {app_tag:?}");
+        assert_eq!(HttpError::from(error).status, status, "{tag:?} {app_tag:?}");
     }
 }
 
@@ -225,9 +225,9 @@ fn an_error_has_its_path_in_both_encodings() {
     for (path, json_path, xml_path) in cases {
         let mut error = RequestError::new(ErrorType::Protocol, ErrorTag::InUse, "a < b").at(path);
         error.info.push(ErrorInfo::SessionId(7));
-        let fault = HttpFault::from(error);
+        let error = HttpError::from(error);
 
-        let json: Value = serde_json::from_slice(&fault.print(&schema, Encoding::Json)).unwrap();
+        let json: Value = serde_json::from_slice(&error.print(&schema, Encoding::Json)).unwrap();
         let entry = json!({
             "error-type": "protocol",
             "error-tag": "in-use",
@@ -237,7 +237,7 @@ fn an_error_has_its_path_in_both_encodings() {
         });
         assert_eq!(json, json!({ "ietf-restconf:errors": { "error": [entry] } }));
 
-        let xml = String::from_utf8(fault.print(&schema, Encoding::Xml)).unwrap();
+        let xml = String::from_utf8(error.print(&schema, Encoding::Xml)).unwrap();
         assert!(xml.contains("<error-message>a &lt; b</error-message>"), "{xml}");
         assert!(xml.contains(&format!(">{xml_path}</error-path>")), "{xml}");
     }

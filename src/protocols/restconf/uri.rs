@@ -1,7 +1,7 @@
 //! Finds the resource that the path of a URI names (RFC 8040, 3).
 
 use super::describe::described_node;
-use super::fault::HttpFault;
+use super::fault::HttpError;
 use super::media::Encoding;
 use super::operation::check_offered;
 use percent_encoding::percent_decode_str;
@@ -72,7 +72,7 @@ pub enum ResourceStore {
 
 impl Resource {
     /// Parses the part of a path that follows the API resource.
-    pub fn parse(server: &Server, text: &str) -> Result<Self, HttpFault> {
+    pub fn parse(server: &Server, text: &str) -> Result<Self, HttpError> {
         let schema = &*server.schema;
         let text = text.strip_prefix('/').unwrap_or(text).trim_end_matches('/');
         let (first, rest) = split_segment(text);
@@ -84,7 +84,7 @@ impl Resource {
             ("operations", ("", "")) => Ok(Self::Operations),
             ("operations", (name, "")) => Self::rpc(schema, &decoded(name)?),
             ("operations", _) => {
-                Err(HttpFault::not_found("an action is invoked at its path below /restconf/data"))
+                Err(HttpError::not_found("an action is invoked at its path below /restconf/data"))
             }
             ("streams", (name, "json" | "JSON")) => {
                 Ok(Self::Stream { name: decoded(name)?.into(), encoding: Encoding::Json })
@@ -115,7 +115,7 @@ impl Resource {
         }
     }
 
-    fn rpc(schema: &Schema, name: &str) -> Result<Self, HttpFault> {
+    fn rpc(schema: &Schema, name: &str) -> Result<Self, HttpError> {
         let operation =
             find_node(schema, &schema.names.rpcs, None, name).ok_or_else(no_such_resource)?;
         check_offered(schema, operation)?;
@@ -123,7 +123,7 @@ impl Resource {
     }
 
     /// Parses the path of data or of an action in a datastore.
-    fn in_store(schema: &Schema, store: ResourceStore, text: &str) -> Result<Self, HttpFault> {
+    fn in_store(schema: &Schema, store: ResourceStore, text: &str) -> Result<Self, HttpError> {
         let (parents, last) = text.rsplit_once('/').unwrap_or(("", text));
         let parent = path_below(schema, InstancePath::default(), parents)?;
         let name = decoded(last)?;
@@ -142,7 +142,7 @@ impl Resource {
         // RFC 8527, 3.1.
         if !matches!(store, ResourceStore::Unified | ResourceStore::Operational) {
             let message = "actions are invoked in /data, or in ietf-datastores:operational";
-            return Err(HttpFault::invalid(message));
+            return Err(HttpError::invalid(message));
         }
         Ok(Self::Operation { instance: parent, operation })
     }
@@ -225,8 +225,8 @@ pub(super) enum ChildNameError {
     WrongModule { qualified_names: Vec<String> },
 }
 
-fn no_such_resource() -> HttpFault {
-    HttpFault::not_found("there is no such resource")
+fn no_such_resource() -> HttpError {
+    HttpError::not_found("there is no such resource")
 }
 
 /// Returns the first segment of a path, and the rest.
@@ -243,10 +243,10 @@ fn split_module(text: &str) -> (Option<&str>, &str) {
 }
 
 /// Removes the percent-encoding. The result is a text that XML can carry.
-pub(super) fn decoded(text: &str) -> Result<Cow<'_, str>, HttpFault> {
+pub(super) fn decoded(text: &str) -> Result<Cow<'_, str>, HttpError> {
     match percent_decode_str(text).decode_utf8() {
         Ok(decoded) if !decoded.contains(is_forbidden_in_xml) => Ok(decoded),
-        _ => Err(HttpFault::invalid("the URI must encode UTF-8 without control characters")),
+        _ => Err(HttpError::invalid("the URI must encode UTF-8 without control characters")),
     }
 }
 
@@ -325,7 +325,7 @@ pub(super) fn path_below(
     schema: &Schema,
     mut path: InstancePath,
     text: &str,
-) -> Result<InstancePath, HttpFault> {
+) -> Result<InstancePath, HttpError> {
     let text = text.strip_prefix('/').unwrap_or(text);
     for segment in text.split_terminator('/') {
         let step = parse_step(schema, &path, segment)?;
@@ -338,10 +338,10 @@ fn parse_step(
     schema: &Schema,
     parent: &InstancePath,
     segment: &str,
-) -> Result<InstanceStep, HttpFault> {
+) -> Result<InstanceStep, HttpError> {
     if let Some(list) = whole_list(schema, parent) {
         let name = &schema.node(list).name;
-        return Err(HttpFault::invalid(format!("name an entry, as in {name}=KEY")));
+        return Err(HttpError::invalid(format!("name an entry, as in {name}=KEY")));
     }
 
     let (name, keys) = match segment.split_once('=') {
@@ -353,7 +353,7 @@ fn parse_step(
     let follows_key = parent.0.last().is_some_and(|step| step.selector != Selector::None);
     let hint = if follows_key { ". A slash in a key is written %2F" } else { "" };
     let node = child_named(schema, last_node(parent), &decoded(name)?)
-        .map_err(|error| HttpFault::not_found(format!("{error}{hint}")))?;
+        .map_err(|error| HttpError::not_found(format!("{error}{hint}")))?;
 
     let selector = match keys {
         Some(keys) => selector_of(schema, node, keys)?,
@@ -367,7 +367,7 @@ pub(super) fn selector_of(
     schema: &Schema,
     node: NodeId,
     text: &str,
-) -> Result<Selector, HttpFault> {
+) -> Result<Selector, HttpError> {
     let definition = schema.node(node);
     let is_leaf_list = definition.elements().is_some() && definition.list().is_none();
     if is_leaf_list {
@@ -378,10 +378,10 @@ pub(super) fn selector_of(
     let keys = schema.keys(node);
     if keys.is_empty() {
         let advice = "for its pages, use `limit` and follow the header Link";
-        return Err(HttpFault::invalid(format!("{} has no keys: {advice}", definition.name)));
+        return Err(HttpError::invalid(format!("{} has no keys: {advice}", definition.name)));
     }
     if text.split(',').count() != keys.len() {
-        return Err(HttpFault::invalid(format!(
+        return Err(HttpError::invalid(format!(
             "the number of keys of {} is {}. A comma in a key is written %2C",
             definition.name,
             keys.len()
@@ -395,6 +395,6 @@ pub(super) fn selector_of(
     Ok(Selector::Keys(values))
 }
 
-fn decoded_value(schema: &Schema, leaf: NodeId, text: &str) -> Result<Text, HttpFault> {
+fn decoded_value(schema: &Schema, leaf: NodeId, text: &str) -> Result<Text, HttpError> {
     Ok(parse_value(schema, leaf, &decoded(text)?)?)
 }

@@ -211,8 +211,8 @@ pub fn parse(
     level: Option<&InstancePath>,
     words: &[Word],
 ) -> WordResult<ShellCommand> {
-    let Expanded { words, fault, .. } = own.expand(schema, level, words);
-    fault.map_or_else(|| read(&mut WordParser::new(schema, &words), level), Err)
+    let Expanded { words, error, .. } = own.expand(schema, level, words);
+    error.map_or_else(|| read(&mut WordParser::new(schema, &words), level), Err)
 }
 
 pub(super) fn read(
@@ -357,7 +357,7 @@ fn set(parser: &mut WordParser<'_>, level: &InstancePath) -> WordResult<ShellCom
     let edits = parser.assignments(level, Reach::Configuration)?;
     let schema = parser.schema;
     if edits.last().is_none_or(|edit| schema.node(edit.target.node).is_non_presence_container()) {
-        return Err(parser.fault("the path must end with a value or an entry"));
+        return Err(parser.error("the path must end with a value or an entry"));
     }
     Ok(ShellCommand::Change(edits))
 }
@@ -379,7 +379,7 @@ fn insert(parser: &mut WordParser<'_>, level: &InstancePath) -> WordResult<Shell
             // The name of the list may be repeated, as in Junos.
             parser.skip_before_keys(node);
             let step = InstanceStep { node, selector: parser.selector(&parent, node)? };
-            key_of(schema, &step).ok_or_else(|| parser.fault("the other entry is missing"))
+            key_of(schema, &step).ok_or_else(|| parser.error("the other entry is missing"))
         };
         let insert = if parser.sign("after", "Move it behind another entry.") {
             Insert::After(other(parser)?)
@@ -397,7 +397,7 @@ fn insert(parser: &mut WordParser<'_>, level: &InstancePath) -> WordResult<Shell
             edit.map(|edit| PathEdit { insert: Some(insert), ..edit }).into_iter().collect(),
         ));
     }
-    Err(parser.fault(
+    Err(parser.error(
         "expected an entry of a list that the user orders, and then after, before, first or last",
     ))
 }
@@ -420,17 +420,17 @@ fn copy(
         // The name of the list may be repeated, as in Junos.
         parser.skip_before_keys(node);
         return match parser.selector(&parent, node)? {
-            Selector::None => Err(parser.fault("the keys of the new entry are missing")),
+            Selector::None => Err(parser.error("the keys of the new entry are missing")),
             to => Ok(ShellCommand::Copy(EntryCopy { from, to, is_rename })),
         };
     }
-    Err(parser.fault("expected an entry of a list, and then `to` and the new keys"))
+    Err(parser.error("expected an entry of a list, and then `to` and the new keys"))
 }
 
 fn edit(parser: &mut WordParser<'_>, level: &InstancePath) -> WordResult<ShellCommand> {
     let path = parser.longer_path(level)?;
     if !parser.leads_on(&path) {
-        return Err(parser.fault("the path must end with a container or an entry"));
+        return Err(parser.error("the path must end with a container or an entry"));
     }
     Ok(ShellCommand::Level(path))
 }

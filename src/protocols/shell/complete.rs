@@ -1,6 +1,6 @@
 //! Completion and `?`: turns what the grammar expects into words with their help.
 
-use super::ShellFault;
+use super::ShellError;
 use super::command;
 use super::line::{fitting_bytes, width};
 use super::names::{Reach, children, full_name, leads_to_operation, name};
@@ -51,22 +51,22 @@ impl Completing {
         own: &OwnCommands,
         level: Option<&InstancePath>,
         line: &str,
-    ) -> Result<Self, ShellFault> {
+    ) -> Result<Self, ShellError> {
         let mut words = split_unfinished(line)?;
         let last = words.pop_if(|last| last.end == line.len() && !last.is_separator());
         let (typed, start) =
             last.map_or((String::new(), line.len()), |last| (last.text, last.start));
 
         let words = words.rsplit(|word| word.is(";")).next().unwrap_or_default();
-        let Expanded { words: replaced, fault, next: mut expected } =
+        let Expanded { words: replaced, error, next: mut expected } =
             own.expand(schema, level, words);
-        let mut parser = WordParser::new(schema, if fault.is_some() { words } else { &replaced });
+        let mut parser = WordParser::new(schema, if error.is_some() { words } else { &replaced });
         let result = command::read(&mut parser, level);
 
         // The words of the product come first.
         expected.append(&mut parser.expected);
-        match fault.or(result.err()) {
-            Some(fault) if expected.is_empty() => Err(fault),
+        match error.or(result.err()) {
+            Some(error) if expected.is_empty() => Err(error),
             Some(_) | None => Ok(Self { expected, place: parser.place, typed, start }),
         }
     }

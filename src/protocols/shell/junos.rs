@@ -1,7 +1,7 @@
 //! The commands and phrases that programs written for Junos rely on, such as netmiko and Ansible. A session
 //! gets these phrases after its first `set cli`.
 
-use super::ShellFault;
+use super::ShellError;
 use super::parser::{Keyword, WordParser, WordResult};
 use quorate_model::base::screen::ScreenSize;
 use quorate_model::management::request::TransactionKind;
@@ -48,7 +48,7 @@ impl TerminalSetting {
 /// Reads the words after `set` outside the configuration mode.
 pub(super) fn setting(parser: &mut WordParser<'_>) -> WordResult<TerminalSetting> {
     if !parser.unlisted("cli") {
-        return Err(ShellFault::new("enter `configure` first"));
+        return Err(ShellError::new("enter `configure` first"));
     }
     if parser.unlisted("timestamp") {
         let setting = Keyword("disable", "No line has the time.", TerminalSetting::NoTimestamp);

@@ -1,8 +1,8 @@
 //! Parses the text of `load`: commands, text with braces, JSON or XML.
 
-use super::ShellFault;
+use super::ShellError;
 use super::command::{LoadMode, parse_change};
-use super::names::{Reach, fault_of};
+use super::names::{Reach, shell_error};
 use super::parser::{WordParser, WordResult, last_node};
 use super::words::{Word, ends_in_quotes, joined_lines, split};
 use quorate_model::base::growth;
@@ -45,18 +45,18 @@ pub fn parse(
     level: &InstancePath,
     mode: LoadMode,
     text: &str,
-) -> Result<Loaded, ShellFault> {
+) -> Result<Loaded, ShellError> {
     let is_document = text.trim_start().starts_with(['{', '<']);
     let text = if is_document { Cow::Borrowed(text) } else { without_block_comments(text)? };
     let text = &*text;
     let document = |operations| {
         // A lack of memory is no fault of the line at which it happens.
         read_text_beside(text, schema, operations, running).map_err(|error| match growth::take(0) {
-            Ok(()) => ShellFault::new(error.to_string()),
-            Err(refusal) => ShellFault::new(refusal.to_string()),
+            Ok(()) => ShellError::new(error.to_string()),
+            Err(refusal) => ShellError::new(refusal.to_string()),
         })
     };
-    let refuse = |reason| Err(ShellFault::new(reason));
+    let refuse = |reason| Err(ShellError::new(reason));
     match (mode, is_document) {
         (LoadMode::Override, _) if !level.0.is_empty() => {
             refuse("this would replace the whole configuration: enter `top` if you want that")
@@ -73,7 +73,7 @@ pub fn parse(
         (LoadMode::Override, true) => document(Operations::Forbidden).map(Loaded::Edit),
         (LoadMode::Replace, true) => {
             let tree = tree_of(schema, Seed::default(), &document(Operations::Forbidden)?);
-            let tree = tree.map_err(|error| fault_of(schema, &[error.into()]))?;
+            let tree = tree.map_err(|error| shell_error(schema, &[error.into()]))?;
             Ok(Loaded::Sequence(replacements(schema, tree.root.as_ref())))
         }
         (LoadMode::Commands, _) | (_, false) => parse_lines(schema, level, mode, text),
@@ -93,7 +93,7 @@ fn without_block_comments(text: &str) -> WordResult<Cow<'_, str>> {
         if let Some(open) = comment.filter(|_| !is_in_quotes) {
             let (comment, after) = open.split_once("*/").ok_or_else(|| {
                 let line = line_at(text, text.len() - open.len());
-                ShellFault::new(format!("line {line}: this comment has no */"))
+                ShellError::new(format!("line {line}: this comment has no */"))
             })?;
             kept.extend(comment.matches('\n'));
             rest = after;
@@ -150,7 +150,7 @@ fn parse_lines(
     text: &str,
 ) -> WordResult<Loaded> {
     if let Some(at) = text.lines().position(|line| line.trim_end().contains('\r')) {
-        return Err(ShellFault::new(format!("line {}: {LONE_RETURN}", at + 1)));
+        return Err(ShellError::new(format!("line {}: {LONE_RETURN}", at + 1)));
     }
 
     let mut whole = Tree::default();
@@ -163,18 +163,18 @@ fn parse_lines(
         edits: Vec::new(),
     };
     for (number, line) in joined_lines(text.lines()) {
-        reader.line(&line).map_err(|fault| {
-            ShellFault::new(format!("line {number}: {}", fault.messages.concat()))
+        reader.line(&line).map_err(|error| {
+            ShellError::new(format!("line {number}: {}", error.messages.concat()))
         })?;
         growth::take(line.len() + reader.edits.last().map_or(0, PathEdit::bytes))
-            .map_err(|refusal| ShellFault::new(refusal.to_string()))?;
+            .map_err(|refusal| ShellError::new(refusal.to_string()))?;
 
         if mode == LoadMode::Override && reader.edits.len() >= EDITS_AT_ONCE {
             whole = reader.apply_to(&whole)?;
         }
     }
     if !reader.blocks.is_empty() {
-        return Err(ShellFault::new("a } is missing at the end"));
+        return Err(ShellError::new("a } is missing at the end"));
     }
     Ok(if mode == LoadMode::Override {
         Loaded::Edit(Edit::of_data(
@@ -204,7 +204,7 @@ impl StatementReader<'_> {
     fn apply_to(&mut self, tree: &Tree) -> WordResult<Tree> {
         let edit = combined(self.schema, std::mem::take(&mut self.edits));
         let edited = edit.and_then(|edit| Ok(apply_as_written(self.schema, tree, &edit)?.tree));
-        edited.map_err(|error| fault_of(self.schema, &[error]))
+        edited.map_err(|error| shell_error(self.schema, &[error]))
     }
 
     /// Returns whether a line has commands. A node can be called `set`, too, but then a sign follows.
@@ -233,10 +233,10 @@ impl StatementReader<'_> {
                 [words @ .., last] if last.is(";") => self.assignments(words)?,
                 [words @ .., last] if last.is("{") => self.open(words)?,
                 [last] if last.is("}") => {
-                    drop(self.blocks.pop().ok_or_else(|| ShellFault::new("this } has no {"))?)
+                    drop(self.blocks.pop().ok_or_else(|| ShellError::new("this } has no {"))?)
                 }
                 _ => {
-                    return Err(ShellFault::new(
+                    return Err(ShellError::new(
                         "a statement must end with ; or {, and a command must be set, delete or insert",
                     ));
                 }
@@ -257,7 +257,7 @@ impl StatementReader<'_> {
         let mut parser = WordParser::new(self.schema, words);
         let path = parser.longer_path(self.blocks.last().unwrap_or(self.level))?;
         if !parser.leads_on(&path) {
-            return Err(ShellFault::new("only a container or an entry can have braces"));
+            return Err(ShellError::new("only a container or an entry can have braces"));
         }
         creation(self.schema, path.clone(), EditOperation::Merge)
             .into_iter()

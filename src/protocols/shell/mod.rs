@@ -33,14 +33,14 @@ pub const NOTHING_TO_COMMIT: &str = "there is nothing to commit or to confirm";
 
 /// The reason why a command fails.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ShellFault {
+pub struct ShellError {
     /// The byte of the line at which the wrong word begins.
     pub at: Option<usize>,
     /// One line for each error.
     pub messages: Vec<String>,
 }
 
-impl ShellFault {
+impl ShellError {
     pub fn new(message: impl Into<String>) -> Self {
         Self { at: None, messages: vec![message.into()] }
     }

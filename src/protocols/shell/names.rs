@@ -1,6 +1,6 @@
 //! The words for schema nodes, values and paths, in both directions.
 
-use super::ShellFault;
+use super::ShellError;
 use super::words::quoted;
 use quorate_model::management::error::RequestError;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
@@ -139,7 +139,7 @@ pub fn path_text(schema: &Schema, path: &InstancePath) -> String {
 }
 
 /// Returns the errors of a request in the terms of the command line.
-pub fn fault_of(schema: &Schema, errors: &[RequestError]) -> ShellFault {
+pub fn shell_error(schema: &Schema, errors: &[RequestError]) -> ShellError {
     let describe = |RequestError { path, message, app_tag, .. }: &RequestError| {
         let path = path.as_ref().map(|path| path_text(schema, path)).filter(|it| !it.is_empty());
         let tag = app_tag.as_ref().filter(|tag| !tag.starts_with("quorate:"));
@@ -148,5 +148,5 @@ pub fn fault_of(schema: &Schema, errors: &[RequestError]) -> ShellFault {
             message.replace("<kill-session> ends", "`request kill-session session-id ID` ends");
         format!("{place}{message}{}", tag.map(|tag| format!(" [{tag}]")).unwrap_or_default())
     };
-    ShellFault { at: None, messages: errors.iter().map(describe).collect() }
+    ShellError { at: None, messages: errors.iter().map(describe).collect() }
 }

@@ -1,7 +1,7 @@
 //! The commands that a product defines. Each one stands for a built-in command, and is replaced by
 //! that before the grammar sees it. So types, completion and access rules need nothing of their own.
 
-use super::ShellFault;
+use super::ShellError;
 use super::command::{self, OutputSource, ShellCommand};
 use super::names::{children, name};
 use super::parser::{NextWord, WordParser, WordResult, last_node, matching};
@@ -25,10 +25,10 @@ struct OwnCommand {
 /// The words of one command, in which those of the product are replaced.
 #[derive(Debug)]
 pub(super) struct Expanded {
-    /// If there is a `fault`, missing arguments are placeholders.
+    /// If there is a `error`, missing arguments are placeholders.
     pub(super) words: Vec<Word>,
     /// The reason why these words are no whole command of the product, although they begin one.
-    pub(super) fault: Option<ShellFault>,
+    pub(super) error: Option<ShellError>,
     /// The words that can follow in commands of the product.
     pub(super) next: Vec<NextWord>,
 }
@@ -46,8 +46,8 @@ impl OwnCommands {
     /// # Errors
     /// It is malformed whatever the models are, or it repeats another one.
     pub fn add(&mut self, words: &str, help: &str, run: &str) -> Result<(), String> {
-        let words = split(words).map_err(|fault| fault.messages.concat())?;
-        let run = split(run).map_err(|fault| fault.messages.concat())?;
+        let words = split(words).map_err(|error| error.messages.concat())?;
+        let run = split(run).map_err(|error| error.messages.concat())?;
 
         let is_plain = |word: &Word| {
             let name = argument_name(word).unwrap_or(&word.text);
@@ -87,8 +87,8 @@ impl OwnCommands {
             }
 
             let run = command.replaced(&[]);
-            let fault = command::read(&mut WordParser::new(schema, &run), None).err()?;
-            Some(format!("command {words:?} cannot run: {}", fault.messages.concat()))
+            let error = command::read(&mut WordParser::new(schema, &run), None).err()?;
+            Some(format!("command {words:?} cannot run: {}", error.messages.concat()))
         })
     }
 
@@ -114,11 +114,11 @@ impl OwnCommands {
         words: &[Word],
     ) -> Expanded {
         let grammar = Grammar { schema, level };
-        let mut expanded = Expanded { words: words.to_vec(), fault: None, next: Vec::new() };
+        let mut expanded = Expanded { words: words.to_vec(), error: None, next: Vec::new() };
         let Some((prefix, typed)) =
             self.start_in(grammar, words).and_then(|at| words.split_at_checked(at))
         else {
-            expanded.fault = self.hint_at_run(grammar, words);
+            expanded.error = self.hint_at_run(grammar, words);
             return expanded;
         };
 
@@ -131,7 +131,7 @@ impl OwnCommands {
             let matched = match narrowed(&open, taken, word, &built_in) {
                 Ok(matched) if matched.is_empty() => break,
                 Ok(matched) => matched,
-                Err(fault) => return Expanded { fault: Some(fault), ..expanded },
+                Err(error) => return Expanded { error: Some(error), ..expanded },
             };
 
             taken += 1;
@@ -153,8 +153,8 @@ impl OwnCommands {
         {
             let known = typed.get(..taken).unwrap_or_default();
             let at = typed.get(taken).map(|word| word.start).or(words.last().map(|word| word.end));
-            expanded.fault =
-                Some(ShellFault::at(at.unwrap_or(0), expectation(&open, taken, &built_in)));
+            expanded.error =
+                Some(ShellError::at(at.unwrap_or(0), expectation(&open, taken, &built_in)));
             if known.iter().zip(first.keywords()).any(|(_, keyword)| keyword.is_none()) {
                 expanded.words = [prefix, &first.replaced(known)].concat();
             }
@@ -163,14 +163,14 @@ impl OwnCommands {
     }
 
     /// Returns the error for a command of the product in configuration mode.
-    fn hint_at_run(&self, grammar: Grammar<'_>, words: &[Word]) -> Option<ShellFault> {
+    fn hint_at_run(&self, grammar: Grammar<'_>, words: &[Word]) -> Option<ShellError> {
         let first = words.first().filter(|_| grammar.level.is_some())?;
         self.0.iter().find(|it| it.keyword_at(0) == Some(&first.text))?;
 
         let names = grammar.names(&grammar.next_words(&[]));
         let is_built_in = names.iter().any(|name| name.starts_with(&first.text));
         let message = format!("in configuration mode, write `run {} ...`", first.text);
-        (!is_built_in).then(|| ShellFault::at(first.start, message))
+        (!is_built_in).then(|| ShellError::at(first.start, message))
     }
 
     /// Returns the number of words before the place of an operational command, if there is one.
@@ -382,7 +382,7 @@ fn narrowed<'a>(
         _ if meanings.iter().all(|keyword| with(keyword).is_empty()) => Ok(Vec::new()),
         _ => {
             let message = format!("\"{}\" can mean {}", word.text, meanings.join(" or "));
-            Err(ShellFault::at(word.start, message))
+            Err(ShellError::at(word.start, message))
         }
     }
 }

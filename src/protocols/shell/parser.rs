@@ -1,7 +1,7 @@
 //! Reads the words of a command one after the other. When they run out, the parser notes what it could
 //! have read. So one grammar serves for commands, completion and help.
 
-use super::ShellFault;
+use super::ShellError;
 use super::names::{Reach, children, full_name, is_operation, name};
 use super::plain_text::pasted_binary;
 use super::words::Word;
@@ -39,7 +39,7 @@ pub(super) enum NextWord {
     },
 }
 
-pub(super) type WordResult<T> = Result<T, ShellFault>;
+pub(super) type WordResult<T> = Result<T, ShellError>;
 
 /// The words that are left of one command.
 pub(super) struct WordParser<'a> {
@@ -66,8 +66,8 @@ impl<'a> WordParser<'a> {
     }
 
     /// Returns an error at the next word.
-    pub(super) fn fault(&self, message: impl Into<String>) -> ShellFault {
-        ShellFault::at(self.words.first().map_or(self.end, |word| word.start), message)
+    pub(super) fn error(&self, message: impl Into<String>) -> ShellError {
+        ShellError::at(self.words.first().map_or(self.end, |word| word.start), message)
     }
 
     /// Returns the next word without taking it, unless it is a separator.
@@ -96,7 +96,7 @@ impl<'a> WordParser<'a> {
     pub(super) fn finish(&mut self) -> WordResult<()> {
         self.peek(|| NextWord::Free("<Enter>", "Carry out the command."));
         self.words.first().map_or(Ok(()), |word| {
-            Err(self.fault(format!("\"{}\" is not expected here", word.text)))
+            Err(self.error(format!("\"{}\" is not expected here", word.text)))
         })
     }
 
@@ -123,12 +123,12 @@ impl<'a> WordParser<'a> {
     pub(super) fn keyword<T: Copy>(&mut self, keywords: &[Keyword<T>]) -> WordResult<T> {
         self.maybe_keyword(keywords)?.ok_or_else(|| {
             let names: Vec<&str> = keywords.iter().map(|keyword| keyword.0).collect();
-            self.fault(format!("expected one of: {}", names.join(", ")))
+            self.error(format!("expected one of: {}", names.join(", ")))
         })
     }
 
-    fn ambiguous(&self, word: &Word, meanings: impl Iterator<Item = String>) -> ShellFault {
-        self.fault(format!(
+    fn ambiguous(&self, word: &Word, meanings: impl Iterator<Item = String>) -> ShellError {
+        self.error(format!(
             "\"{}\" can mean {}",
             word.text,
             meanings.collect::<Vec<_>>().join(" or ")
@@ -154,7 +154,7 @@ impl<'a> WordParser<'a> {
         convert: impl FnOnce(&str) -> Option<T>,
     ) -> WordResult<T> {
         self.maybe_free(name, help, convert)
-            .ok_or_else(|| self.fault(format!("expected {name}. {help}")))
+            .ok_or_else(|| self.error(format!("expected {name}. {help}")))
     }
 
     /// Takes the name of a child of `parent`, if there is a word.
@@ -209,7 +209,7 @@ impl<'a> WordParser<'a> {
             }
             ([], _) => "is not known here",
         };
-        Err(self.fault(format!("\"{}\" {reason}", word.text)))
+        Err(self.error(format!("\"{}\" {reason}", word.text)))
     }
 
     /// Takes a value of `node`, if there is a word.
@@ -238,11 +238,11 @@ impl<'a> WordParser<'a> {
             let is_identity = values.contains("identity");
             if is_identity && let Some(names) = suggestion(schema, node, text) {
                 let leaf = &schema.node(node).name;
-                return self.fault(format!("\"{leaf}\" has no such value. Did you mean {names}?"));
+                return self.error(format!("\"{leaf}\" has no such value. Did you mean {names}?"));
             }
 
             let hint = if is_identity { ", from a module in the setting `modules`" } else { "" };
-            self.fault(format!("{} ({}: {values}{hint})", error.message, schema.node(node).name))
+            self.error(format!("{} ({}: {values}{hint})", error.message, schema.node(node).name))
         })?;
         self.advance();
         Ok(value)
@@ -274,8 +274,8 @@ impl<'a> WordParser<'a> {
         }
     }
 
-    fn missing(&self, node: NodeId) -> ShellFault {
-        self.fault(format!("the value of {} is missing", self.schema.node(node).name))
+    fn missing(&self, node: NodeId) -> ShellError {
+        self.error(format!("the value of {} is missing", self.schema.node(node).name))
     }
 
     /// Returns whether the last step of a path has children that a path can name.
@@ -350,7 +350,7 @@ impl<'a> WordParser<'a> {
             }
             _ => {
                 let name = &self.schema.node(list).name;
-                Err(self.fault(format!("write * for all {keys} keys of {name}, or for none")))
+                Err(self.error(format!("write * for all {keys} keys of {name}, or for none")))
             }
         }
     }
@@ -358,7 +358,7 @@ impl<'a> WordParser<'a> {
     /// Takes a path that goes beyond `level`.
     pub(super) fn longer_path(&mut self, level: &InstancePath) -> WordResult<InstancePath> {
         let path = self.path(level, Reach::Configuration)?;
-        if path == *level { Err(self.fault("a path is missing")) } else { Ok(path) }
+        if path == *level { Err(self.error("a path is missing")) } else { Ok(path) }
     }
 
     /// Takes a path below `level` with values. More paths with values can follow a value: they begin at
@@ -377,7 +377,7 @@ impl<'a> WordParser<'a> {
                 Ok(None) => break,
                 // The usual error would repeat the second word of the password.
                 Err(_) if follows_password => return Err(self.spaces_in_password()),
-                Err(fault) => return Err(fault),
+                Err(error) => return Err(error),
             };
 
             let schema_node = self.schema.node(node);
@@ -392,7 +392,7 @@ impl<'a> WordParser<'a> {
             parent.0.push(InstanceStep { node, selector });
             if !self.leads_on(&parent) {
                 return Err(
-                    self.fault(format!("the keys of an entry of {} are missing", schema_node.name))
+                    self.error(format!("the keys of an entry of {} are missing", schema_node.name))
                 );
             }
         }
@@ -402,9 +402,9 @@ impl<'a> WordParser<'a> {
         Ok(edits)
     }
 
-    fn spaces_in_password(&mut self) -> ShellFault {
+    fn spaces_in_password(&mut self) -> ShellError {
         self.secrets.extend(self.words.first().map(|word| word.start..self.end));
-        self.fault("a password with spaces needs double quotes")
+        self.error("a password with spaces needs double quotes")
     }
 
     /// Takes the name of a child of `parent`. The whole input of an operation is one line, so there a name
@@ -443,7 +443,7 @@ impl<'a> WordParser<'a> {
                 };
                 for value in values {
                     add_value(schema, Seed::default(), node, &mut data, value)
-                        .map_err(|it| self.fault(it.message))?;
+                        .map_err(|it| self.error(it.message))?;
                 }
             }
             Some(Type::Empty) => data = Some(Child::Leaf(Text::default())),
@@ -471,7 +471,7 @@ impl<'a> WordParser<'a> {
         let mut values = Vec::new();
         while !self.sign("]", "End the values.") {
             let word = self.peek(|| NextWord::Value { node, path: path.clone() });
-            let word = word.ok_or_else(|| self.fault("the closing ] is missing"))?;
+            let word = word.ok_or_else(|| self.error("the closing ] is missing"))?;
             let text = first.take().unwrap_or(&word.text);
             let last = text.strip_suffix(']').filter(|_| !word.is_quoted && is_plain(text));
             match last {
@@ -489,7 +489,7 @@ impl<'a> WordParser<'a> {
     pub(super) fn operation(&mut self) -> WordResult<InstancePath> {
         let path = self.path(&InstancePath::default(), Reach::Operations)?;
         let is_complete = last_node(&path).is_some_and(|node| is_operation(self.schema, node));
-        if is_complete { Ok(path) } else { Err(self.fault("the name of an operation is missing")) }
+        if is_complete { Ok(path) } else { Err(self.error("the name of an operation is missing")) }
     }
 }
 

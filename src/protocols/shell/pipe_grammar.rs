@@ -34,7 +34,7 @@ pub(super) fn piped(
     while parser.sign("|", "Filter or convert the output.") {
         if pipes.filters.len() == SHELL_PIPES_MAX {
             return Err(
-                parser.fault(format!("a command can have at most {SHELL_PIPES_MAX} filters"))
+                parser.error(format!("a command can have at most {SHELL_PIPES_MAX} filters"))
             );
         }
 
@@ -161,7 +161,7 @@ fn columns(parser: &mut WordParser<'_>, printed: &OutputSource) -> WordResult<Ve
     }
 
     match parser.unread().first().filter(|word| !word.is_separator()) {
-        Some(word) => Err(parser.fault(format!("the entries have no leaf \"{}\"", word.text))),
+        Some(word) => Err(parser.error(format!("the entries have no leaf \"{}\"", word.text))),
         None => Ok(names),
     }
 }

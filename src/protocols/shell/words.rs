@@ -1,6 +1,6 @@
 //! Splits a line into words, and writes any text so that it is one harmless word again.
 
-use super::ShellFault;
+use super::ShellError;
 use std::borrow::Cow;
 use std::iter::Peekable;
 use std::str::CharIndices;
@@ -41,13 +41,13 @@ impl Word {
 ///
 /// # Errors
 /// If an escape is unknown, or if a quote is not closed.
-pub fn split(line: &str) -> Result<Vec<Word>, ShellFault> {
+pub fn split(line: &str) -> Result<Vec<Word>, ShellError> {
     let words = split_unfinished(line)?;
     match words.last() {
-        Some(last) if last.is_open => Err(ShellFault::at(last.start, "the closing \" is missing")),
+        Some(last) if last.is_open => Err(ShellError::at(last.start, "the closing \" is missing")),
         Some(last) if !last.is_quoted && last.text.ends_with("-----") => {
             match words.iter().find(|word| word.is("-----BEGIN")) {
-                Some(pem) => Err(ShellFault::at(pem.start, "PEM needs double quotes around it")),
+                Some(pem) => Err(ShellError::at(pem.start, "PEM needs double quotes around it")),
                 None => Ok(words),
             }
         }
@@ -56,7 +56,7 @@ pub fn split(line: &str) -> Result<Vec<Word>, ShellFault> {
 }
 
 /// Does the same for a line that is still being typed, whose last quote may be open.
-pub(super) fn split_unfinished(line: &str) -> Result<Vec<Word>, ShellFault> {
+pub(super) fn split_unfinished(line: &str) -> Result<Vec<Word>, ShellError> {
     let mut words = Vec::new();
     let mut characters = line.char_indices().peekable();
     while let Some((start, first)) = characters.next() {
@@ -77,7 +77,7 @@ pub(super) fn split_unfinished(line: &str) -> Result<Vec<Word>, ShellFault> {
         word.end = characters.peek().map_or(line.len(), |(at, _)| *at);
         if word.is_quoted && characters.peek().is_some_and(|(_, it)| !ends_word(*it) && *it != ']')
         {
-            return Err(ShellFault::at(word.end, "a space must follow the closing \""));
+            return Err(ShellError::at(word.end, "a space must follow the closing \""));
         }
         words.push(word);
     }
@@ -120,13 +120,13 @@ fn ends_word(character: char) -> bool {
 fn read_quoted(
     characters: &mut Peekable<CharIndices<'_>>,
     word: &mut Word,
-) -> Result<(), ShellFault> {
+) -> Result<(), ShellError> {
     word.is_quoted = true;
     while let Some((at, character)) = characters.next() {
         word.text.push(match character {
             '"' => return Ok(()),
             '\\' => unescape(&mut characters.by_ref().map(|(_, it)| it)).ok_or_else(|| {
-                ShellFault::at(at, r#"the escapes are \", \\, \n, \r, \t and \u{HEX}"#)
+                ShellError::at(at, r#"the escapes are \", \\, \n, \r, \t and \u{HEX}"#)
             })?,
             other => other,
         });

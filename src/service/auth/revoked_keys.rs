@@ -102,7 +102,7 @@ impl RevokedKeys {
     }
 
     /// Returns the name of the file and the reason, if it is unusable.
-    pub(crate) fn fault(&self) -> Option<String> {
+    pub(crate) fn error(&self) -> Option<String> {
         lock(&self.failure).as_ref().map(|reason| format!("{}: {reason}", self.path.display()))
     }
 

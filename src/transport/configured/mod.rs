@@ -103,7 +103,7 @@ impl<S: Service> ConfiguredEndpoints<S> {
                     Planner::plan(&schema, &tree, &protocols.0, &protocols.1, watched)
                 });
                 plan = next.await.unwrap_or_default();
-                plan.state.faults.iter().for_each(|reason| {
+                plan.state.errors.iter().for_each(|reason| {
                     tracing::warn!(reason, "cannot use an endpoint of /netconf-server")
                 });
                 self.follow_calls(&plan, &ctx);
@@ -111,7 +111,7 @@ impl<S: Service> ConfiguredEndpoints<S> {
             drop(running);
             self.review_clients(&plan).await;
             let mut state = plan.state.clone();
-            state.faults.extend(self.follow_listeners(&plan, &ctx).await);
+            state.errors.extend(self.follow_listeners(&plan, &ctx).await);
             self.sessions.report_transport(TransportSource::Configuration, state);
         }
     }
@@ -141,7 +141,7 @@ impl<S: Service> ConfiguredEndpoints<S> {
 
     /// Returns the reasons why addresses cannot be used.
     async fn follow_listeners(&mut self, plan: &Plan, ctx: &TransportContext) -> Vec<String> {
-        let (mut faults, count) = (Vec::new(), self.listeners.len());
+        let (mut errors, count) = (Vec::new(), self.listeners.len());
         let devices = &self.devices;
         let device_of = |kind: ProtocolKind| match kind {
             ProtocolKind::Ssh => &devices.ssh,
@@ -172,9 +172,9 @@ impl<S: Service> ConfiguredEndpoints<S> {
                     ctx.tasks.spawn(ctx.clone().listen(listener, protocol));
                     self.listeners.insert(*address, OpenListener { device, protocol: sender });
                 }
-                Err(error) => faults.push(format!("cannot listen on {address}: {error}")),
+                Err(error) => errors.push(format!("cannot listen on {address}: {error}")),
             }
         }
-        faults
+        errors
     }
 }

@@ -158,7 +158,7 @@ impl<'a, S: Service> Planner<'a, S> {
     }
 
     fn note(&mut self, place: Place<'_>, result: Result<(), String>) {
-        self.plan.state.faults.extend(result.err().map(|why| format!("{}: {why}", place.name())));
+        self.plan.state.errors.extend(result.err().map(|why| format!("{}: {why}", place.name())));
     }
 
     fn add_listeners(&mut self, endpoint: Place<'a>, idle_s: u16) -> Result<(), String> {

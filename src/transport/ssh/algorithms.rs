@@ -81,10 +81,10 @@ fn check_list<T: AsRef<str>>(
     let Some(chosen) = chosen else { return Ok(()) };
     let supported: Vec<&str> = supported.iter().map(T::as_ref).collect();
 
-    let fault = match chosen.iter().find(|name| !supported.contains(&name.as_str())) {
+    let error = match chosen.iter().find(|name| !supported.contains(&name.as_str())) {
         Some(name) => format!("{name:?} is not supported"),
         None if chosen.is_empty() => "the list is empty".to_owned(),
         None => return Ok(()),
     };
-    Err(format!("ssh.{setting}: {fault}; choose from {}", supported.join(", ")))
+    Err(format!("ssh.{setting}: {error}; choose from {}", supported.join(", ")))
 }

@@ -142,7 +142,7 @@ impl TlsFiles {
                 }
                 Err(reason) => {
                     tracing::warn!(reason, "keeping the earlier content of the files of [{table}]");
-                    known.state.faults = vec![reason];
+                    known.state.errors = vec![reason];
                 }
             }
         }

@@ -80,9 +80,9 @@ impl TlsIdentity {
     pub(in crate::transport) fn state(&self) -> TransportState {
         TransportState {
             first_end: self.first_end(),
-            faults: Vec::new(),
+            errors: Vec::new(),
             first_list_end: self.trust.first_list_end(),
-            list_faults: self.trust.list_faults(),
+            list_errors: self.trust.list_errors(),
             requires_lists: self.trust.requires_lists,
         }
     }

@@ -110,8 +110,8 @@ impl LastKnownTime {
             let last_commit = sessions.cluster().last_commit.unwrap_or_default();
             lock(&self.history).last_commit = last_commit;
 
-            let faults = Vec::from_iter(self.fault());
-            let state = TransportState { faults, ..TransportState::default() };
+            let errors = Vec::from_iter(self.error());
+            let state = TransportState { errors, ..TransportState::default() };
             sessions.report_transport(TransportSource::StoredTime, state);
 
             let ClockHistory { known, wrong_commit, .. } = *lock(&self.history);
@@ -139,7 +139,7 @@ impl LastKnownTime {
     }
 
     /// Describes the stored time, if it overrules a clock that could be right.
-    fn fault(&self) -> Option<String> {
+    fn error(&self) -> Option<String> {
         if clock::wall() < EARLIEST || !self.now().is_last_known {
             return None;
         }

@@ -54,8 +54,8 @@ impl Evaluation {
         let false_whens = self.follow_whens(&earlier, request, &mut candidate, steps)?;
         if *is_tested || !false_whens.is_empty() {
             let stated = || Ok(candidate.stated().clone());
-            if let Err(faults) = self.settled(running, candidate.tree(), &stated, steps)? {
-                return Ok(Err(fault::of_data(if *is_tested { faults } else { false_whens })));
+            if let Err(errors) = self.settled(running, candidate.tree(), &stated, steps)? {
+                return Ok(Err(fault::of_data(if *is_tested { errors } else { false_whens })));
             }
         }
 
@@ -88,7 +88,7 @@ impl Evaluation {
 
         match checked {
             Ok(allowed) => candidate.retract(&self.schema, &allowed, steps).map(|()| Vec::new()),
-            Err(faults) => Ok(faults),
+            Err(errors) => Ok(errors),
         }
     }
 }

@@ -134,7 +134,7 @@ struct ValidatedChange {
     after: Tree,
     index: Index,
     footprint: Option<Footprint>,
-    faults: Vec<RequestError>,
+    violations: Vec<RequestError>,
 }
 
 impl Evaluation {
@@ -207,7 +207,7 @@ impl Evaluation {
     fn completed(
         &self,
         before: &DiffBase<'_>,
-        ValidatedChange { mut after, mut index, footprint, faults }: ValidatedChange,
+        ValidatedChange { mut after, mut index, footprint, violations }: ValidatedChange,
         rights: Option<Arc<Rights>>,
         steps: &Steps<'_>,
     ) -> Result<Outcome, Stopped> {
@@ -216,7 +216,7 @@ impl Evaluation {
         let bytes = encode_diff_within(&diff, &**schema, steps)?;
         // A request that replaces data builds them anew, even those that stay the same.
         let fair_bytes = UNSHARED_BYTES_MIN + UNSHARED_BYTES_PER_CHANGED * bytes.len();
-        if faults.is_empty()
+        if violations.is_empty()
             && !self.is_short_edit()
             && after.bytes_beside(before, fair_bytes) > fair_bytes
             && let Ok(shared) = diff.apply(before)
@@ -225,10 +225,10 @@ impl Evaluation {
             after = shared;
         }
         let others = OtherViews { schema, views, indexes, rules: self.rules };
-        let SpreadChange { result, paths, indexes, faults } =
-            others.spread(&after, diff.roots(FOOTPRINT_ROOTS_MAX), faults, steps)?;
-        if !faults.is_empty() && !self.is_amendable {
-            return Ok(Outcome::Errors(faults));
+        let SpreadChange { result, paths, indexes, violations } =
+            others.spread(&after, diff.roots(FOOTPRINT_ROOTS_MAX), violations, steps)?;
+        if !violations.is_empty() && !self.is_amendable {
+            return Ok(Outcome::Errors(violations));
         }
         // The digests are not counted as steps, because they take little time compared with the diff.
         let (base_digest, result_digest) = (views.running.digest(schema), result.digest(schema));
@@ -241,8 +241,8 @@ impl Evaluation {
             is_unchecked: self.is_unchecked(before, &after, limits, steps)?,
             before: self.before.clone(),
             after,
-            index: faults.is_empty().then_some(index),
-            faults,
+            index: violations.is_empty().then_some(index),
+            violations,
             other_indexes: indexes,
             footprint,
             difference: Difference { paths, bytes, only_removes, base_digest, result_digest },
@@ -389,15 +389,15 @@ impl Evaluation {
         Ok(match self.settled(before, &requested, &|| self.stated(steps), steps)? {
             Ok((after, index)) => {
                 let footprint = footprint.filter(|_| after == requested);
-                Ok(ValidatedChange { after, index, footprint, faults: Vec::new() })
+                Ok(ValidatedChange { after, index, footprint, violations: Vec::new() })
             }
-            Err(faults) if self.is_amendable => Ok(ValidatedChange {
+            Err(violations) if self.is_amendable => Ok(ValidatedChange {
                 after: requested,
                 index: self.index().clone(),
                 footprint: None,
-                faults: fault::of_data(faults),
+                violations: fault::of_data(violations),
             }),
-            Err(faults) => Err(fault::of_data(faults)),
+            Err(violations) => Err(fault::of_data(violations)),
         })
     }
 
@@ -499,7 +499,7 @@ impl Evaluation {
             after,
             index,
             footprint: Some(footprint.clone()),
-            faults: Vec::new(),
+            violations: Vec::new(),
         };
         if replaces || !self.rules.hold(Rule::MergedWithHead) {
             // The result replaces all data, so it does not contain the changes of others.

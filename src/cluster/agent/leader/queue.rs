@@ -114,8 +114,8 @@ impl LeaderRole {
         }
 
         let voters: Voters = concerned.iter().filter_map(Concern::voter).collect();
-        if !evaluated.faults.is_empty() && !voters.iter().any(|it| it.may_amend(&evaluated)) {
-            self.abort(ctx, asked.txid(), evaluated.faults.clone());
+        if !evaluated.violations.is_empty() && !voters.iter().any(|it| it.may_amend(&evaluated)) {
+            self.abort(ctx, asked.txid(), evaluated.violations.clone());
         } else if voters.is_empty() {
             self.decide_change(ctx, attempt.asked, evaluated, (step, &Participation::default()));
         } else {

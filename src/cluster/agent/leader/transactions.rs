@@ -216,7 +216,7 @@ pub(super) fn decide(
     step: Option<ConfirmedStep>,
     voted: Option<&Participation>,
 ) -> Decided {
-    assert!(evaluated.faults.is_empty(), "only valid changes are decided");
+    assert!(evaluated.violations.is_empty(), "only valid changes are decided");
     let Some(head) = to_decide_on(ctx) else { return Decided::Lost };
     if head.revision != evaluated.base || !evaluated.views.hold_for(head) {
         return Decided::HeadMoved;

@@ -90,7 +90,7 @@ impl LeaderRole {
             Some(VoteEnd::Invalid(number)) => {
                 // An absent application might have completed the change.
                 if !self.waits_for_validators(ctx, number, Participation::has_amended) {
-                    let errors = self.votes.change_in(number).0.faults.clone();
+                    let errors = self.votes.change_in(number).0.violations.clone();
                     let end = self.votes.fail_slot(ctx, number, errors);
                     self.finish_vote(ctx, Some(end));
                 }

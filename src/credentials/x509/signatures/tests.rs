@@ -1,4 +1,4 @@
-use super::{SignatureFault, verify};
+use super::{SignatureError, verify};
 use crate::credentials::certificates::{certificates, parse};
 use crate::credentials::x509::path::{ChainLink, check_signatures};
 
@@ -9,7 +9,7 @@ fn sample(options: &str) -> Vec<u8> {
 }
 
 #[track_caller]
-fn check(der: &[u8], signer: &str, expected: Result<(), SignatureFault>) {
+fn check(der: &[u8], signer: &str, expected: Result<(), SignatureError>) {
     assert_eq!(verify(der, parse(&sample(signer)).unwrap().public_key()), expected, "{signer}");
 }
 
@@ -20,10 +20,10 @@ fn a_signature_counts_only_if_it_is_intact_and_from_the_key() {
     {
         let mut der = sample(options);
         check(&der, options, Ok(()));
-        check(&sample("P-256 -sha1"), options, Err(SignatureFault::Wrong));
+        check(&sample("P-256 -sha1"), options, Err(SignatureError::Wrong));
 
         *der.last_mut().unwrap() ^= 1;
-        check(&der, options, Err(SignatureFault::Wrong));
+        check(&der, options, Err(SignatureError::Wrong));
     }
 }
 
@@ -35,7 +35,7 @@ fn an_unsupported_signature_is_not_reported_as_wrong() {
         ("rsa:1024", "an RSA key of 1024 bits"),
         ("saltlen:20", "RSA-PSS whose salt and digest differ in length"),
     ] {
-        check(&sample(options), options, Err(SignatureFault::Unsupported(name.to_owned())));
+        check(&sample(options), options, Err(SignatureError::Unsupported(name.to_owned())));
     }
 }
 

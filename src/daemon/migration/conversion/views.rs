@@ -41,7 +41,7 @@ impl ModelChange<'_> {
             }
             let renumbered = all_renumbered(running, from, self.schema);
             renumbered.is_ok_and(|it| {
-                it.layout().is_none_or(|layout| layout.fault(self.schema).is_none())
+                it.layout().is_none_or(|layout| layout.schema_conflict(self.schema).is_none())
             })
         };
         let names = running.view_names(&state.member_names());

@@ -24,7 +24,7 @@ use quorate_model::yang::schema::Schema;
 use quorate_protocols::gnmi::DESCRIPTORS;
 use quorate_protocols::gnmi::status::{shortened, status_of, too_wide};
 use quorate_protocols::limits::GNMI_PATH_STEPS_MAX;
-use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::fault::HttpError;
 use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
@@ -110,7 +110,7 @@ async fn begin(
     request: Request<Incoming>,
 ) -> Result<Response<Body>, Status> {
     let (head, body) = request.into_parts();
-    let refusal = |fault: HttpFault| login_refusal(&client.service.server().schema, &fault);
+    let refusal = |error: HttpError| login_refusal(&client.service.server().schema, &error);
     let user = client.authenticate_call(&head).await.map_err(refusal)?;
     let session = client.sessions.lease(user).map_err(refusal)?;
 
@@ -138,9 +138,9 @@ async fn begin(
 }
 
 /// Returns the status for a call that gets no session.
-fn login_refusal(schema: &Schema, fault: &HttpFault) -> Status {
-    let status = status_of(schema, &fault.errors);
-    match fault.status {
+fn login_refusal(schema: &Schema, error: &HttpError) -> Status {
+    let status = status_of(schema, &error.errors);
+    match error.status {
         // The tag `access-denied` does not tell a failed login from a missing right.
         401 | 429 => Status::unauthenticated(status.message()),
         _ => status,

@@ -60,7 +60,7 @@ impl GnmiCall {
         };
         let mut body = match received {
             Ok(bytes) => Bytes::from(bytes),
-            Err(fault) => return Err(status_of(self.session.schema(), &fault.errors)),
+            Err(error) => return Err(status_of(self.session.schema(), &error.errors)),
         };
 
         // A message of gRPC begins with a flag for compression, and with its length.

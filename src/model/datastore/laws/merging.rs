@@ -21,7 +21,7 @@ fn merging_agrees_with_repeating_the_edit_on_the_new_head() {
         let context = || format!("{} {ours:#?} {theirs:#?}", show(random.schema, &base));
         match apply_edit(random.schema, &head.tree, &ours) {
             Ok(repeated) => assert_eq!(merged, repeated.tree, "{}", context()),
-            Err(error) => panic!("{} {}", fault(random.schema, &error), context()),
+            Err(error) => panic!("{} {}", show_error(random.schema, &error), context()),
         }
         all += u64::from(head.tree != base && edited.tree != base);
     });

@@ -1,7 +1,7 @@
 //! The attributes of data in an edit: `operation` (RFC 6241, 7.2), `insert`, `key` and `value` (RFC
 //! 7950, 7.7.9 and 7.8.6), and `default` (RFC 6243, 4.5).
 
-use super::{Operations, Payload, PayloadFault, is_named, removes};
+use super::{BoxedDataError, Operations, Payload, is_named, removes};
 use crate::base::BASE_NAMESPACE as NETCONF;
 use crate::datastore::edit::{EditOperation, Insert};
 use crate::xml::{Attribute, Scope, is_ncname, trim};
@@ -36,7 +36,7 @@ impl Payload<'_, '_> {
         &self,
         id: NodeId,
         node: &SchemaNode,
-    ) -> Result<EditAttributes, PayloadFault> {
+    ) -> Result<EditAttributes, BoxedDataError> {
         let mut read =
             EditAttributes { operation: self.top.operation, insert: None, is_default: false };
         if !self.reader.has_attributes() {
@@ -91,12 +91,12 @@ impl Payload<'_, '_> {
                     attribute: attribute.name.to_owned(),
                     element: node.name.to_string(),
                 };
-                return Err(self.attribute_fault(id, kind, message));
+                return Err(self.attribute_error(id, kind, message));
             }
         }
         if has_tag && (removes(read.operation) || read.operation == EditOperation::None) {
             let message = "the attribute default needs the operation create, merge or replace";
-            return Err(self.attribute_fault(id, DataErrorKind::InvalidValue, message.to_owned()));
+            return Err(self.attribute_error(id, DataErrorKind::InvalidValue, message.to_owned()));
         }
         read.insert = self.placement(id, node, &placement)?.map(Box::new);
         Ok(read)
@@ -107,7 +107,7 @@ impl Payload<'_, '_> {
         id: NodeId,
         node: &SchemaNode,
         placement: &Placement<'_>,
-    ) -> Result<Option<Insert>, PayloadFault> {
+    ) -> Result<Option<Insert>, BoxedDataError> {
         let anchor_name = anchor_name(node).unwrap_or_default();
         let make: fn(Key) -> Insert = match (placement.insert, placement.anchor) {
             (None, None) => return Ok(None),
@@ -124,7 +124,7 @@ impl Payload<'_, '_> {
                     attribute: anchor_name.to_owned(),
                     element: node.name.to_string(),
                 };
-                return Err(self.attribute_fault(id, kind, message));
+                return Err(self.attribute_error(id, kind, message));
             }
             (None | Some("first" | "last"), Some(_)) => {
                 let message = format!(
@@ -134,7 +134,7 @@ impl Payload<'_, '_> {
                     attribute: anchor_name.to_owned(),
                     element: node.name.to_string(),
                 };
-                return Err(self.attribute_fault(id, kind, message));
+                return Err(self.attribute_error(id, kind, message));
             }
             (Some(value), _) => return Err(self.bad_value(id, node, "insert", value)),
         };
@@ -200,7 +200,7 @@ impl Payload<'_, '_> {
     }
 
     /// Returns the error for an empty element that is to delete an entry of a leaf-list.
-    pub(super) fn deletion_without_value(&self, id: NodeId) -> PayloadFault {
+    pub(super) fn deletion_without_value(&self, id: NodeId) -> BoxedDataError {
         let message = format!(
             "the value of the {} entry to delete is missing. To delete all entries, name each one, or \
              replace the parent without them",
@@ -211,10 +211,10 @@ impl Payload<'_, '_> {
     }
 
     /// Returns the error for `insert` in an operation that removes all entries.
-    pub(super) fn insert_without_entry(&self, id: NodeId) -> PayloadFault {
+    pub(super) fn insert_without_entry(&self, id: NodeId) -> BoxedDataError {
         let element = self.schema.node(id).name.to_string();
         let kind = DataErrorKind::BadAttribute { attribute: "insert".to_owned(), element };
-        self.attribute_fault(
+        self.attribute_error(
             id,
             kind,
             "insert is not allowed in an operation that removes all entries".to_owned(),
@@ -226,7 +226,7 @@ impl Payload<'_, '_> {
         id: NodeId,
         node: &SchemaNode,
         attribute: &Attribute<'_>,
-    ) -> PayloadFault {
+    ) -> BoxedDataError {
         self.bad_value(id, node, attribute.name, attribute.value)
     }
 
@@ -236,7 +236,7 @@ impl Payload<'_, '_> {
         node: &SchemaNode,
         attribute: &str,
         value: &str,
-    ) -> PayloadFault {
+    ) -> BoxedDataError {
         let message = format!(
             "\"{value}\" is not a valid value of the attribute {attribute} of {}",
             node.name
@@ -245,10 +245,10 @@ impl Payload<'_, '_> {
             attribute: attribute.to_owned(),
             element: node.name.to_string(),
         };
-        self.attribute_fault(id, kind, message)
+        self.attribute_error(id, kind, message)
     }
 
-    fn attribute_fault(&self, id: NodeId, kind: DataErrorKind, message: String) -> PayloadFault {
+    fn attribute_error(&self, id: NodeId, kind: DataErrorKind, message: String) -> BoxedDataError {
         Box::new(DataError::new(kind, message).at(self.path().child(id, Selector::None)))
     }
 }

@@ -1,6 +1,6 @@
 //! The constraints between sibling nodes of a payload.
 
-use super::{Payload, PayloadFault};
+use super::{BoxedDataError, Payload};
 use crate::datastore::edit::{EditNode, EditValue};
 use crate::management::path_edit::{in_sequence, removes};
 use crate::yang::error::{DataError, DataErrorKind};
@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks the children of the innermost node: each choice has nodes of one case only. Combines
 /// those that may be repeated.
-pub(super) fn check_siblings(payload: &mut Payload<'_, '_>) -> Result<(), PayloadFault> {
+pub(super) fn check_siblings(payload: &mut Payload<'_, '_>) -> Result<(), BoxedDataError> {
     if has_repetitions(payload, &payload.top.children)? {
         let combined = in_sequence(payload.schema, &payload.top.children, payload.top.operation);
         payload.top.children =
-            combined.map_err(|error| payload.fault(error.kind, error.message))?;
+            combined.map_err(|error| payload.child_error(error.kind, error.message))?;
     }
     check_cases(payload, &payload.top.children)
 }
@@ -26,7 +26,10 @@ fn identity(child: &EditNode) -> (NodeId, Option<&Key>) {
 }
 
 /// Returns whether a child is repeated, or an error if that is not allowed.
-fn has_repetitions(payload: &Payload<'_, '_>, children: &[EditNode]) -> Result<bool, PayloadFault> {
+fn has_repetitions(
+    payload: &Payload<'_, '_>,
+    children: &[EditNode],
+) -> Result<bool, BoxedDataError> {
     if children.is_sorted_by(|a, b| identity(a) < identity(b)) {
         return Ok(false);
     }
@@ -55,7 +58,7 @@ fn are_parts_of_entry(schema: &Schema, same: &[&EditNode]) -> bool {
     })
 }
 
-fn repeated(payload: &Payload<'_, '_>, child: &EditNode) -> PayloadFault {
+fn repeated(payload: &Payload<'_, '_>, child: &EditNode) -> BoxedDataError {
     let name = &*payload.schema.node(child.node).name;
     let path = payload.path().child(child.node, child.selector());
     if child.key().is_none() {
@@ -69,7 +72,7 @@ fn repeated(payload: &Payload<'_, '_>, child: &EditNode) -> PayloadFault {
 }
 
 /// Checks the cases of choices. Data of two cases is a `bad-element` (RFC 7950, 8.3.1).
-fn check_cases(payload: &Payload<'_, '_>, children: &[EditNode]) -> Result<(), PayloadFault> {
+fn check_cases(payload: &Payload<'_, '_>, children: &[EditNode]) -> Result<(), BoxedDataError> {
     let mut chosen = BTreeMap::new();
     let mut checked = None;
     for child in children {
@@ -97,7 +100,7 @@ fn check_case(
     payload: &Payload<'_, '_>,
     child: &EditNode,
     chosen: &mut BTreeMap<ChoiceId, u16>,
-) -> Result<(), PayloadFault> {
+) -> Result<(), BoxedDataError> {
     let node = payload.schema.node(child.node);
     let differs =
         |place: &CaseOf| chosen.get(&place.choice).is_some_and(|case| *case != place.case);
@@ -131,7 +134,7 @@ impl KnownSiblings {
         &mut self,
         payload: &Payload<'_, '_>,
         child: &EditNode,
-    ) -> Result<(), PayloadFault> {
+    ) -> Result<(), BoxedDataError> {
         let (node, key) = identity(child);
         if !self.known.insert((node, key.cloned())) {
             return Err(repeated(payload, child));

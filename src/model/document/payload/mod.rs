@@ -60,14 +60,14 @@ impl From<growth::NoMemory> for PayloadError {
     }
 }
 
-impl From<PayloadFault> for PayloadError {
-    fn from(error: PayloadFault) -> Self {
+impl From<BoxedDataError> for PayloadError {
+    fn from(error: BoxedDataError) -> Self {
         Self::Data(error)
     }
 }
 
 /// An error in the data. It is boxed, because it is large and rare.
-type PayloadFault = Box<DataError>;
+type BoxedDataError = Box<DataError>;
 
 /// Parses the content of `<config>` up to its end. Before the call, the reader is after the start
 /// tag.
@@ -213,12 +213,12 @@ impl Payload<'_, '_> {
                         return Ok((self.top.children, misfits));
                     }
                     Ok(false) => Ok(()),
-                    Err(fault) => Err(fault.into()),
+                    Err(error) => Err(error.into()),
                 },
             };
             match done {
-                Err(PayloadError::Data(fault)) if self.aside.is_some() => {
-                    self.leave_out(event, from, depth, fault)?;
+                Err(PayloadError::Data(error)) if self.aside.is_some() => {
+                    self.leave_out(event, from, depth, error)?;
                 }
                 done => done?,
             }
@@ -249,7 +249,7 @@ impl Payload<'_, '_> {
                     self.top.children.push(child);
                     self.top.places.push(place);
                 }
-                Err(fault) => self.set_aside(place, *fault, None),
+                Err(error) => self.set_aside(place, *error, None),
             }
         }
         Ok(())
@@ -261,7 +261,7 @@ impl Payload<'_, '_> {
         event: Event,
         from: usize,
         depth: usize,
-        fault: PayloadFault,
+        error: BoxedDataError,
     ) -> Result<(), PayloadError> {
         // The child may have been added before its error was found.
         self.top.children.truncate(self.top.places.len());
@@ -275,23 +275,23 @@ impl Payload<'_, '_> {
             Event::Text => {}
             // The error concerns the complete container or list entry.
             Event::End | Event::Eof => {
-                let Some(outer) = self.open.pop() else { return Err(fault.into()) };
+                let Some(outer) = self.open.pop() else { return Err(error.into()) };
                 self.top = outer;
             }
         }
         let is_unknown = matches!(
-            fault.kind,
+            error.kind,
             DataErrorKind::UnknownElement { .. } | DataErrorKind::UnknownNamespace { .. }
         );
-        self.set_aside(from..self.reader.position(), *fault, is_unknown.then_some(&name));
+        self.set_aside(from..self.reader.position(), *error, is_unknown.then_some(&name));
         Ok(())
     }
 
     /// Adds a child of the innermost node to the misfits. `place` is its place in the text.
     /// `unknown` is its name, if the YANG modules do not define it.
-    fn set_aside(&mut self, place: Range<usize>, fault: DataError, unknown: Option<&str>) {
+    fn set_aside(&mut self, place: Range<usize>, error: DataError, unknown: Option<&str>) {
         let (schema, around) = (self.schema, self.top.node);
-        let path = fault.path.as_ref().map(|path| crate::yang::path_text::print(schema, path));
+        let path = error.path.as_ref().map(|path| crate::yang::path_text::print(schema, path));
         let mut path = path.unwrap_or_default();
         if let Some(name) = unknown {
             path.push('/');
@@ -313,7 +313,7 @@ impl Payload<'_, '_> {
                 texts.find(|known| *known == text).cloned().unwrap_or_else(|| text.into())
             };
             let [reason, logged_reason, namespace] =
-                [&fault.message, &fault.without_values(), namespace].map(shared);
+                [&error.message, &error.without_values(), namespace].map(shared);
             aside.misfits.push(Misfit {
                 path,
                 reason,
@@ -326,7 +326,7 @@ impl Payload<'_, '_> {
     }
 
     /// Completes the innermost node. Returns whether that was `<config>`.
-    fn end(&mut self) -> Result<bool, PayloadFault> {
+    fn end(&mut self) -> Result<bool, BoxedDataError> {
         checks::check_siblings(self)?;
         let list = self.top.node.and_then(|id| Some((id, self.list(id)?)));
         let key = match list {
@@ -375,7 +375,7 @@ impl Payload<'_, '_> {
             NodeKind::Rpc { .. } | NodeKind::Action { .. } | NodeKind::Notification => {
                 let message =
                     format!("{} is an operation or notification, not data", self.reader.name());
-                Err(self.fault(unknown_element(self.reader.name()), message).into())
+                Err(self.child_error(unknown_element(self.reader.name()), message).into())
             }
         }
     }
@@ -433,14 +433,14 @@ impl Payload<'_, '_> {
             ElementContent::Element => {
                 let kind = unknown_element(self.reader.name());
                 let path = self.path().child(id, Selector::None);
-                let fault = DataError::new(kind, "a leaf cannot have child elements").at(path);
-                Err(PayloadError::Data(Box::new(fault)))
+                let error = DataError::new(kind, "a leaf cannot have child elements").at(path);
+                Err(PayloadError::Data(Box::new(error)))
             }
         }
     }
 
     /// Returns the canonical form of the last text, as a value of `id`.
-    fn canonical(&self, id: NodeId) -> Result<Text, PayloadFault> {
+    fn canonical(&self, id: NodeId) -> Result<Text, BoxedDataError> {
         self.schema.canonical_in_xml(id, self.reader.text(), self.reader.scope()).map_err(|error| {
             Box::new(DataError::from(error).at(self.path().child(id, Selector::None)))
         })
@@ -454,8 +454,8 @@ impl Payload<'_, '_> {
             let id = last.node;
             let path = self.path().child(id, Selector::None);
             let message = "the value is tagged as the default, but it is not the default value";
-            let fault = DataError::new(DataErrorKind::InvalidValue, message).at(path);
-            return Err(PayloadError::Data(Box::new(fault)));
+            let error = DataError::new(DataErrorKind::InvalidValue, message).at(path);
+            return Err(PayloadError::Data(Box::new(error)));
         }
         // `create` must still fail if the node exists (4.5.2). One entry of a leaf-list checks this.
         let is_first = || earlier.iter().rev().all(|other| other.node != last.node);
@@ -492,37 +492,37 @@ impl Payload<'_, '_> {
     }
 
     /// Returns the key values of the innermost list entry.
-    fn keys(&self, list: &List, id: NodeId) -> Result<Vec<Text>, PayloadFault> {
+    fn keys(&self, list: &List, id: NodeId) -> Result<Vec<Text>, BoxedDataError> {
         let mut values = Vec::with_capacity(list.keys.len());
         for (at, key) in list.keys.iter().enumerate() {
             let Some(value) = key_value(&self.top, at, *key) else {
                 let name = &*self.schema.node(*key).name;
                 let kind = DataErrorKind::MissingKey { key: name.to_owned() };
                 let path = self.parent_path().child(id, Selector::None);
-                let fault = DataError::new(kind, format!("the key {name} is missing")).at(path);
-                return Err(Box::new(fault));
+                let error = DataError::new(kind, format!("the key {name} is missing")).at(path);
+                return Err(Box::new(error));
             };
             values.push(value.clone());
         }
         Ok(values)
     }
 
-    fn mixed_content(&self) -> PayloadFault {
+    fn mixed_content(&self) -> BoxedDataError {
         let element = match self.top.node {
             Some(id) => self.schema.node(id).name.to_string(),
             None => "config".to_owned(),
         };
         let message = format!("{element} contains text, but only elements are allowed there");
-        self.fault(DataErrorKind::BadElement { element }, message)
+        self.child_error(DataErrorKind::BadElement { element }, message)
     }
 
     /// Returns an error for a child of the innermost node. The path is that of the innermost node.
-    fn fault(&self, kind: DataErrorKind, message: String) -> PayloadFault {
+    fn child_error(&self, kind: DataErrorKind, message: String) -> BoxedDataError {
         self.placed(DataError::new(kind, message))
     }
 
     /// Gives an error the path of the innermost node.
-    fn placed(&self, error: DataError) -> PayloadFault {
+    fn placed(&self, error: DataError) -> BoxedDataError {
         Box::new(if self.top.node.is_some() { error.at(self.path()) } else { error })
     }
 

@@ -1,6 +1,6 @@
 //! Finds the schema node for an element of an edit.
 
-use super::{Payload, PayloadFault, is_named, unknown_namespace};
+use super::{BoxedDataError, Payload, is_named, unknown_namespace};
 use crate::base::BASE_NAMESPACE;
 use crate::yang::error::DataError;
 use crate::yang::schema::{Lookup, NodeId, Schema};
@@ -18,12 +18,12 @@ impl Payload<'_, '_> {
     /// Returns the schema node that the element at the reader names. Siblings are usually in the
     /// order of the schema, or repeated. So the previous schema node and its successor are tried
     /// first.
-    pub(super) fn look_up(&mut self) -> Result<NodeId, PayloadFault> {
+    pub(super) fn look_up(&mut self) -> Result<NodeId, BoxedDataError> {
         let (reader, schema) = (&*self.reader, self.schema);
         let name = reader.name();
         let Some(namespace) = reader.namespace().filter(|it| *it != BASE_NAMESPACE) else {
             return without_namespace(schema, self.top.node, name)
-                .map_err(|error| self.fault(error.kind, error.message));
+                .map_err(|error| self.child_error(error.kind, error.message));
         };
         let siblings = match self.top.node {
             Some(parent) => &*schema.node(parent).children,
@@ -50,7 +50,10 @@ impl Payload<'_, '_> {
                     .or_else(|| is_of_confd.then(|| CONFD_ADVICE.to_owned()))
                     .map(|why| format!(": {why}"))
                     .unwrap_or_default();
-                Err(self.fault(kind, format!("no YANG module has the namespace {namespace}{hint}")))
+                Err(self.child_error(
+                    kind,
+                    format!("no YANG module has the namespace {namespace}{hint}"),
+                ))
             }
             Lookup::UnknownElement => Err(self.placed(schema.unknown_node(self.top.node, name))),
         }

@@ -9,14 +9,14 @@ const NAMED_MAX: usize = 8;
 
 /// The reasons why subscriptions and receivers get no messages. Each begins with the subscription.
 #[derive(Debug, Clone, Default)]
-pub struct SubscriptionFaults {
+pub struct SubscriptionErrors {
     pub invalid: Vec<String>,
     pub of_receivers: Vec<String>,
     /// The receivers that got a message which some collectors truncate.
     pub long_messages: Vec<String>,
 }
 
-impl SubscriptionFaults {
+impl SubscriptionErrors {
     /// Returns one alarm for each kind of fault that exists.
     pub fn alarms(&self) -> impl Iterator<Item = NodeAlarm> {
         let invalid = Major.alarm(
@@ -40,8 +40,8 @@ impl SubscriptionFaults {
 
         let kinds =
             [(invalid, &self.invalid), (failed, &self.of_receivers), (long, &self.long_messages)];
-        kinds.into_iter().filter(|(_, faults)| !faults.is_empty()).map(|(alarm, faults)| {
-            let named = Vec::from_iter(faults.iter().take(NAMED_MAX).map(String::as_str));
+        kinds.into_iter().filter(|(_, errors)| !errors.is_empty()).map(|(alarm, errors)| {
+            let named = Vec::from_iter(errors.iter().take(NAMED_MAX).map(String::as_str));
             NodeAlarm { detail: Some(named.join("; ")), ..alarm }
         })
     }

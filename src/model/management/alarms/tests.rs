@@ -274,9 +274,9 @@ fn the_situations_produce_all_alarms_and_only_details_contain_data() {
     let secret = || "SECRET".to_owned();
     let transport = TransportState {
         first_end: Some((WallTime(1), secret())),
-        faults: vec![secret()],
+        errors: vec![secret()],
         first_list_end: Some((WallTime(0), secret())),
-        list_faults: BTreeSet::from([secret()]),
+        list_errors: BTreeSet::from([secret()]),
         requires_lists: false,
     };
     let mut all = Vec::from_iter(
@@ -287,7 +287,7 @@ fn the_situations_produce_all_alarms_and_only_details_contain_data() {
     let ahead = ClusterState { events_ahead: Some(WallTime(0)), ..state(three()) };
     all.extend(super::clocks::ClockOffsets([(2, 0)].into()).alarm(&ahead));
     all.extend(
-        super::subscriptions::SubscriptionFaults { invalid, of_receivers, long_messages }.alarms(),
+        super::subscriptions::SubscriptionErrors { invalid, of_receivers, long_messages }.alarms(),
     );
     let ids: BTreeSet<&str> = all.iter().map(|alarm| alarm.id).collect();
     assert_eq!(ids, ALARM_IDS.iter().copied().collect());

@@ -14,11 +14,11 @@ pub struct TransportState {
     /// The end and the subject of the certificate that expires first.
     pub first_end: Option<(WallTime, String)>,
     /// The reasons why a part cannot be used.
-    pub faults: Vec<String>,
+    pub errors: Vec<String>,
     /// The end and the issuer of the revocation list that expires first.
     pub first_list_end: Option<(WallTime, String)>,
     /// The reasons why revocation lists are not valid.
-    pub list_faults: BTreeSet<String>,
+    pub list_errors: BTreeSet<String>,
     /// True with the setting `require-revocation-list`.
     pub requires_lists: bool,
 }
@@ -41,8 +41,8 @@ impl TransportState {
         self.first_end = self.first_end.take().into_iter().chain(other.first_end).min();
         self.first_list_end =
             self.first_list_end.take().into_iter().chain(other.first_list_end).min();
-        self.faults.extend(other.faults);
-        self.list_faults.extend(other.list_faults);
+        self.errors.extend(other.errors);
+        self.list_errors.extend(other.list_errors);
         self.requires_lists |= other.requires_lists;
     }
 
@@ -52,7 +52,7 @@ impl TransportState {
         source: TransportSource,
         now: WallTime,
     ) -> impl Iterator<Item = NodeAlarm> {
-        let (resource, place, fault, remedy) = match source {
+        let (resource, place, error, remedy) = match source {
             TransportSource::Files(table) => (
                 table,
                 format!("the files of [{table}]"),
@@ -93,9 +93,9 @@ impl TransportState {
             TransportSource::StoredTime => (Minor, "clock-jumped"),
             _ => (Major, "transport-failed"),
         };
-        let failed = (!self.faults.is_empty()).then(|| NodeAlarm {
-            detail: Some(self.faults.join("; ")),
-            ..severity.alarm(id, resource, fault, remedy)
+        let failed = (!self.errors.is_empty()).then(|| NodeAlarm {
+            detail: Some(self.errors.join("; ")),
+            ..severity.alarm(id, resource, error, remedy)
         });
         failed.into_iter().chain(expires).chain(self.list_alarms(resource, &place, now))
     }
@@ -104,12 +104,12 @@ impl TransportState {
         let remedy = "Replace it with a new list of its authority. No restart is needed.";
         let mut alarms = Vec::new();
 
-        if !self.list_faults.is_empty() {
+        if !self.list_errors.is_empty() {
             let cause = format!(
                 "A revocation list in {place} is not valid. The clients of its authority are refused."
             );
             let alarm = Major.alarm("revocation-list-invalid", resource, cause, remedy);
-            let detail = Vec::from_iter(self.list_faults.iter().cloned()).join("; ");
+            let detail = Vec::from_iter(self.list_errors.iter().cloned()).join("; ");
             alarms.push(NodeAlarm { detail: Some(detail), ..alarm });
         }
         if let Some((end, issuer)) = self.first_list_end.as_ref().filter(|(end, _)| *end <= now) {

@@ -36,7 +36,7 @@ impl<T: OperationInput> ClusterInput for T {}
 pub trait ClusterInput: OperationInput {
     /// Parses the operation `name` up to its end. Returns `None` if the module has no such
     /// operation.
-    fn cluster(&mut self, name: &str) -> Result<Option<ClusterRequest>, Self::Fault> {
+    fn cluster(&mut self, name: &str) -> Result<Option<ClusterRequest>, Self::Error> {
         Ok(Some(match name {
             "cluster-init" => self.cluster_init()?,
             "create-join-token" => self.create_join_token()?,
@@ -81,7 +81,7 @@ pub trait ClusterInput: OperationInput {
         }))
     }
 
-    fn cluster_init(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn cluster_init(&mut self) -> Result<ClusterRequest, Self::Error> {
         let (mut cluster, mut address) = (None, None);
         self.parameters("cluster-init", NAMESPACE, &mut |input, name| {
             match name {
@@ -95,7 +95,7 @@ pub trait ClusterInput: OperationInput {
         Ok(ClusterRequest::Init { name, address: address.unwrap_or_default() })
     }
 
-    fn create_join_token(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn create_join_token(&mut self) -> Result<ClusterRequest, Self::Error> {
         let (mut valid_for_s, mut is_learner) = (JOIN_TOKEN_DEFAULT_S, false);
         self.parameters("create-join-token", NAMESPACE, &mut |input, name| match name {
             "role" => {
@@ -112,7 +112,7 @@ pub trait ClusterInput: OperationInput {
     }
 
     /// Parses an operation whose only parameter is the optional name of a member.
-    fn only_member(&mut self, operation: &str, leaf: &str) -> Result<Option<String>, Self::Fault> {
+    fn only_member(&mut self, operation: &str, leaf: &str) -> Result<Option<String>, Self::Error> {
         let mut member = None;
         self.parameters(operation, NAMESPACE, &mut |input, name| {
             if name != leaf {
@@ -124,7 +124,7 @@ pub trait ClusterInput: OperationInput {
         Ok(member)
     }
 
-    fn flip(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn flip(&mut self) -> Result<ClusterRequest, Self::Error> {
         let mut site = None;
         let mut is_forced = false;
         self.parameters("flip", NAMESPACE, &mut |input, name| {
@@ -138,7 +138,7 @@ pub trait ClusterInput: OperationInput {
         Ok(ClusterRequest::Flip { site: required(site, "to")?, is_forced })
     }
 
-    fn set_policy(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn set_policy(&mut self) -> Result<ClusterRequest, Self::Error> {
         let mut policy = None;
         self.parameters("set-policy", NAMESPACE, &mut |input, name| match name {
             "policy" => {
@@ -153,13 +153,13 @@ pub trait ClusterInput: OperationInput {
     fn without_parameters(
         &mut self,
         request: ClusterRequest,
-    ) -> Result<ClusterRequest, Self::Fault> {
+    ) -> Result<ClusterRequest, Self::Error> {
         let mut none = |_: &mut Self, name: &str| Err(unknown_element(name).into());
         self.parameters(request.name(), NAMESPACE, &mut none)?;
         Ok(request)
     }
 
-    fn set_role(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn set_role(&mut self) -> Result<ClusterRequest, Self::Error> {
         let (mut member, mut role) = (None, None);
         self.parameters("set-role", NAMESPACE, &mut |input, name| {
             match name {
@@ -173,7 +173,7 @@ pub trait ClusterInput: OperationInput {
         Ok(ClusterRequest::SetRole { member, stays_learner })
     }
 
-    fn set_read_only(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn set_read_only(&mut self) -> Result<ClusterRequest, Self::Error> {
         let mut is_on = None;
         self.parameters("set-read-only", NAMESPACE, &mut |input, name| match name {
             "read-only" => {
@@ -185,7 +185,7 @@ pub trait ClusterInput: OperationInput {
         Ok(ClusterRequest::SetReadOnly { is_on: required(is_on, "read-only")? })
     }
 
-    fn switch_models(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn switch_models(&mut self) -> Result<ClusterRequest, Self::Error> {
         let mut on_loss = OnLoss::Refuse;
         self.parameters("switch-models", NAMESPACE, &mut |input, name| match name {
             "accept-loss" => {
@@ -198,7 +198,7 @@ pub trait ClusterInput: OperationInput {
         Ok(ClusterRequest::SwitchModels { on_loss })
     }
 
-    fn set_host_keys(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn set_host_keys(&mut self) -> Result<ClusterRequest, Self::Error> {
         let mut are_new = None;
         self.parameters("set-host-keys", NAMESPACE, &mut |input, name| match name {
             "source" => {
@@ -210,7 +210,7 @@ pub trait ClusterInput: OperationInput {
         Ok(ClusterRequest::SetHostKeys { are_new: required(are_new, "source")? })
     }
 
-    fn end_logins(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn end_logins(&mut self) -> Result<ClusterRequest, Self::Error> {
         let mut user = None;
         self.parameters("end-logins", NAMESPACE, &mut |input, name| match name {
             "user" => {
@@ -225,7 +225,7 @@ pub trait ClusterInput: OperationInput {
     fn application_of_member(
         &mut self,
         operation: &str,
-    ) -> Result<(String, Option<String>), Self::Fault> {
+    ) -> Result<(String, Option<String>), Self::Error> {
         let (mut application, mut member) = (None, None);
         self.parameters(operation, NAMESPACE, &mut |input, name| {
             match name {
@@ -238,7 +238,7 @@ pub trait ClusterInput: OperationInput {
         Ok((required(application, "name")?, member))
     }
 
-    fn release_application(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn release_application(&mut self) -> Result<ClusterRequest, Self::Error> {
         let mut application = None;
         self.parameters("release-application", NAMESPACE, &mut |input, name| match name {
             "name" => {
@@ -251,7 +251,7 @@ pub trait ClusterInput: OperationInput {
         Ok(ClusterRequest::ReleaseApplication { name, may_release_required: false })
     }
 
-    fn rejoin(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn rejoin(&mut self) -> Result<ClusterRequest, Self::Error> {
         let mut test_only = None;
         self.parameters("rejoin", NAMESPACE, &mut |input, name| match name {
             "test-only" => {
@@ -263,7 +263,7 @@ pub trait ClusterInput: OperationInput {
         Ok(ClusterRequest::Rejoin { is_test: required(test_only, "test-only")? })
     }
 
-    fn take_over(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn take_over(&mut self) -> Result<ClusterRequest, Self::Error> {
         let (mut lost, mut test_only) = (Vec::new(), None);
         self.parameters("take-over", NAMESPACE, &mut |input, name| {
             match name {
@@ -280,7 +280,7 @@ pub trait ClusterInput: OperationInput {
         Ok(ClusterRequest::TakeOver { lost, is_test: required(test_only, "test-only")? })
     }
 
-    fn set_layout(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn set_layout(&mut self) -> Result<ClusterRequest, Self::Error> {
         let mut paths = Vec::new();
         self.parameters("set-layout", NAMESPACE, &mut |input, name| {
             let class = match name {
@@ -300,7 +300,7 @@ pub trait ClusterInput: OperationInput {
         Ok(ClusterRequest::SetLayout { paths })
     }
 
-    fn get_outcome(&mut self) -> Result<ClusterRequest, Self::Fault> {
+    fn get_outcome(&mut self) -> Result<ClusterRequest, Self::Error> {
         let (mut id, mut client) = (None, None);
         let (mut session, mut message_id) = (None, None);
         // The case of the choice that the first parameter selected.
@@ -337,7 +337,7 @@ pub trait ClusterInput: OperationInput {
     }
 
     /// Parses an operation whose only parameter is a revision.
-    fn only_revision(&mut self, operation: &str) -> Result<u64, Self::Fault> {
+    fn only_revision(&mut self, operation: &str) -> Result<u64, Self::Error> {
         let mut revision = None;
         self.parameters(operation, NAMESPACE, &mut |input, name| match name {
             "revision" => {
@@ -349,7 +349,7 @@ pub trait ClusterInput: OperationInput {
         Ok(required(revision, "revision")?)
     }
 
-    fn cluster_name(&mut self, leaf: &str) -> Result<String, Self::Fault> {
+    fn cluster_name(&mut self, leaf: &str) -> Result<String, Self::Error> {
         let name = self.chars(leaf, 1..=NODE_NAME_BYTES_MAX)?;
         if is_cluster_name(&name) {
             return Ok(name);
@@ -361,7 +361,7 @@ pub trait ClusterInput: OperationInput {
         Err(invalid_value(message).into())
     }
 
-    fn peer_address(&mut self, leaf: &str) -> Result<String, Self::Fault> {
+    fn peer_address(&mut self, leaf: &str) -> Result<String, Self::Error> {
         let address = self.chars(leaf, 1..=PEER_ADDRESS_CHARS_MAX)?;
         if is_peer_address(&address) {
             return Ok(address);
@@ -372,7 +372,7 @@ pub trait ClusterInput: OperationInput {
     }
 
     /// Parses a string whose number of characters is in `length`.
-    fn chars(&mut self, leaf: &str, length: RangeInclusive<usize>) -> Result<String, Self::Fault> {
+    fn chars(&mut self, leaf: &str, length: RangeInclusive<usize>) -> Result<String, Self::Error> {
         let text = self.text(leaf)?;
         if length.contains(&text.chars().count()) {
             return Ok(text);
@@ -382,7 +382,7 @@ pub trait ClusterInput: OperationInput {
     }
 
     /// Parses an unsigned integer in `range`.
-    fn number<N>(&mut self, leaf: &str, range: RangeInclusive<N>) -> Result<N, Self::Fault>
+    fn number<N>(&mut self, leaf: &str, range: RangeInclusive<N>) -> Result<N, Self::Error>
     where
         N: FromStr + PartialOrd + std::fmt::Display,
     {

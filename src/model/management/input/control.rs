@@ -48,7 +48,7 @@ impl<T: OperationInput> ControlInput for T {}
 /// Parses locks, commits and the like from any encoding.
 pub trait ControlInput: OperationInput {
     /// Parses the operation `name` up to its end. Returns `None` if it is none of these.
-    fn control(&mut self, name: &str) -> Result<Option<Request>, Self::Fault> {
+    fn control(&mut self, name: &str) -> Result<Option<Request>, Self::Error> {
         let candidate = self.features().candidate;
         Ok(Some(match name {
             "delete-config" => match self.only_target(name, ALL_AND_URL)? {
@@ -76,8 +76,8 @@ pub trait ControlInput: OperationInput {
     /// Parses `<copy-config>`. `mode_of` gets each parameter that RFC 6241 does not have.
     fn copy_config(
         &mut self,
-        mode_of: fn(&mut Self, &str) -> Result<RetrievalMode, Self::Fault>,
-    ) -> Result<Request, Self::Fault> {
+        mode_of: fn(&mut Self, &str) -> Result<RetrievalMode, Self::Error>,
+    ) -> Result<Request, Self::Error> {
         let (mut source, mut target, mut mode) = (None, None, RetrievalMode::default());
         let stores = self.written(Stores { saves: true, ..ALL_AND_URL });
         self.parameters("copy-config", BASE_NAMESPACE, &mut |input, name| {
@@ -111,7 +111,7 @@ pub trait ControlInput: OperationInput {
         }
     }
 
-    fn validate(&mut self) -> Result<Request, Self::Fault> {
+    fn validate(&mut self) -> Result<Request, Self::Error> {
         let mut source = None;
         self.parameters("validate", BASE_NAMESPACE, &mut |input, name| match name {
             "source" => {
@@ -123,7 +123,7 @@ pub trait ControlInput: OperationInput {
         Ok(Request::Validate { source: required(source, "source")? })
     }
 
-    fn kill_session(&mut self) -> Result<Request, Self::Fault> {
+    fn kill_session(&mut self) -> Result<Request, Self::Error> {
         let mut session = None;
         self.parameters("kill-session", BASE_NAMESPACE, &mut |input, name| match name {
             "session-id" => {
@@ -135,7 +135,7 @@ pub trait ControlInput: OperationInput {
         Ok(Request::KillSession { session: required(session, "session-id")? })
     }
 
-    fn commit(&mut self) -> Result<Request, Self::Fault> {
+    fn commit(&mut self) -> Result<Request, Self::Error> {
         let (mut confirmed, mut timeout_s, mut persist, mut persist_id) = (false, None, None, None);
         self.parameters("commit", BASE_NAMESPACE, &mut |input, name| {
             match name {
@@ -158,7 +158,7 @@ pub trait ControlInput: OperationInput {
         Ok(Request::Commit(Commit { confirmed, persist_id }))
     }
 
-    fn cancel_commit(&mut self) -> Result<Request, Self::Fault> {
+    fn cancel_commit(&mut self) -> Result<Request, Self::Error> {
         let mut persist_id = None;
         self.parameters("cancel-commit", BASE_NAMESPACE, &mut |input, name| match name {
             "persist-id" => {
@@ -170,7 +170,7 @@ pub trait ControlInput: OperationInput {
         Ok(Request::CancelCommit { persist_id })
     }
 
-    fn no_parameters(&mut self, operation: &str) -> Result<(), Self::Fault> {
+    fn no_parameters(&mut self, operation: &str) -> Result<(), Self::Error> {
         self.parameters(operation, BASE_NAMESPACE, &mut |_, name| Err(unknown_element(name).into()))
     }
 
@@ -179,7 +179,7 @@ pub trait ControlInput: OperationInput {
         &mut self,
         operation: &str,
         stores: Stores,
-    ) -> Result<ConfigSource, Self::Fault> {
+    ) -> Result<ConfigSource, Self::Error> {
         let mut store = None;
         self.parameters(operation, BASE_NAMESPACE, &mut |input, name| {
             if name != "target" {
@@ -191,12 +191,12 @@ pub trait ControlInput: OperationInput {
         Ok(required(store, "target")?)
     }
 
-    fn datastore(&mut self, element: &str, stores: Stores) -> Result<Datastore, Self::Fault> {
+    fn datastore(&mut self, element: &str, stores: Stores) -> Result<Datastore, Self::Error> {
         Ok(datastore_of(self.source(element, stores)?)?)
     }
 
     /// Parses `<url>`, and returns the name of its file.
-    fn url(&mut self) -> Result<String, Self::Fault> {
+    fn url(&mut self) -> Result<String, Self::Error> {
         if !self.features().url {
             return Err(unknown(
                 "url",
@@ -208,7 +208,7 @@ pub trait ControlInput: OperationInput {
     }
 
     /// Parses the only child of `source` or `target`.
-    fn source(&mut self, element: &str, stores: Stores) -> Result<ConfigSource, Self::Fault> {
+    fn source(&mut self, element: &str, stores: Stores) -> Result<ConfigSource, Self::Error> {
         let mut source = None;
         self.parameters(element, BASE_NAMESPACE, &mut |input, name| {
             if source.is_some() {
@@ -224,7 +224,7 @@ pub trait ControlInput: OperationInput {
         Ok(required(source, element)?)
     }
 
-    fn store(&mut self, name: &str, stores: Stores) -> Result<ConfigSource, Self::Fault> {
+    fn store(&mut self, name: &str, stores: Stores) -> Result<ConfigSource, Self::Error> {
         if stores.refused.contains(&name) {
             return Err(RequestError::not_supported(format!(
                 "{name} does not support this operation"

@@ -130,7 +130,7 @@ struct DecodedInput {
 }
 
 impl OperationInput for DecodedInput {
-    type Fault = RequestError;
+    type Error = RequestError;
 
     fn features(&self) -> Features {
         self.features

@@ -25,12 +25,12 @@ use crate::management::server::Features;
 
 /// Parses the parameter with this name up to its end.
 pub type TakeParameter<'a, I> =
-    &'a mut dyn FnMut(&mut I, &str) -> Result<(), <I as OperationInput>::Fault>;
+    &'a mut dyn FnMut(&mut I, &str) -> Result<(), <I as OperationInput>::Error>;
 
 /// A position in the input of an operation.
 pub trait OperationInput: Sized {
     /// The reason why parsing stops.
-    type Fault: From<RequestError>;
+    type Error: From<RequestError>;
 
     /// Returns the features of this server.
     fn features(&self) -> Features;
@@ -41,18 +41,18 @@ pub trait OperationInput: Sized {
         element: &str,
         namespace: &str,
         take: TakeParameter<'_, Self>,
-    ) -> Result<(), Self::Fault>;
+    ) -> Result<(), Self::Error>;
 
     /// Returns the text of the leaf `name`.
-    fn text(&mut self, name: &str) -> Result<String, Self::Fault>;
+    fn text(&mut self, name: &str) -> Result<String, Self::Error>;
 
     /// Parses a child of `source` or `target` that is not the name of one of `stores`.
-    fn other_source(&mut self, name: &str, _stores: Stores) -> Result<ConfigSource, Self::Fault> {
+    fn other_source(&mut self, name: &str, _stores: Stores) -> Result<ConfigSource, Self::Error> {
         Err(unknown_element(name).into())
     }
 
     /// Parses a leaf of the type empty.
-    fn empty(&mut self, name: &str) -> Result<(), Self::Fault> {
+    fn empty(&mut self, name: &str) -> Result<(), Self::Error> {
         if self.text(name)?.trim_ascii().is_empty() {
             return Ok(());
         }
@@ -60,7 +60,7 @@ pub trait OperationInput: Sized {
     }
 
     /// Parses a value of an enumeration.
-    fn one_of<T: Copy>(&mut self, name: &str, values: &[(&str, T)]) -> Result<T, Self::Fault> {
+    fn one_of<T: Copy>(&mut self, name: &str, values: &[(&str, T)]) -> Result<T, Self::Error> {
         let text = self.text(name)?;
         let found = values.iter().find(|(value, _)| *value == text.trim_ascii());
         let message = || format!("\"{}\" is not a valid value of {name}", text.trim_ascii());
@@ -68,7 +68,7 @@ pub trait OperationInput: Sized {
     }
 
     /// Parses a uint32 that is not zero.
-    fn positive(&mut self, name: &str) -> Result<u32, Self::Fault> {
+    fn positive(&mut self, name: &str) -> Result<u32, Self::Error> {
         let text = self.text(name)?;
         let number = text.trim_ascii().parse().ok().filter(|number| *number > 0);
         let message = || format!("{name} must be a number from 1 to {}", u32::MAX);
@@ -76,7 +76,7 @@ pub trait OperationInput: Sized {
     }
 
     /// Parses a `persist` or `persist-id`.
-    fn token(&mut self, name: &str) -> Result<String, Self::Fault> {
+    fn token(&mut self, name: &str) -> Result<String, Self::Error> {
         let token = self.text(name)?;
         if token.len() <= PERSIST_ID_BYTES_MAX {
             return Ok(token);

@@ -31,8 +31,8 @@ impl StateNotes {
     }
 
     /// Counts nodes that are left out.
-    pub fn count_dropped(&mut self, count: usize, fault: DataError) {
-        self.dropped.get_or_insert_with(|| (0, Box::new(fault))).0 += count;
+    pub fn count_dropped(&mut self, count: usize, error: DataError) {
+        self.dropped.get_or_insert_with(|| (0, Box::new(error))).0 += count;
     }
 
     /// Adds the notes of the node at `path`.
@@ -45,8 +45,8 @@ impl StateNotes {
             own.0.splice(..0, path.0.iter().cloned());
             self.emptied.push(own);
         }
-        if let Some((count, fault)) = inner.dropped {
-            self.count_dropped(count, fault.below(path));
+        if let Some((count, error)) = inner.dropped {
+            self.count_dropped(count, error.below(path));
         }
     }
 }

@@ -57,7 +57,7 @@ pub struct JsonParser<'s> {
     /// True if `notes` get the leaf-lists whose array is empty.
     notes_emptied: bool,
     /// The error in the data, while serde returns from the nested calls.
-    fault: Cell<Option<DataError>>,
+    data_error: Cell<Option<DataError>>,
     /// True if metadata are skipped, and a name needs no module if only one node has it.
     is_file: bool,
     /// True if a value with the metadata `default` becomes `UNSET`.
@@ -68,12 +68,12 @@ pub struct JsonParser<'s> {
     skipped: Option<&'s SkippedMembers>,
     /// The notes in the innermost open object. In the end, they are those of the text.
     pub notes: RefCell<StateNotes>,
-    loss: Cell<FaultCost>,
+    loss: Cell<ErrorCost>,
 }
 
 /// The data that are lost with a fault.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum FaultCost {
+enum ErrorCost {
     Everything,
     /// Outside of lists, the member of an object.
     Member,
@@ -92,7 +92,7 @@ impl<'s> JsonParser<'s> {
             allows_null,
             skips_later: content == ParsedContent::State,
             preferred_tops: Vec::new(),
-            fault: Cell::new(None),
+            data_error: Cell::new(None),
             is_file: false,
             allows_short_values: false,
             prefers_identities: false,
@@ -101,7 +101,7 @@ impl<'s> JsonParser<'s> {
             last_address: Cell::new(0),
             skipped: None,
             notes: RefCell::default(),
-            loss: Cell::new(FaultCost::Everything),
+            loss: Cell::new(ErrorCost::Everything),
         }
     }
 
@@ -189,20 +189,20 @@ impl<'s> JsonParser<'s> {
             data.truncate(entries);
             data.child.clone_from(&child);
             self.notes.take();
-            self.loss.set(FaultCost::Member);
+            self.loss.set(ErrorCost::Member);
             let added = self.add(node, data, text).inspect_err(|_| data.child = child);
-            self.loss.set(FaultCost::Everything);
+            self.loss.set(ErrorCost::Everything);
             added
         })
     }
 
     /// Parses a part of the text. If it is not valid, it is noted instead of its marks.
-    fn attempt(&self, loss: FaultCost, parse: impl FnOnce() -> Result<(), DataError>) {
+    fn attempt(&self, loss: ErrorCost, parse: impl FnOnce() -> Result<(), DataError>) {
         let (outer, marks) = (self.loss.replace(loss), self.notes.borrow().marks.len());
-        if let Err(fault) = parse() {
+        if let Err(error) = parse() {
             let mut notes = self.notes.borrow_mut();
             notes.marks.truncate(marks);
-            notes.count_dropped(1, fault);
+            notes.count_dropped(1, error);
         }
         self.loss.set(outer);
     }
@@ -229,23 +229,23 @@ impl<'s> JsonParser<'s> {
     ) -> Result<S::Value, DataError> {
         let mut json = serde_json::Deserializer::from_str(text);
         let parsed = seed.deserialize(&mut json).and_then(|value| json.end().map(|()| value));
-        parsed.map_err(|error| self.take_fault(&error))
+        parsed.map_err(|error| self.take_error(&error))
     }
 
     /// Returns the recorded error, or else the one that serde has found.
-    fn take_fault(&self, error: &dyn fmt::Display) -> DataError {
+    fn take_error(&self, error: &dyn fmt::Display) -> DataError {
         let of_serde = || DataError::new(DataErrorKind::InvalidValue, without_position(error));
-        self.fault.take().unwrap_or_else(of_serde)
+        self.data_error.take().unwrap_or_else(of_serde)
     }
 
-    fn fail<E: de::Error>(&self, fault: DataError) -> E {
-        self.fault.set(Some(fault));
+    fn fail<E: de::Error>(&self, error: DataError) -> E {
+        self.data_error.set(Some(error));
         E::custom("invalid data")
     }
 
     /// Puts a step in front of the path of an error.
     fn inside<E: de::Error>(&self, node: NodeId, selector: Selector, error: &E) -> E {
-        self.fail(self.take_fault(error).below(&InstancePath::default().child(node, selector)))
+        self.fail(self.take_error(error).below(&InstancePath::default().child(node, selector)))
     }
 }
 
@@ -336,7 +336,7 @@ impl Object<'_, '_> {
                 map.next_value::<de::IgnoredAny>()?;
                 continue;
             }
-            if parser.skipped.is_some() || parser.loss.get() == FaultCost::Member {
+            if parser.skipped.is_some() || parser.loss.get() == ErrorCost::Member {
                 let text = map.next_value::<&RawValue>()?.get();
                 let add = || {
                     let node = node?;
@@ -345,10 +345,10 @@ impl Object<'_, '_> {
                         .map_or(Ok(()), |child| siblings.put(schema, node, child))
                 };
                 if let Some(skipped) = parser.skipped {
-                    let fault = add().err().map(|error| (parser.last_address.get(), error));
-                    skipped.borrow_mut().extend(fault);
+                    let failure = add().err().map(|error| (parser.last_address.get(), error));
+                    skipped.borrow_mut().extend(failure);
                 } else {
-                    parser.attempt(FaultCost::Member, add);
+                    parser.attempt(ErrorCost::Member, add);
                 }
                 continue;
             }
@@ -356,14 +356,14 @@ impl Object<'_, '_> {
             keys_left -= usize::from(keys_left > 0 && schema.node(node).is_key());
             if keys_left == 0 {
                 map.next_value_seed(Value { parser, node, data: &mut data })?;
-            } else if let Err(fault) =
+            } else if let Err(failure) =
                 parser.add(node, &mut data, map.next_value::<&RawValue>()?.get())
             {
                 self.add_later_keys(map, siblings);
-                return Err(parser.fail(fault));
+                return Err(parser.fail(failure));
             }
             if let Some(child) = data.finish(schema, seed, node).map_err(|f| parser.fail(f))? {
-                siblings.put(schema, node, child).map_err(|fault| parser.fail(fault))?;
+                siblings.put(schema, node, child).map_err(|failure| parser.fail(failure))?;
             }
         }
         Ok(())

@@ -117,13 +117,13 @@ fn mark_secrets(schema: &mut Schema, options: &CompileOptions) {
     }
     // This is no error, because the same settings must work with earlier and later models.
     for path in &secrets.unknown_paths {
-        let fault = if path.starts_with(CANCEL) {
+        let error = if path.starts_with(CANCEL) {
             "shows nothing, because no leaf with this path is hidden only by its name"
         } else {
             "hides nothing, because there is no such node"
         };
         let reason = format!(
-            "secret-paths: {path:?} {fault}. Write paths without keys, as in /module:list/leaf"
+            "secret-paths: {path:?} {error}. Write paths without keys, as in /module:list/leaf"
         );
         schema.warnings.push(CompileError::without_location(&reason));
     }

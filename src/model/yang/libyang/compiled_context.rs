@@ -42,8 +42,8 @@ impl CompiledContext {
                 &raw mut canonical,
             );
             if code != ffi::LY_ERR::LY_SUCCESS && code != ffi::LY_ERR::LY_EINCOMPLETE {
-                let faults = self.context().take_errors();
-                return Err(faults.into_iter().next().unwrap_or_default().message);
+                let errors = self.context().take_errors();
+                return Err(errors.into_iter().next().unwrap_or_default().message);
             }
             let copy = view::text(self.context(), canonical).into_owned();
             ffi::lydict_remove(context, canonical);
@@ -77,14 +77,14 @@ impl Schema {
         let mut tree = DataTree::empty(context);
         let parsed = xml.iter().all(u8::is_ascii_whitespace) || tree.parse(&text);
         let valid = parsed && tree.validate();
-        let faults = context.take_errors();
+        let errors = context.take_errors();
         if valid {
             return Ok(());
         }
         let mut errors = if parsed {
-            faults::of_validation(self, &tree, &faults)
+            faults::of_validation(self, &tree, &errors)
         } else {
-            faults.iter().map(|fault| faults::of_parsing(self, fault)).collect()
+            errors.iter().map(|error| faults::of_parsing(self, error)).collect()
         };
         errors.truncate(VALIDATION_ERRORS_MAX);
         Err(if errors.is_empty() { general("libyang reported no reason") } else { errors })

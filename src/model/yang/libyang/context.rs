@@ -217,8 +217,8 @@ impl Context {
         let done = step(self.raw);
         // SAFETY: as above.
         unsafe { ffi::ly_ctx_set_module_imp_clb(self.raw, None, ptr::null_mut()) };
-        let faults = self.take_errors();
-        if done { Ok(()) } else { Err(faults) }
+        let errors = self.take_errors();
+        if done { Ok(()) } else { Err(errors) }
     }
 
     /// Returns the text of a module as libyang prints it. Returns `None` if `name` is not the name
@@ -255,22 +255,22 @@ impl Context {
 
     /// Returns and removes the errors of this thread, oldest first.
     pub(super) fn take_errors(&self) -> Vec<LibyangError> {
-        let mut faults = Vec::new();
+        let mut errors = Vec::new();
         // SAFETY: the context is valid.
         let mut item = unsafe { ffi::ly_err_first(self.raw) };
         // SAFETY: the pointer is null or an item of this thread's list, which nobody else changes.
         while let Some(found) = unsafe { item.as_ref() } {
             if found.level == ffi::LY_LOG_LEVEL::LY_LLERR {
-                faults.push(self.fault(found));
+                errors.push(self.convert_error(found));
             }
             item = found.next;
         }
         self.clear_errors();
-        faults
+        errors
     }
 
     /// Converts an error item of libyang.
-    pub(super) fn fault(&self, item: &ffi::ly_err_item) -> LibyangError {
+    pub(super) fn convert_error(&self, item: &ffi::ly_err_item) -> LibyangError {
         let optional = |pointer: *const c_char| {
             (!pointer.is_null()).then(|| view::text(self, pointer).into_owned())
         };

@@ -13,7 +13,7 @@ use crate::base::text::line_at;
 pub(super) type TextRepair = (String, TextPatch);
 
 /// An error in the modules.
-pub(super) struct ModelFault {
+pub(super) struct ModelError {
     pub(super) error: CompileError,
     /// The warning and the repair, if other tools accept the text.
     pub(super) tolerated: Option<(CompileError, TextRepair)>,
@@ -25,9 +25,9 @@ pub(super) struct ModelFault {
     pub(super) messages: Vec<String>,
 }
 
-impl From<CompileError> for Box<ModelFault> {
+impl From<CompileError> for Box<ModelError> {
     fn from(error: CompileError) -> Self {
-        Box::new(ModelFault {
+        Box::new(ModelError {
             error,
             tolerated: None,
             removal: None,
@@ -37,23 +37,23 @@ impl From<CompileError> for Box<ModelFault> {
     }
 }
 
-impl ModelFault {
+impl ModelError {
     /// Converts a list of errors into one that describes the cause.
     ///
     /// For a syntax error, libyang gives the line in the text that it read last. For a semantic error, it
     /// gives a schema path, which begins with the module. If a module cannot be found, the first error says
     /// only that loading it failed. A later error names the module whose parsing failed because of this.
-    pub(super) fn of(faults: &[LibyangError], sources: &Sources, asked: Option<&str>) -> Box<Self> {
+    pub(super) fn of(errors: &[LibyangError], sources: &Sources, asked: Option<&str>) -> Box<Self> {
         let unrepaired = |error| {
             Box::new(Self {
                 error,
                 tolerated: None,
                 removal: None,
                 asked: asked.map(str::to_owned),
-                messages: faults.iter().map(|fault| fault.message.clone()).collect(),
+                messages: errors.iter().map(|failure| failure.message.clone()).collect(),
             })
         };
-        let (None, Some(first)) = (sources.unreadable(), faults.first()) else {
+        let (None, Some(first)) = (sources.unreadable(), errors.first()) else {
             let reason = || {
                 asked
                     .and_then(|name| sources.missing(name))
@@ -83,7 +83,7 @@ impl ModelFault {
                 ..*unrepaired(CompileError::at(&source.origin, line, message))
             });
         }
-        let parsed = faults
+        let parsed = errors
             .iter()
             .find_map(|it| Some(it.message.strip_prefix("Parsing module \"")?.split_once('"')?.0));
         let module =

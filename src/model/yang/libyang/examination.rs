@@ -1,6 +1,6 @@
 //! Finds all that the author of modules should know about them.
 
-use super::errors::ModelFault;
+use super::errors::ModelError;
 use super::outline::{OutlineStatement, local_name};
 use super::sources::Sources;
 use super::statements::StatementIndex;
@@ -34,7 +34,7 @@ pub struct Examination {
 pub fn examine(mut options: CompileOptions) -> Result<Examination, Vec<CompileError>> {
     let (mut sources, mut errors, mut bytes) = (Sources::new(&options), Vec::new(), 0);
     for _ in 0..ROUNDS_MAX {
-        let ModelFault { error, removal, asked, .. } = match modules::load(&options, &mut sources)
+        let ModelError { error, removal, asked, .. } = match modules::load(&options, &mut sources)
             .map(|it| super::convert(it, &sources, &options))
         {
             Ok(Ok((mut schema, more))) if errors.is_empty() && more.is_empty() => {
@@ -47,7 +47,7 @@ pub fn examine(mut options: CompileOptions) -> Result<Examination, Vec<CompileEr
             }
             Ok(Ok((_, more))) => return Err([errors, more].concat()),
             Ok(Err(error)) => return Err([errors, vec![error]].concat()),
-            Err(fault) => *fault,
+            Err(failure) => *failure,
         };
         let module = asked
             .or(error.module.clone())
@@ -83,13 +83,13 @@ pub fn unusable_modules(mut options: CompileOptions) -> Vec<(String, CompileErro
     let mut sources = Sources::new(&options);
 
     while unusable.len() < ROUNDS_MAX
-        && let Err(fault) = modules::load(&options, &mut sources)
-        && let Some(name) = fault.asked.or(fault.error.module.clone())
+        && let Err(error) = modules::load(&options, &mut sources)
+        && let Some(name) = error.asked.or(error.error.module.clone())
         && modules::modules_to_implement(&options).contains_key(&*name)
     {
         options.features.retain(|it| it.0 != name);
         options.modules.retain(|it| it.0 != name);
-        unusable.push((name, fault.error));
+        unusable.push((name, error.error));
     }
     unusable
 }

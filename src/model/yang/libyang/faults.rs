@@ -37,42 +37,42 @@ use std::collections::BTreeMap;
 pub(super) fn of_validation(
     schema: &Schema,
     tree: &DataTree<'_>,
-    faults: &[LibyangError],
+    errors: &[LibyangError],
 ) -> Vec<DataError> {
-    let few = too_few(schema, tree, faults);
+    let few = too_few(schema, tree, errors);
     let mut few = few.into_iter();
-    let one = |fault: &LibyangError| match is_too_few(fault) {
+    let one = |error: &LibyangError| match is_too_few(error) {
         // `few` has one error for each violation of `min-elements`, in the same order.
-        true => few.next().unwrap_or_else(|| general(fault)),
-        false => of_rule(schema, fault).unwrap_or_else(|| general(fault)),
+        true => few.next().unwrap_or_else(|| general(error)),
+        false => of_rule(schema, error).unwrap_or_else(|| general(error)),
     };
-    faults.iter().map(one).collect()
+    errors.iter().map(one).collect()
 }
 
 /// Returns the error for a text that does not match the schema. The agent creates the text itself
 /// from checked values. So this error means that libyang and our schema disagree.
-pub(super) fn of_parsing(schema: &Schema, fault: &LibyangError) -> DataError {
-    let path = fault.data_path.as_deref().and_then(|path| data_path(schema, path));
-    let kind = match quoted(&fault.message) {
-        Some(name) if fault.message.starts_with("List instance is missing its key") => {
+pub(super) fn of_parsing(schema: &Schema, error: &LibyangError) -> DataError {
+    let path = error.data_path.as_deref().and_then(|path| data_path(schema, path));
+    let kind = match quoted(&error.message) {
+        Some(name) if error.message.starts_with("List instance is missing its key") => {
             DataErrorKind::MissingKey { key: name.to_owned() }
         }
-        Some(name) if fault.message.starts_with("Node ") => {
+        Some(name) if error.message.starts_with("Node ") => {
             DataErrorKind::UnknownElement { element: name.to_owned() }
         }
         Some(_) | None if path.is_some() => DataErrorKind::InvalidValue,
         Some(_) | None => DataErrorKind::OperationFailed,
     };
-    DataError { kind, path, ..general(fault) }
+    DataError { kind, path, ..general(error) }
 }
 
 /// Returns the error for a constraint in the list above, except `min-elements`.
-fn of_rule(schema: &Schema, fault: &LibyangError) -> Option<DataError> {
-    let text = fault.message.as_str();
-    let app_tag = fault.app_tag.as_deref();
-    let path = fault.data_path.as_deref().and_then(|path| data_path(schema, path));
+fn of_rule(schema: &Schema, error: &LibyangError) -> Option<DataError> {
+    let text = error.message.as_str();
+    let app_tag = error.app_tag.as_deref();
+    let path = error.data_path.as_deref().and_then(|path| data_path(schema, path));
     let name = quoted(text).map(str::to_owned);
-    let mut error = DataError { path, ..general(fault) };
+    let mut error = DataError { path, ..general(error) };
     match app_tag {
         Some("data-not-unique") if text.starts_with("Unique data leaf(s) ") => {
             error.kind = DataErrorKind::NotUnique { non_unique: non_unique(schema, text)? };
@@ -115,14 +115,14 @@ fn of_rule(schema: &Schema, fault: &LibyangError) -> Option<DataError> {
 }
 
 /// Returns an error that contains only the text and the app-tag.
-fn general(fault: &LibyangError) -> DataError {
-    let error = DataError::new(DataErrorKind::OperationFailed, message(fault));
-    DataError { app_tag: fault.app_tag.clone(), quote: Quote::Anywhere, ..error }
+fn general(failure: &LibyangError) -> DataError {
+    let error = DataError::new(DataErrorKind::OperationFailed, message(failure));
+    DataError { app_tag: failure.app_tag.clone(), quote: Quote::Anywhere, ..error }
 }
 
 /// Returns the text in one line. It is never empty.
-fn message(fault: &LibyangError) -> String {
-    let line = fault.message.split_whitespace().collect::<Vec<_>>().join(" ");
+fn message(error: &LibyangError) -> String {
+    let line = error.message.split_whitespace().collect::<Vec<_>>().join(" ");
     if line.is_empty() { "the data is invalid".to_owned() } else { line }
 }
 
@@ -131,8 +131,8 @@ fn quoted(text: &str) -> Option<&str> {
     text.split('"').nth(1)
 }
 
-fn is_too_few(fault: &LibyangError) -> bool {
-    fault.app_tag.as_deref() == Some("too-few-elements") && fault.message.starts_with("Too few ")
+fn is_too_few(error: &LibyangError) -> bool {
+    error.app_tag.as_deref() == Some("too-few-elements") && error.message.starts_with("Too few ")
 }
 
 /// Returns the errors for all violations of `min-elements`, in their order.
@@ -141,11 +141,11 @@ fn is_too_few(fault: &LibyangError) -> bool {
 /// for in the data. libyang checks them in document order, so the first error of a list belongs to
 /// the first of these parents. A `when` or a choice can exempt some parents. There are then more
 /// candidates than errors, so the path does not select a certain parent.
-fn too_few(schema: &Schema, tree: &DataTree<'_>, faults: &[LibyangError]) -> Vec<DataError> {
-    let faults: Vec<&LibyangError> = faults.iter().filter(|fault| is_too_few(fault)).collect();
-    let lists: Vec<Option<NodeId>> = faults
+fn too_few(schema: &Schema, tree: &DataTree<'_>, errors: &[LibyangError]) -> Vec<DataError> {
+    let errors: Vec<&LibyangError> = errors.iter().filter(|error| is_too_few(error)).collect();
+    let lists: Vec<Option<NodeId>> = errors
         .iter()
-        .map(|fault| fault.schema_path.as_deref().and_then(|path| schema_path(schema, path)))
+        .map(|error| error.schema_path.as_deref().and_then(|path| schema_path(schema, path)))
         .collect();
     let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
     for list in lists.iter().flatten() {
@@ -155,11 +155,11 @@ fn too_few(schema: &Schema, tree: &DataTree<'_>, faults: &[LibyangError]) -> Vec
         .iter()
         .map(|(list, count)| (*list, parents_with_few(schema, tree, *list, *count).into_iter()))
         .collect();
-    faults
+    errors
         .into_iter()
         .zip(lists)
-        .map(|(fault, list)| {
-            let mut error = general(fault);
+        .map(|(error, list)| {
+            let mut error = general(error);
             error.path = list.map(|list| {
                 let parent = candidates.get_mut(&list).and_then(Iterator::next);
                 match parent {

@@ -184,7 +184,7 @@ pub struct TypeHandle(pub u32);
 /// The first error in these modules.
 pub fn compile(options: &CompileOptions) -> Result<Schema, CompileError> {
     let mut sources = sources::Sources::new(options);
-    let loaded = modules::load(options, &mut sources).map_err(|fault| fault.error)?;
+    let loaded = modules::load(options, &mut sources).map_err(|error| error.error)?;
     let (schema, errors) = convert(loaded, &sources, options)?;
     errors.into_iter().next().map_or(Ok(schema), Err)
 }
@@ -223,7 +223,7 @@ fn convert(
 /// The first error that it finds.
 pub fn try_compile(options: &CompileOptions) -> Result<(), CompileError> {
     let mut sources = sources::Sources::new(options);
-    modules::load(options, &mut sources).map(drop).map_err(|fault| fault.error)
+    modules::load(options, &mut sources).map(drop).map_err(|error| error.error)
 }
 
 /// Returns the disabled features of all modules that `options` reach: module, and name of the

@@ -1,7 +1,7 @@
 //! Loads and compiles the requested modules.
 
 use super::context::Context;
-use super::errors::ModelFault;
+use super::errors::ModelError;
 use super::sources::Sources;
 use super::{CompileError, CompileOptions, crashes, grouping_copies};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,17 +15,17 @@ const TOLERATED_MAX: usize = 64;
 pub(super) fn load(
     options: &CompileOptions,
     sources: &mut Sources,
-) -> Result<(Context, Vec<CompileError>), Box<ModelFault>> {
+) -> Result<(Context, Vec<CompileError>), Box<ModelError>> {
     let mut warnings = Vec::new();
     loop {
         sources.start_again();
         match attempt(options, sources) {
             Ok(context) => return Ok((context, warnings)),
-            Err(fault) => {
+            Err(error) => {
                 let Some((warning, (origin, patch))) =
-                    fault.tolerated.clone().filter(|_| warnings.len() < TOLERATED_MAX)
+                    error.tolerated.clone().filter(|_| warnings.len() < TOLERATED_MAX)
                 else {
-                    return Err(fault);
+                    return Err(error);
                 };
                 sources.repairs.entry(origin).or_default().push(patch);
                 warnings.push(warning);
@@ -38,13 +38,13 @@ pub(super) fn load(
 pub(super) fn attempt(
     options: &CompileOptions,
     sources: &mut Sources,
-) -> Result<Context, Box<ModelFault>> {
+) -> Result<Context, Box<ModelError>> {
     loop {
         let mut context = parse(options, sources)?;
         if !crashes::avoid(sources) {
-            let Err(faults) = context.compile(sources) else { return Ok(context) };
-            if !faults.first().is_some_and(|it| grouping_copies::plan(sources, &it.message)) {
-                return Err(ModelFault::of(&faults, sources, None));
+            let Err(errors) = context.compile(sources) else { return Ok(context) };
+            if !errors.first().is_some_and(|it| grouping_copies::plan(sources, &it.message)) {
+                return Err(ModelError::of(&errors, sources, None));
             }
         }
         sources.start_again();
@@ -52,13 +52,13 @@ pub(super) fn attempt(
 }
 
 /// Returns a context with the modules and their features, before the compilation.
-fn parse(options: &CompileOptions, sources: &mut Sources) -> Result<Context, Box<ModelFault>> {
+fn parse(options: &CompileOptions, sources: &mut Sources) -> Result<Context, Box<ModelError>> {
     let mut context = Context::new()
         .ok_or_else(|| CompileError::without_location("libyang could not create a context"))?;
     for (name, revision) in modules_to_implement(options) {
         let loaded = context.load(sources, name, revision, &features_of(options, name));
         if loaded.is_err() || sources.unreadable().is_some() {
-            return Err(ModelFault::of(&loaded.err().unwrap_or_default(), sources, Some(name)));
+            return Err(ModelError::of(&loaded.err().unwrap_or_default(), sources, Some(name)));
         }
         sources.drop_rewritten();
     }

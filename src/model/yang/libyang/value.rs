@@ -71,8 +71,8 @@ impl ForeignTypes {
             };
             return Ok(canonical);
         }
-        let fault = owner.take_store_error(error);
-        refused(one_line(&fault.message, text), fault.app_tag)
+        let error = owner.take_store_error(error);
+        refused(one_line(&error.message, text), error.app_tag)
     }
 }
 
@@ -81,7 +81,7 @@ impl Context {
     /// in the error list of this thread.
     fn take_store_error(&self, error: *mut ffi::ly_err_item) -> LibyangError {
         // SAFETY: the pointer is null or an item that `store` has allocated for us.
-        let own = unsafe { error.as_ref() }.map(|item| self.fault(item));
+        let own = unsafe { error.as_ref() }.map(|item| self.convert_error(item));
         // SAFETY: as above. There is no other pointer to the item, and null is allowed.
         unsafe { ly_err_free(error.cast()) };
         let listed = self.take_errors().into_iter().next();

@@ -76,8 +76,8 @@ impl XpathOracle<'_> {
             )
         };
         if code != ffi::LY_ERR::LY_SUCCESS {
-            let fault = yang.take_errors().into_iter().next().unwrap_or_default();
-            return Err(fault.message);
+            let error = yang.take_errors().into_iter().next().unwrap_or_default();
+            return Err(error.message);
         }
         let mut nodes = Vec::new();
         let value = match kind {

@@ -131,7 +131,7 @@ fn put_back(frames: &mut Vec<ApplyFrame<'_>>) -> Result<Option<Container>, Locat
             Some(ApplyFrame::List { mut content, placed, node, .. }),
             Some(ApplyFrame::Container { content: parent, .. }),
         ) => {
-            place(&mut content, placed).map_err(|(fault, key)| (fault, (node, Some(key))))?;
+            place(&mut content, placed).map_err(|(error, key)| (error, (node, Some(key))))?;
             if content.is_empty() {
                 parent.remove(node);
             } else {
@@ -226,7 +226,7 @@ fn change_leaf_list(
             items.insert(key.clone(), value.clone());
         }
     }
-    place(&mut items, placed).map_err(|(fault, _)| fault)?;
+    place(&mut items, placed).map_err(|(error, _)| error)?;
     Ok((!items.is_empty()).then_some(items))
 }
 
@@ -323,14 +323,14 @@ fn place<V: EntryValue>(
     placed: &[Placed],
 ) -> Result<(), (MismatchKind, Key)> {
     for Placed { key, after } in placed {
-        let fault = |mismatch| (mismatch, key.clone());
+        let error = |mismatch| (mismatch, key.clone());
         if list.order() != OrderedBy::User {
-            return Err(fault(MismatchKind::OtherKind));
+            return Err(error(MismatchKind::OtherKind));
         }
-        let value = list.get(key).cloned().ok_or_else(|| fault(MismatchKind::Missing))?;
+        let value = list.get(key).cloned().ok_or_else(|| error(MismatchKind::Missing))?;
         let place = after.as_ref().map_or(InsertPosition::First, InsertPosition::After);
         if !list.insert_at(key.clone(), value, place) {
-            return Err(fault(MismatchKind::NoAnchor));
+            return Err(error(MismatchKind::NoAnchor));
         }
     }
     Ok(())

@@ -94,9 +94,9 @@ impl ValueError {
         Self { quote: Quote::Nothing, ..Self::new(message) }
     }
 
-    /// Returns the error that begins with the value in quotes, and goes on with `fault`.
-    fn about(value: &str, fault: impl fmt::Display) -> Self {
-        Self::beginning_with(value.len().saturating_add(2), format!("\"{value}\" {fault}"))
+    /// Returns the error that begins with the value in quotes, and goes on with `error`.
+    fn about(value: &str, error: impl fmt::Display) -> Self {
+        Self::beginning_with(value.len().saturating_add(2), format!("\"{value}\" {error}"))
     }
 
     /// Returns an error whose message begins with so many bytes of the value.

@@ -52,7 +52,7 @@ pub(super) fn check_patterns(
         let alone = std::slice::from_ref(pattern);
         let type_name = type_name.or(are_of_domains(alone).then_some("domain-name"));
         let verb = if pattern.invert { "matches inverted" } else { "does not match" };
-        let fault = match type_name.filter(|_| pattern.source.len() > SHOWN_PATTERN_BYTES_MAX) {
+        let error = match type_name.filter(|_| pattern.source.len() > SHOWN_PATTERN_BYTES_MAX) {
             _ if are_of_passwords(alone) => return ValueError::general(NOT_A_PASSWORD),
             Some(name) => format!("is not a valid {name}"),
             None => format!("{verb} pattern \"{}\"", pattern.source),
@@ -60,8 +60,8 @@ pub(super) fn check_patterns(
 
         // Clients write errors to their logs.
         match are_of_passwords(patterns) {
-            true => ValueError::general(format!("the value {fault}")),
-            false => ValueError::about(text, fault),
+            true => ValueError::general(format!("the value {error}")),
+            false => ValueError::about(text, error),
         }
     }))
 }

@@ -156,7 +156,7 @@ fn settle_within(
         (before.with(Some(&earlier)), IndexedTree { tree: after, index: Some(&index) });
     let (tree, changed) = match without_false_whens(schema, before, data, is_stated, limit)? {
         Ok(settled) => settled,
-        Err(faults) => return Ok(Err(faults)),
+        Err(errors) => return Ok(Err(errors)),
     };
     let index = changed.unwrap_or(index);
     let data = IndexedTree { tree: &tree, index: Some(&index) };
@@ -237,14 +237,14 @@ fn without_false_whens(
     is_stated: &IsStated<'_>,
     limit: &Limit<'_>,
 ) -> Result<Pruned, Stopped> {
-    let (mut settled, mut changed, mut faults) = (after.tree.clone(), None, Vec::new());
+    let (mut settled, mut changed, mut errors) = (after.tree.clone(), None, Vec::new());
     // Nodes that were reported as errors. The nodes inside of them are not reported.
     let mut refused: BTreeSet<Vec<NodeStep>> = BTreeSet::new();
     for set in &ValidationRules::of(schema).whens {
         let index = changed.as_ref().or(after.index);
         let violations =
             violations(schema, set, before, IndexedTree { tree: &settled, index }, limit)?;
-        faults.extend(violations.errors);
+        errors.extend(violations.errors);
         let mut has_removed = false;
         for (place, path) in violations.under_false_when {
             if refused.len() >= limit.errors {
@@ -256,7 +256,7 @@ fn without_false_whens(
             if before.tree.has(&place) && !is_stated(&place)? {
                 has_removed |= remove(schema, &mut settled.root, &place.0);
             } else if !lies_in(&place.0, &refused) {
-                faults.push(false_when_error(schema, path));
+                errors.push(false_when_error(schema, path));
                 refused.insert(place.0);
             }
         }
@@ -264,8 +264,8 @@ fn without_false_whens(
             changed = index.map(|it| it.at_within(schema, &settled, limit.steps)).transpose()?;
         }
     }
-    faults.truncate(limit.errors);
-    Ok(if faults.is_empty() { Ok((settled, changed)) } else { Err(faults) })
+    errors.truncate(limit.errors);
+    Ok(if errors.is_empty() { Ok((settled, changed)) } else { Err(errors) })
 }
 
 /// The limits of one validation.

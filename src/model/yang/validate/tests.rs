@@ -90,24 +90,24 @@ fn check_change(before: &str, after: &str, expected: Option<&str>) {
 
 /// Checks the errors of a change. Each expected error consists of kind, app-tag, path and message.
 #[track_caller]
-fn check_faults(before: &str, after: &str, expected: &[(DataErrorKind, &str, &str, &str)]) {
+fn check_errors(before: &str, after: &str, expected: &[(DataErrorKind, &str, &str, &str)]) {
     let schema = schema();
     let (before, after) = (tree(&schema, before), tree(&schema, after));
     let settled = settle_indexed(&schema, &before, Before::Valid, &after);
-    let faults = settled.err().unwrap_or_default();
-    let show = |fault: &DataError| {
-        let path = fault.path.as_ref().map(|path| path_text::print(&schema, path));
-        let tag = fault.app_tag.clone().unwrap_or_default();
-        (fault.kind.clone(), tag, path.unwrap_or_default(), fault.message.clone())
+    let errors = settled.err().unwrap_or_default();
+    let show = |error: &DataError| {
+        let path = error.path.as_ref().map(|path| path_text::print(&schema, path));
+        let tag = error.app_tag.clone().unwrap_or_default();
+        (error.kind.clone(), tag, path.unwrap_or_default(), error.message.clone())
     };
-    let faults: Vec<_> = faults.iter().map(show).collect();
+    let errors: Vec<_> = errors.iter().map(show).collect();
     let expected: Vec<_> = expected
         .iter()
         .map(|(kind, tag, path, message)| {
             (kind.clone(), (*tag).to_owned(), (*path).to_owned(), (*message).to_owned())
         })
         .collect();
-    assert_eq!(faults, expected);
+    assert_eq!(errors, expected);
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn a_new_node_with_a_false_when_is_an_error() {
     check_change("<on/><l><k>1</k></l>", "<l><k>1</k><x>y</x></l>", None);
     let unknown = DataErrorKind::UnknownElement { element: "a".into() };
     let message = "When condition \"../on\" not satisfied.";
-    check_faults("", "<a>1</a>", &[(unknown, "", "/w:a", message)]);
+    check_errors("", "<a>1</a>", &[(unknown, "", "/w:a", message)]);
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn defaults_with_a_false_when_do_not_exist() {
     check_change("", "<mode>fast</mode>", None);
     let missing = DataErrorKind::MissingElement { element: "need".into() };
     let message = "Mandatory node \"need\" instance does not exist.";
-    check_faults("", "<mode>fast</mode>", &[(missing, "", "/w:tuned", message)]);
+    check_errors("", "<mode>fast</mode>", &[(missing, "", "/w:tuned", message)]);
     check_change(fast, "<tuned><need>n</need></tuned>", Some(""));
 }
 
@@ -209,8 +209,8 @@ fn a_leafref_target_can_be_removed_only_with_its_referrers() {
     check_change(pair, left, None);
     let message = "the instance that \"1\" refers to does not exist";
     let path = "/w:port[id='2']/peer";
-    let fault = (DataErrorKind::DataMissing, "instance-required", path, message);
-    check_faults(pair, left, &[fault]);
+    let error = (DataErrorKind::DataMissing, "instance-required", path, message);
+    check_errors(pair, left, &[error]);
 }
 
 #[test]
@@ -238,8 +238,8 @@ fn a_default_is_checked_when_it_replaces_a_value() {
         let two = crate::datastore::apply::tree_of(&schema, Seed(1), &edit).unwrap();
         let none = Tree::empty(Seed(1));
         assert!(settle_indexed(&schema, &none, Before::Unknown, &two).is_ok());
-        let faults = settle_indexed(&schema, &two, Before::Valid, &none).unwrap_err();
-        assert_eq!(faults.len(), 1, "{faults:?}");
+        let errors = settle_indexed(&schema, &two, Before::Valid, &none).unwrap_err();
+        assert_eq!(errors.len(), 1, "{errors:?}");
     }
 }
 
@@ -279,8 +279,8 @@ fn each_must_reports_its_own_error() {
     let kind = DataErrorKind::OperationFailed;
     let own = (kind.clone(), "off", "/w:both", "switch it on");
     let general = (kind, "must-violation", "/w:both", "Must condition \"../a\" not satisfied.");
-    check_faults("", "<both>b</both>", &[own, general.clone()]);
-    check_faults("<on/>", "<on/><both>b</both>", &[general]);
+    check_errors("", "<both>b</both>", &[own, general.clone()]);
+    check_errors("<on/>", "<on/><both>b</both>", &[general]);
 }
 
 #[test]
@@ -390,13 +390,13 @@ fn a_leafref_value_exists_while_one_target_has_it() {
     let t = |k: u8| format!("<t><k>{k}</k><v>x</v></t>");
     let (one, two, none) = (t(1) + "<to>x</to>", t(1) + &t(2) + "<to>x</to>", "<to>x</to>");
     let both = tree(&[("a", &two), ("b", &one)]);
-    let faults = |after: &Tree| {
+    let errors = |after: &Tree| {
         settle_indexed(&schema, &both, Before::Valid, after).err().map_or(0, |f| f.len())
     };
-    assert_eq!(faults(&tree(&[("a", &one), ("b", &one)])), 0);
-    assert_eq!(faults(&tree(&[("a", none), ("b", &one)])), 1);
-    assert_eq!(faults(&tree(&[("a", none), ("b", none)])), 2);
-    assert_eq!(faults(&tree(&[("b", &one)])), 0);
+    assert_eq!(errors(&tree(&[("a", &one), ("b", &one)])), 0);
+    assert_eq!(errors(&tree(&[("a", none), ("b", &one)])), 1);
+    assert_eq!(errors(&tree(&[("a", none), ("b", none)])), 2);
+    assert_eq!(errors(&tree(&[("b", &one)])), 0);
 }
 
 /// The number of referrers is above the limit of reported errors, and another member type accepts
@@ -418,8 +418,8 @@ fn all_referrers_of_a_union_type_are_checked() {
         crate::datastore::apply::tree_of(&schema, Seed(1), &edit).unwrap()
     };
     let with = tree("<t xmlns='urn:s'>x</t>");
-    let faults = settle_indexed(&schema, &with, Before::Valid, &tree("")).unwrap_err();
-    assert_eq!(faults.len(), 1, "{faults:?}");
+    let errors = settle_indexed(&schema, &with, Before::Valid, &tree("")).unwrap_err();
+    assert_eq!(errors.len(), 1, "{errors:?}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::parts::{container_at, extract, insert, is_inside, pieces_of, put};
 use super::{Before, Index, Limit, NodeStep, Settled, TreeBefore, remove, settle_within};
-use crate::base::limits::{DEPTH_MAX, FITTING_FAULTS_MAX, FITTING_RETURNS_MAX, FITTING_ROUNDS_MAX};
+use crate::base::limits::{DEPTH_MAX, FITTING_ERRORS_MAX, FITTING_RETURNS_MAX, FITTING_ROUNDS_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
@@ -99,26 +99,26 @@ impl Fitting<'_> {
                 known: Before::Unknown,
                 index: &no_index,
             };
-            let faults = match self.check(unknown, &self.tree).map_err(too_long)? {
+            let errors = match self.check(unknown, &self.tree).map_err(too_long)? {
                 Ok((tree, index)) => {
                     self.tree = tree;
                     self.take_back_copies(&index, &[]);
                     return Ok(self.finish(index, Vec::new()));
                 }
-                Err(faults) => faults,
+                Err(errors) => errors,
             };
             if rounds > FITTING_ROUNDS_MAX || self.steps.left() < self.half {
                 growth = growth.saturating_mul(2).max(1);
             }
-            last = faults.last().map(DataError::without_values).unwrap_or_default();
+            last = errors.last().map(DataError::without_values).unwrap_or_default();
             let before = self.tree.clone();
-            let (is_changed, lacking) = self.remove_faults(faults, growth);
+            let (is_changed, lacking) = self.remove_invalid(errors, growth);
             if is_changed {
                 self.follow(before).map_err(too_long)?;
                 continue;
             }
             let known = self.copied.len();
-            lacking.iter().for_each(|fault| self.fill(fault));
+            lacking.iter().for_each(|error| self.fill(error));
             if self.copied.len() == known {
                 let index = no_index.at_within(self.schema, &self.tree, self.steps);
                 let index = index.map_err(too_long)?;
@@ -133,7 +133,7 @@ impl Fitting<'_> {
         // Only the steps of all rounds together are limited. An error because of too many steps would
         // name a node that is not at fault.
         let left = Cell::new(u64::MAX);
-        let limit = Limit { left, steps: self.steps, errors: FITTING_FAULTS_MAX };
+        let limit = Limit { left, steps: self.steps, errors: FITTING_ERRORS_MAX };
         settle_within(self.schema, before, after, &|_| Ok(true), &limit)
     }
 
@@ -145,10 +145,10 @@ impl Fitting<'_> {
         while self.steps.left() > self.half {
             let known =
                 TreeBefore { tree: &DiffBase::new(&before), known: Before::Valid, index: &index };
-            let Err(faults) = self.check(known, &self.tree)? else { break };
+            let Err(errors) = self.check(known, &self.tree)? else { break };
             index = index.at_within(self.schema, &self.tree, self.steps)?;
             before = self.tree.clone();
-            if !self.remove_faults(faults, 0).0 {
+            if !self.remove_invalid(errors, 0).0 {
                 break;
             }
         }
@@ -157,18 +157,18 @@ impl Fitting<'_> {
 
     /// Removes the parts that may resolve the errors. Returns whether the tree has changed, and the
     /// errors that no removal can resolve. `growth` says how many levels larger the parts become.
-    fn remove_faults(&mut self, faults: Vec<DataError>, growth: usize) -> (bool, Vec<DataError>) {
+    fn remove_invalid(&mut self, errors: Vec<DataError>, growth: usize) -> (bool, Vec<DataError>) {
         let (mut parts, mut lacking) = (BTreeMap::new(), Vec::new());
         let kept = self.kept.len();
-        for fault in faults {
-            self.keep_if_useless(&fault);
-            let places = parts_at_fault(self.schema, &self.tree, &fault, growth, &self.kept);
+        for error in errors {
+            self.keep_if_useless(&error);
+            let places = parts_to_remove(self.schema, &self.tree, &error, growth, &self.kept);
             if places.is_empty() {
-                lacking.push(fault);
+                lacking.push(error);
                 continue;
             }
             for place in places {
-                parts.entry(place).or_insert_with(|| (fault.clone(), is_lack(&fault)));
+                parts.entry(place).or_insert_with(|| (error.clone(), is_lack(&error)));
             }
         }
         let is_changed = !parts.is_empty() || self.kept.len() > kept;
@@ -196,9 +196,9 @@ impl Fitting<'_> {
 
     /// Puts a removed node back if the error remains without it: a container without `presence`
     /// always exists, and so does a leaf with a default value.
-    fn keep_if_useless(&mut self, fault: &DataError) {
-        let place = place_at_fault(self.schema, fault);
-        if !matches!(place.last(), Some((_, None))) || is_lack(fault) {
+    fn keep_if_useless(&mut self, error: &DataError) {
+        let place = error_location(self.schema, error);
+        if !matches!(place.last(), Some((_, None))) || is_lack(error) {
             return;
         }
         if let Some(RemovedPart { part, .. }) = self.removed.get(&place)
@@ -340,16 +340,16 @@ impl Fitting<'_> {
 
     /// Copies the missing nodes that the error names from `initial`. Nodes that were copied before
     /// and have been removed since then are not copied again.
-    fn fill(&mut self, fault: &DataError) {
+    fn fill(&mut self, error: &DataError) {
         let schema = self.schema;
-        let mut above = fault.path.as_ref().map_or_else(Vec::new, |path| key_path(schema, path));
-        let names_parent = is_lack(fault) && !is_too_few(fault);
+        let mut above = error.path.as_ref().map_or_else(Vec::new, |path| key_path(schema, path));
+        let names_parent = is_lack(error) && !is_too_few(error);
         let named = if names_parent { None } else { above.pop() };
         let is_lacking = |id: NodeId| {
             let node = schema.node(id);
-            if let DataErrorKind::MissingElement { element } = &fault.kind {
+            if let DataErrorKind::MissingElement { element } = &error.kind {
                 **element == *node.name
-            } else if let DataErrorKind::MissingChoice { choice } = &fault.kind {
+            } else if let DataErrorKind::MissingChoice { choice } = &error.kind {
                 node.cases.iter().any(|case| *schema.choice(case.choice).name == **choice)
             } else {
                 named.as_ref().is_some_and(|(named, _)| *named == id)
@@ -379,7 +379,7 @@ impl Fitting<'_> {
                 TreeBefore { tree: &DiffBase::new(&self.tree), known: Before::Valid, index };
             let is_needed = match self.check(before, &without) {
                 Ok(Ok(_)) => false,
-                Ok(Err(faults)) => !faults.iter().all(|fault| lacking.contains(fault)),
+                Ok(Err(errors)) => !errors.iter().all(|error| lacking.contains(error)),
                 Err(Stopped) => true,
             };
             if !is_needed {
@@ -400,27 +400,27 @@ impl Fitting<'_> {
 }
 
 /// Returns whether the error says that a node is missing.
-fn is_lack(fault: &DataError) -> bool {
-    matches!(fault.kind, DataErrorKind::MissingElement { .. } | DataErrorKind::MissingChoice { .. })
-        || is_too_few(fault)
+fn is_lack(error: &DataError) -> bool {
+    matches!(error.kind, DataErrorKind::MissingElement { .. } | DataErrorKind::MissingChoice { .. })
+        || is_too_few(error)
 }
 
-fn is_too_few(fault: &DataError) -> bool {
-    fault.app_tag.as_deref() == Some("too-few-elements")
+fn is_too_few(error: &DataError) -> bool {
+    error.app_tag.as_deref() == Some("too-few-elements")
 }
 
 /// Returns the smallest parts of the tree whose removal may resolve the error. `growth` says how
 /// many levels larger they become. The removal of `kept` nodes does not help.
-fn parts_at_fault(
+fn parts_to_remove(
     schema: &Schema,
     tree: &Tree,
-    fault: &DataError,
+    error: &DataError,
     growth: usize,
     kept: &BTreeSet<Vec<NodeStep>>,
 ) -> Vec<Vec<NodeStep>> {
-    let mut place = place_at_fault(schema, fault);
+    let mut place = error_location(schema, error);
     let exists = !kept.contains(&place) && extract(tree.root.as_ref(), &place, tree.seed).is_some();
-    if is_lack(fault) || !exists {
+    if is_lack(error) || !exists {
         if !exists {
             place.pop();
         }
@@ -459,8 +459,8 @@ fn widen(place: &mut Vec<NodeStep>) {
 
 /// Returns the instance that an error names. For two entries with the same `unique` values, this is
 /// the second one.
-fn place_at_fault(schema: &Schema, fault: &DataError) -> Vec<NodeStep> {
-    if let DataErrorKind::NotUnique { non_unique } = &fault.kind {
+fn error_location(schema: &Schema, error: &DataError) -> Vec<NodeStep> {
+    if let DataErrorKind::NotUnique { non_unique } = &error.kind {
         let path = non_unique.last();
         let mut place = path.map_or_else(Vec::new, |path| key_path(schema, path));
         // The values are leafs of the entry, or of containers in it.
@@ -469,9 +469,9 @@ fn place_at_fault(schema: &Schema, fault: &DataError) -> Vec<NodeStep> {
         }
         return place;
     }
-    let mut place = fault.path.as_ref().map_or_else(Vec::new, |path| key_path(schema, path));
+    let mut place = error.path.as_ref().map_or_else(Vec::new, |path| key_path(schema, path));
     let is_key = |(id, _): &NodeStep| matches!(&schema.node(*id).kind, NodeKind::Leaf(leaf) if leaf.key.is_some());
-    if is_too_few(fault) || place.last().is_some_and(is_key) {
+    if is_too_few(error) || place.last().is_some_and(is_key) {
         place.pop();
     }
     place

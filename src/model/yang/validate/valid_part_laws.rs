@@ -126,8 +126,8 @@ fn check(schema: &Schema, whole: &Tree, initial: &Tree, part: u64) {
     let given = nodes_of(initial);
     assert!(left.iter().all(|node| before.contains(node) || given.contains(node)), "invented");
     for known in [Before::Unknown, Before::MayLack] {
-        let faults = settle_indexed(schema, &found.tree, known, &found.tree).err();
-        assert_eq!(faults.unwrap_or_default(), found.lacking, "{known:?}");
+        let errors = settle_indexed(schema, &found.tree, known, &found.tree).err();
+        assert_eq!(errors.unwrap_or_default(), found.lacking, "{known:?}");
     }
 }
 

@@ -3,7 +3,7 @@
 use super::Before;
 use super::tests::settle_indexed;
 use super::valid_part::valid_part;
-use crate::base::limits::{FITTING_FAULTS_MAX, FITTING_ROUNDS_MAX};
+use crate::base::limits::{FITTING_ERRORS_MAX, FITTING_ROUNDS_MAX};
 use crate::base::steps::Steps;
 use crate::yang::libyang::compile_for_test;
 use crate::yang::print::print_all;
@@ -190,7 +190,7 @@ fn a_long_chain_of_references_is_removed_with_its_list() {
 
 #[test]
 fn more_errors_than_one_round_reports_are_found_in_later_rounds() {
-    let lost: String = (0..3 * FITTING_FAULTS_MAX)
+    let lost: String = (0..3 * FITTING_ERRORS_MAX)
         .map(|number| format!("<server><name>{number:09}</name></server>"))
         .collect();
     check(&format!("{lost}<mode>x</mode>"), "<mode>x</mode>", &lost);

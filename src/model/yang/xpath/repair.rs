@@ -11,13 +11,13 @@ const REPAIRS_MAX: usize = 256;
 pub(super) fn repaired(text: &str) -> Option<String> {
     let mut text = text.to_owned();
     for _ in 0..REPAIRS_MAX {
-        let Some((range, replacement)) = first_fault(&text)? else { return Some(text) };
+        let Some((range, replacement)) = first_error(&text)? else { return Some(text) };
         text.replace_range(range, &replacement);
     }
     None
 }
 
-fn first_fault(text: &str) -> Option<Option<(std::ops::Range<usize>, String)>> {
+fn first_error(text: &str) -> Option<Option<(std::ops::Range<usize>, String)>> {
     // `open` has the token before each open parenthesis.
     let (mut lexer, mut open, mut last) = (XpathLexer::new(text), Vec::new(), XpathToken::End);
     loop {

@@ -14,7 +14,7 @@ use crate::limits::{ALARM_LOOK_MS, CONFIGURED_RECEIVERS_MAX, LAST_MESSAGE_MS};
 use crate::runtime::{clock, lock};
 use crate::service::{ClientSession, SessionService};
 use quorate_model::base::time::EventTime;
-use quorate_model::management::alarms::subscriptions::SubscriptionFaults;
+use quorate_model::management::alarms::subscriptions::SubscriptionErrors;
 use quorate_model::management::call::Call;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::input::invalid_value;
@@ -126,7 +126,7 @@ async fn follow_running(service: &SessionService, tasks: &mut JoinSet<()>) {
 
         let has_changed = |view: &View| followed.differs_from(view, nodes).then_some(());
         loop {
-            service.alarms.set_subscriptions(table.faults(service, &definitions));
+            service.alarms.set_subscriptions(table.errors(service, &definitions));
             lock(&table.state).receivers.retain(|_, receiver| !receiver.is_finished());
             while tasks.try_join_next().is_some() {}
 
@@ -257,28 +257,28 @@ impl ConfiguredTable {
         all
     }
 
-    fn faults(&self, service: &SessionService, definitions: &[Definition]) -> SubscriptionFaults {
-        let mut faults = SubscriptionFaults::default();
+    fn errors(&self, service: &SessionService, definitions: &[Definition]) -> SubscriptionErrors {
+        let mut errors = SubscriptionErrors::default();
         if !definitions.is_empty()
             && let Err(error) = check::check_served_at_all(service)
         {
-            faults.invalid.push(error.message);
+            errors.invalid.push(error.message);
         }
 
         for ConfiguredState { id, error, receivers, .. } in self.states() {
-            faults.invalid.extend(error.map(|error| format!("subscription {id}: {error}")));
+            errors.invalid.extend(error.map(|error| format!("subscription {id}: {error}")));
             for (name, state) in &receivers {
-                let fault = |bytes| format!("subscription {id}, receiver {name}: {bytes} bytes");
-                faults.long_messages.extend(state.long_message_bytes.map(fault));
+                let failure = |bytes| format!("subscription {id}, receiver {name}: {bytes} bytes");
+                errors.long_messages.extend(state.long_message_bytes.map(failure));
             }
             for (name, state) in
                 receivers.into_iter().filter(|it| it.1.phase != ReceiverPhase::Active)
             {
-                let fault = |error| format!("subscription {id}, receiver {name}: {error}");
-                faults.of_receivers.extend(state.error.map(fault));
+                let failure = |error| format!("subscription {id}, receiver {name}: {error}");
+                errors.of_receivers.extend(state.error.map(failure));
             }
         }
-        faults
+        errors
     }
 
     /// Carries out a call, if its operation belongs to configured subscriptions.

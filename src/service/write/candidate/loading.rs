@@ -8,7 +8,7 @@ use quorate_model::management::editing::edit_of;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::export_mark::ExportMarks;
 use quorate_model::yang::path::InstancePath;
-use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::ShellError;
 use quorate_protocols::shell::command::{LoadMode, LoadedPart};
 use quorate_protocols::shell::load::{self, Loaded};
 use std::borrow::Cow;
@@ -27,7 +27,7 @@ pub(crate) struct LoadedText {
 
 /// The reason why nothing was loaded.
 pub(crate) enum LoadError {
-    Text(ShellFault),
+    Text(ShellError),
     Refused(RequestError),
 }
 
@@ -44,7 +44,7 @@ impl PrivateCandidate<'_> {
         let schema = Arc::clone(self.session.schema());
         let similar = Box::pin(self.session.data_like_text(bytes.len())).await;
         let parse = move || {
-            let text = decode(&bytes).map_err(|error| ShellFault::new(error.to_string()))?;
+            let text = decode(&bytes).map_err(|error| ShellError::new(error.to_string()))?;
             let (text, warnings) = confd::adapted(&text, &schema);
             let loaded = load::parse(&schema, &similar, &level, mode, &text)?;
             Ok((Incoming::new(loaded, ExportMarks::of_text(&text)), warnings))
@@ -56,7 +56,7 @@ impl PrivateCandidate<'_> {
             // Earlier changes of node-local data would be dropped with those of the text.
             LoadedPart::Shared if self.has_changes() => {
                 let message = "there are changes: commit or discard them first";
-                return Err(LoadError::Text(ShellFault::new(message)));
+                return Err(LoadError::Text(ShellError::new(message)));
             }
             LoadedPart::Shared | LoadedPart::Nothing => incoming.admit(Destination::Any)?,
         };

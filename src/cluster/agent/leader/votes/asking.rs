@@ -137,7 +137,7 @@ impl Votes {
         let Some(&next) =
             slot.voters.iter().find(|it| it.may_amend(&slot.evaluated) && !asked.contains(it))
         else {
-            if !slot.evaluated.faults.is_empty() {
+            if !slot.evaluated.violations.is_empty() {
                 return Some(VoteEnd::Invalid(number));
             }
 
@@ -296,7 +296,7 @@ impl Votes {
             amendments: slot.amendments.clone(),
         };
         let evaluation = Evaluation {
-            is_amendable: !evaluated.faults.is_empty(),
+            is_amendable: !evaluated.violations.is_empty(),
             ..ctx.evaluation_on(evaluated.base, evaluated.views.clone(), subject)
         };
         match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {

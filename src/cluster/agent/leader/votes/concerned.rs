@@ -31,7 +31,7 @@ pub(in crate::agent::leader) type Voters = BTreeSet<Voter>;
 impl Voter {
     /// Returns whether it may be asked to amend a change. Linked participants rely on valid data.
     pub(in crate::agent::leader) fn may_amend(&self, change: &Evaluated) -> bool {
-        self.rewrites && (change.faults.is_empty() || self.is_application())
+        self.rewrites && (change.violations.is_empty() || self.is_application())
     }
 
     /// Returns whether it is an application or votes like one: it can have prepared several changes at once.

@@ -1,6 +1,6 @@
 //! Parses the value of one member, by the kind of its node.
 
-use super::{FaultCost, JsonParser, Object};
+use super::{ErrorCost, JsonParser, Object};
 use crate::yang::build::{ParsedNode, add_value};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::json::any::xml_of;
@@ -26,12 +26,12 @@ impl<'de> DeserializeSeed<'de> for Value<'_, '_> {
     fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<(), D::Error> {
         let (parser, node) = (self.parser, self.node);
         json.deserialize_option(self).map_err(|error| {
-            let fault = parser.take_fault(&error);
+            let error = parser.take_error(&error);
             // An object has already added its own step.
-            let first = fault.path.as_ref().and_then(|path| path.0.first());
+            let first = error.path.as_ref().and_then(|path| path.0.first());
             let has_step = first.is_some_and(|step| step.node == node);
             let step = InstancePath::default().child(node, Selector::None);
-            parser.fail(if has_step { fault } else { fault.below(&step) })
+            parser.fail(if has_step { error } else { error.below(&step) })
         })
     }
 }
@@ -46,7 +46,7 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
     fn visit_none<E: de::Error>(self) -> Result<(), E> {
         let (parser, node) = (self.parser, self.node);
         if !parser.allows_null && matches!(parser.schema.node(node).kind, NodeKind::Anyxml { .. }) {
-            let xml = xml_of(parser.schema, node, "null").map_err(|fault| parser.fail(fault))?;
+            let xml = xml_of(parser.schema, node, "null").map_err(|error| parser.fail(error))?;
             self.data.child = Some(Child::Any(xml.into()));
             return Ok(());
         }
@@ -61,7 +61,7 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
         self.data.child = match parser.schema.node(node).kind {
             NodeKind::Leaf(_) => {
                 let value = parser.scalar(node, Deserialize::deserialize(json)?);
-                Some(Child::Leaf(value.map_err(|fault| parser.fail(fault))?))
+                Some(Child::Leaf(value.map_err(|error| parser.fail(error))?))
             }
             NodeKind::List(_) if parser.allows_short_values => return json.deserialize_any(self),
             NodeKind::LeafList(_) if parser.allows_short_values => {
@@ -75,7 +75,7 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
             NodeKind::List(_) | NodeKind::LeafList(_) => return json.deserialize_seq(self),
             NodeKind::Anydata { .. } | NodeKind::Anyxml { .. } => {
                 let xml = xml_of(parser.schema, node, <&RawValue>::deserialize(json)?.get());
-                Some(Child::Any(xml.map_err(|fault| parser.fail(fault))?.into()))
+                Some(Child::Any(xml.map_err(|error| parser.fail(error))?.into()))
             }
             NodeKind::Container { .. }
             | NodeKind::Rpc { .. }
@@ -92,16 +92,16 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
     fn visit_map<A: MapAccess<'de>>(self, only_entry: A) -> Result<(), A::Error> {
         let Self { parser, node, data } = self;
         let entry = Object { parser, node: Some(node), keys: &[] }.visit_map(only_entry)?;
-        data.push(parser.schema, parser.seed, node, entry).map_err(|fault| parser.fail(fault))
+        data.push(parser.schema, parser.seed, node, entry).map_err(|error| parser.fail(error))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<(), A::Error> {
         let Self { parser, node, data } = self;
         let JsonParser { schema, seed, .. } = *parser;
         let is_list = schema.node(node).list().is_some();
-        if is_list && parser.loss.get() != FaultCost::Everything {
+        if is_list && parser.loss.get() != ErrorCost::Everything {
             while let Some(json) = array.next_element::<&RawValue>()? {
-                parser.attempt(FaultCost::Entry, || {
+                parser.attempt(ErrorCost::Entry, || {
                     data.push(schema, parser.seed, node, parser.entry(node, &[], json.get())?)
                 });
             }
@@ -109,7 +109,7 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
             while let Some(entry) =
                 array.next_element_seed(Object { parser, node: Some(node), keys: &[] })?
             {
-                data.push(schema, parser.seed, node, entry).map_err(|fault| parser.fail(fault))?;
+                data.push(schema, parser.seed, node, entry).map_err(|error| parser.fail(error))?;
             }
         } else {
             while let Some(json) = array.next_element::<&RawValue>()? {
@@ -117,7 +117,7 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
                 parser
                     .scalar(node, json)
                     .and_then(|value| add_value(schema, seed, node, &mut data.child, value))
-                    .map_err(|fault| parser.fail(fault))?;
+                    .map_err(|error| parser.fail(error))?;
             }
             if parser.notes_emptied && data.child.is_none() {
                 let path = InstancePath::default().child(node, Selector::None);

@@ -10,7 +10,7 @@ mod rules;
 
 use self::groups::ModuleLinks;
 use super::context::Context;
-use super::errors::{ModelFault, TextRepair, replaced};
+use super::errors::{ModelError, TextRepair, replaced};
 use super::outline::patched;
 use super::sources::Sources;
 use super::statements::StatementIndex;
@@ -75,7 +75,7 @@ impl Repairer<'_> {
         self.sources.rewrite_with(dialect::patches);
         let mut context = loop {
             match modules::attempt(&self.options, &mut self.sources) {
-                Err(fault) if self.leave_out_feature(&fault) => self.sources.start_again(),
+                Err(error) if self.leave_out_feature(&error) => self.sources.start_again(),
                 other => break other.ok(),
             }
         };
@@ -133,31 +133,31 @@ impl Repairer<'_> {
             keep_modules(&mut options, |name| group.is_none_or(|group| group.contains(name)));
 
             self.sources.start_again();
-            let fault = match modules::attempt(&options, &mut self.sources) {
+            let error = match modules::attempt(&options, &mut self.sources) {
                 Ok(context) => return Ok(context),
-                Err(fault) => *fault,
+                Err(error) => *error,
             };
 
-            if self.leave_out_feature(&fault) {
+            if self.leave_out_feature(&error) {
                 continue;
             }
 
-            self.reasons.push(fault.error.reason.clone());
+            self.reasons.push(error.error.reason.clone());
             if self.reasons.len() > ROUNDS_MAX
-                || !self.repair_statement(&fault) && !self.leave_out_module(&fault)
+                || !self.repair_statement(&error) && !self.leave_out_module(&error)
             {
-                return Err(fault.error);
+                return Err(error.error);
             }
         }
     }
 
-    fn repair_statement(&mut self, fault: &ModelFault) -> bool {
-        let repeats = self.reasons.iter().rev().take_while(|reason| **reason == fault.error.reason);
+    fn repair_statement(&mut self, error: &ModelError) -> bool {
+        let repeats = self.reasons.iter().rev().take_while(|reason| **reason == error.error.reason);
         let may_guess = repeats.count() <= GUESSES_MAX;
-        let removal = fault.removal.clone().map(|removal| (fault.error.clone(), removal));
+        let removal = error.removal.clone().map(|removal| (error.error.clone(), removal));
 
-        self.apply(rules::repairs(fault, &self.sources))
-            || self.apply(fault.tolerated.clone())
+        self.apply(rules::repairs(error, &self.sources))
+            || self.apply(error.tolerated.clone())
             || may_guess && self.apply(removal)
     }
 
@@ -177,14 +177,14 @@ impl Repairer<'_> {
     }
 
     /// Leaves out a feature that a device has announced, but that its module lacks or cannot enable.
-    fn leave_out_feature(&mut self, fault: &ModelFault) -> bool {
-        let message = fault.messages.iter().find(|it| it.starts_with("Feature \""));
+    fn leave_out_feature(&mut self, error: &ModelError) -> bool {
+        let message = error.messages.iter().find(|it| it.starts_with("Feature \""));
         let Some((message, name)) = message.and_then(|it| Some((it, it.split('"').nth(1)?))) else {
             return false;
         };
 
         let is_it = |(module, feature): &mut (String, String)| {
-            feature == name && fault.asked.as_ref().is_none_or(|asked| asked == module)
+            feature == name && error.asked.as_ref().is_none_or(|asked| asked == module)
         };
         let removed = Vec::from_iter(self.options.features.extract_if(.., is_it));
         for (module, feature) in &removed {
@@ -195,11 +195,11 @@ impl Repairer<'_> {
     }
 
     /// Leaves out the module with the error. If others have brought it back, it leaves out those.
-    fn leave_out_module(&mut self, fault: &ModelFault) -> bool {
+    fn leave_out_module(&mut self, error: &ModelError) -> bool {
         let mut served = self.sources.served.iter();
-        let text = served.find(|text| Some(&text.origin) == fault.error.file.as_ref());
+        let text = served.find(|text| Some(&text.origin) == error.error.file.as_ref());
         let of_file = text.map(|text| self.links.owner(&text.name));
-        let Some(blamed) = fault.asked.as_deref().or(of_file).or(fault.error.module.as_deref())
+        let Some(blamed) = error.asked.as_deref().or(of_file).or(error.error.module.as_deref())
         else {
             return false;
         };
@@ -212,7 +212,7 @@ impl Repairer<'_> {
         );
 
         let has_found = !names.is_empty();
-        self.left_out.extend(names.keys().map(|name| ((*name).to_owned(), fault.error.clone())));
+        self.left_out.extend(names.keys().map(|name| ((*name).to_owned(), error.error.clone())));
         keep_modules(&mut self.options, |name| !self.left_out.contains_key(name));
         has_found
     }

@@ -3,19 +3,19 @@
 use super::{NotedRepair, quoted};
 use crate::base::text::line_at;
 use crate::yang::libyang::CompileError;
-use crate::yang::libyang::errors::{ModelFault, removal, replaced};
+use crate::yang::libyang::errors::{ModelError, removal, replaced};
 use crate::yang::libyang::outline::{OutlineStatement, local_name};
 use crate::yang::libyang::sources::Sources;
 use crate::yang::libyang::statements::{PlacedStatement, StatementIndex};
 use std::cell::LazyCell;
 
-pub(super) fn repairs(fault: &ModelFault, sources: &Sources) -> Vec<NotedRepair> {
+pub(super) fn repairs(error: &ModelError, sources: &Sources) -> Vec<NotedRepair> {
     let index = LazyCell::new(|| StatementIndex::new(sources));
     let (_, path) =
-        fault.error.reason.trim_end_matches(')').rsplit_once(" (at ").unwrap_or_default();
+        error.error.reason.trim_end_matches(')').rsplit_once(" (at ").unwrap_or_default();
 
     let mut repairs = Vec::new();
-    for message in &fault.messages {
+    for message in &error.messages {
         let names = Vec::from_iter(message.split('"').skip(1).step_by(2));
         let change = |statement: &PlacedStatement<'_>, text: &str| {
             (statement.note(message), replaced(statement, text))
@@ -41,7 +41,7 @@ pub(super) fn repairs(fault: &ModelFault, sources: &Sources) -> Vec<NotedRepair>
                     |it: &_| index.outwards(it).nth(1).is_some_and(|it| it.argument == "delete");
                 let found = nearest_to_error(
                     &index,
-                    fault,
+                    error,
                     index.with(deleted).filter(|it| is_deleted(*it)),
                 );
                 repairs
@@ -138,11 +138,11 @@ fn module_of<'i, 's>(index: &'i StatementIndex<'s>, statement: &'i PlacedStateme
 /// Returns the statement in the deviation that the error names.
 fn nearest_to_error<'i, 's>(
     index: &'i StatementIndex<'s>,
-    fault: &ModelFault,
+    error: &ModelError,
     mut statements: impl Iterator<Item = &'i PlacedStatement<'s>>,
 ) -> Option<&'i PlacedStatement<'s>> {
     let is_named = |it: &PlacedStatement<'_>| {
-        it.keyword == "deviation" && fault.error.reason.contains(&format!("'{}'", it.argument))
+        it.keyword == "deviation" && error.error.reason.contains(&format!("'{}'", it.argument))
     };
     statements.find(|statement| index.outwards(statement).any(is_named))
 }

@@ -123,13 +123,13 @@ fn the_restrictions_of_types_survive_the_file() {
 fn a_file_with_any_damage_or_another_key_is_refused() {
     let module = "module m { namespace urn:m; prefix m; container c { leaf l { type string; } } }";
     let bytes = file_of(&mut compile(&options(&[("m", module)], &[])).unwrap());
-    let fault = |bytes: &[u8], key: CompilationKey| CompiledFile::open(bytes, &key).err();
+    let error = |bytes: &[u8], key: CompilationKey| CompiledFile::open(bytes, &key).err();
 
     for at in 0..bytes.len() {
         let mut flipped = bytes.clone();
         flipped[at] ^= 1 << (at % 8);
-        assert_eq!(fault(&flipped, key()), Some(UnusableFile::Damaged));
-        assert_eq!(fault(&bytes[..at], key()), Some(UnusableFile::Damaged));
+        assert_eq!(error(&flipped, key()), Some(UnusableFile::Damaged));
+        assert_eq!(error(&bytes[..at], key()), Some(UnusableFile::Damaged));
     }
 
     let other = Digest::default();
@@ -138,6 +138,6 @@ fn a_file_with_any_damage_or_another_key_is_refused() {
         (CompilationKey { settings: other, ..key() }, UnusableFile::OtherSettings),
         (CompilationKey { dirs: vec!["more".into()], ..key() }, UnusableFile::OtherSettings),
     ] {
-        assert_eq!(fault(&bytes, key), Some(expected));
+        assert_eq!(error(&bytes, key), Some(expected));
     }
 }

@@ -79,17 +79,17 @@ fn settle_with_libyang(
 ) -> Result<Tree, Vec<DataError>> {
     let mut settled = after.clone();
     loop {
-        let Err(faults) = schema.validate(&print_all(schema, &settled)) else { return Ok(settled) };
+        let Err(errors) = schema.validate(&print_all(schema, &settled)) else { return Ok(settled) };
         let mut removed = false;
-        for fault in &faults {
-            if let (DataErrorKind::UnknownElement { .. }, Some(path)) = (&fault.kind, &fault.path)
+        for error in &errors {
+            if let (DataErrorKind::UnknownElement { .. }, Some(path)) = (&error.kind, &error.path)
                 && exists(schema, before.root.as_ref(), &path.0)
             {
                 removed |= remove(schema, &mut settled.root, path);
             }
         }
         if !removed {
-            return Err(faults);
+            return Err(errors);
         }
     }
 }
@@ -315,14 +315,14 @@ fn random_change(schema: &Schema, data: &mut RandomData<'_>, tree: &Tree) -> (Tr
 /// Returns a tree with few errors, and the edits that lead to it.
 fn nearly_valid_tree(schema: &Schema, data: &mut RandomData<'_>) -> (Tree, Vec<String>) {
     let empty = Tree::empty(Seed(3));
-    let faults = |tree: &Tree| match settle_indexed(schema, &empty, Before::Unknown, tree) {
+    let errors = |tree: &Tree| match settle_indexed(schema, &empty, Before::Unknown, tree) {
         Ok(_) => 0,
-        Err(faults) => faults.len(),
+        Err(errors) => errors.len(),
     };
-    let (mut best, mut edits, mut least) = (empty.clone(), Vec::new(), faults(&empty));
+    let (mut best, mut edits, mut least) = (empty.clone(), Vec::new(), errors(&empty));
     for _ in 0..EDITS_AT_FIRST {
         let (after, more) = random_change(schema, data, &best);
-        let count = faults(&after);
+        let count = errors(&after);
         if count <= least {
             (best, least) = (after, count);
             edits.extend(more);

@@ -479,7 +479,7 @@ pub enum Verdict {
     /// The same with an `error-tag`.
     RefusesWithTag(Box<DetailedRefusal>, String),
     /// A yes of a member with required applications.
-    YesWith(super::turnout::Turnout),
+    YesWith(super::turnout::RequiredValidators),
 }
 
 /// The refusal of a participant, with the `error-app-tag` and the `error-path` for the client.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The names of the applications of one member that a change concerns.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Turnout {
+pub struct RequiredValidators {
     /// These have taken part in the vote.
     pub(crate) present: BTreeSet<String>,
     /// These are required, and have not attached since the start of the member. Each needs a stand-in.
@@ -16,11 +16,11 @@ pub struct Turnout {
 
 /// Returns a starting application, with its member, in whose place nobody has voted.
 pub(crate) fn without_stand_in<'a>(
-    turnouts: &'a BTreeMap<Incarnation, Turnout>,
+    turnouts: &'a BTreeMap<Incarnation, RequiredValidators>,
     state: &State,
 ) -> Option<(Incarnation, &'a str)> {
-    for (member, turnout) in turnouts {
-        for name in &turnout.starting {
+    for (member, required) in turnouts {
+        for name in &required.starting {
             let has_voted = stand_ins(state, *member, name)
                 .filter_map(|other| turnouts.get(&other.incarnation))
                 .any(|other| other.present.contains(name));

@@ -148,8 +148,11 @@ impl MemberRole {
         if let Some((answering, calls)) = participants.answering.get_mut(&slot).zip(calls) {
             (answering.progress, answering.to_ask) = (AskingStage::Asking, calls);
             let applications = &participants.applications;
-            answering.turnout.present = applications.present_among(&answering.voters);
-            answering.turnout.present.extend(applications.voting_among(&answering.voters));
+            answering.required_validators.present = applications.present_among(&answering.voters);
+            answering
+                .required_validators
+                .present
+                .extend(applications.voting_among(&answering.voters));
         }
         !self.refuse_for_missing(ctx, slot)
     }
@@ -188,7 +191,7 @@ impl MemberRole {
         }
 
         if let Some(answering) = self.participants.answering.get_mut(&slot) {
-            answering.turnout.starting.extend(starting);
+            answering.required_validators.starting.extend(starting);
         }
         false
     }
@@ -220,7 +223,7 @@ impl MemberRole {
         };
         let Some(participant) = participant else {
             if let Some(gone) = participants.applications.attached.get(&voter) {
-                answering.turnout.present.remove(&gone.registration.name);
+                answering.required_validators.present.remove(&gone.registration.name);
             }
             return false;
         };

@@ -12,7 +12,7 @@ use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use crate::replication::message::{PrepareAsk, Verdict};
 use crate::replication::state::{FIRST_PIPELINED, RegisteredParticipant};
-use crate::replication::turnout::Turnout;
+use crate::replication::turnout::RequiredValidators;
 use crate::rules::Rule;
 use quorate_model::api::hook::{CallId, Hook, HookCall, ParticipantId, Proposed};
 use quorate_model::base::ids::{Incarnation, Revision, Term, TxId};
@@ -85,7 +85,7 @@ pub(super) struct Answering {
     /// The numbers of the participants that the change concerns.
     pub(super) voters: Vec<u32>,
     pub(super) progress: AskingStage,
-    pub(super) turnout: Turnout,
+    pub(super) required_validators: RequiredValidators,
     pub(super) to_ask: VecDeque<(CallKind, u32)>,
     pub(super) asked: Option<OpenCall>,
     /// The calls of `Prepare`, including an unanswered one.
@@ -99,10 +99,12 @@ impl Answering {
     pub(super) fn agreement(&self, ctx: &AgentContext) -> Verdict {
         // An earlier leader would count the turnout as that of the vote.
         let is_rewrite = matches!(self.question.ask, PrepareAsk::Rewrite { .. });
-        if is_rewrite && !ctx.knows_validators(&ctx.state) || self.turnout == Turnout::default() {
+        if is_rewrite && !ctx.knows_validators(&ctx.state)
+            || self.required_validators == RequiredValidators::default()
+        {
             return Verdict::Yes;
         }
-        Verdict::YesWith(self.turnout.clone())
+        Verdict::YesWith(self.required_validators.clone())
     }
 }
 

@@ -9,7 +9,7 @@ use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, TX_QUEUE_MAX};
 use crate::logging;
 use crate::replication::message::{PeerMessage, Prepare, PrepareAsk, Verdict};
-use crate::replication::turnout::Turnout;
+use crate::replication::turnout::RequiredValidators;
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::policy::Policy;
@@ -150,7 +150,7 @@ impl MemberRole {
             question,
             voters,
             progress: AskingStage::NotBegun,
-            turnout: Turnout::default(),
+            required_validators: RequiredValidators::default(),
             to_ask: VecDeque::new(),
             asked: None,
             prepared: Vec::new(),

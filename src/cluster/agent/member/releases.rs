@@ -40,9 +40,9 @@ impl MemberRole {
         // The leader names a released participant that the turnout lacks, also a linked one.
         let is_linked = participants.linked.iter().any(|linked| linked.number() == voter);
         if is_fatal {
-            answering.turnout.present.remove(&name);
+            answering.required_validators.present.remove(&name);
         } else if is_linked {
-            answering.turnout.present.insert(name);
+            answering.required_validators.present.insert(name);
         }
         is_fatal
     }

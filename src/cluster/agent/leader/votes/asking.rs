@@ -252,9 +252,9 @@ impl Votes {
             Verdict::YesWith(_) if matches!(ask, PrepareAsk::Rewrite { .. }) => {}
             Verdict::Yes if slot.deadline().is_some() || slot.below.is_some() => return false,
             Verdict::Yes => {}
-            Verdict::YesWith(turnout) => {
-                slot.participation.voted.extend(turnout.present.iter().cloned());
-                slot.turnouts.insert(member, turnout);
+            Verdict::YesWith(required) => {
+                slot.participation.voted.extend(required.present.iter().cloned());
+                slot.turnouts.insert(member, required);
                 if slot.deadline().is_some() || slot.below.is_some() {
                     return false;
                 }
@@ -433,7 +433,7 @@ fn amender(
     let participants = &ctx.head.state()?.member(member)?.participants;
     let name = &participants.iter().find(|participant| participant.number == number)?.name;
     let has_answered = matches!(verdict, Verdict::Amend(_))
-        || matches!(verdict, Verdict::YesWith(turnout) if turnout.present.contains(name));
+        || matches!(verdict, Verdict::YesWith(required) if required.present.contains(name));
     has_answered.then(|| name.clone())
 }
 

@@ -18,7 +18,7 @@ use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::leader::votes::concerned::{Voter, Voters};
 use crate::agent::surroundings::AgentContext;
 use crate::agent::validators::ValidatorCopy;
-use crate::replication::turnout::Turnout;
+use crate::replication::turnout::RequiredValidators;
 use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
 use quorate_model::base::time::Timestamp;
 use quorate_model::datastore::edit::Edit;
@@ -73,7 +73,7 @@ struct Slot {
     /// The members that were asked. They must be told if the vote ends without a decision.
     asked: BTreeSet<Incarnation>,
     /// The required applications of the members that have agreed.
-    turnouts: BTreeMap<Incarnation, Turnout>,
+    turnouts: BTreeMap<Incarnation, RequiredValidators>,
     participation: Participation,
 }
 

@@ -2,7 +2,7 @@
 
 use crate::agent::capacity::smallest_capacity;
 use crate::agent::surroundings::AgentContext;
-use crate::replication::footing::{Footing, Trial};
+use crate::replication::footing::{RollbackState, Trial};
 use crate::replication::state::State;
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::candidate::Candidate;
@@ -28,7 +28,7 @@ pub(super) struct OldBaseWatch {
 pub(super) struct WatchedCandidate<'a> {
     pub(super) member: &'a str,
     pub(super) candidate: &'a Candidate,
-    pub(super) footing: &'a Footing,
+    pub(super) rollback_state: &'a RollbackState,
 }
 
 impl OldBaseWatch {
@@ -37,7 +37,7 @@ impl OldBaseWatch {
         &mut self,
         ctx: &AgentContext,
         state: &State,
-        WatchedCandidate { member, candidate, footing }: WatchedCandidate<'_>,
+        WatchedCandidate { member, candidate, rollback_state }: WatchedCandidate<'_>,
     ) -> bool {
         let base = candidate.base_revision();
         if base == state.revision {
@@ -54,7 +54,7 @@ impl OldBaseWatch {
         let bytes_max = budget(ctx, state) / OLD_BASE_DIVISOR;
         if self.bytes > bytes_max {
             let running = state.running.view(member);
-            let remaining = footing.author().map(|_| footing.shown(candidate, None));
+            let remaining = rollback_state.author().map(|_| rollback_state.shown(candidate, None));
             let all = remaining.into_iter().chain([candidate]);
             self.bytes = all.map(|one| one.base().bytes_beside(&running, bytes_max)).sum();
         }

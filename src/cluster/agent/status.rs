@@ -9,7 +9,7 @@ use crate::agent::session::candidate::NodeCandidate;
 use crate::agent::split::ForeignMembers;
 use crate::limits::REFUSAL_COUNTS_MS;
 use crate::replication::editors::Editors;
-use crate::replication::footing::Footing;
+use crate::replication::footing::RollbackState;
 use crate::replication::state::{Lock, LockTarget, State};
 use quorate_model::base::ids::{Incarnation, LogIndex, SessionKey, Term};
 use quorate_model::base::time::{Timestamp, WallTime};
@@ -99,11 +99,13 @@ impl Agent {
                 .filter(|_| self.ctx.state.former.is_none())
                 .map(|_| self.ctx.state.running.clone()),
             candidate: match edited {
-                Some((edited, footing, _)) => Some(shown_here(footing.shown(edited, None).tree())),
+                Some((edited, rollback_state, _)) => {
+                    Some(shown_here(rollback_state.shown(edited, None).tree()))
+                }
                 None => shares_candidate.then(|| shown(&running)),
             },
-            authors_candidate: edited.and_then(|(edited, footing, _)| {
-                Some((footing.author()?, shown_here(edited.tree())))
+            authors_candidate: edited.and_then(|(edited, rollback_state, _)| {
+                Some((rollback_state.author()?, shown_here(edited.tree())))
             }),
             shares_candidate,
             host_keys: self.ctx.state.shared_host_keys(),
@@ -138,12 +140,12 @@ impl Agent {
     }
 
     /// Returns the candidate that the clients of this node use. That of the cluster exists only with edits.
-    fn candidate_content(&self) -> Option<(&Candidate, &Footing, &Editors)> {
+    fn candidate_content(&self) -> Option<(&Candidate, &RollbackState, &Editors)> {
         if !self.ctx.shares_candidate() {
             return self.session.candidate().map(NodeCandidate::content);
         }
         let shared = self.ctx.state.candidate.as_deref()?;
-        Some((&shared.candidate, &shared.footing, &shared.editors))
+        Some((&shared.candidate, &shared.rollback, &shared.editors))
     }
 
     fn lock_states(&self) -> Vec<LockState> {

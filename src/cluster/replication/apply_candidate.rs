@@ -73,7 +73,7 @@ fn apply_step(
 
     if let Some(shared) = edited.as_mut().filter(|_| state.level >= CONVERGENCE) {
         let pending = state.confirmed.as_ref().map(Trial::of);
-        shared.footing.note_edit(schema, &shared.candidate, session, pending);
+        shared.rollback.note_edit(schema, &shared.candidate, session, pending);
     }
     if let Some(shared) = edited.as_mut().filter(|_| state.level >= ONE_CANDIDATE) {
         let member = origin_of(state, request);
@@ -119,13 +119,13 @@ pub(super) fn follow_rollback(
     let mut shared = shared.clone();
     let running = state.running.view(&shared.member);
     let undoing = Undoing { trial: Trial::of(undone), revision: state.revision, running };
-    shared.footing.undo(state.models(own), &mut shared.candidate, &undoing);
+    shared.rollback.undo(state.models(own), &mut shared.candidate, &undoing);
 
     // The author's commit would bring back the undone one without the data of other members.
     let is_foreign_change =
         |name: &SmolStr| *name != shared.member && tried.local(name) != state.running.local(name);
     if state.level >= ONE_CANDIDATE
-        && shared.footing.author().is_some_and(|author| state.is_alive(author))
+        && shared.rollback.author().is_some_and(|author| state.is_alive(author))
         && tried.owners().chain(state.running.owners()).any(is_foreign_change)
     {
         state.candidate = None;
@@ -135,7 +135,7 @@ pub(super) fn follow_rollback(
 
     // Without the lock, nothing shows that a candidate without changes is still in use.
     let is_abandoned = shared.candidate.is_idle()
-        && shared.footing.author().is_none()
+        && shared.rollback.author().is_none()
         && state.lock(LockTarget::Candidate).is_none();
     let has_edits = !shared.candidate.footprint().is_empty() && !is_abandoned;
     state.candidate = has_edits.then(|| Arc::new(shared));

@@ -32,7 +32,7 @@ pub(super) fn lock(
     }
     // The holder sees no changes, so the author of an undone commit loses it here (Q4).
     if target == LockTarget::Candidate {
-        state.candidate.take_if(|shared| shared.footing.author().is_some());
+        state.candidate.take_if(|shared| shared.rollback.author().is_some());
     }
 
     let (fence, at, user) = (position.index, request.at, state.holder(request));

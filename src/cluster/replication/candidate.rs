@@ -3,7 +3,7 @@
 use super::candidate_step::CandidateStep;
 use super::confirmed::CommitParameters;
 use super::editors::Editors;
-use super::footing::Footing;
+use super::footing::RollbackState;
 use super::lost_edits::LostEdits;
 use super::state::State;
 use quorate_model::base::ids::SessionKey;
@@ -27,24 +27,24 @@ pub struct SharedCandidate {
     /// The member in whose view the candidate is.
     pub(crate) member: SmolStr,
     pub(crate) candidate: Candidate,
-    pub(crate) footing: Footing,
+    pub(crate) rollback: RollbackState,
     /// Empty below the feature level `ONE_CANDIDATE`.
     pub(crate) editors: Editors,
 }
 
 impl SharedCandidate {
     pub(crate) fn new(member: SmolStr, candidate: Candidate) -> Self {
-        Self { member, candidate, footing: Footing::Common, editors: Editors::default() }
+        Self { member, candidate, rollback: RollbackState::Common, editors: Editors::default() }
     }
 
     /// Returns the candidate that a session reads and edits.
     pub(crate) fn shown(&self, session: Option<SessionKey>) -> &Candidate {
-        self.footing.shown(&self.candidate, session)
+        self.rollback.shown(&self.candidate, session)
     }
 
     /// Returns whether an edit of the session is a step from `candidate`. Otherwise it replaces it.
     pub(crate) fn is_continued_by(&self, session: Option<SessionKey>) -> bool {
-        self.footing.author().is_none_or(|author| session == Some(author))
+        self.rollback.author().is_none_or(|author| session == Some(author))
     }
 
     /// Returns whether a session finds changes of node-local data, which must stay with `member`.
@@ -61,12 +61,14 @@ impl SharedCandidate {
             let restored = restored.view(&self.member);
             with_local_data_of(&state.running, &restored, self.candidate.base()) != restored
         };
-        let has_tried = match (&self.footing, &state.confirmed) {
-            (Footing::Tried(_), Some(pending)) => has_tried_local_data(&pending.base),
-            (Footing::Undone { author, .. }, _) if session == Some(*author) => {
+        let has_tried = match (&self.rollback, &state.confirmed) {
+            (RollbackState::Tried(_), Some(pending)) => has_tried_local_data(&pending.base),
+            (RollbackState::Undone { author, .. }, _) if session == Some(*author) => {
                 has_tried_local_data(&state.running)
             }
-            (Footing::Common | Footing::Tried(_) | Footing::Undone { .. }, _) => false,
+            (RollbackState::Common | RollbackState::Tried(_) | RollbackState::Undone { .. }, _) => {
+                false
+            }
         };
         has_tried || layout.has_local_data_in(schema, self.shown(session).footprint())
     }
@@ -94,7 +96,7 @@ impl SharedCandidate {
         let convert = |tree: &Tree| with_local_data_of(running, tree, &view);
         moved.member = member.into();
         moved.candidate = self.candidate.converted(convert);
-        if let Footing::Undone { remaining, .. } = &mut moved.footing {
+        if let RollbackState::Undone { remaining, .. } = &mut moved.rollback {
             **remaining = remaining.converted(convert);
         }
         moved

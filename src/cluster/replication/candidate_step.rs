@@ -1,7 +1,7 @@
 //! The form of the shared candidate in log entries and snapshots.
 
 use super::candidate::SharedCandidate;
-use super::footing::Footing;
+use super::footing::RollbackState;
 use super::state::State;
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::datastore::candidate::Candidate;
@@ -171,20 +171,20 @@ fn stated_nodes(candidate: &Candidate) -> Tree {
 
 /// The footing of the candidate in a snapshot.
 #[derive(Serialize, Deserialize, Default)]
-pub(super) enum StoredFooting {
+pub(super) enum StoredRollbackState {
     #[default]
     Common,
     Tried(SessionKey),
     Undone(SessionKey, Box<CandidateStep>),
 }
 
-impl StoredFooting {
+impl StoredRollbackState {
     pub(super) fn from_state(state: &State, schema: &Schema) -> Self {
         let Some(shared) = &state.candidate else { return Self::Common };
-        match &shared.footing {
-            Footing::Common => Self::Common,
-            Footing::Tried(author) => Self::Tried(*author),
-            Footing::Undone { author, remaining } => {
+        match &shared.rollback {
+            RollbackState::Common => Self::Common,
+            RollbackState::Tried(author) => Self::Tried(*author),
+            RollbackState::Undone { author, remaining } => {
                 let remaining = SharedCandidate::new(shared.member.clone(), (**remaining).clone());
                 let step = CandidateStep::between(
                     StepBase::for_snapshot(schema, &state.running),
@@ -206,15 +206,15 @@ impl StoredFooting {
         running: &Running,
     ) -> Result<SharedCandidate, String> {
         let base = StepBase::for_snapshot(schema, running);
-        let footing = match self {
-            Self::Common => Footing::Common,
-            Self::Tried(author) => Footing::Tried(author),
+        let rollback = match self {
+            Self::Common => RollbackState::Common,
+            Self::Tried(author) => RollbackState::Tried(author),
             Self::Undone(author, step) => {
                 let remaining = Box::new(step.applied(base)?.candidate);
-                Footing::Undone { author, remaining }
+                RollbackState::Undone { author, remaining }
             }
         };
-        Ok(SharedCandidate { footing, ..step.applied(base)? })
+        Ok(SharedCandidate { rollback, ..step.applied(base)? })
     }
 }
 

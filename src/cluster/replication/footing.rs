@@ -12,7 +12,7 @@ use quorate_model::yang::tree::Tree;
 
 /// The relation between an edited candidate and a confirmed commit in its base.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(crate) enum Footing {
+pub(crate) enum RollbackState {
     /// All sessions have the same candidate, also after a rollback.
     #[default]
     Common,
@@ -54,7 +54,7 @@ impl Trial {
     }
 }
 
-impl Footing {
+impl RollbackState {
     /// Returns the candidate that a session reads and edits.
     pub(crate) fn shown<'a>(
         &'a self,

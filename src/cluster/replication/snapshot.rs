@@ -13,7 +13,7 @@ use self::head::{
     with_later_parts,
 };
 use super::candidate::SharedCandidate;
-use super::candidate_step::StoredFooting;
+use super::candidate_step::StoredRollbackState;
 use super::names::Names;
 use super::revisions::{RevisionsBuilder, WayBack};
 use super::state::State;
@@ -187,7 +187,7 @@ pub struct SnapshotDecoder<'a> {
     partial: Option<(NamedLocks, NamedAges)>,
     web_logins: WebLogins,
     event_time: EventTime,
-    footing: StoredFooting,
+    rollback: StoredRollbackState,
     candidate: CandidateHead,
     validators: Arc<Validators>,
     voting_site: Option<Arc<VotingSite>>,
@@ -241,7 +241,7 @@ impl<'a> SnapshotDecoder<'a> {
             partial: None,
             web_logins: WebLogins::default(),
             event_time,
-            footing: StoredFooting::Common,
+            rollback: StoredRollbackState::Common,
             candidate: CandidateHead::default(),
             validators: Arc::default(),
             voting_site: None,
@@ -303,7 +303,7 @@ impl<'a> SnapshotDecoder<'a> {
             None => None,
         };
         let candidate =
-            self.device.candidate.map(|it| self.footing.with(&it, self.schema, &running));
+            self.device.candidate.map(|it| self.rollback.with(&it, self.schema, &running));
         let CandidateHead { editors, lost_edits } = self.candidate;
         let candidate = candidate.transpose().map_err(error)?;
         let (partial_locks, ages) = self.partial.unzip();
@@ -425,7 +425,7 @@ impl<'a> SnapshotDecoder<'a> {
         (self.event_time, rest) = postcard::take_from_bytes(rest)
             .unwrap_or_else(|_| (times.fold(EventTime(0), EventTime::followed_by), &[]));
         if !rest.is_empty() {
-            (self.footing, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+            (self.rollback, rest) = postcard::take_from_bytes(rest).map_err(error)?;
         }
         if !rest.is_empty() {
             (self.voting_site, rest) = postcard::take_from_bytes(rest).map_err(error)?;

@@ -229,8 +229,9 @@ impl LeaderRole {
         change: impl FnOnce(Candidate) -> RequestedChange,
     ) {
         let head = ctx.head.deciding();
-        let SharedCandidate { member, candidate, footing, .. } = candidate_for(ctx, head, &request);
-        let candidate = footing.to_commit(&ctx.schema, &candidate, request.session());
+        let SharedCandidate { member, candidate, rollback: rollback_state, .. } =
+            candidate_for(ctx, head, &request);
+        let candidate = rollback_state.to_commit(&ctx.schema, &candidate, request.session());
 
         let request = LeaderRequest {
             empties_candidate: !request.test_only && may_change(head, &request).is_ok(),
@@ -258,13 +259,14 @@ impl LeaderRole {
     fn limit_old_base(&mut self, ctx: &mut AgentContext) {
         let Some(head) = ctx.head.state() else { return };
         let turns = self.candidate_turns();
-        let Some(SharedCandidate { member, candidate, footing, .. }) = head.candidate.as_deref()
+        let Some(SharedCandidate { member, candidate, rollback: rollback_state, .. }) =
+            head.candidate.as_deref()
         else {
             turns.index = None;
             return;
         };
 
-        let watched = WatchedCandidate { member, candidate, footing };
+        let watched = WatchedCandidate { member, candidate, rollback_state };
         let may_evict = head.level >= ONE_CANDIDATE && ctx.rules.hold(Rule::OldBaseIsEvicted);
         if !may_evict || !turns.old_base.is_exceeded(ctx, head, watched) {
             return;

@@ -111,7 +111,7 @@ fn entry_for(
 
     // Without the lock, nothing shows that a candidate without changes is still in use.
     let has_undone_commit =
-        earlier.as_ref().is_some_and(|candidate| candidate.footing.author().is_some());
+        earlier.as_ref().is_some_and(|candidate| candidate.rollback.author().is_some());
     let is_locked = head.lock(LockTarget::Candidate).is_some();
     let is_abandoned = edited.candidate.is_idle() && !is_locked && !has_undone_commit;
     if edited.candidate.footprint().is_empty() || is_abandoned {

@@ -111,7 +111,8 @@ fn may_lock(
         return Err(fault::lock_denied(lock.session.id.0, message));
     }
     let shared = head.candidate.as_ref().filter(|_| is_candidate);
-    if let Some(shared) = shared.filter(|it| it.footing.is_modified(&it.candidate, Some(session))) {
+    if let Some(shared) = shared.filter(|it| it.rollback.is_modified(&it.candidate, Some(session)))
+    {
         let changes = shared.changes_at(&ctx.schema, head, ctx.now.wall);
         return Err(fault::candidate_has_changes(&changes));
     }

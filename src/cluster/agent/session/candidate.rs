@@ -11,7 +11,7 @@ use crate::agent::status::blocker;
 use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::replication::editors::{Editor, Editors};
-use crate::replication::footing::{Footing, Trial, Undoing};
+use crate::replication::footing::{RollbackState, Trial, Undoing};
 use crate::replication::lost_edits::{LossCause, LostEdits};
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::base::steps::{Steps, Stopped};
@@ -33,7 +33,7 @@ use std::sync::Arc;
 /// request, so there are never more waiting requests than sessions.
 pub(in crate::agent) struct NodeCandidate {
     candidate: Candidate,
-    footing: Footing,
+    rollback_state: RollbackState,
     /// The confirmed commit that was pending after the last revision.
     trial: Option<Trial>,
     /// A rollback during the evaluation of an edit, whose result may still contain the undone commit.
@@ -60,7 +60,7 @@ impl NodeCandidate {
     pub(in crate::agent) fn new(revision: Revision, running: &Tree) -> Self {
         Self {
             candidate: Candidate::new(revision, running),
-            footing: Footing::Common,
+            rollback_state: RollbackState::Common,
             trial: None,
             undoing: None,
             lock: None,
@@ -73,26 +73,26 @@ impl NodeCandidate {
     }
 
     /// Returns the content, its relation to a confirmed commit, and its editors.
-    pub(in crate::agent) fn content(&self) -> (&Candidate, &Footing, &Editors) {
-        (&self.candidate, &self.footing, &self.editors)
+    pub(in crate::agent) fn content(&self) -> (&Candidate, &RollbackState, &Editors) {
+        (&self.candidate, &self.rollback_state, &self.editors)
     }
 
     pub(in crate::agent) fn is_modified(&self) -> bool {
-        self.footing.is_modified(&self.candidate, None)
+        self.rollback_state.is_modified(&self.candidate, None)
     }
 
     fn reset(&mut self, ctx: &AgentContext) {
         self.candidate.discard(ctx.state.revision, &ctx.own_view());
-        self.footing = Footing::Common;
+        self.rollback_state = RollbackState::Common;
         self.editors = Editors::default();
     }
 
     /// Takes the result of an edit.
     fn take_edit(&mut self, ctx: &AgentContext, session: SessionKey, edited: Candidate) {
         // An edit that has begun on running has replaced earlier ones that changed nothing.
-        let shown = self.footing.shown(&self.candidate, Some(session));
+        let shown = self.rollback_state.shown(&self.candidate, Some(session));
         if shown.base_revision() != edited.base_revision() && self.undoing.is_none() {
-            self.footing = Footing::Common;
+            self.rollback_state = RollbackState::Common;
             self.editors = Editors::default();
         }
 
@@ -103,10 +103,10 @@ impl NodeCandidate {
         let trial = trial.or(ctx.state.confirmed.as_ref().map(Trial::of));
         self.candidate = edited;
         self.editor = Some(session);
-        self.footing.note_edit(&ctx.schema, &self.candidate, session, trial);
+        self.rollback_state.note_edit(&ctx.schema, &self.candidate, session, trial);
 
         if let Some(undoing) = &self.undoing {
-            self.footing.undo(&ctx.schema, &mut self.candidate, undoing);
+            self.rollback_state.undo(&ctx.schema, &mut self.candidate, undoing);
         }
     }
 
@@ -146,8 +146,8 @@ impl SessionRole {
         };
         let Some(own) = self.candidate.as_mut().filter(|own| is_in_use(own)) else { return };
 
-        let (candidate, footing) = (&own.candidate, &own.footing);
-        let watched = WatchedCandidate { member: ctx.own_name(), candidate, footing };
+        let (candidate, rollback_state) = (&own.candidate, &own.rollback_state);
+        let watched = WatchedCandidate { member: ctx.own_name(), candidate, rollback_state };
         let cause = if ctx.shares_candidate() {
             ctx.losses.ended_locks.extend(own.lock.take().map(|(session, _)| session));
             LossCause::Replaced
@@ -157,7 +157,9 @@ impl SessionRole {
             return;
         };
 
-        if own.is_modified() || own.footing.is_modified(&own.candidate, own.footing.author()) {
+        if own.is_modified()
+            || own.rollback_state.is_modified(&own.candidate, own.rollback_state.author())
+        {
             logging::warn!("{}", cause.explanation());
             ctx.note_loss_of(&own.editors, cause);
             ctx.losses.own_edits = LostEdits::Unnoticed(cause);
@@ -175,7 +177,7 @@ impl SessionRole {
         let is_abandoned = own.lock.is_none()
             && own.candidate.is_idle()
             && own.candidate.base_revision() != ctx.state.revision
-            && own.footing.author().is_none();
+            && own.rollback_state.author().is_none();
         if committed || is_abandoned || own.candidate.footprint().is_empty() {
             own.reset(ctx);
         }
@@ -195,12 +197,14 @@ impl SessionRole {
             TrialEnd::Confirmed => return,
             TrialEnd::Undone => {}
             // The edits alone fit running in both cases.
-            TrialEnd::Unknown if own.footing.author().is_none() => own.footing = Footing::Common,
+            TrialEnd::Unknown if own.rollback_state.author().is_none() => {
+                own.rollback_state = RollbackState::Common
+            }
             TrialEnd::Unknown => {}
         }
 
         let undoing = Undoing { trial, revision: ctx.state.revision, running: ctx.own_view() };
-        own.footing.undo(&ctx.schema, &mut own.candidate, &undoing);
+        own.rollback_state.undo(&ctx.schema, &mut own.candidate, &undoing);
         if own.busy {
             own.undoing.get_or_insert(undoing);
         }
@@ -213,8 +217,11 @@ impl SessionRole {
         let revision = ctx.state.revision;
         let running = &ctx.own_view();
         let has_changes = self.candidate.as_ref().is_some_and(|own| {
-            let result =
-                own.footing.shown(&own.candidate, None).rebase(&ctx.schema, revision, running);
+            let result = own.rollback_state.shown(&own.candidate, None).rebase(
+                &ctx.schema,
+                revision,
+                running,
+            );
             result.as_ref() != Ok(running)
         });
         if !(is_named && has_changes) {
@@ -233,10 +240,11 @@ impl SessionRole {
     ) -> Result<(), Vec<RequestError>> {
         let own = self.node_candidate()?;
         own.free_for(session)?;
-        let mut candidate = Box::new(own.footing.shown(&own.candidate, Some(session)).clone());
+        let mut candidate =
+            Box::new(own.rollback_state.shown(&own.candidate, Some(session)).clone());
         // A session must not inherit the edits of another one that have changed nothing.
         if own.editor != Some(session)
-            && own.footing.author() != Some(session)
+            && own.rollback_state.author() != Some(session)
             && candidate.is_idle()
         {
             candidate.discard(ctx.state.revision, &ctx.own_view());
@@ -352,7 +360,7 @@ impl SessionRole {
             };
             return Err(vec![fault::lock_denied(holder.session.0, message)]);
         }
-        if own.footing.is_modified(&own.candidate, Some(from.session)) {
+        if own.rollback_state.is_modified(&own.candidate, Some(from.session)) {
             return Err(vec![fault::candidate_has_changes(&own.editors.changes_at(at))]);
         }
         // The new owner must not inherit edits that have changed nothing.
@@ -458,7 +466,7 @@ impl SessionRole {
         session: SessionKey,
     ) -> Result<Candidate, Vec<RequestError>> {
         let own = self.candidate.as_ref().ok_or_else(no_candidate)?;
-        Ok(own.footing.to_commit(&ctx.schema, &own.candidate, Some(session)))
+        Ok(own.rollback_state.to_commit(&ctx.schema, &own.candidate, Some(session)))
     }
 }
 

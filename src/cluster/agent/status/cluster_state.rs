@@ -85,7 +85,7 @@ impl Agent {
             locks: self.lock_states(),
             editors: self
                 .candidate_content()
-                .filter(|(edited, footing, _)| !footing.shown(edited, None).is_idle())
+                .filter(|(edited, rollback_state, _)| !rollback_state.shown(edited, None).is_idle())
                 .map(|(_, _, editors)| editors.clone()),
         };
         let pair = snapshot.pair.clone();

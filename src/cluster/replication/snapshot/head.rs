@@ -2,7 +2,7 @@
 
 use super::{SnapshotError, error};
 use crate::level::{FeatureLevel, ONE_CANDIDATE};
-use crate::replication::candidate_step::{CandidateStep, StepBase, StoredFooting};
+use crate::replication::candidate_step::{CandidateStep, StepBase, StoredRollbackState};
 use crate::replication::editors::Editors;
 use crate::replication::lost_edits::LostEdits;
 use crate::replication::names::Named;
@@ -158,7 +158,8 @@ pub(super) fn with_later_parts(
     }
     postcard::to_extend(&state.event_time, &mut head).map_err(error)?;
     if state.level >= CONVERGENCE {
-        postcard::to_extend(&StoredFooting::from_state(state, schema), &mut head).map_err(error)?;
+        postcard::to_extend(&StoredRollbackState::from_state(state, schema), &mut head)
+            .map_err(error)?;
         postcard::to_extend(&state.voting_site, &mut head).map_err(error)?;
     }
     if state.level >= ONE_CANDIDATE {

@@ -342,14 +342,14 @@ impl Attach {
     }
 
     /// Returns whether the application is asked about changes.
-    pub(crate) fn votes(&self) -> bool {
+    pub(crate) fn is_validator(&self) -> bool {
         self.phases.iter().any(|phase| *phase != ChangePhase::Commit)
     }
 
     /// Returns the terms with which it stops changes while it is away, if it does.
     pub(crate) fn validator_terms(&self) -> Option<ValidatorTerms> {
         let served = self.trial.as_ref().map_or(&[][..], |trial| &trial.checked);
-        if self.is_advisory || !self.votes() && served.is_empty() {
+        if self.is_advisory || !self.is_validator() && served.is_empty() {
             return None;
         }
 

@@ -275,7 +275,7 @@ pub(crate) fn notification(method: &str, params: &str) -> Vec<u8> {
 }
 
 /// Returns the line of a notification about a request of the agent.
-pub(crate) fn about_question(method: &str, id: u64) -> Vec<u8> {
+pub(crate) fn notification_about(method: &str, id: u64) -> Vec<u8> {
     notification(method, &format!("{{\"question\":{id}}}"))
 }
 

@@ -28,7 +28,7 @@ pub(crate) struct Get {
     pub(crate) read: Read,
     pub(crate) consistency: Option<Consistency>,
     /// Set if the data are those of a change that the application is asked about.
-    pub(crate) question: Option<(u64, ChangeSide)>,
+    pub(crate) open_change: Option<(u64, ChangeSide)>,
 }
 
 /// The configuration without or with a change.
@@ -82,7 +82,7 @@ struct EditParameters<'a> {
 
 impl Get {
     /// Returns whether the parameters ask for a side of a change.
-    pub(crate) fn is_about_question(params: &str) -> bool {
+    pub(crate) fn reads_open_change(params: &str) -> bool {
         parameters(params).is_ok_and(|it: GetParameters| it.question.is_some())
     }
 
@@ -115,7 +115,7 @@ impl Get {
                 Read::GetData { source, filter, mode, narrowing: Narrowing::default() }
             }
         };
-        Ok(Self { read, consistency, question: question.zip(side) })
+        Ok(Self { read, consistency, open_change: question.zip(side) })
     }
 }
 

@@ -62,7 +62,7 @@ impl Attach {
         let (served, mut checked): (Vec<_>, Vec<_>) =
             attach.subscriptions.iter().map(|it| served_part(&it.path)).unzip();
 
-        if !attach.votes() {
+        if !attach.is_validator() {
             checked.clear();
         }
         attach.phases.retain(|phase| *phase == ChangePhase::Commit);

@@ -34,25 +34,25 @@ pub(crate) const EVALUATIONS_BESIDE_MAX: u32 = 3;
 /// Changes that wait for an open vote or an evaluation.
 pub(crate) const TX_QUEUE_MAX: usize = 4096;
 /// Changes with the same voters that are voted on at the same time. More have to wait.
-pub(crate) const VOTES_STACKED_MAX: usize = 256;
+pub(crate) const VALIDATIONS_STACKED_MAX: usize = 256;
 /// The number of times that other changes can make the vote on a change void. During its next vote,
 /// all other changes wait.
-pub(crate) const VOTES_OVERTAKEN_MAX: u32 = 2;
+pub(crate) const VALIDATIONS_OVERTAKEN_MAX: u32 = 2;
 /// Milliseconds before the leader's timeout at which a member gives up a question that its
 /// participants have not answered.
-pub(crate) const VOTE_MARGIN_MS: u64 = 2_000;
+pub(crate) const VALIDATION_MARGIN_MS: u64 = 2_000;
 /// Milliseconds that a vote waits for an application that applies an earlier change, in addition to
 /// twice its deadline. It must be late before its member gives up the question.
-pub(crate) const APPLYING_GRACE_MS: u64 = PREPARE_TIMEOUT_MS - VOTE_MARGIN_MS - 500;
+pub(crate) const APPLYING_GRACE_MS: u64 = PREPARE_TIMEOUT_MS - VALIDATION_MARGIN_MS - 500;
 /// Milliseconds for which the log keeps the registration of an application that has disconnected.
-pub(crate) const VOTER_AWAY_MS: u64 = 60_000;
+pub(crate) const VALIDATOR_AWAY_MS: u64 = 60_000;
 /// Milliseconds for which a released application must work to end its release, if it gets no change.
 pub(crate) const PROBATION_MS: u64 = 600_000;
 /// Milliseconds for which votes wait for a member with applications whose connection was lost.
-pub(crate) const VOTER_RECONNECT_MS: u64 = 200;
+pub(crate) const VALIDATOR_RECONNECT_MS: u64 = 200;
 /// Milliseconds within which an application must have given its last answer to be asked about a
 /// change before the earlier ones are accepted.
-pub(crate) const VOTER_QUICK_MS: u64 = 50;
+pub(crate) const VALIDATOR_QUICK_MS: u64 = 50;
 /// Seconds that participants have to process the configuration after a start. Then NETCONF opens
 /// even if some of them have not finished.
 pub(crate) const PARTICIPANT_START_TIMEOUT_S: u64 = 600;
@@ -89,7 +89,7 @@ pub const READ_WAIT_MS: u64 = 1_000;
 pub(crate) const READ_INDEX_AGAIN_MS: u64 = 250;
 /// Requests for a read index that are on their way at the same time. More reads wait for the next
 /// one.
-pub(crate) const READ_INDEX_QUESTIONS_MAX: u64 = 8;
+pub(crate) const READ_INDEX_REQUESTS_MAX: u64 = 8;
 /// Ticks between two heartbeats of an idle leader.
 pub(crate) const IDLE_HEARTBEAT_TICKS: u64 = KEEPALIVE_MS / TICK_MS;
 /// Missed ticks that Raft gets at once. After a pause, a member must not stand for election before
@@ -112,7 +112,7 @@ pub const SESSION_LEASE_S: u64 = 30;
 pub(crate) const LEADER_STAYS_MS: u64 = 250;
 /// Milliseconds of silence after which a member may be dead: a learner is not promoted to a voter, and
 /// a change that has timed out passes the required applications of the member.
-pub(crate) const VOTE_SILENCE_MS: u64 = 10 * KEEPALIVE_MS;
+pub(crate) const SUSPECT_SILENCE_MS: u64 = 10 * KEEPALIVE_MS;
 /// Milliseconds that a learner waits for its promotion, if another learner can soon be promoted
 /// together with it.
 pub(crate) const SECOND_LEARNER_WAIT_MS: u64 = 2_000;
@@ -188,7 +188,7 @@ pub(crate) const GATE_CLOSED_MS: u64 = 125;
 // Applications
 
 /// Milliseconds that a change of an application waits for the application's answer to an open vote.
-pub const OWN_QUESTION_WAIT_MS: u64 = 250;
+pub const OWN_VERDICT_WAIT_MS: u64 = 250;
 /// List entries that are searched for data of a required application that is away, for one change. If
 /// there are more, the change is refused.
 pub(crate) const REQUIRED_SEARCH_ENTRIES_MAX: u64 = 4096;

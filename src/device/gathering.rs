@@ -1,7 +1,7 @@
 //! Collects the state that a request needs from all sources.
 
 use super::pages::PageEnd;
-use super::provider::{ListPart, Provider, ProviderQuestion};
+use super::provider::{ListPart, Provider, ProviderQuery};
 use super::{Device, StateWorker, lock};
 use crate::application::state::{FailedProvider, ProvidedState};
 use quorate_model::management::filter::demand::{Demand, KeyValues};
@@ -116,11 +116,11 @@ impl Device {
         for provider in lock(&self.table).providers.iter().filter(|provider| is_asked(provider)) {
             let path = provider.offer.path.clone();
             let Some(keys) = keys_for(&self.worker.schema, &path, demand) else { continue };
-            let question = ProviderQuestion { keys, part: ListPart::Whole };
+            let query = ProviderQuery { keys, part: ListPart::Whole };
 
             let user = Arc::from(user);
             let provider = Arc::clone(provider);
-            reads.push((path, async move { provider.read(user, question).await }));
+            reads.push((path, async move { provider.read(user, query).await }));
         }
         reads
     }

@@ -29,7 +29,7 @@ struct LinkState {
     outbox: mpsc::Sender<QueuedMessage>,
     responses: Mutex<Responses>,
     /// The oldest one comes first. The application is working on it.
-    questions: watch::Sender<VecDeque<OpenQuestion>>,
+    open_changes: watch::Sender<VecDeque<OpenChange>>,
     /// The last subscription of which the application was told, if it follows subscribers.
     told: watch::Sender<Option<u64>>,
 }
@@ -50,10 +50,10 @@ struct Responses {
 
 /// A request with a change that the application has not answered.
 #[derive(Clone)]
-pub(crate) struct OpenQuestion {
+pub(crate) struct OpenChange {
     pub(crate) id: u64,
     /// The call of the agent. `None` for a `commit`.
-    pub(crate) vote: Option<CallId>,
+    pub(crate) validation: Option<CallId>,
     /// The configuration before and after the change.
     pub(crate) sides: [Tree; 2],
 }
@@ -78,10 +78,10 @@ impl ApplicationLink {
         record: Arc<ApplicationRecord>,
         outbox: mpsc::Sender<QueuedMessage>,
     ) -> Self {
-        let (name, responses, questions) =
+        let (name, responses, open_changes) =
             (name.to_owned(), Mutex::default(), watch::Sender::default());
         let told = watch::Sender::default();
-        Self(Arc::new(LinkState { name, record, outbox, responses, questions, told }))
+        Self(Arc::new(LinkState { name, record, outbox, responses, open_changes, told }))
     }
 
     /// Returns the name of the application.
@@ -174,7 +174,7 @@ impl ApplicationLink {
     /// Hands a piece of a response to its receiver. Without a receiver, it came too late.
     pub(crate) async fn received(&self, id: u64, piece: ResponsePiece) {
         if !matches!(piece, ResponsePiece::Part(_)) {
-            self.remove_question(id);
+            self.remove_open_change(id);
         }
         let receiver = {
             let Responses { expected, cancelled, .. } = &mut *lock(&self.0.responses);
@@ -208,23 +208,23 @@ impl ApplicationLink {
     }
 
     /// Notes a request with a change. It is open until its answer is received.
-    pub(crate) fn add_question(&self, question: OpenQuestion) {
-        self.0.questions.send_modify(|open| open.push_back(question));
+    pub(crate) fn add_open_change(&self, change: OpenChange) {
+        self.0.open_changes.send_modify(|open| open.push_back(change));
     }
 
     /// Ends a question that is not sent after all.
-    pub(crate) fn remove_question(&self, id: u64) {
-        self.0.questions.send_modify(|open| open.retain(|question| question.id != id));
+    pub(crate) fn remove_open_change(&self, id: u64) {
+        self.0.open_changes.send_modify(|open| open.retain(|change| change.id != id));
     }
 
     /// Returns the id of the `commit` on which the application is working.
     pub(crate) fn open_commit(&self) -> Option<u64> {
-        self.0.questions.borrow().front().filter(|it| it.vote.is_none()).map(|it| it.id)
+        self.0.open_changes.borrow().front().filter(|it| it.validation.is_none()).map(|it| it.id)
     }
 
     /// Returns the requests with changes that the application has not answered.
-    pub(crate) fn questions(&self) -> watch::Receiver<VecDeque<OpenQuestion>> {
-        self.0.questions.subscribe()
+    pub(crate) fn open_changes(&self) -> watch::Receiver<VecDeque<OpenChange>> {
+        self.0.open_changes.subscribe()
     }
 }
 
@@ -267,7 +267,7 @@ impl Drop for Asking {
         if responses.expected.remove(&self.id).is_some() && self.is_cancellable {
             responses.cancelled.extend(self.turn.take().map(|turn| (self.id, turn)));
             // If the application does not read, it will not miss this hint.
-            let cancel = QueuedMessage::Line(message::about_question("cancel", self.id));
+            let cancel = QueuedMessage::Line(message::notification_about("cancel", self.id));
             drop(self.link.0.outbox.try_send(cancel));
         }
     }

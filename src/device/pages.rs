@@ -4,7 +4,7 @@
 
 use super::gathering::{all_of, keys_for};
 use super::growing_page::{GrowingPage, entries_at};
-use super::provider::{ListPart, Provider, ProviderQuestion, ReadError};
+use super::provider::{ListPart, Provider, ProviderQuery, ReadError};
 use super::{Device, GatheredState, StateWorker, lock};
 use crate::application::pieces::{EntryCursor, ListPiece, PieceExtent};
 use crate::application::state::{FailedProvider, ProvidedState, schema_path};
@@ -186,8 +186,8 @@ impl PagedList {
             None => ListPart::Beginnings(self.request.limit),
         };
 
-        let question = ProviderQuestion { keys: self.keys.clone(), part };
-        match self.provider.read(Arc::clone(reader.user), question).await {
+        let query = ProviderQuery { keys: self.keys.clone(), part };
+        match self.provider.read(Arc::clone(reader.user), query).await {
             Ok(whole) => Ok((whole, None)),
             Err(failed) if failed.is_too_large && self.parent.is_some() => {
                 let error = ReadError::TooLong("a list with several sources has no pages");
@@ -269,8 +269,8 @@ impl PagedList {
             let limit = page.next_limit(received).max(limit_min);
             let piece = ListPiece { list: self.node(), parent: parent.clone(), after, limit };
             let part = ListPart::Piece(piece.clone());
-            let question = ProviderQuestion { keys: self.keys.clone(), part };
-            let state = provider.read(Arc::clone(reader.user), question).await?;
+            let query = ProviderQuery { keys: self.keys.clone(), part };
+            let state = provider.read(Arc::clone(reader.user), query).await?;
 
             if state.extent.may_be_cut(limit) {
                 if limit == PROVIDER_PIECE_ENTRIES_MAX {

@@ -49,14 +49,14 @@ pub(super) struct Provider {
     pub(super) has_sent_entries: AtomicBool,
     /// True once it has sent a cursor, or a key in another form than the canonical one.
     pub(super) has_own_cursors: AtomicBool,
-    open: Mutex<BTreeMap<ProviderQuestion, Weak<SharedAnswer>>>,
+    open: Mutex<BTreeMap<ProviderQuery, Weak<SharedAnswer>>>,
     cache: Mutex<Option<CachedAnswer>>,
     log: Mutex<RareLine>,
 }
 
 /// The state that a provider is asked for.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ProviderQuestion {
+pub(super) struct ProviderQuery {
     pub(super) keys: KeyValues,
     pub(super) part: ListPart,
 }
@@ -165,20 +165,20 @@ impl Provider {
     pub(super) async fn read(
         &self,
         user: Arc<str>,
-        question: ProviderQuestion,
+        query: ProviderQuery,
     ) -> Result<ProvidedState, FailedProvider> {
-        if let Some(tree) = self.cached(&question) {
+        if let Some(tree) = self.cached(&query) {
             return Ok(tree);
         }
 
         let deadline_ms = self.offer.deadline_ms;
         let deadline = Instant::now() + Duration::from_millis(deadline_ms);
-        let shared = self.shared_answer(&question);
+        let shared = self.shared_answer(&query);
         let answer = async {
             tokio::select! {
                 biased;
                 _ = shared.answer.wait() => {}
-                () = self.answer_in_turn(&user, &question, deadline, &shared) => {}
+                () = self.answer_in_turn(&user, &query, deadline, &shared) => {}
             }
             shared.answer.wait().await
         };
@@ -208,9 +208,9 @@ impl Provider {
     }
 
     /// Returns how to read less than the answer to `question`.
-    fn advice(&self, question: &ProviderQuestion) -> &'static str {
+    fn advice(&self, query: &ProviderQuery) -> &'static str {
         let (schema, node) = (&self.worker.schema, self.offer.path.node);
-        if matches!(question.part, ListPart::Piece(_)) {
+        if matches!(query.part, ListPart::Piece(_)) {
             ReadError::SMALLER_PAGES
         } else if self.has_pages() {
             "read this list in pages, with `?limit=1000` in RESTCONF or as a table at the command \
@@ -223,9 +223,9 @@ impl Provider {
     }
 
     /// Tells the application that the agent has not taken all of an answer.
-    fn tell_invalid(&self, question: u64, reason: &str) {
+    fn tell_invalid(&self, request_id: u64, reason: &str) {
         let path = &self.offer.path.text;
-        let params = json!({ "question": question, "path": path, "message": reason });
+        let params = json!({ "question": request_id, "path": path, "message": reason });
         self.link.hint("invalid", &params.to_string());
     }
 
@@ -241,10 +241,10 @@ impl Provider {
         }
     }
 
-    fn shared_answer(&self, question: &ProviderQuestion) -> Arc<SharedAnswer> {
+    fn shared_answer(&self, query: &ProviderQuery) -> Arc<SharedAnswer> {
         let mut open = lock(&self.open);
         open.retain(|_, answer| answer.strong_count() > 0);
-        if let Some(shared) = open.get(question).and_then(Weak::upgrade)
+        if let Some(shared) = open.get(query).and_then(Weak::upgrade)
             && !shared.answer.initialized()
         {
             return shared;
@@ -255,13 +255,12 @@ impl Provider {
             asker: Semaphore::new(1),
             was_asked: AtomicBool::new(false),
         });
-        open.insert(question.clone(), Arc::downgrade(&shared));
+        open.insert(query.clone(), Arc::downgrade(&shared));
         shared
     }
 
-    fn cached(&self, question: &ProviderQuestion) -> Option<ProvidedState> {
-        let ProviderQuestion { keys, part: ListPart::Whole | ListPart::Beginnings(_) } = question
-        else {
+    fn cached(&self, query: &ProviderQuery) -> Option<ProvidedState> {
+        let ProviderQuery { keys, part: ListPart::Whole | ListPart::Beginnings(_) } = query else {
             return None;
         };
         let cache = lock(&self.cache);
@@ -276,7 +275,7 @@ impl Provider {
     async fn answer_in_turn(
         &self,
         user: &Arc<str>,
-        question: &ProviderQuestion,
+        query: &ProviderQuery,
         deadline: Instant,
         shared: &SharedAnswer,
     ) {
@@ -288,7 +287,7 @@ impl Provider {
                 if !shared.answer.initialized() {
                     shared.was_asked.store(true, Ordering::Relaxed);
                     // Only the holder of the permit sets the answer.
-                    drop(shared.answer.set(self.fetch(question, deadline, &turn).await));
+                    drop(shared.answer.set(self.fetch(query, deadline, &turn).await));
                 }
                 return;
             }
@@ -301,7 +300,7 @@ impl Provider {
 
     async fn fetch(
         &self,
-        question: &ProviderQuestion,
+        query: &ProviderQuery,
         deadline: Instant,
         turn: &Arc<QueuePermit>,
     ) -> Result<ProvidedState, ReadError> {
@@ -309,14 +308,14 @@ impl Provider {
             return Err(ReadError::NotConnected);
         }
         // The read that had the turn before may cover this one.
-        if let Some(tree) = self.cached(question) {
+        if let Some(tree) = self.cached(query) {
             return Ok(tree);
         }
 
-        let tree = self.ask(question, deadline, turn).await?;
-        if self.offer.cache_ms > 0 && question.part == ListPart::Whole && self.is_connected() {
+        let tree = self.ask(query, deadline, turn).await?;
+        if self.offer.cache_ms > 0 && query.part == ListPart::Whole && self.is_connected() {
             let expires = Instant::now() + Duration::from_millis(self.offer.cache_ms);
-            let cached = CachedAnswer { keys: question.keys.clone(), expires, state: tree.clone() };
+            let cached = CachedAnswer { keys: query.keys.clone(), expires, state: tree.clone() };
             let old = lock(&self.cache).replace(cached);
             drop(self.worker.computations.with_deferred_drop(old));
         }
@@ -325,7 +324,7 @@ impl Provider {
 
     async fn ask(
         &self,
-        question: &ProviderQuestion,
+        query: &ProviderQuery,
         deadline: Instant,
         turn: &Arc<QueuePermit>,
     ) -> Result<ProvidedState, ReadError> {
@@ -334,12 +333,12 @@ impl Provider {
         let path = &self.offer.path;
 
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
-        let (paging, piece) = match &question.part {
+        let (paging, piece) = match &query.part {
             ListPart::Whole => (String::new(), None),
             ListPart::Piece(piece) => (piece.parameters(), Some(piece.clone())),
             ListPart::Beginnings(limit) => (format!(",\"limit-each\":{limit}"), None),
         };
-        let params = read_parameters(&worker.schema, path, &question.keys, &paging, left_ms);
+        let params = read_parameters(&worker.schema, path, &query.keys, &paging, left_ms);
         let mut asking = self.link.ask("read", params);
         // A cancelled read keeps its turn until it is answered, so a provider that hangs gets no
         // more of them.
@@ -360,7 +359,7 @@ impl Provider {
             let bytes = text.len();
             total_bytes += bytes;
             if total_bytes > memory::shares().state() {
-                return Err(ReadError::TooLong(self.advice(question)));
+                return Err(ReadError::TooLong(self.advice(query)));
             }
 
             let add = move |schema: &Schema| answer.add(schema, &text).map(|()| answer);
@@ -379,8 +378,8 @@ impl Provider {
     }
 
     /// Tells the application that its whole answer is invalid, and returns the error for the read.
-    fn reject(&self, question: u64, reason: String) -> ReadError {
-        self.tell_invalid(question, &reason);
+    fn reject(&self, request_id: u64, reason: String) -> ReadError {
+        self.tell_invalid(request_id, &reason);
         ReadError::Invalid(reason)
     }
 }

@@ -111,7 +111,7 @@ pub(crate) const STUCK_BACK_OFF_MS: std::ops::RangeInclusive<u64> = 5_000..=600_
 /// applications.
 pub(crate) const OUTCOME_REPORT_MS: u64 = 2_000;
 /// Such questions that are open at one member.
-pub(crate) const OUTCOME_QUESTIONS_MAX: usize = 6;
+pub(crate) const OUTCOME_REQUESTS_MAX: usize = 6;
 /// Milliseconds for which a client waits for the answer to another client's question, before it asks itself.
 pub(crate) const OUTCOME_TURN_MS: u64 = 20;
 

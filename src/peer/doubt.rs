@@ -10,7 +10,7 @@
 use super::PeerEvent;
 use super::authority::MemberName;
 use super::link::{LinkIdentity, Links};
-use super::seeds::{Question, SeedReply};
+use super::seeds::{SeedReply, SeedRequest};
 use super::server::PeerContext;
 use crate::limits::PEER_DOUBT_MS;
 use quorate_cluster::agent::effects::MemberList;
@@ -199,8 +199,8 @@ pub(super) async fn is_removal_proved(shared: &PeerContext, address: &str) -> bo
 /// Returns `None` without seeds, or without an answer.
 pub(super) async fn invites_back(shared: &PeerContext, address: &str) -> Option<bool> {
     let MemberName { lineage, incarnation, .. } = shared.own.name;
-    let question = Question::Removal(lineage, incarnation);
-    let reply = Box::pin(shared.terms.secret?.ask(address, question)).await.ok()?;
+    let request = SeedRequest::Removal(lineage, incarnation);
+    let reply = Box::pin(shared.terms.secret?.ask(address, request)).await.ok()?;
     Some(matches!(reply, SeedReply::Removed))
 }
 

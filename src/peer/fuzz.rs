@@ -64,7 +64,7 @@ fn check(runtime: &Runtime, input: &[u8], chance: &mut Chance) -> bool {
         }
         // Any result is correct, but there must be no panic.
         drop(MembershipChange::decode(frame));
-        drop(postcard::from_bytes::<super::seeds::Question>(frame));
+        drop(postcard::from_bytes::<super::seeds::SeedRequest>(frame));
         drop(postcard::from_bytes::<super::seeds::SeedReply>(frame));
     }
     good

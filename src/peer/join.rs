@@ -164,7 +164,7 @@ type Secret = [u8; SECRET_BYTES];
 /// The byte after a join request if the node answers at its address.
 const ANSWERS: u8 = 1;
 /// The byte that a member sends to the address of the node. No TLS connection begins with it.
-const QUESTION: u8 = b'?';
+const ADDRESS_PROBE: u8 = b'?';
 
 /// A secret that only the two sides of one connection know (RFC 5705).
 pub(super) struct ExportedSecret([u8; 32]);
@@ -294,7 +294,7 @@ async fn greet(listener: Option<TcpListener>, greeting: Digest) -> ! {
             continue;
         };
         let answer = async {
-            if stream.read_u8().await? == QUESTION {
+            if stream.read_u8().await? == ADDRESS_PROBE {
                 stream.write_all(&greeting.0).await?;
             }
             io::Result::Ok(())
@@ -308,7 +308,7 @@ async fn greet(listener: Option<TcpListener>, greeting: Digest) -> ! {
 async fn check_address(address: &str, greeting: Digest) -> Result<(), String> {
     let read = |mut stream: TcpStream| async move {
         let mut found = Digest::default();
-        stream.write_u8(QUESTION).await?;
+        stream.write_u8(ADDRESS_PROBE).await?;
         stream.read_exact(&mut found.0).await?;
         if found == greeting { Ok(()) } else { Err(io::Error::from(io::ErrorKind::UnexpectedEof)) }
     };

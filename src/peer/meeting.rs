@@ -5,7 +5,7 @@ use super::PeerEvent;
 use super::connect::{read_opening, shown_key, write_opening};
 use super::frame::FrameError;
 use super::greeting::{Greeting, Opening, TAKEN_OVER, one_line};
-use super::seeds::{Question, SeedReply, Visitor};
+use super::seeds::{SeedReply, SeedRequest, Visitor};
 use super::server::PeerContext;
 use crate::runtime::clock;
 use crate::runtime::shutdown::Shutdown;
@@ -63,12 +63,12 @@ async fn visit(shared: Arc<PeerContext>, seed: String) {
             Some(lineage) if lineage == own && shared.agent.view().cluster.keeps_data => {
                 // The others have removed this member, and would not know that it waits for a choice (M3).
                 let side = Side { is_split: true, ..own_side(&shared) };
-                secret.ask(&seed, Question::Meeting(side)).await.ok();
+                secret.ask(&seed, SeedRequest::Meeting(side)).await.ok();
             }
             Some(lineage) if lineage == own => sleep(MEMBER_PAUSE).await,
             Some(_) => {
                 let own = own_side(&shared);
-                let side = match secret.ask(&seed, Question::Meeting(own.clone())).await {
+                let side = match secret.ask(&seed, SeedRequest::Meeting(own.clone())).await {
                     Ok(SeedReply::Meeting(other)) => Some(own.meet(&other)),
                     Ok(_) | Err(_) => None,
                 };

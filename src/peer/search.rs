@@ -2,7 +2,7 @@
 
 use super::authority::{MemberKey, MemberName, create};
 use super::join::STEP_TIMEOUT;
-use super::seeds::{ClusterSecret, Question, REMINDER_PAUSE, SeedReply, answer};
+use super::seeds::{ClusterSecret, REMINDER_PAUSE, SeedReply, SeedRequest, answer};
 use super::tls::{PEER_PROTOCOL, SEED_PROTOCOL, Tls};
 use crate::limits::{PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN};
 use crate::runtime::tasks::{boxed, spawn};
@@ -170,12 +170,12 @@ impl Search<'_> {
 
     async fn ask_once(&self, number: u64) -> Round {
         let secret = self.secret;
-        let ask = |seed: String| spawn(async move { secret.ask(&seed, Question::State).await });
-        let questions: Vec<_> = self.seeds.iter().cloned().map(ask).collect();
+        let ask = |seed: String| spawn(async move { secret.ask(&seed, SeedRequest::State).await });
+        let queries: Vec<_> = self.seeds.iter().cloned().map(ask).collect();
 
         let mut states = Vec::new();
         let mut reasons = Vec::new();
-        for (seed, asked) in self.seeds.iter().zip(questions) {
+        for (seed, asked) in self.seeds.iter().zip(queries) {
             let reply = asked.await.unwrap_or_else(|panic| Err(panic.into()));
             states.push(self.state_of(seed, reply, number).unwrap_or_else(|why| {
                 reasons.push(format!("{seed}: {why}"));
@@ -244,8 +244,8 @@ impl Search<'_> {
             };
             let (tls, secret) = (Arc::clone(tls), Some(self.secret));
             let reminded = self.learner.clone();
-            let reply = move |question| {
-                if let Question::Reminder(member) = question {
+            let reply = move |request| {
+                if let SeedRequest::Reminder(member) = request {
                     reminded.send_replace(Some(member));
                 }
                 std::future::ready(reply)

@@ -51,7 +51,7 @@ pub(crate) struct TokenWish {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) enum Question {
+pub(super) enum SeedRequest {
     State,
     Token(TokenWish),
     /// The same as `State`, from a member that listens at this address.
@@ -95,20 +95,20 @@ impl ClusterSecret {
         Ok(["question", "answer"].map(|purpose| session.digest(purpose.as_bytes(), &self.0.0).0))
     }
 
-    pub(super) async fn ask(self, seed: &str, question: Question) -> anyhow::Result<SeedReply> {
+    pub(super) async fn ask(self, seed: &str, request: SeedRequest) -> anyhow::Result<SeedReply> {
         let mut stream =
             connect(seed, &TlsConnector::from(Arc::new(seed_client()?)), STEP_TIMEOUT).await?;
         let [ours, theirs] = self.proofs(&stream)?;
         frame::write(
             &mut stream,
-            &postcard::serialize_with_flavor(&question, ours.to_vec())?,
+            &postcard::serialize_with_flavor(&request, ours.to_vec())?,
             STEP_TIMEOUT,
         )
         .await?;
 
         // A search waits for the state of every seed.
         let patience =
-            if matches!(question, Question::State) { STEP_TIMEOUT } else { ANSWER_TIMEOUT };
+            if matches!(request, SeedRequest::State) { STEP_TIMEOUT } else { ANSWER_TIMEOUT };
         let reading = frame::read(&mut stream, PEER_OPENING_BYTES_MAX, ANSWER_TIMEOUT);
         let reply = timeout(patience, reading).await.map_err(|_elapsed| late("the question"))??;
         Ok(postcard::from_bytes(reply.strip_prefix(&theirs).context(OTHER_SECRET)?)?)
@@ -116,7 +116,7 @@ impl ClusterSecret {
 
     /// Returns the lineage of the node at an address, if it answers as a member.
     pub(crate) async fn lineage(self, address: &str, visitor: Option<Visitor>) -> Option<Lineage> {
-        let reply = self.ask(address, Question::Lineage(visitor)).await;
+        let reply = self.ask(address, SeedRequest::Lineage(visitor)).await;
         let Ok(SeedReply::Lineage(lineage)) = reply else { return None };
         Some(lineage)
     }
@@ -126,7 +126,7 @@ impl ClusterSecret {
     /// # Errors
     /// If it cannot be reached, or refuses.
     pub(crate) async fn token(self, member: &str, wish: TokenWish) -> anyhow::Result<JoinToken> {
-        match self.ask(member, Question::Token(wish)).await? {
+        match self.ask(member, SeedRequest::Token(wish)).await? {
             SeedReply::Token(token) => Ok(token.parse()?),
             SeedReply::Refused(why) => bail!(one_line(&why)),
             SeedReply::Searching { .. }
@@ -185,7 +185,7 @@ async fn remind(
     mut connected: watch::Receiver<Vec<String>>,
 ) {
     while connected.wait_for(|members| !members.contains(&seed)).await.is_ok() {
-        let reply = secret.ask(&seed, Question::Reminder(address.clone())).await;
+        let reply = secret.ask(&seed, SeedRequest::Reminder(address.clone())).await;
         let is_member = matches!(reply, Ok(SeedReply::Member));
         sleep(if is_member { MEMBER_PAUSE } else { REMINDER_PAUSE }).await;
     }
@@ -210,17 +210,17 @@ fn address_for_seeds(state: &ClusterState, seeds: &[String]) -> Option<String> {
 pub(super) async fn answer<F: Future<Output = SeedReply>>(
     mut stream: TlsStream<TcpStream>,
     secret: Option<ClusterSecret>,
-    reply: impl FnOnce(Question) -> F,
+    reply: impl FnOnce(SeedRequest) -> F,
 ) -> anyhow::Result<()> {
-    let question = frame::read(&mut stream, PEER_OPENING_BYTES_MAX, STEP_TIMEOUT).await?;
+    let request = frame::read(&mut stream, PEER_OPENING_BYTES_MAX, STEP_TIMEOUT).await?;
     let proofs = secret.map(|it| it.proofs(&stream)).transpose()?;
-    let Some((question, ours)) =
-        proofs.and_then(|[theirs, ours]| Some((question.strip_prefix(&theirs)?, ours)))
+    let Some((request, ours)) =
+        proofs.and_then(|[theirs, ours]| Some((request.strip_prefix(&theirs)?, ours)))
     else {
         frame::write(&mut stream, &[0], STEP_TIMEOUT).await?;
         bail!(OTHER_SECRET);
     };
-    let reply = reply(postcard::from_bytes(question)?).await;
+    let reply = reply(postcard::from_bytes(request)?).await;
     Ok(frame::write(
         &mut stream,
         &postcard::serialize_with_flavor(&reply, ours.to_vec())?,
@@ -236,11 +236,11 @@ pub(super) async fn serve(
     shared: &PeerContext,
 ) {
     let context = &context;
-    let reply = |question| async move {
-        let wish = match question {
-            Question::Token(wish) => wish,
-            Question::State | Question::Reminder(_) => return SeedReply::Member,
-            Question::Removal(lineage, member) => {
+    let reply = |request| async move {
+        let wish = match request {
+            SeedRequest::Token(wish) => wish,
+            SeedRequest::State | SeedRequest::Reminder(_) => return SeedReply::Member,
+            SeedRequest::Removal(lineage, member) => {
                 let is_removed = lineage == shared.own.name.lineage
                     && shared.roster.standing(member) == Standing::Removed;
                 // The asker would give up serving its data, which may be the last copy.
@@ -251,10 +251,10 @@ pub(super) async fn serve(
                     SeedReply::Member
                 };
             }
-            Question::Meeting(visitor) => {
+            SeedRequest::Meeting(visitor) => {
                 return SeedReply::Meeting(meeting::receive_visitor(shared, &visitor));
             }
-            Question::Lineage(visitor) => {
+            SeedRequest::Lineage(visitor) => {
                 let own = shared.own.name.lineage;
                 if let Some(visitor) = visitor.filter(|visitor| visitor.lineage != own) {
                     meeting::report(shared, &visitor.address, None);

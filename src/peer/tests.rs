@@ -53,7 +53,7 @@ struct Member {
     key: Digest,
     handle: PeerHandle,
     events: PeerEvents,
-    questions: mpsc::Receiver<AgentRequest>,
+    requests: mpsc::Receiver<AgentRequest>,
     address: String,
     directory: TempDir,
     disk: Arc<dyn Disk>,
@@ -133,7 +133,7 @@ impl Member {
             schema: schema(),
         };
         let (handle, events, server) = open(settings);
-        let (asking, questions) = mpsc::channel(8);
+        let (asking, requests) = mpsc::channel(8);
         // The log of this member contains one join token.
         let tokens = vec![secret_digest(&TOKEN)];
         let cluster = ClusterView::new(0, || ClusterState { tokens, ..ClusterState::default() });
@@ -144,18 +144,7 @@ impl Member {
         let agent = AgentHandle::new(asking, views, ends);
         let serving = tokio::spawn(server.serve(agent, AdmissionControl::default(), shutdown));
         let address = address.to_string();
-        Self {
-            incarnation,
-            key,
-            handle,
-            events,
-            questions,
-            address,
-            directory,
-            disk,
-            stop,
-            serving,
-        }
+        Self { incarnation, key, handle, events, requests, address, directory, disk, stop, serving }
     }
 
     fn at(&self, address: &str) -> PeerAddress {

@@ -114,12 +114,12 @@ impl ClientSession {
 
     /// Checks that an application has the open question `id`, and returns running before and after
     /// its change. An application that votes may read all of it.
-    pub(super) fn authorize_question(
+    pub(super) fn authorize_open_change(
         link: &ApplicationLink,
         id: u64,
     ) -> Result<(Authorized, [Tree; 2]), RequestError> {
-        let question = link.questions().borrow().iter().find(|question| question.id == id).cloned();
-        let Some(sides) = question.map(|question| question.sides) else {
+        let change = link.open_changes().borrow().iter().find(|change| change.id == id).cloned();
+        let Some(sides) = change.map(|change| change.sides) else {
             return Err(invalid_value("this question is not open"));
         };
 

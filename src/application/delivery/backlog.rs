@@ -38,18 +38,18 @@ pub(super) enum ChangeTask {
     /// A linked participant answers the call when it has started.
     First(WholeContent, Option<CallId>),
     Commit(NewRevision),
-    Vote {
+    Validation {
         phase: ChangePhase,
         call: CallId,
         change: Box<Proposed>,
     },
     /// A vote whose result the agent no longer needs. It still expects an answer.
-    NeedlessVote(CallId),
+    ObsoleteValidation(CallId),
     /// The change that was prepared in this call is aborted.
     Abort(CallId),
     /// The change that was prepared in this call is committed, but no `Commit` says so.
     Committed(CallId),
-    Voting,
+    Admit,
 }
 
 /// The whole configuration at a revision.
@@ -111,8 +111,8 @@ impl NewRevision {
 
 impl ChangeTask {
     /// Returns the call, if the agent expects an answer to the task.
-    fn vote(&self) -> Option<CallId> {
-        if let Self::Vote { call, .. } | Self::NeedlessVote(call) = self {
+    fn validation_call(&self) -> Option<CallId> {
+        if let Self::Validation { call, .. } | Self::ObsoleteValidation(call) = self {
             Some(*call)
         } else {
             None
@@ -135,7 +135,7 @@ impl Backlog {
             ChangeTask::Commit(new) => return self.push_revision(new),
             ChangeTask::First(content, _) if !self.is_linked => self.start_again(content),
             // A linked participant that hangs is still asked, but its answer would come too late.
-            ChangeTask::Vote { .. } if self.is_linked && self.is_full() => {}
+            ChangeTask::Validation { .. } if self.is_linked && self.is_full() => {}
             task => self.tasks.push_back(task),
         }
         true
@@ -163,7 +163,8 @@ impl Backlog {
 
         // For an application, a revision comes before the votes that wait. They are about later changes.
         let waiting = self.tasks.iter().rev();
-        let overtaken = waiting.take_while(|it| !self.is_linked && it.vote().is_some()).count();
+        let overtaken =
+            waiting.take_while(|it| !self.is_linked && it.validation_call().is_some()).count();
         self.tasks.insert(self.tasks.len() - overtaken, ChangeTask::Commit(new));
         self.revisions += 1;
 
@@ -191,9 +192,9 @@ impl Backlog {
                 _ if self.is_linked => {}
                 ChangeTask::Commit(it) => ends.extend(it.prepared.map(ChangeTask::Committed)),
                 ChangeTask::Abort(_) | ChangeTask::Committed(_) => ends.push_back(task),
-                ChangeTask::Vote { .. } | ChangeTask::NeedlessVote(_) | ChangeTask::Voting => {
-                    rest.push(task)
-                }
+                ChangeTask::Validation { .. }
+                | ChangeTask::ObsoleteValidation(_)
+                | ChangeTask::Admit => rest.push(task),
             }
         }
 
@@ -231,13 +232,13 @@ impl Backlog {
     }
 
     /// Returns whether a task waits that is no vote.
-    pub(super) fn has_more_than_votes(&self) -> bool {
-        self.tasks.iter().any(|task| task.vote().is_none())
+    pub(super) fn has_non_validation(&self) -> bool {
+        self.tasks.iter().any(|task| task.validation_call().is_none())
     }
 
     /// Lets the first such task overtake the votes before it.
-    pub(super) fn put_votes_back(&mut self) {
-        let at = self.tasks.iter().position(|task| task.vote().is_none());
+    pub(super) fn defer_validations(&mut self) {
+        let at = self.tasks.iter().position(|task| task.validation_call().is_none());
         if let Some(task) = at.and_then(|at| self.tasks.remove(at)) {
             self.tasks.push_front(task);
         }
@@ -246,26 +247,27 @@ impl Backlog {
     /// Takes the next task if it is a revision or a vote. These need no answer to the ones before.
     pub(super) fn pop_change(&mut self) -> Option<ChangeTask> {
         let is_change =
-            matches!(self.tasks.front()?, ChangeTask::Commit(_) | ChangeTask::Vote { .. });
+            matches!(self.tasks.front()?, ChangeTask::Commit(_) | ChangeTask::Validation { .. });
         if is_change { self.pop() } else { None }
     }
 
     /// Removes all votes, and returns their calls. The caller must answer them.
-    pub(super) fn take_votes(&mut self) -> Vec<CallId> {
-        let calls = self.tasks.iter().filter_map(ChangeTask::vote).collect();
-        self.tasks.retain(|task| task.vote().is_none());
+    pub(super) fn take_validations(&mut self) -> Vec<CallId> {
+        let calls = self.tasks.iter().filter_map(ChangeTask::validation_call).collect();
+        self.tasks.retain(|task| task.validation_call().is_none());
         calls
     }
 
     /// Spares the hooks a vote that they have not been asked for yet. Returns whether there was one.
     pub(super) fn withdraw(&mut self, of: CallId) -> bool {
-        let is_it = |it: &ChangeTask| matches!(it, ChangeTask::Vote { call, .. } if *call == of);
+        let is_it =
+            |it: &ChangeTask| matches!(it, ChangeTask::Validation { call, .. } if *call == of);
         let Some(at) = self.tasks.iter().rposition(is_it) else { return false };
 
         // Only for an application does the agent count the calls without an answer.
         self.tasks.remove(at);
         if !self.is_linked {
-            self.tasks.insert(at, ChangeTask::NeedlessVote(of));
+            self.tasks.insert(at, ChangeTask::ObsoleteValidation(of));
         }
         true
     }
@@ -324,12 +326,21 @@ mod tests {
     #[test]
     fn a_revision_overtakes_waiting_votes_but_no_abort() {
         let mut backlog = backlog();
-        let vote = |call| ChangeTask::NeedlessVote(CallId(call));
-        for task in [vote(1), ChangeTask::Abort(CallId(1)), vote(2), vote(3), commit(1, 1)] {
+        let validation = |call| ChangeTask::ObsoleteValidation(CallId(call));
+        for task in [
+            validation(1),
+            ChangeTask::Abort(CallId(1)),
+            validation(2),
+            validation(3),
+            commit(1, 1),
+        ] {
             backlog.push(task);
         }
         assert!(matches!(backlog.tasks[2], ChangeTask::Commit(_)));
-        assert_eq!((backlog.take_votes(), backlog.tasks.len()), ([1, 2, 3].map(CallId).into(), 2));
+        assert_eq!(
+            (backlog.take_validations(), backlog.tasks.len()),
+            ([1, 2, 3].map(CallId).into(), 2)
+        );
     }
 
     #[test]

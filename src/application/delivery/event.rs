@@ -46,7 +46,7 @@ pub(crate) enum Event {
     NotConverted(String),
 
     /// The agent asks about a change.
-    Vote {
+    Validation {
         phase: ChangePhase,
         call: CallId,
         change: Box<Proposed>,
@@ -82,7 +82,7 @@ pub(crate) enum Event {
     /// The oldest open request is a commit, and has this answer.
     Answered(CommitAnswer),
     /// It is a vote. `reservation` is set if the hook holds something until the change ends.
-    Voted {
+    Verdict {
         answer: HookAnswer,
         reservation: Option<Reservation>,
     },
@@ -123,7 +123,7 @@ pub(crate) enum Remark {
 pub(crate) enum Action {
     /// Send a request, or call a hook. The loop may answer at once, or wait for `AwaitAnswer`.
     Request(HookRequest),
-    /// Wait for the answer to the oldest open request: `Event::Answered` or `Event::Voted`.
+    /// Wait for the answer to the oldest open request: `Event::Answered` or `Event::Verdict`.
     AwaitAnswer,
     /// Answer with `Event::Found`. This can take long.
     FindPaths(PathQuery),
@@ -150,7 +150,7 @@ pub(crate) enum HookRequest {
     Whole(WholeRequest),
     /// The reservation is that of its `prepare`.
     Commit(NewRevision, Option<Reservation>),
-    Vote {
+    Validation {
         phase: ChangePhase,
         call: CallId,
         change: Box<Proposed>,
@@ -168,7 +168,7 @@ pub(crate) struct WholeRequest {
 #[derive(Default)]
 pub(crate) struct Reservation {
     /// The id of the request to an application.
-    pub(crate) question: u64,
+    pub(crate) request_id: u64,
     pub(crate) printed: Option<PrintedChange>,
 }
 
@@ -226,10 +226,10 @@ impl Event {
             Self::Committed(_)
                 | Self::Rationed(_)
                 | Self::Passed { .. }
-                | Self::Vote { .. }
+                | Self::Validation { .. }
                 | Self::Decided(_)
                 | Self::Aborted(_)
-                | Self::Voted { .. }
+                | Self::Verdict { .. }
                 | Self::Hurried
                 | Self::Role(RoleOrder { step: RoleStep::Extend(_), .. })
         )

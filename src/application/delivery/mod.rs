@@ -115,7 +115,7 @@ impl Delivery {
             Event::Outlined(outline) => device.set_outline(outline),
             Event::PendingFound(mark, paths) => device.set_pending(mark, paths),
 
-            Event::Vote { .. }
+            Event::Validation { .. }
             | Event::Decided(_)
             | Event::Aborted(_)
             | Event::Late(_)
@@ -125,7 +125,7 @@ impl Delivery {
             | Event::Closed
             | Event::Answered(_)
             | Event::Found(_)
-            | Event::Voted { .. } => return self.sequence.as_mut()?.handle(now, event, device),
+            | Event::Verdict { .. } => return self.sequence.as_mut()?.handle(now, event, device),
         }
         None
     }
@@ -171,8 +171,8 @@ impl Delivery {
     }
 
     /// Removes the votes that the hooks have not been asked for. The caller must answer these calls.
-    pub(crate) fn take_votes(&mut self) -> Vec<CallId> {
-        self.sequence.as_mut().map(|sequence| sequence.take_votes()).unwrap_or_default()
+    pub(crate) fn take_validations(&mut self) -> Vec<CallId> {
+        self.sequence.as_mut().map(|sequence| sequence.take_validations()).unwrap_or_default()
     }
 
     /// Returns the fitness of a required application. Call this regularly.

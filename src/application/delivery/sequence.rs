@@ -55,7 +55,7 @@ pub(super) enum OpenRequest {
     /// A linked participant answers this call with its start.
     Whole(Option<CallId>),
     Commit,
-    Vote(ChangePhase, CallId),
+    Validation(ChangePhase, CallId),
 }
 
 /// The requests that an application gets before it has answered one of them. One write for several
@@ -138,8 +138,8 @@ impl Sequence {
         }
     }
 
-    pub(super) fn take_votes(&mut self) -> Vec<CallId> {
-        self.backlog.take_votes()
+    pub(super) fn take_validations(&mut self) -> Vec<CallId> {
+        self.backlog.take_validations()
     }
 
     /// Takes the events that `Delivery::handle` passes on.
@@ -150,25 +150,26 @@ impl Sequence {
         device: &mut Convergence,
     ) -> Option<Remark> {
         match event {
-            Event::Vote { phase, call, change } => {
-                self.push(ChangeTask::Vote { phase, call, change });
+            Event::Validation { phase, call, change } => {
+                self.push(ChangeTask::Validation { phase, call, change });
             }
             Event::Decided(call) => self.decided = Some(call),
             Event::Aborted(call) if !self.backlog.withdraw(call) => {
                 self.push(ChangeTask::Abort(call));
             }
             Event::Late(call) => return self.backlog.withdraw(call).then_some(Remark::NotAskedYet),
-            Event::Admitted => drop(self.push(ChangeTask::Voting)),
+            Event::Admitted => drop(self.push(ChangeTask::Admit)),
             Event::Hurried => self.is_hurried = self.pause_end.take().is_none_or(|end| end <= now),
             Event::Closed => (self.is_closed, self.pause_end) = (true, None),
             Event::Lost(losses) => self.lost.add(losses),
             Event::Answered(answer) => self.answered(now, answer, device),
             Event::Found(paths) if self.unsettled.is_none() => device.record_attempts(paths),
             Event::Found(paths) => self.settle(now, paths, device),
-            Event::Voted { answer, reservation } => {
-                self.voted(now, answer, reservation);
-                let has_vote = self.open.iter().any(|it| matches!(it, OpenRequest::Vote(..)));
-                device.set_voting(has_vote.then_some(now));
+            Event::Verdict { answer, reservation } => {
+                self.on_verdict(now, answer, reservation);
+                let has_validation =
+                    self.open.iter().any(|it| matches!(it, OpenRequest::Validation(..)));
+                device.set_validating(has_validation.then_some(now));
             }
             _ => {}
         }
@@ -179,7 +180,7 @@ impl Sequence {
         if let Some(end) = self.pause_end {
             return Some(end);
         }
-        if self.is_holding(now) && !self.backlog.has_more_than_votes() {
+        if self.is_holding(now) && !self.backlog.has_non_validation() {
             return Some(self.hold_end);
         }
         if !self.ready.is_empty() || !self.backlog.is_empty() || self.is_closed {
@@ -203,7 +204,7 @@ impl Sequence {
 
     /// Holds new votes back for a moment, if a repair has waited too long for the prepared changes. Under
     /// concurrent writes, there would always be one. A slow member can delay their end, so this gives up soon.
-    fn hold_votes(&mut self, now: Timestamp, device: &Convergence) {
+    fn hold_validations(&mut self, now: Timestamp, device: &Convergence) {
         let urgent = device.overdue_repair().into_iter().chain(self.loss_due()).min();
         let is_urgent = urgent.is_some_and(|due| due <= now) && !self.prepared.is_empty();
         if let Some(attach) = self.kind.attach().filter(|_| is_urgent)
@@ -239,9 +240,9 @@ impl Sequence {
                 return Some(action);
             }
 
-            self.hold_votes(now, device);
+            self.hold_validations(now, device);
             if self.is_holding(now) {
-                self.backlog.has_more_than_votes().then(|| self.backlog.put_votes_back())?;
+                self.backlog.has_non_validation().then(|| self.backlog.defer_validations())?;
             }
             if let Some(action) = self.precondition(device, running) {
                 return Some(action);
@@ -264,9 +265,11 @@ impl Sequence {
     ) -> Action {
         // If an ok waits for the application, its `commit` must not queue up behind many votes.
         let is_awaited = self.kind.attach().is_some_and(|attach| attach.is_awaited);
-        let is_behind_vote = is_awaited && matches!(self.open.back(), Some(OpenRequest::Vote(..)));
-        let may_grow =
-            self.batch.is_growing && !is_behind_vote && self.open.len() < APPLICATION_PIPELINE_MAX;
+        let is_behind_validation =
+            is_awaited && matches!(self.open.back(), Some(OpenRequest::Validation(..)));
+        let may_grow = self.batch.is_growing
+            && !is_behind_validation
+            && self.open.len() < APPLICATION_PIPELINE_MAX;
 
         let task = may_grow.then(|| self.backlog.pop_change()).flatten();
         let action = task.and_then(|task| self.begin(now, task, device, running));
@@ -343,12 +346,12 @@ impl Sequence {
                 self.open.push_back(OpenRequest::Commit);
                 Some(Action::Request(HookRequest::Commit(new, reservation)))
             }
-            ChangeTask::Vote { phase, call, change } => {
-                device.set_voting(Some(now));
-                self.open.push_back(OpenRequest::Vote(phase, call));
-                Some(Action::Request(HookRequest::Vote { phase, call, change }))
+            ChangeTask::Validation { phase, call, change } => {
+                device.set_validating(Some(now));
+                self.open.push_back(OpenRequest::Validation(phase, call));
+                Some(Action::Request(HookRequest::Validation { phase, call, change }))
             }
-            ChangeTask::NeedlessVote(call) => {
+            ChangeTask::ObsoleteValidation(call) => {
                 Some(Action::Tell(call, HookAnswer::No("it was not asked in time".to_owned())))
             }
             ChangeTask::Abort(call) => {
@@ -359,7 +362,7 @@ impl Sequence {
             }
             ChangeTask::Committed(_) if self.kind.is_linked() => None,
             ChangeTask::Committed(call) => self.take_reservation(call).map(Action::Release),
-            ChangeTask::Voting => Some(Action::Admit),
+            ChangeTask::Admit => Some(Action::Admit),
         }
     }
 
@@ -398,8 +401,8 @@ impl Sequence {
         }
     }
 
-    fn voted(&mut self, now: Timestamp, answer: HookAnswer, reservation: Option<Reservation>) {
-        let Some(OpenRequest::Vote(phase, call)) = self.open.pop_front() else { return };
+    fn on_verdict(&mut self, now: Timestamp, answer: HookAnswer, reservation: Option<Reservation>) {
+        let Some(OpenRequest::Validation(phase, call)) = self.open.pop_front() else { return };
         let reservation = reservation.filter(|_| phase == ChangePhase::Prepare);
         self.prepared.extend(reservation.map(|reservation| (call, reservation)));
 
@@ -433,7 +436,7 @@ impl Sequence {
             }
             OpenRequest::Whole(None) if !self.kind.is_linked() => self.announce(),
             OpenRequest::Commit if !matches!(answer, CommitAnswer::Skipped) => self.pause(now),
-            OpenRequest::Whole(None) | OpenRequest::Commit | OpenRequest::Vote(..) => {}
+            OpenRequest::Whole(None) | OpenRequest::Commit | OpenRequest::Validation(..) => {}
         }
     }
 

@@ -10,7 +10,7 @@ use crate::agent::{Agent, fault};
 use crate::logging;
 use crate::replication::entry::Task;
 use crate::rules::Rule;
-use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
+use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, ValidatorEvent};
 use quorate_model::base::ids::SessionKey;
 use quorate_model::base::time::Now;
 use quorate_model::management::request::ClusterRequest;
@@ -179,19 +179,24 @@ impl Agent {
     }
 
     /// Handles an event of the connection of an application.
-    pub(crate) fn voter_event(&mut self, now: Now, connection: ParticipantId, event: VoterEvent) {
+    pub(crate) fn on_application_event(
+        &mut self,
+        now: Now,
+        connection: ParticipantId,
+        event: ValidatorEvent,
+    ) {
         self.ctx.now = now;
         match event {
-            VoterEvent::Present(registration) => {
+            ValidatorEvent::Present(registration) => {
                 self.member.application_came(&mut self.ctx, connection, registration);
                 self.register_participants();
             }
-            VoterEvent::Gone => self.member.application_left(&mut self.ctx, connection),
-            VoterEvent::Applying => self.member.application_applies(connection),
-            VoterEvent::Applied => self.member.application_has_applied(now, connection),
-            VoterEvent::Ready(tenure) => self.member.application_is_ready(connection, tenure),
-            VoterEvent::Released => self.member.application_has_released(connection),
-            VoterEvent::Proved => {
+            ValidatorEvent::Gone => self.member.application_left(&mut self.ctx, connection),
+            ValidatorEvent::Applying => self.member.application_applies(connection),
+            ValidatorEvent::Applied => self.member.application_has_applied(now, connection),
+            ValidatorEvent::Ready(tenure) => self.member.application_is_ready(connection, tenure),
+            ValidatorEvent::Released => self.member.application_has_released(connection),
+            ValidatorEvent::Proved => {
                 self.member.application_has_proved(connection);
                 self.register_validators();
             }

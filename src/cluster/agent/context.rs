@@ -11,7 +11,7 @@ use crate::agent::input::AgentStart;
 use crate::agent::member::previews::Previews;
 use crate::agent::notice::Notice;
 use crate::agent::origin::Origin;
-use crate::agent::question::QuestionId;
+use crate::agent::question::ValidationId;
 use crate::agent::status::Facts;
 use crate::agent::switchover::Switchover;
 use crate::agent::views::Indexes;
@@ -67,7 +67,7 @@ pub(super) struct Core {
     pub(super) evaluations: Evaluations,
     pub(super) origin: Origin,
     /// The answers of the participants of this leader that are not counted yet.
-    pub(super) own_votes: VecDeque<(QuestionId, Verdict)>,
+    pub(super) own_verdicts: VecDeque<(ValidationId, Verdict)>,
     /// The same for the news of its validators.
     pub(super) own_news: Vec<ValidatorNews>,
     /// The log index of the last commit that started or extended the pending confirmed commit, and
@@ -159,7 +159,7 @@ impl Core {
             indexes: Indexes { own: Index::empty(seed), others: BTreeMap::new() },
             evaluations: Evaluations::default(),
             origin: Origin::new(),
-            own_votes: VecDeque::new(),
+            own_verdicts: VecDeque::new(),
             own_news: Vec::new(),
             confirmed_since: None,
             is_diverged: false,

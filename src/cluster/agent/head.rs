@@ -48,7 +48,7 @@ impl Head {
     }
 
     /// Returns the milliseconds that all participants of a member together may take for one vote.
-    pub(super) fn voting_ms(&self, member: Incarnation) -> u64 {
+    pub(super) fn validation_timeout_ms(&self, member: Incarnation) -> u64 {
         let member = self.state().and_then(|head| head.member(member));
         let participants = member.map(|member| &*member.participants).unwrap_or_default();
         let deadlines = participants.iter().map(|participant| participant.deadline_ms);

@@ -12,7 +12,7 @@ use crate::replication::fork::Fork;
 use crate::replication::message::{PeerMessage, Room};
 use crate::replication::state::State;
 use crate::rules::Rules;
-use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
+use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, ValidatorEvent};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::models::{DryRunResult, ServedModels};
 use quorate_model::base::time::Now;
@@ -80,7 +80,7 @@ pub enum Input {
     Tick,
     /// The process is about to stop.
     PrepareToEnd,
-    Voter(ParticipantId, VoterEvent),
+    Application(ParticipantId, ValidatorEvent),
     /// This member has begun a new lineage without this node.
     TakenOver {
         by: Incarnation,
@@ -126,7 +126,9 @@ impl Agent {
             Input::SnapshotProgress { arrived, of } => self.ctx.snapshot_progress(arrived, of),
             Input::SnapshotWritten(meta) => self.snapshot_written(meta),
             Input::Participant(call, answer) => self.hook_answered(now, call, answer),
-            Input::Voter(connection, event) => self.voter_event(now, connection, event),
+            Input::Application(connection, event) => {
+                self.on_application_event(now, connection, event)
+            }
             Input::Persisted(number) => self.persisted(number),
             Input::Measured(measured) => self.member.measured(&mut self.ctx, measured),
             Input::Room(room) => self.set_room(room),

@@ -41,7 +41,7 @@ impl Agent {
             now.monotonic,
             self.ctx.peers.tick_due(&self.ctx.core),
             rollback_due(&self.ctx, now),
-            self.leader.vote_deadline(),
+            self.leader.validation_deadline(),
             self.member.participants_deadline(),
             self.session.pending_due(&self.ctx,),
             self.ack_due(now)

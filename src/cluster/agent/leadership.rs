@@ -110,7 +110,7 @@ impl Agent {
 
         self.ctx.stop_deciding();
         self.leader.end_term(&mut self.ctx);
-        self.ctx.own_votes.clear();
+        self.ctx.own_verdicts.clear();
         self.ctx.switchover.stop_leading();
         self.member.forget_transfers();
     }
@@ -118,7 +118,8 @@ impl Agent {
     /// Returns whether the process can end without a transfer of leadership: this node does not
     /// lead, or no other voter can take over.
     pub fn may_end(&self) -> bool {
-        self.member.may_end(&self.ctx) && !self.ctx.pair.owes_vote(&self.ctx.core, &self.ctx.peers)
+        self.member.may_end(&self.ctx)
+            && !self.ctx.pair.must_yield_before_stop(&self.ctx.core, &self.ctx.peers)
     }
 
     /// Returns whether the next leader waits for the news that a hook has returned here (PROTOCOL AO3).

@@ -8,7 +8,7 @@ use crate::agent::member::long_entries::RaftFrame;
 use crate::agent::member::quarantine::prepare_rejoin;
 use crate::agent::peers::Peers;
 use crate::agent::peers::claims::Claim;
-use crate::agent::question::{ArrivedQuestion, QuestionId};
+use crate::agent::question::{ReceivedValidation, ValidationId};
 use crate::agent::sharing::ShareEvent;
 use crate::agent::{Agent, fault};
 use crate::limits::ACK_TIMEOUT_MS;
@@ -127,14 +127,14 @@ impl Agent {
             }
             PeerMessage::RetiredPrepare | PeerMessage::RetiredOffer => {}
             PeerMessage::ScopedPrepare(prepare, scope) => {
-                self.member.prepare(ctx, ArrivedQuestion::new(ctx.now, from, prepare, *scope))
+                self.member.prepare(ctx, ReceivedValidation::new(ctx.now, from, prepare, *scope))
             }
             PeerMessage::PrepareFor(member, prepare, scope) => self.member.prepare(
                 ctx,
-                ArrivedQuestion::new(ctx.now, from, prepare, *scope).in_view_of(member),
+                ReceivedValidation::new(ctx.now, from, prepare, *scope).in_view_of(member),
             ),
-            PeerMessage::Vote { term, slot, ask, verdict } => {
-                self.leader.handle_vote(ctx, from, QuestionId { term, slot, ask }, verdict)
+            PeerMessage::Verdict { term, slot, ask, verdict } => {
+                self.leader.on_verdict(ctx, from, ValidationId { term, slot, ask }, verdict)
             }
             PeerMessage::SlotAbort { term, slot } => self.member.slot_aborted(ctx, term, slot),
             PeerMessage::Removed => self.session.was_removed(ctx),

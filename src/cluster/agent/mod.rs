@@ -185,7 +185,7 @@ impl Agent {
         let due = [
             self.ctx.peers.tick_due(&self.ctx.core),
             rollback_due(&self.ctx, now),
-            self.leader.vote_deadline(),
+            self.leader.validation_deadline(),
             self.member.participants_deadline(),
             self.member.release_due(&self.ctx, now.monotonic),
             self.session.pending_due(&self.ctx),
@@ -285,7 +285,7 @@ impl Agent {
             }
             self.leader.go_on_with_shared(&mut self.ctx);
             self.pass_on();
-            if self.ctx.own_votes.is_empty() && self.ctx.own_news.is_empty() {
+            if self.ctx.own_verdicts.is_empty() && self.ctx.own_news.is_empty() {
                 break;
             }
 
@@ -296,9 +296,9 @@ impl Agent {
 
             // The answers of this member have waited until now, so that the end of one vote never runs
             // in the middle of the beginning of another.
-            while let Some((question, verdict)) = self.ctx.own_votes.pop_front() {
+            while let Some((request_id, verdict)) = self.ctx.own_verdicts.pop_front() {
                 let own = self.ctx.parameters.incarnation;
-                self.leader.handle_vote(&mut self.ctx, own, question, verdict);
+                self.leader.on_verdict(&mut self.ctx, own, request_id, verdict);
                 self.pass_on();
             }
         }

@@ -7,7 +7,7 @@ use crate::agent::asked::{Ack, Conclusion};
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::event::{ReplyTo, Sender};
 use crate::agent::origin::Order;
-use crate::agent::question::ArrivedQuestion;
+use crate::agent::question::ReceivedValidation;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term, TxId};
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::error::RequestError;
@@ -45,7 +45,7 @@ pub(super) enum Notice {
     /// The wait of `AwaitsMembers` is over. `missing` have not applied the commit.
     Acknowledged { txid: TxId, missing: Vec<Incarnation> },
     /// A vote needs the participants of this node.
-    Asked(Box<ArrivedQuestion>),
+    Asked(Box<ReceivedValidation>),
     /// A vote in which this node was asked has ended without a decision.
     SlotAborted { term: Term, slot: u64 },
     /// A node joins again, and the member as which it has joined before has never started.

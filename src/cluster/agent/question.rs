@@ -2,7 +2,7 @@
 //! concerns.
 
 use crate::limits::{REQUIRED_SEARCH_ENTRIES_MAX, REQUIRED_SEARCH_STEPS_MAX};
-use crate::replication::message::{Prepare, PrepareAsk, VoteScope};
+use crate::replication::message::{Prepare, PrepareAsk, ValidationScope};
 use quorate_model::api::hook::registered_paths;
 use quorate_model::base::ids::{Incarnation, SessionId, Term};
 use quorate_model::base::limits::FOOTPRINT_ROOTS_MAX;
@@ -18,7 +18,7 @@ use smol_str::SmolStr;
 
 /// The question of a leader to a member about a change.
 #[derive(Debug, Clone)]
-pub(super) struct Question {
+pub(super) struct ValidationRequest {
     pub(super) term: Term,
     pub(super) slot: u64,
     /// The view of this member.
@@ -29,17 +29,17 @@ pub(super) struct Question {
     pub(super) user: String,
     pub(super) session: Option<SessionId>,
     pub(super) ask: PrepareAsk,
-    pub(super) scope: VoteScope,
+    pub(super) scope: ValidationScope,
     /// The time by which the member must answer, so that the leader does not go on without it.
     pub(super) due: Timestamp,
 }
 
 /// A question as the leader has sent it.
 #[derive(Debug)]
-pub(super) struct ArrivedQuestion {
+pub(super) struct ReceivedValidation {
     pub(super) leader: Incarnation,
     pub(super) prepare: Box<Prepare>,
-    pub(super) scope: VoteScope,
+    pub(super) scope: ValidationScope,
     pub(super) due: Timestamp,
     /// The result of the change, in place of the diff, if this member is the leader.
     pub(super) result: Option<Running>,
@@ -49,15 +49,15 @@ pub(super) struct ArrivedQuestion {
 
 /// Identifies the question that a vote answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct QuestionId {
+pub(super) struct ValidationId {
     pub(super) term: Term,
     pub(super) slot: u64,
     pub(super) ask: PrepareAsk,
 }
 
-impl Question {
-    pub(super) fn id(&self) -> QuestionId {
-        QuestionId { term: self.term, slot: self.slot, ask: self.ask }
+impl ValidationRequest {
+    pub(super) fn id(&self) -> ValidationId {
+        ValidationId { term: self.term, slot: self.slot, ask: self.ask }
     }
 
     /// Returns the term and the number of the slot on which the change is stacked.
@@ -66,20 +66,20 @@ impl Question {
     }
 }
 
-impl ArrivedQuestion {
+impl ReceivedValidation {
     /// Returns a question that arrives now.
     pub(super) fn new(
         now: Now,
         leader: Incarnation,
         prepare: Box<Prepare>,
-        scope: VoteScope,
+        scope: ValidationScope,
     ) -> Self {
         let due = now.monotonic.plus_ms(scope.within_ms);
         Self { leader, prepare, scope, due, result: None, member: SmolStr::default() }
     }
 
-    pub(super) fn id(&self) -> QuestionId {
-        QuestionId { term: self.prepare.term, slot: self.prepare.slot, ask: self.prepare.ask }
+    pub(super) fn id(&self) -> ValidationId {
+        ValidationId { term: self.prepare.term, slot: self.prepare.slot, ask: self.prepare.ask }
     }
 
     /// Returns the question with a diff that changes the view of this member.

@@ -6,7 +6,7 @@
 //! requests an answer serves. It knows neither the requests nor the members.
 
 use crate::agent::context::Core;
-use crate::limits::{READ_INDEX_AGAIN_MS, READ_INDEX_QUESTIONS_MAX};
+use crate::limits::{READ_INDEX_AGAIN_MS, READ_INDEX_REQUESTS_MAX};
 use quorate_model::base::time::Timestamp;
 use std::collections::VecDeque;
 
@@ -44,25 +44,25 @@ impl<T> ReadIndex<T> {
     }
 
     /// Adds a request with its question from `ask_ahead`. It overtakes no other request.
-    pub(super) fn add_asked_ahead(&mut self, question: u64, request: T) {
-        let of_last = self.waiting.back().map_or(0, |(question, _)| *question);
-        self.waiting.push_back((question.max(of_last), request));
+    pub(super) fn add_asked_ahead(&mut self, query: u64, request: T) {
+        let of_last = self.waiting.back().map_or(0, |(query, _)| *query);
+        self.waiting.push_back((query.max(of_last), request));
     }
 
     /// Returns the number of the question to ask now, if one is due: for new requests, or because
     /// no answer came to the last one.
-    pub(super) fn question(&self, now: Timestamp) -> Option<u64> {
+    pub(super) fn due_query(&self, now: Timestamp) -> Option<u64> {
         let ahead = (self.ahead > self.asked).then_some(self.ahead);
-        let last = ahead.or(self.waiting.back().map(|(question, _)| *question))?;
+        let last = ahead.or(self.waiting.back().map(|(query, _)| *query))?;
         let unanswered = self.asked.saturating_sub(self.answered);
-        let is_new = last > self.asked && unanswered < READ_INDEX_QUESTIONS_MAX;
+        let is_new = last > self.asked && unanswered < READ_INDEX_REQUESTS_MAX;
         let is_late = unanswered > 0 && self.again_at().is_none_or(|at| at <= now);
         (is_new || is_late).then_some(self.asked.saturating_add(1))
     }
 
     /// Records that this question was asked.
-    pub(super) fn asked(&mut self, now: Timestamp, question: u64) {
-        (self.asked, self.asked_at) = (question, Some(now));
+    pub(super) fn asked(&mut self, now: Timestamp, query: u64) {
+        (self.asked, self.asked_at) = (query, Some(now));
     }
 
     /// Records that the current leader, if any, does not know the earlier questions. They are asked
@@ -72,8 +72,8 @@ impl<T> ReadIndex<T> {
     }
 
     /// Handles the answer to a question. Answers may arrive late, twice or never.
-    pub(super) fn received(&mut self, question: u64) {
-        self.answered = self.answered.max(question.min(self.asked));
+    pub(super) fn received(&mut self, query: u64) {
+        self.answered = self.answered.max(query.min(self.asked));
     }
 
     /// Marks all waiting requests as served, without an answer from a leader. Call this only if
@@ -85,8 +85,8 @@ impl<T> ReadIndex<T> {
 
     /// Removes and returns the first request, if it is served and `is_done` returns true for it.
     pub(super) fn advance(&mut self, is_done: impl FnOnce(&T) -> bool) -> Option<T> {
-        let (question, request) = self.waiting.front()?;
-        if *question > self.answered || !is_done(request) {
+        let (query, request) = self.waiting.front()?;
+        if *query > self.answered || !is_done(request) {
             return None;
         }
         self.waiting.pop_front().map(|(_, request)| request)
@@ -122,7 +122,7 @@ impl<T> ReadIndex<T> {
 /// The kind of requests that need a read index. It is a part of the question, so that the answers
 /// are not mixed up.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum QuestionPurpose {
+pub(super) enum ReadIndexPurpose {
     Reads,
     /// The conclusions of this node as the leader of its term.
     Conclusions,
@@ -130,27 +130,27 @@ pub(super) enum QuestionPurpose {
 
 impl Core {
     /// Asks the leader for a read index. Returns false if there is no leader.
-    pub(super) fn ask_read_index(&mut self, purpose: QuestionPurpose, question: u64) -> bool {
-        let context = context_of(self, purpose, question);
+    pub(super) fn ask_read_index(&mut self, purpose: ReadIndexPurpose, query: u64) -> bool {
+        let context = context_of(self, purpose, query);
         self.node.read_index(context).is_ok()
     }
 
     /// Returns the number of the question with this context, if it was asked for this purpose.
-    pub(super) fn question_in(&self, purpose: QuestionPurpose, context: &[u8]) -> Option<u64> {
-        let (_, question) = context.split_last_chunk()?;
-        let question = u64::from_le_bytes(*question);
-        (context == context_of(self, purpose, question)).then_some(question)
+    pub(super) fn query_number(&self, purpose: ReadIndexPurpose, context: &[u8]) -> Option<u64> {
+        let (_, query) = context.split_last_chunk()?;
+        let query = u64::from_le_bytes(*query);
+        (context == context_of(self, purpose, query)).then_some(query)
     }
 }
 
 /// Returns a context for the question that is unique in the cluster.
-fn context_of(core: &Core, purpose: QuestionPurpose, question: u64) -> Vec<u8> {
+fn context_of(core: &Core, purpose: ReadIndexPurpose, query: u64) -> Vec<u8> {
     let (purpose, term) = match purpose {
-        QuestionPurpose::Reads => (0, 0),
-        QuestionPurpose::Conclusions => (1, core.node.term().0),
+        ReadIndexPurpose::Reads => (0, 0),
+        ReadIndexPurpose::Conclusions => (1, core.node.term().0),
     };
     let (incarnation, boot) = (core.parameters.incarnation, core.parameters.boot);
-    let numbers = [purpose, incarnation.0, boot.counter, term, question];
+    let numbers = [purpose, incarnation.0, boot.counter, term, query];
     numbers.map(u64::to_le_bytes).concat()
 }
 
@@ -171,21 +171,21 @@ mod tests {
     #[track_caller]
     fn check(events: &[Event], asked: &[u64], served: &str) {
         let (mut index, mut now) = (ReadIndex::default(), Timestamp(1000));
-        let (mut questions, mut requests) = (Vec::new(), String::new());
+        let (mut queries, mut requests) = (Vec::new(), String::new());
         for event in events {
             match event {
                 Arrives(request) => index.add_request(*request),
-                Answered(question) => index.received(*question),
+                Answered(query) => index.received(*query),
                 LeaderChanged => index.leader_changed(),
                 Wait(ms) => now = now.plus_ms(*ms),
             }
-            while let Some(question) = index.question(now) {
-                index.asked(now, question);
-                questions.push(question);
+            while let Some(query) = index.due_query(now) {
+                index.asked(now, query);
+                queries.push(query);
             }
             requests.extend(std::iter::from_fn(|| index.advance(|_| true)));
         }
-        assert_eq!((questions.as_slice(), requests.as_str()), (asked, served));
+        assert_eq!((queries.as_slice(), requests.as_str()), (asked, served));
     }
 
     #[test]
@@ -213,16 +213,16 @@ mod tests {
         index.asked(now, 1);
         assert_eq!(index.due(), Some(now.plus_ms(READ_INDEX_AGAIN_MS)));
         index.leader_changed();
-        assert_eq!((index.question(now), index.due()), (Some(2), None));
+        assert_eq!((index.due_query(now), index.due()), (Some(2), None));
     }
 
     #[test]
     fn the_number_of_unanswered_questions_is_limited() {
         let events: Vec<Event> = "abcdefghijklmnop".chars().map(Arrives).collect();
-        let asked: Vec<u64> = (1..=READ_INDEX_QUESTIONS_MAX).collect();
+        let asked: Vec<u64> = (1..=READ_INDEX_REQUESTS_MAX).collect();
         check(&events, &asked, "");
         let events: Vec<Event> = events.into_iter().chain([Answered(1), Answered(5)]).collect();
-        let asked: Vec<u64> = (1..=READ_INDEX_QUESTIONS_MAX + 1).collect();
+        let asked: Vec<u64> = (1..=READ_INDEX_REQUESTS_MAX + 1).collect();
         check(&events, &asked, "abcde");
     }
 

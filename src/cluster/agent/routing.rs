@@ -55,7 +55,7 @@ impl Agent {
             Notice::Acknowledged { txid, missing } => {
                 self.session.acknowledged(ctx, txid, Some(&missing))
             }
-            Notice::Asked(question) => self.member.prepare(ctx, *question),
+            Notice::Asked(request) => self.member.prepare(ctx, *request),
             Notice::SlotAborted { term, slot } => self.member.slot_aborted(ctx, term, slot),
             Notice::JoinRepeated(earlier) => self.session.order_removal(ctx, earlier),
 

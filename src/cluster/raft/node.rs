@@ -420,7 +420,7 @@ impl RaftNode {
         if !can_answer {
             return Err(ReadIndexError::NoLeader);
         }
-        self.note_question(&context);
+        self.record_read_request(&context);
         self.raw.read_index(context);
         Ok(())
     }

@@ -24,7 +24,7 @@ pub(super) struct Announcements {
     stated: u64,
     /// The context of each question for a read index, with the last announcement before it. They are kept
     /// until that is committed.
-    questions: Vec<(Vec<u8>, u64)>,
+    read_requests: Vec<(Vec<u8>, u64)>,
     own_answers: Vec<ReadState>,
     answers: Vec<Message>,
     rules: Rules,
@@ -87,7 +87,7 @@ impl RaftNode {
     /// Looks at a message before the crate does. `stated` is its commit index, if it comes from the leader.
     pub(super) fn note_arrival(&mut self, message: &Message, stated: Option<u64>) {
         if message.get_msg_type() == MessageType::MsgReadIndex {
-            message.entries.iter().for_each(|context| self.note_question(&context.data));
+            message.entries.iter().for_each(|context| self.record_read_request(&context.data));
         }
         if let Some(commit) = stated {
             self.note_stated(commit.max(message.get_snapshot().get_metadata().index));
@@ -99,11 +99,11 @@ impl RaftNode {
     }
 
     /// Notes a question for a read index that has reached this node.
-    pub(super) fn note_question(&mut self, context: &[u8]) {
+    pub(super) fn record_read_request(&mut self, context: &[u8]) {
         let announced = self.announced();
         let is_ahead = self.is_leader() && announced > self.committed().0;
         if is_ahead && self.announcements.rules.hold(Rule::ReadCoversStored) {
-            self.announcements.questions.push((context.to_vec(), announced));
+            self.announcements.read_requests.push((context.to_vec(), announced));
         }
     }
 
@@ -117,17 +117,18 @@ impl RaftNode {
 
         let is_valid = self.is_leader() && self.announced() > 0;
         let covered = committed.0.min(self.announced());
-        let Announcements { questions, own_answers, answers, rules, .. } = &mut self.announcements;
+        let Announcements { read_requests, own_answers, answers, rules, .. } =
+            &mut self.announcements;
         if !is_valid || !rules.hold(Rule::ReadCoversStored) {
             // The next leader gets the questions again.
-            questions.clear();
+            read_requests.clear();
             own_answers.clear();
             answers.clear();
             return;
         }
 
-        questions.retain(|(_, announced)| *announced > committed.0);
-        let is_due = |context: &[u8]| questions.iter().all(|(open, _)| open != context);
+        read_requests.retain(|(_, announced)| *announced > committed.0);
+        let is_due = |context: &[u8]| read_requests.iter().all(|(open, _)| open != context);
         let raft = &mut self.raw.raft;
 
         let new = raft.read_states.drain(..);

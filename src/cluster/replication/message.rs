@@ -85,7 +85,7 @@ pub enum PeerMessage {
     /// `ScopedPrepare` has replaced it.
     RetiredPrepare,
     /// To the leader: the answer of the participants.
-    Vote { term: Term, slot: u64, ask: PrepareAsk, verdict: Verdict },
+    Verdict { term: Term, slot: u64, ask: PrepareAsk, verdict: Verdict },
     /// To a member whose participants were asked to vote on a change: the vote has ended, and the
     /// change was not committed. The participants release what they have prepared.
     SlotAbort { term: Term, slot: u64 },
@@ -112,11 +112,11 @@ pub enum PeerMessage {
     /// To all members: the members that the sender reaches, including itself (PROTOCOL L12).
     Reaches(BTreeSet<Incarnation>),
     /// To a member with participants: let them vote on a change (PROTOCOL L13).
-    ScopedPrepare(Box<Prepare>, Box<VoteScope>),
+    ScopedPrepare(Box<Prepare>, Box<ValidationScope>),
     /// A `Request` for the view of the member with this name.
     RequestFor(SmolStr, Box<TxRequest>),
     /// Replaces `ScopedPrepare` while data are node-local: the diff changes the view of this member.
-    PrepareFor(SmolStr, Box<Prepare>, Box<VoteScope>),
+    PrepareFor(SmolStr, Box<Prepare>, Box<ValidationScope>),
     /// To all members: the virtual addresses of this term and all earlier ones are gone for good
     /// (PROTOCOL VA3).
     Vacated { term: Term },
@@ -436,11 +436,11 @@ pub struct Prepare {
 
 /// The place of a vote among the other open votes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VoteScope {
+pub struct ValidationScope {
     /// Identifies the log entry of the change, whose result can contain other changes too.
     pub(crate) txid: TxId,
     /// The numbers of the receiver's participants that must be asked.
-    pub(crate) voters: Vec<u32>,
+    pub(crate) validators: Vec<u32>,
     /// The open slot on whose result the change is made. `Prepare::base` is then the revision that
     /// this slot is expected to become.
     pub(crate) below: Option<u64>,
@@ -553,7 +553,7 @@ impl PeerMessage {
             | Self::ExemptRequest(..)
             | Self::Validator(_)
             | Self::PrepareFor(..)
-            | Self::Vote { .. }
+            | Self::Verdict { .. }
             | Self::SlotAbort { .. }
             | Self::SwitchModels(_)
             | Self::Shared(_)

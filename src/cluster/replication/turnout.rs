@@ -21,10 +21,10 @@ pub(crate) fn without_stand_in<'a>(
 ) -> Option<(Incarnation, &'a str)> {
     for (member, required) in turnouts {
         for name in &required.starting {
-            let has_voted = stand_ins(state, *member, name)
+            let has_validated = stand_ins(state, *member, name)
                 .filter_map(|other| turnouts.get(&other.incarnation))
                 .any(|other| other.present.contains(name));
-            if !has_voted {
+            if !has_validated {
                 return Some((*member, name));
             }
         }

@@ -173,7 +173,7 @@ impl World {
     fn send_report(&mut self, n: usize, report: Option<AttendReport>) -> ReplyTo {
         self.next_reply += 1;
         let reply = ReplyTo(self.next_reply);
-        self.give(n, NodeInput::Question(reply, SessionEvent::Attend(report)));
+        self.give(n, NodeInput::Request(reply, SessionEvent::Attend(report)));
         reply
     }
 

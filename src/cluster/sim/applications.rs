@@ -10,7 +10,7 @@ use super::world::{MS, World, WorldEvent, WorldPhase};
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use quorate_model::api::hook::{
     Attached, CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, RequiredApplication,
-    VoterEvent,
+    ValidatorEvent,
 };
 use quorate_model::base::ids::{Incarnation, Revision, Term};
 use quorate_model::yang::tree::Tree;
@@ -61,7 +61,7 @@ pub(super) struct SimApplications {
 #[derive(Default)]
 pub(super) struct SimConnection {
     application: usize,
-    pub(super) is_voting: bool,
+    pub(super) is_validating: bool,
     /// The time at which it has answered all calls.
     pub(super) busy_until: u64,
     pub(super) edit: Option<OwnEdit>,
@@ -83,7 +83,7 @@ pub(super) enum ApplicationEvent {
 
 /// The votes of the applications of all nodes.
 #[derive(Default)]
-pub(super) struct Votes {
+pub(super) struct Verdicts {
     /// The changes that each application of each member has accepted.
     accepted: BTreeSet<(Incarnation, usize, SeenValues, SeenValues)>,
     /// The nodes on which the required application does not start yet.
@@ -169,7 +169,7 @@ impl World {
     pub(super) fn application_acts(&mut self, n: usize, event: ApplicationEvent) {
         match event {
             ApplicationEvent::Comes(REQUIRED)
-                if self.oracle.history.votes.held_back.contains(&n) =>
+                if self.oracle.history.verdicts.held_back.contains(&n) =>
             {
                 self.schedule(n, 100 * MS, event);
             }
@@ -180,16 +180,16 @@ impl World {
                 all.connections
                     .insert(id, SimConnection { application, ..SimConnection::default() });
                 let priority = i32::from(self.chance.below(8) == 0);
-                let present = VoterEvent::Present(self.registration(application, priority));
+                let present = ValidatorEvent::Present(self.registration(application, priority));
                 self.say(format_args!("{n}: a{application} comes as p{}", id.0));
-                self.give(n, NodeInput::Voter(id, present));
+                self.give(n, NodeInput::Validator(id, present));
                 let lives = self.chance.below(4_000 * MS);
                 self.schedule(n, lives, ApplicationEvent::Dies(id));
             }
             ApplicationEvent::Dies(id) if self.phase == WorldPhase::Faults => {
                 let Some(dead) = self.applications(n).connections.remove(&id) else { return };
                 self.say(format_args!("{n}: p{} dies", id.0));
-                self.give(n, NodeInput::Voter(id, VoterEvent::Gone));
+                self.give(n, NodeInput::Validator(id, ValidatorEvent::Gone));
                 let longest = [5, 50, 500][self.chance.place(3)];
                 let away = self.chance.below(longest * MS);
                 self.schedule(n, away, ApplicationEvent::Comes(dead.application));
@@ -203,8 +203,8 @@ impl World {
                 if matches!(answer, HookAnswer::Yes) {
                     all.agreed.insert(call);
                     let prepared = it.prepared.iter().find(|(of, ..)| *of == call).cloned();
-                    let vote = prepared.map(|(_, old, new)| (member, it.application, old, new));
-                    self.oracle.history.votes.accepted.extend(vote);
+                    let verdict = prepared.map(|(_, old, new)| (member, it.application, old, new));
+                    self.oracle.history.verdicts.accepted.extend(verdict);
                 }
                 self.give(n, NodeInput::Hook(call, answer));
             }
@@ -226,11 +226,11 @@ impl World {
                 return self.applications_commit(n, revision, &change);
             }
             (_, None) | (Hook::Refused | Hook::Role(_), _) => {}
-            (Hook::Voting, Some(it)) => {
-                it.is_voting = true;
+            (Hook::Validating, Some(it)) => {
+                it.is_validating = true;
                 all.has_required |= it.application == REQUIRED;
             }
-            (Hook::Late { .. }, Some(it)) => it.is_voting = false,
+            (Hook::Late { .. }, Some(it)) => it.is_validating = false,
             (Hook::Abort { of }, Some(it)) if it.validations.contains(&of) => {}
             (Hook::Abort { of }, Some(it)) => {
                 let newest = it.prepared.pop().map(|(call, ..)| call);
@@ -293,7 +293,7 @@ impl World {
         let is_serial = self.registration(application, 0).rewrites;
         let it = self.connection(n, connection);
         let expected = it.prepared.last().map_or(&known, |(.., after)| after);
-        ensure("S22", it.is_voting && (before == *expected || is_apart), || {
+        ensure("S22", it.is_validating && (before == *expected || is_apart), || {
             format!("{n}: a{application} has {expected:?}, but is asked on {before:?}")
         })?;
         let is_stacked = !it.prepared.is_empty();
@@ -345,7 +345,7 @@ impl World {
             self.applications(n).connections.values_mut().for_each(|it| it.decided = None);
             return Ok(());
         }
-        let (member, was_asked) = (self.nodes[n].incarnation, self.had_to_vote(n, revision));
+        let (member, was_asked) = (self.nodes[n].incarnation, self.had_to_validate(n, revision));
         for application in 0..SUBSCRIPTIONS.len() {
             let seen =
                 (self.part(application, &change.before), self.part(application, &change.after));
@@ -356,20 +356,20 @@ impl World {
                 ensure("S22", fits, || {
                     format!("{n}: a{application} has prepared another change than {revision}")
                 })?;
-                must_agree |= it.is_voting;
+                must_agree |= it.is_validating;
             }
             if seen.0 != seen.1 {
                 self.may_edit(n, application, revision);
             }
-            let needs_vote = must_agree && was_asked && !self.has_written(n, application, &seen);
+            let needs_verdict = must_agree && was_asked && !self.has_written(n, application, &seen);
             if application == REQUIRED && self.had_stand_in(n, &seen) {
                 continue;
             }
-            let vote = (member, application, seen.0, seen.1);
+            let verdict = (member, application, seen.0, seen.1);
             ensure(
                 "S22",
-                !needs_vote || self.oracle.history.votes.accepted.contains(&vote),
-                || format!("{n}: a{application} has not accepted revision {revision}: {vote:?}"),
+                !needs_verdict || self.oracle.history.verdicts.accepted.contains(&verdict),
+                || format!("{n}: a{application} has not accepted revision {revision}: {verdict:?}"),
             )?;
         }
         Ok(())
@@ -388,21 +388,21 @@ impl World {
         }
 
         (0..self.nodes.len()).filter(|other| self.is_required(*other, REQUIRED)).any(|other| {
-            let vote = (self.nodes[other].incarnation, REQUIRED, seen.0.clone(), seen.1.clone());
-            self.oracle.history.votes.accepted.contains(&vote)
+            let verdict = (self.nodes[other].incarnation, REQUIRED, seen.0.clone(), seen.1.clone());
+            self.oracle.history.verdicts.accepted.contains(&verdict)
                 || self.has_written(other, REQUIRED, seen)
         })
     }
 
     /// Returns whether a revision could not be decided without this node. The leader may go on
     /// without a member that is silent or has a full disk, and a snapshot ends the votes of a member.
-    fn had_to_vote(&self, n: usize, revision: Revision) -> bool {
-        let (node, votes) = (&self.nodes[n], &self.oracle.history.votes);
-        let Some((term, members)) = votes.revisions.get(&revision) else { return false };
+    fn had_to_validate(&self, n: usize, revision: Revision) -> bool {
+        let (node, verdicts) = (&self.nodes[n], &self.oracle.history.verdicts);
+        let Some((term, members)) = verdicts.revisions.get(&revision) else { return false };
         let is_recent = |time: u64| self.time - time < PREPARE_TIMEOUT_MS * MS;
         let restarted = node.life.as_ref().and_then(|life| life.applications.restarted);
         members.contains(&node.incarnation)
-            && votes
+            && verdicts
                 .first_asked
                 .get(&(*term, node.incarnation))
                 .is_none_or(|at| is_recent(*at) && !self.faults.full_disks)

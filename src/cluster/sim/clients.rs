@@ -187,7 +187,7 @@ impl World {
         client.asked = Some(SentRequest { reply, action, value, since: self.time, floor, term });
         let n = client.node;
         self.replies.insert(reply, c);
-        self.give(n, NodeInput::Question(reply, event));
+        self.give(n, NodeInput::Request(reply, event));
     }
 
     fn perform(&mut self, c: usize, action: Action) -> Result<(), Violation> {
@@ -331,7 +331,7 @@ impl World {
         self.next_reply += 1;
         let reply = ReplyTo(self.next_reply);
         self.say(format_args!("client {c} closes its connection"));
-        self.give(node, NodeInput::Question(reply, SessionEvent::Ended(session)));
+        self.give(node, NodeInput::Request(reply, SessionEvent::Ended(session)));
         self.lost_session(c)
     }
 
@@ -379,7 +379,7 @@ impl World {
                 // the session.
                 self.next_reply += 1;
                 let reply = ReplyTo(self.next_reply);
-                self.give(n, NodeInput::Question(reply, SessionEvent::Ended(key)));
+                self.give(n, NodeInput::Request(reply, SessionEvent::Ended(key)));
                 self.lost_session(c)?;
             }
         }

@@ -1,7 +1,7 @@
 //! The committed log of the whole cluster. Each entry is applied to a reference state, and checked
 //! by rules that are implemented here a second time.
 
-use super::applications::Votes;
+use super::applications::Verdicts;
 use super::confirmed::ConfirmedCommits;
 use super::confirmed::Transition;
 use super::electorate::Electorate;
@@ -78,7 +78,7 @@ pub(super) struct History {
     pub(super) asked_in_views: BTreeSet<(TxId, Incarnation)>,
     /// The members to which a leader was connected when it created an entry.
     pub(super) reach: BTreeMap<LogPosition, BTreeSet<Incarnation>>,
-    pub(super) votes: Votes,
+    pub(super) verdicts: Verdicts,
     /// Every incarnation that was ever a member.
     incarnations: BTreeSet<Incarnation>,
     /// The numbers of members that were declared lost, joined and were removed, and of joint
@@ -104,7 +104,7 @@ impl History {
             asked: BTreeSet::new(),
             asked_in_views: BTreeSet::new(),
             reach: BTreeMap::new(),
-            votes: Votes::default(),
+            verdicts: Verdicts::default(),
             intents: BTreeMap::new(),
             model,
             initial,

@@ -178,7 +178,7 @@ impl World {
         for manager in &mut managers {
             self.allow_end(manager, serial);
             if self.is_up(manager) {
-                self.question(manager.node, SessionEvent::Ended(manager.session))?;
+                self.manager_request(manager.node, SessionEvent::Ended(manager.session))?;
             }
         }
         self.run_until(self.time + 1_500 * MS)?;
@@ -236,7 +236,7 @@ impl World {
             },
             None => SessionEvent::Read { wait_ms: READ_WAIT_MS },
         };
-        let reply = self.send_question(manager.node, event);
+        let reply = self.send_manager_request(manager.node, event);
         serial.send(reply.0, manager.call(operation.clone()));
         manager.asked = Some((reply, operation));
     }

@@ -105,7 +105,7 @@ impl World {
         self.next_reply += 1;
         let (reply, asked) = (ReplyTo(self.next_reply), (n, self.nodes[n].lives));
         self.applicants.insert(reply, JoiningNode { name, asked });
-        self.give(n, NodeInput::Question(reply, event));
+        self.give(n, NodeInput::Request(reply, event));
     }
 
     /// Handles an answer to a join request. Returns false if `reply` belongs to another request.

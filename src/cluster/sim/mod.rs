@@ -229,7 +229,7 @@ impl World {
             self.settle_views()?;
         }
         if self.habits.applications_edit {
-            self.overtake_vote()?;
+            self.overtake_participant_validation()?;
             self.probe_own_edits()?;
         }
         if self.habits.has_roles {

@@ -170,7 +170,7 @@ impl World {
         {
             let asked = (prepare.term, prepare.result_digest, self.nodes[to].incarnation);
             self.oracle.history.asked.insert(asked);
-            self.oracle.history.votes.first_asked.entry((asked.0, asked.2)).or_insert(self.time);
+            self.oracle.history.verdicts.first_asked.entry((asked.0, asked.2)).or_insert(self.time);
         }
         if let PeerMessage::PrepareFor(_, _, scope) = message {
             self.oracle.history.asked_in_views.insert((scope.txid, self.nodes[to].incarnation));

@@ -17,7 +17,7 @@ use crate::replication::message::PeerMessage;
 use crate::replication::state::State;
 use crate::storage::simulated_disk::{SimulatedDisk, Unsynced};
 use crate::storage::{Log, LongRecord};
-use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
+use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, ValidatorEvent};
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, Term};
 use quorate_model::base::models::{DryRunResult, ServedModels};
 use quorate_model::base::steps::Stopped;
@@ -82,12 +82,12 @@ impl Clock {
 
 /// An input for the thread of a node.
 pub(super) enum NodeInput {
-    Question(ReplyTo, SessionEvent),
+    Request(ReplyTo, SessionEvent),
     Peer(Incarnation, PeerMessage),
     Connected(Incarnation),
     Lost(Incarnation),
     Hook(CallId, HookAnswer),
-    Voter(ParticipantId, VoterEvent),
+    Validator(ParticipantId, ValidatorEvent),
     Evaluated(EvaluationId, Result<Outcome, Stopped>),
     SnapshotArrived {
         from: Incarnation,
@@ -201,7 +201,7 @@ impl Life {
     pub(super) fn take_in(&mut self, now: Now, input: NodeInput) {
         let agent = &mut self.agent;
         match input {
-            NodeInput::Question(reply, event) => agent.step(now, reply, event),
+            NodeInput::Request(reply, event) => agent.step(now, reply, event),
             NodeInput::Peer(from, message) => agent.peer(now, from, message),
             NodeInput::Connected(peer) => {
                 self.new_peers.insert(peer);
@@ -210,7 +210,9 @@ impl Life {
             }
             NodeInput::Lost(peer) => agent.peer_lost(now, peer),
             NodeInput::Hook(call, answer) => agent.hook_answered(now, call, answer),
-            NodeInput::Voter(connection, event) => agent.voter_event(now, connection, event),
+            NodeInput::Validator(connection, event) => {
+                agent.on_application_event(now, connection, event)
+            }
             NodeInput::Evaluated(id, outcome) => agent.evaluated(now, id, outcome),
             NodeInput::SnapshotArrived { from, meta, state, frame } => {
                 agent.snapshot_arrived(now, from, SnapshotContent { meta, state: *state }, &frame);

@@ -91,7 +91,7 @@ impl World {
             staged.extend((!is_locked).then_some((spot, value)));
             match self.chance.below(3) {
                 0 => self.crash_and_return(n)?,
-                _ => drop(self.question(n, SessionEvent::Ended(session))?),
+                _ => drop(self.manager_request(n, SessionEvent::Ended(session))?),
             }
             if self.chance.below(2) == 0 {
                 self.commit_anywhere(&std::mem::take(&mut staged))?;
@@ -155,7 +155,7 @@ impl World {
     fn commit_anywhere(&mut self, staged: &BTreeMap<Spot, String>) -> Result<(), Violation> {
         let (n, session) = self.connect_anywhere()?;
         self.demand(n, session, Request::Commit(Commit { confirmed: None, persist_id: None }))?;
-        self.question(n, SessionEvent::Ended(session))?;
+        self.manager_request(n, SessionEvent::Ended(session))?;
         let values = self.model.values(&self.oracle.history.last_state().running.shared);
         let lost = staged.iter().find(|(spot, value)| values.get(spot) != Some(value));
         ensure("S34", lost.is_none(), || format!("the commit at {n} lacks {lost:?}"))
@@ -188,7 +188,7 @@ impl World {
             admin: true,
             counters,
         };
-        match self.question(n, SessionEvent::Open(client))? {
+        match self.manager_request(n, SessionEvent::Open(client))? {
             Answer::Opened(session) => Ok((n, session)),
             other => Err(Violation::new("V4", format!("{n} opens no session: {other:?}"))),
         }
@@ -213,7 +213,7 @@ impl World {
         conditions: ChangeConditions,
     ) -> Result<Answer, Violation> {
         let (message_id, scope) = (self.next_reply.to_string(), ViewScope::default());
-        self.question(
+        self.manager_request(
             n,
             SessionEvent::Request {
                 session,
@@ -227,16 +227,20 @@ impl World {
     }
 
     /// Sends a question of a manager, but does not wait for the answer.
-    pub(super) fn send_question(&mut self, n: usize, event: SessionEvent) -> ReplyTo {
+    pub(super) fn send_manager_request(&mut self, n: usize, event: SessionEvent) -> ReplyTo {
         self.next_reply += 1;
         let reply = ReplyTo(self.next_reply);
         self.device.asked.insert(reply, None);
-        self.give(n, NodeInput::Question(reply, event));
+        self.give(n, NodeInput::Request(reply, event));
         reply
     }
 
-    pub(super) fn question(&mut self, n: usize, event: SessionEvent) -> Result<Answer, Violation> {
-        let reply = self.send_question(n, event);
+    pub(super) fn manager_request(
+        &mut self,
+        n: usize,
+        event: SessionEvent,
+    ) -> Result<Answer, Violation> {
+        let reply = self.send_manager_request(n, event);
         let end = self.time + PROBE_US;
         loop {
             if let Some(answer) = self.device.take_answer(reply) {

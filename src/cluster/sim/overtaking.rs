@@ -8,7 +8,7 @@ use super::oracle::Violation;
 use super::own_edits::EVERYWHERE;
 use super::plans::Action;
 use super::world::{MS, World};
-use crate::limits::VOTER_RECONNECT_MS;
+use crate::limits::VALIDATOR_RECONNECT_MS;
 
 /// The only node that has the last application, in runs in which applications edit.
 pub(super) const LONE_NODE: usize = 2;
@@ -16,7 +16,7 @@ pub(super) const LONE_NODE: usize = 2;
 impl World {
     /// Changes a leaf on which only `LONE_NODE` votes, while that node is not connected and the vote
     /// on its other leaf waits for a slow application.
-    pub(super) fn overtake_vote(&mut self) -> Result<(), Violation> {
+    pub(super) fn overtake_participant_validation(&mut self) -> Result<(), Violation> {
         self.converge()?;
         let members = self.members();
         let leader = members.iter().copied().find(|n| self.nodes[*n].decides());
@@ -25,7 +25,7 @@ impl World {
             return Ok(());
         };
         // No vote is open, so no earlier question can excuse a missing vote any more.
-        self.oracle.history.votes.first_asked.clear();
+        self.oracle.history.verdicts.first_asked.clear();
         // The leader's application answers each of its two calls just before the deadline.
         let began = self.time;
         self.keep_busy(leader, began + 180 * MS);
@@ -35,7 +35,7 @@ impl World {
         self.block(leader, LONE_NODE);
         self.run_until(began + 170 * MS)?;
         self.keep_busy(leader, began + 360 * MS);
-        self.run_until(began + (80 + VOTER_RECONNECT_MS) * MS)?;
+        self.run_until(began + (80 + VALIDATOR_RECONNECT_MS) * MS)?;
         self.send_client(1, leader, vec![Action::Edit(Spot::Leaf(2))]);
         self.run_until(self.time + 30 * MS)?;
         self.free(leader, LONE_NODE);

@@ -9,7 +9,7 @@ use super::node::NodeInput;
 use super::oracle::{Violation, ensure};
 use super::plans::Action;
 use super::world::{MS, World, WorldPhase};
-use crate::limits::OWN_QUESTION_WAIT_MS;
+use crate::limits::OWN_VERDICT_WAIT_MS;
 use crate::rules::Rule;
 use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, Proposed};
 use quorate_model::base::ids::Revision;
@@ -76,9 +76,9 @@ impl World {
         let client = self.client_of(n, application);
         self.clients.resize_with(self.clients.len().max(client + 1), SimClient::new);
         let is_idle = self.clients[client].is_idle();
-        let refuses_at = self.time + OWN_QUESTION_WAIT_MS * MS;
+        let refuses_at = self.time + OWN_VERDICT_WAIT_MS * MS;
         let Some((id, it)) = self.connection_of(n, application) else { return };
-        if is_idle && it.is_voting && it.edit.is_none() {
+        if is_idle && it.is_validating && it.edit.is_none() {
             it.edit = Some(OwnEdit { client, is_blocking, stuck: Vec::new(), refuses_at });
             self.say(format_args!("{n}: p{} edits, in its commit: {is_blocking}", id.0));
             self.send_client(client, n, vec![Action::Edit(spot), Action::Close]);
@@ -117,7 +117,7 @@ impl World {
             return edit.stuck.into_iter().for_each(|call| self.answer_later(n, id, call));
         }
         if self.time >= edit.refuses_at {
-            edit.refuses_at = self.time + OWN_QUESTION_WAIT_MS * MS;
+            edit.refuses_at = self.time + OWN_VERDICT_WAIT_MS * MS;
             for call in std::mem::take(&mut edit.stuck) {
                 self.give(n, NodeInput::Hook(call, HookAnswer::No("it is editing".to_owned())));
             }

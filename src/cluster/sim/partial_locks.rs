@@ -55,7 +55,7 @@ impl World {
                 12 => self.write_spot(&mut expected, manager, spot, None)?,
                 13 => self.unlock_any(&mut expected, manager)?,
                 14 => {
-                    self.question(manager.0, SessionEvent::Ended(manager.1))?;
+                    self.manager_request(manager.0, SessionEvent::Ended(manager.1))?;
                     expected.managers[at] = self.connect_anywhere()?;
                 }
                 _ => {
@@ -72,7 +72,7 @@ impl World {
         expected
             .managers
             .into_iter()
-            .try_for_each(|(n, it)| self.question(n, SessionEvent::Ended(it)).map(drop))?;
+            .try_for_each(|(n, it)| self.manager_request(n, SessionEvent::Ended(it)).map(drop))?;
         self.converge()
     }
 

@@ -162,7 +162,7 @@ impl History {
         let Some(reach) = self.reach.get(&LogPosition { index, term }) else { return Ok(()) };
         let is_up = |it: &Incarnation| before.member(*it).is_some_and(|member| member.up);
         let asked = reach.iter().copied().filter(is_up).collect();
-        self.votes.revisions.insert(Revision(before.revision.0 + 1), (term, asked));
+        self.verdicts.revisions.insert(Revision(before.revision.0 + 1), (term, asked));
         let votes = |member: &&Member| {
             let mut all = member.participants.iter();
             member.up && all.any(|it| it.has_started && it.is_linked())
@@ -193,7 +193,7 @@ impl World {
             | Hook::Commit { .. }
             | Hook::Abort { .. }
             | Hook::Decided { .. }
-            | Hook::Voting
+            | Hook::Validating
             | Hook::Late { .. }
             | Hook::Role(_)
             | Hook::Refused => return false,
@@ -273,7 +273,7 @@ impl World {
             }
             Hook::Abort { of } => return life.participants[number].abort(of),
             Hook::Decided { of } => return life.participants[number].decided(of),
-            Hook::Voting | Hook::Late { .. } | Hook::Refused | Hook::Role(_) => return Ok(()),
+            Hook::Validating | Hook::Late { .. } | Hook::Refused | Hook::Role(_) => return Ok(()),
             Hook::Rewrite { id, .. } if draw >= 85 => {
                 let stamp = self.next_value(n);
                 let edit = self.model.set(super::model::Spot::Stamp, &stamp);
@@ -309,7 +309,7 @@ fn brief(call: &Hook) -> String {
         Hook::Commit { revision, .. } => format!("commit {revision}"),
         Hook::Abort { .. } => "abort".to_owned(),
         Hook::Decided { .. } => "decided".to_owned(),
-        Hook::Voting => "voting".to_owned(),
+        Hook::Validating => "voting".to_owned(),
         Hook::Late { .. } => "late".to_owned(),
         Hook::Refused => "refused".to_owned(),
         Hook::Role(order) => format!("{:?}", order.step),

@@ -52,7 +52,7 @@ impl World {
             let reply = ReplyTo(self.next_reply);
             self.proofs.insert(reply, (c, session, required));
             let event = SessionEvent::Read { wait_ms: READ_WAIT_MS };
-            self.give(node, NodeInput::Question(reply, event));
+            self.give(node, NodeInput::Request(reply, event));
             return Ok(());
         };
         // Without a leader, participants start with the data from before a confirmed commit.

@@ -66,7 +66,7 @@ impl World {
         self.next_reply += 1;
         let reply = ReplyTo(self.next_reply);
         self.sharing.open.extend(purpose.map(|purpose| (reply, purpose)));
-        self.give(n, NodeInput::Question(reply, SessionEvent::Share(request)));
+        self.give(n, NodeInput::Request(reply, SessionEvent::Share(request)));
     }
 
     fn shown_cluster(&self, n: usize) -> Option<Arc<ClusterView>> {

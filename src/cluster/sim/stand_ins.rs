@@ -31,7 +31,7 @@ impl World {
         self.heal()?;
         let members = self.members();
         for n in &members {
-            self.oracle.history.votes.held_back.insert(*n);
+            self.oracle.history.verdicts.held_back.insert(*n);
             self.kill(*n, Death { unsynced: Unsynced::Lost, power: false, down_us: 100 * MS })?;
             self.run_until(self.time + START_US)?;
 
@@ -41,7 +41,7 @@ impl World {
             })?;
         }
 
-        self.oracle.history.votes.held_back.clear();
+        self.oracle.history.verdicts.held_back.clear();
         self.run_until(self.time + START_US)
     }
 

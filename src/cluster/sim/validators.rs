@@ -9,7 +9,7 @@ use super::world::World;
 use crate::agent::OwnValidators;
 use crate::agent::event::{ReplyTo, SessionEvent};
 use quorate_model::api::hook::{
-    Attached, CallId, Hook, HookAnswer, ParticipantId, Proposed, VoterEvent,
+    Attached, CallId, Hook, HookAnswer, ParticipantId, Proposed, ValidatorEvent,
 };
 use quorate_model::base::validators::ValidatorTerms;
 use quorate_model::management::request::ClusterRequest;
@@ -112,7 +112,7 @@ impl World {
         seen.extend(value);
         guard.is_released = false;
         if is_proof {
-            self.give(n, NodeInput::Voter(connection, VoterEvent::Proved));
+            self.give(n, NodeInput::Validator(connection, ValidatorEvent::Proved));
         }
         self.give(n, NodeInput::Hook(id, HookAnswer::Yes));
     }
@@ -129,7 +129,7 @@ impl World {
         self.nodes[n].guard.is_known = is_known;
         self.next_reply += 1;
         let event = SessionEvent::Validator(NAME.to_owned(), self.guard_terms(n));
-        self.give(n, NodeInput::Question(ReplyTo(self.next_reply), event));
+        self.give(n, NodeInput::Request(ReplyTo(self.next_reply), event));
     }
 
     /// Starts a process, in the place of the one before.
@@ -153,14 +153,14 @@ impl World {
             is_active_only: false,
             is_on_trial: false,
         };
-        self.give(n, NodeInput::Voter(connection, VoterEvent::Present(attached)));
+        self.give(n, NodeInput::Validator(connection, ValidatorEvent::Present(attached)));
     }
 
     fn end_guard(&mut self, n: usize) {
         if self.nodes[n].guard.process.take().is_some() {
             self.say(format_args!("{n}: the validator ends"));
             let connection = self.nodes[n].guard.connection();
-            self.give(n, NodeInput::Voter(connection, VoterEvent::Gone));
+            self.give(n, NodeInput::Validator(connection, ValidatorEvent::Gone));
         }
     }
 

@@ -54,7 +54,7 @@ impl World {
         is_right: impl Fn(&WebLogins) -> bool,
     ) -> Result<(), Violation> {
         let origin = self.any_node();
-        let answer = self.question(origin, SessionEvent::Logins(change.clone()))?;
+        let answer = self.manager_request(origin, SessionEvent::Logins(change.clone()))?;
         ensure("V4", answer == Answer::Ok, || format!("{change:?} at {origin}: {answer:?}"))?;
 
         for n in self.members() {

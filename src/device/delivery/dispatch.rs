@@ -60,19 +60,19 @@ impl Registry {
     }
 
     fn call_application(&self, mailbox: &Mailbox, call: Hook) {
-        let vote = |phase, call, change| {
+        let validation = |phase, call, change| {
             let agree = || self.inputs.try_send(Input::Participant(call, HookAnswer::Yes)).is_ok();
-            mailbox.vote(phase, call, change, agree);
+            mailbox.add_validation(phase, call, change, agree);
         };
 
         let record = &mailbox.record;
         match call {
-            Hook::Rewrite { id, change } => vote(ChangePhase::Amend, id, change),
-            Hook::Validate { id, change } => vote(ChangePhase::Validate, id, change),
-            Hook::Prepare { id, change } => vote(ChangePhase::Prepare, id, change),
+            Hook::Rewrite { id, change } => validation(ChangePhase::Amend, id, change),
+            Hook::Validate { id, change } => validation(ChangePhase::Validate, id, change),
+            Hook::Prepare { id, change } => validation(ChangePhase::Prepare, id, change),
             Hook::Abort { of } => drop(record.handle(Event::Aborted(of))),
             Hook::Decided { of } => drop(record.handle(Event::Decided(of))),
-            Hook::Voting => drop(record.handle(Event::Admitted)),
+            Hook::Validating => drop(record.handle(Event::Admitted)),
             Hook::Late { of } => note_late(record, of),
             Hook::Refused => record.update(|shown| shown.refusals += 1),
             Hook::Role(order) => give_order(record, order),
@@ -85,7 +85,8 @@ impl Registry {
 impl RegistryState {
     fn call_linked(&mut self, id: ParticipantId, call: Hook) {
         let Some((record, deadline)) = self.linked.get(&id) else { return };
-        let vote = |phase, call, change| Event::Vote { phase, call, change: Box::new(change) };
+        let validation =
+            |phase, call, change| Event::Validation { phase, call, change: Box::new(change) };
 
         let event = match call {
             Hook::Start { id, revision, tree, stale: is_stale } => {
@@ -100,13 +101,13 @@ impl RegistryState {
                 }
                 Event::Committed(NewRevision::new(revision, Arc::new(change), bytes))
             }
-            Hook::Rewrite { id, change } => vote(ChangePhase::Amend, id, change),
-            Hook::Validate { id, change } => vote(ChangePhase::Validate, id, change),
-            Hook::Prepare { id, change } => vote(ChangePhase::Prepare, id, change),
+            Hook::Rewrite { id, change } => validation(ChangePhase::Amend, id, change),
+            Hook::Validate { id, change } => validation(ChangePhase::Validate, id, change),
+            Hook::Prepare { id, change } => validation(ChangePhase::Prepare, id, change),
             Hook::Abort { of } => Event::Aborted(of),
             Hook::Decided { of } => Event::Decided(of),
             // Only applications get these.
-            Hook::Voting | Hook::Late { .. } | Hook::Refused | Hook::Role(_) => return,
+            Hook::Validating | Hook::Late { .. } | Hook::Refused | Hook::Role(_) => return,
         };
         record.handle(event);
     }

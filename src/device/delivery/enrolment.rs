@@ -12,7 +12,7 @@ use crate::limits::APPLICATION_RECORDS_MAX;
 use crate::runtime::tasks::spawn;
 use crate::runtime::{lock, memory};
 use quorate_cluster::agent::input::Input;
-use quorate_model::api::hook::{ParticipantId, VoterEvent};
+use quorate_model::api::hook::{ParticipantId, ValidatorEvent};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::view::ApplicationPresence;
 use quorate_model::yang::schema::Schema;
@@ -82,7 +82,7 @@ impl Registry {
         }
 
         let is_known_to_agent =
-            attach.votes() || attach.is_active_only || record.update(|it| it.is_required);
+            attach.is_validator() || attach.is_active_only || record.update(|it| it.is_required);
         let registry = self.clone();
         Ok(Enrolment { registry, id, attach, record, mailbox, is_known_to_agent, earlier })
     }
@@ -188,7 +188,7 @@ impl Enrolment {
     pub(crate) fn confirm(&self) {
         self.record.update(|it| {
             it.is_remembered = !self.attach.subscriptions.is_empty();
-            it.votes = self.attach.votes();
+            it.is_validator = self.attach.is_validator();
         });
     }
 
@@ -221,7 +221,7 @@ impl Enrolment {
 impl Drop for Enrolment {
     fn drop(&mut self) {
         // The agent must learn of the end before another connection can take the name.
-        let gone = Input::Voter(self.id, VoterEvent::Gone);
+        let gone = Input::Application(self.id, ValidatorEvent::Gone);
         if self.is_known_to_agent
             && let Err(TrySendError::Full(gone)) = self.registry.inputs.try_send(gone)
         {

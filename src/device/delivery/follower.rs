@@ -14,7 +14,7 @@ use crate::application::reasons::GivenData;
 use crate::device::link::{ApplicationLink, Asking, Disconnected};
 use crate::limits::COMMIT_SLOW_MS;
 use quorate_cluster::agent::input::Input;
-use quorate_model::api::hook::{Attached, HookAnswer, VoterEvent, registered_paths};
+use quorate_model::api::hook::{Attached, HookAnswer, ValidatorEvent, registered_paths};
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::error::{ErrorTag, RequestError};
 use quorate_model::management::view::ApplicationPresence;
@@ -112,8 +112,8 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         let mut sent = VecDeque::new();
         loop {
             match record.next_action().await {
-                Action::Request(vote @ HookRequest::Vote { .. }) => {
-                    sent.push_back(requests.send(vote).await?);
+                Action::Request(validation @ HookRequest::Validation { .. }) => {
+                    sent.push_back(requests.send(validation).await?);
                 }
                 Action::Request(commit) => {
                     sent.push_back(self.applying(requests.send(commit)).await??)
@@ -125,7 +125,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
                 Action::FindPaths(query) => {
                     let search = Box::pin(self.history.changed_paths(attach, query));
                     record.handle(Event::Found(self.applying(search).await?));
-                    self.resume_votes().await?;
+                    self.resume_validations().await?;
                 }
                 Action::Recall(recall) => {
                     let search = Box::pin(self.history.recall(attach, recall));
@@ -151,21 +151,21 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     async fn applying<T>(&self, step: impl Future<Output = T>) -> Result<T, Disconnected> {
         let mut step = pin!(step);
         let attach = &self.enrolment.attach;
-        if attach.votes() && !self.is_applying.load(Ordering::Relaxed) {
+        if attach.is_validator() && !self.is_applying.load(Ordering::Relaxed) {
             let patience = Duration::from_millis(COMMIT_SLOW_MS.min(attach.deadline_ms / 4));
             if let Ok(result) = timeout(patience, &mut step).await {
                 return Ok(result);
             }
             self.is_applying.store(true, Ordering::Relaxed);
-            self.tell_of_voter(VoterEvent::Applying).await?;
+            self.report_validator(ValidatorEvent::Applying).await?;
         }
         Ok(step.await)
     }
 
     /// Lets the time run again, because the commit is answered.
-    async fn resume_votes(&self) -> Result<(), Disconnected> {
+    async fn resume_validations(&self) -> Result<(), Disconnected> {
         if self.is_applying.swap(false, Ordering::Relaxed) {
-            self.tell_of_voter(VoterEvent::Applied).await?;
+            self.report_validator(ValidatorEvent::Applied).await?;
         }
         Ok(())
     }
@@ -173,10 +173,10 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     /// Waits for the answer to a request, and returns it as an event.
     async fn answer_to(&self, request: SentChange) -> Result<Event, Disconnected> {
         let SentChange { subject, asking, printed, given } = request;
-        if let ChangeSubject::Vote(phase, _) = subject {
+        if let ChangeSubject::Validation(phase, _) = subject {
             let answer = self.unless_standby(response_to(asking).await?);
             self.end_probation(&answer).await?;
-            return Ok(self.vote_of(phase, answer, printed, given).await);
+            return Ok(self.verdict_event(phase, answer, printed, given).await);
         }
 
         let mut answer = self.unless_standby(self.applying(response_to(asking)).await??);
@@ -185,7 +185,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
             answer = ChangeAnswer::Failed(self.applying(Box::pin(mask.error(given, error))).await?);
         }
 
-        self.resume_votes().await?;
+        self.resume_validations().await?;
         if let ChangeSubject::Revision(_) = subject {
             self.end_probation(&answer).await?;
         }
@@ -203,7 +203,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     async fn end_probation(&self, answer: &ChangeAnswer) -> Result<(), Disconnected> {
         let has_answered = !matches!(answer, ChangeAnswer::NotAsked);
         if has_answered && self.is_on_probation.swap(false, Ordering::Relaxed) {
-            self.tell_of_voter(VoterEvent::Proved).await?;
+            self.report_validator(ValidatorEvent::Proved).await?;
         }
         Ok(())
     }
@@ -226,8 +226,8 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         }
 
         self.enrolment.record.becomes(ApplicationPresence::Standby);
-        self.resume_votes().await?;
-        self.tell_of_voter(VoterEvent::Released).await
+        self.resume_validations().await?;
+        self.report_validator(ValidatorEvent::Released).await
     }
 
     /// A repair that fails is no news, and may come every minute.
@@ -264,7 +264,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         }
     }
 
-    async fn vote_of(
+    async fn verdict_event(
         &self,
         phase: ChangePhase,
         answer: ChangeAnswer,
@@ -275,13 +275,13 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
             ChangeAnswer::Accepted(_, result) if phase == ChangePhase::Amend => {
                 (Box::pin(self.amendment(result, given)).await, None)
             }
-            ChangeAnswer::Accepted(question, _) => {
-                (HookAnswer::Yes, Some(Reservation { question, printed }))
+            ChangeAnswer::Accepted(request_id, _) => {
+                (HookAnswer::Yes, Some(Reservation { request_id, printed }))
             }
             ChangeAnswer::NotAsked => (HookAnswer::Yes, None),
             ChangeAnswer::Failed(error) => (Box::pin(self.refusal(error, given)).await, None),
         };
-        Event::Voted { answer, reservation }
+        Event::Verdict { answer, reservation }
     }
 
     /// The veto keeps its whole reason. If it lost the stored secrets, a writer could test guesses.
@@ -329,7 +329,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         let Enrolment { attach, record, is_known_to_agent, .. } = self.enrolment;
         if attach.is_active_only {
             let Some(tenure) = record.with(|delivery, _| delivery.tenure()) else { return Ok(()) };
-            return self.tell_of_voter(VoterEvent::Ready(tenure)).await;
+            return self.report_validator(ValidatorEvent::Ready(tenure)).await;
         }
 
         if !is_known_to_agent {
@@ -354,7 +354,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
             is_active_only: attach.is_active_only,
             is_on_trial,
         };
-        self.tell_of_voter(VoterEvent::Present(attached)).await
+        self.report_validator(ValidatorEvent::Present(attached)).await
     }
 
     async fn admit(&self) -> Result<(), Disconnected> {
@@ -364,11 +364,11 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     }
 
     async fn end(&self, method: &str, prepared: &Reservation) -> Result<(), Disconnected> {
-        self.link.send(message::about_question(method, prepared.question)).await
+        self.link.send(message::notification_about(method, prepared.request_id)).await
     }
 
-    async fn tell_of_voter(&self, event: VoterEvent) -> Result<(), Disconnected> {
-        self.tell_agent(Input::Voter(self.enrolment.id, event)).await
+    async fn report_validator(&self, event: ValidatorEvent) -> Result<(), Disconnected> {
+        self.tell_agent(Input::Application(self.enrolment.id, event)).await
     }
 
     async fn tell_agent(&self, input: Input) -> Result<(), Disconnected> {

@@ -177,8 +177,8 @@ impl Worker {
             let event = match self.record.next_action_blocking() {
                 Action::Request(HookRequest::Whole(whole)) => self.apply_whole(whole),
                 Action::Request(HookRequest::Commit(revision, _)) => self.commit(&revision),
-                Action::Request(HookRequest::Vote { phase, change, .. }) => {
-                    self.vote(phase, &change)
+                Action::Request(HookRequest::Validation { phase, change, .. }) => {
+                    self.validate(phase, &change)
                 }
                 Action::FindPaths(query) => {
                     let paths = self.subscriptions.as_ref().map(|it| query.run(&self.schema, it));
@@ -229,7 +229,7 @@ impl Worker {
     }
 
     /// Even a `prepare` that refuses ends with a `commit` or an `abort`, so each vote has a reservation.
-    fn vote(&self, phase: ChangePhase, change: &Proposed) -> Event {
+    fn validate(&self, phase: ChangePhase, change: &Proposed) -> Event {
         let sides = [&change.before, &change.after];
         let change = self.change(change, Revision(0));
         let answer = match phase {
@@ -243,7 +243,7 @@ impl Worker {
         if let HookAnswer::No(reason) = &answer {
             self.record.note_error(&format!("refused a change: {}", self.mask(reason, &sides)));
         }
-        Event::Voted { answer, reservation: Some(Reservation::default()) }
+        Event::Verdict { answer, reservation: Some(Reservation::default()) }
     }
 
     /// Removes the secrets in the `given` data from the reason of a failure.

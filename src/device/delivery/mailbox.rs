@@ -32,7 +32,7 @@ impl Mailbox {
     /// Adds a vote. An application is not asked about its own edit, because it may be waiting for
     /// the result, nor about entries with other keys, nor in a phase that it lacks. Then `agree` answers
     /// in its name, and returns whether it could.
-    pub(super) fn vote(
+    pub(super) fn add_validation(
         &self,
         phase: ChangePhase,
         call: CallId,
@@ -45,13 +45,13 @@ impl Mailbox {
             return;
         }
 
-        self.record.handle(Event::Vote { phase, call, change: Box::new(change) });
+        self.record.handle(Event::Validation { phase, call, change: Box::new(change) });
     }
 
     /// Removes the votes that the application has not been asked for, and returns their calls.
-    pub(crate) fn take_votes(&self) -> Vec<CallId> {
+    pub(crate) fn take_validations(&self) -> Vec<CallId> {
         let record = self.current_record();
-        record.map(|it| it.with(|delivery, _| delivery.take_votes())).unwrap_or_default()
+        record.map(|it| it.with(|delivery, _| delivery.take_validations())).unwrap_or_default()
     }
 
     /// Notes the session in which the application edits running now, or that it no longer does.

@@ -70,7 +70,7 @@ pub(super) struct KnownApplication {
 
 impl Registry {
     /// Refuses a vote in the name of its application.
-    pub(crate) fn refuse_vote(&self, call: CallId, reason: &str) {
+    pub(crate) fn refuse_validation(&self, call: CallId, reason: &str) {
         // Nothing is wrong with the change, and this tag tells its client to try again.
         let answer = HookAnswer::Refuses {
             reason: reason.to_owned(),

@@ -135,7 +135,7 @@ impl Registry {
                 record.handle(Event::HistoryLost);
             }
 
-            record.update(|it| (it.is_remembered, it.votes) = (true, attach.votes()));
+            record.update(|it| (it.is_remembered, it.is_validator) = (true, attach.is_validator()));
             self.expect(attach);
         }
         lock(&self.state).linked_failures.clone_from(&content.linked);

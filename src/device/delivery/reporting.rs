@@ -50,7 +50,7 @@ impl Registry {
                 fitness,
                 is_out: match shown.is_required {
                     true => record.device(|it, now| it.is_out(now, shown.presence)),
-                    false => attach.as_ref().is_some_and(|it| cannot_vote(it, shown.presence)),
+                    false => attach.as_ref().is_some_and(|it| cannot_validate(it, shown.presence)),
                 },
                 unapplied: first_paths(shown.unapplied, &mut bytes_left),
                 checks: attach.map(|it| checked_paths(&it, &mut checks_left)).unwrap_or_default(),
@@ -104,11 +104,11 @@ impl Registry {
 }
 
 /// Returns whether an application is a validator that neither votes nor is about to.
-fn cannot_vote(attach: &Attach, presence: ApplicationPresence) -> bool {
+fn cannot_validate(attach: &Attach, presence: ApplicationPresence) -> bool {
     match &attach.trial {
         Some(trial) => !trial.checked.is_empty(),
         None => {
-            attach.votes()
+            attach.is_validator()
                 && !matches!(presence, ApplicationPresence::Present | ApplicationPresence::Starting)
         }
     }

@@ -9,7 +9,7 @@ use crate::application::delivery::{
     HookRequest, NewRevision, PrintedChange, Reservation, WholeContent, WholeRequest,
 };
 use crate::application::reasons::GivenData;
-use crate::device::link::{ApplicationLink, Asking, Disconnected, OpenQuestion};
+use crate::device::link::{ApplicationLink, Asking, Disconnected, OpenChange};
 use crate::device::output::{Printed, Printing};
 use crate::runtime::tasks::spawn_blocking;
 use quorate_model::api::hook::{CallId, Proposed};
@@ -52,7 +52,7 @@ impl SentChange {
 pub(super) enum ChangeSubject {
     Revision(Revision),
     Repair(Revision),
-    Vote(ChangePhase, CallId),
+    Validation(ChangePhase, CallId),
 }
 
 /// Whether a change that touches no subscription is sent.
@@ -89,7 +89,9 @@ impl<'a> RequestSender<'a> {
         match request {
             HookRequest::Whole(whole) => Box::pin(self.whole(whole)).await,
             HookRequest::Commit(revision, reservation) => self.commit(revision, reservation).await,
-            HookRequest::Vote { phase, call, change } => self.vote(phase, call, *change).await,
+            HookRequest::Validation { phase, call, change } => {
+                self.send_validation(phase, call, *change).await
+            }
         }
     }
 
@@ -140,17 +142,17 @@ impl<'a> RequestSender<'a> {
     ) -> Result<SentChange, Disconnected> {
         let sides = [commit.before().clone(), commit.change.after.clone()];
         let NewRevision { revision, change, is_own, merged_since, .. } = commit;
-        let (question, printed) = reservation.map(|it| (it.question, it.printed)).unzip();
+        let (request_id, printed) = reservation.map(|it| (it.request_id, it.printed)).unzip();
         let members = [
             self.turn(revision).await,
             format!("\"revision\":{},", revision.0),
             self.office.clone(),
-            question.map(|id| format!("\"question\":{id},")).unwrap_or_default(),
+            request_id.map(|id| format!("\"question\":{id},")).unwrap_or_default(),
             if is_own { "\"own\":true," } else { "" }.to_owned(),
             if change.is_provisional { "\"provisional\":true," } else { "" }.to_owned(),
             if merged_since.is_some() { "\"merged\":true,".to_owned() } else { author(&change) },
         ];
-        let if_empty = if question.is_some() { IfEmpty::Send } else { IfEmpty::Skip };
+        let if_empty = if request_id.is_some() { IfEmpty::Send } else { IfEmpty::Skip };
         let (subject, members) = (ChangeSubject::Revision(revision), members.concat());
         let is_same = |it: &PrintedChange| {
             it.sides.iter().zip(&sides).all(|(one, other)| one.root.known_equal(&other.root))
@@ -160,25 +162,25 @@ impl<'a> RequestSender<'a> {
         };
         let asking = self.link.expect_response();
         let given = given_data(&sides, None);
-        self.link.add_question(OpenQuestion { id: asking.id(), vote: None, sides });
+        self.link.add_open_change(OpenChange { id: asking.id(), validation: None, sides });
         self.link.send(last_line(asking.id(), "commit", &members, &changes)).await?;
         Ok(SentChange { subject, asking: Some(asking), printed: None, given })
     }
 
-    async fn vote(
+    async fn send_validation(
         &self,
         phase: ChangePhase,
         call: CallId,
         change: Proposed,
     ) -> Result<SentChange, Disconnected> {
         if !self.enrolment.attach.has(phase) {
-            return Ok(SentChange::not_asked(ChangeSubject::Vote(phase, call)));
+            return Ok(SentChange::not_asked(ChangeSubject::Validation(phase, call)));
         }
 
         let deadline_ms = self.enrolment.attach.deadline_ms;
         let members = format!("\"deadline-ms\":{deadline_ms},{}{}", self.office, author(&change));
         let sides = [change.before, change.after];
-        self.ask(ChangeSubject::Vote(phase, call), members, sides, IfEmpty::Skip).await
+        self.ask(ChangeSubject::Validation(phase, call), members, sides, IfEmpty::Skip).await
     }
 
     /// Sends the change between two configurations.
@@ -191,7 +193,7 @@ impl<'a> RequestSender<'a> {
     ) -> Result<SentChange, Disconnected> {
         let (phase, call) = match subject {
             ChangeSubject::Revision(_) | ChangeSubject::Repair(_) => (ChangePhase::Commit, None),
-            ChangeSubject::Vote(phase, call) => (phase, Some(call)),
+            ChangeSubject::Validation(phase, call) => (phase, Some(call)),
         };
         let asking = self.link.expect_response();
         let (id, schema) = (asking.id(), Arc::clone(self.schema));
@@ -208,7 +210,7 @@ impl<'a> RequestSender<'a> {
         });
 
         // The libraries run their hooks on each part, and a hook may read the sides.
-        self.link.add_question(OpenQuestion { id, vote: call, sides: sides.clone() });
+        self.link.add_open_change(OpenChange { id, validation: call, sides: sides.clone() });
         let changes = loop {
             match printing.next().await.ok_or(Disconnected)? {
                 Printed::More(line) => self.link.send(line).await?,
@@ -219,12 +221,12 @@ impl<'a> RequestSender<'a> {
             if let Some(roles) = self.roles
                 && roles.sync().await?
             {
-                self.link.remove_question(id);
+                self.link.remove_open_change(id);
                 return Ok(SentChange::not_asked(subject));
             }
         };
         if changes.is_empty() && may_skip {
-            self.link.remove_question(id);
+            self.link.remove_open_change(id);
             return Ok(SentChange::not_asked(subject));
         }
         self.link.send(last_line(id, phase.name(), &members, &changes)).await?;

@@ -245,7 +245,7 @@ impl ApplicationConnection<'_> {
             rules: Arc::clone(rules),
             link,
             mailbox: enrolment.as_ref().map(|enrolment| Arc::clone(&enrolment.mailbox)),
-            awaited_vote: 0.into(),
+            awaited_validation: 0.into(),
             trial_server,
         };
         let offered = offers.map(|it| sessions.device().attach(&user.link, it)).transpose();

@@ -21,7 +21,7 @@ use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::secrets::{note_discarded, restate};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use portable_atomic::{AtomicU64, Ordering};
-use quorate_cluster::limits::OWN_QUESTION_WAIT_MS;
+use quorate_cluster::limits::OWN_VERDICT_WAIT_MS;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::limits::SHORT_MESSAGE_BYTES;
 use quorate_model::base::steps::Steps;
@@ -54,7 +54,7 @@ pub(super) struct ApplicationUser {
     /// `None` unless the application takes part.
     pub(super) mailbox: Option<Arc<Mailbox>>,
     /// The id of the last vote for which a request has waited.
-    pub(super) awaited_vote: AtomicU64,
+    pub(super) awaited_validation: AtomicU64,
     /// The offered models, if the application is on trial.
     pub(super) trial_server: Option<Arc<Server>>,
 }
@@ -215,12 +215,12 @@ impl ApplicationUser {
 
     async fn get(&self, id: &str, params: String) -> Result<QueuedMessage, RequestError> {
         let server = match &self.trial_server {
-            Some(server) if Get::is_about_question(&params) => server,
+            Some(server) if Get::reads_open_change(&params) => server,
             Some(_) | None => self.session.service().server(),
         };
         let schema = Arc::clone(&server.schema);
         let get = self.parse(params, move |_, params| Get::parse(&schema, params));
-        let Get { read, consistency, question } = get.await?;
+        let Get { read, consistency, open_change: question } = get.await?;
         let Answered { output, cluster, incomplete, is_stale, .. } = match question {
             None => {
                 self.session
@@ -228,7 +228,7 @@ impl ApplicationUser {
                     .await?
             }
             Some(question) => {
-                self.session.read_question(read, server, &self.link, question).await?
+                self.session.read_open_change(read, server, &self.link, question).await?
             }
         };
         let revision = cluster.revision;
@@ -363,15 +363,15 @@ impl ApplicationUser {
         if request.needs_console() {
             return Err(RequestError::not_supported("this operation needs the local socket"));
         }
-        let waits_for_votes = matches!(request, ClusterRequest::Rollback { .. });
-        if waits_for_votes {
-            self.wait_for_own_vote().await?;
+        let waits_for_validation = matches!(request, ClusterRequest::Rollback { .. });
+        if waits_for_validation {
+            self.wait_for_own_validation().await?;
         }
 
         let outcome = tokio::select! {
             biased;
             outcome = self.session.cluster(request, RequestOptions::new(Save::Yes)) => outcome,
-            never = self.refuse_stuck_votes(), if waits_for_votes => match never {},
+            never = self.refuse_stuck_validations(), if waits_for_validation => match never {},
         };
         let accepted = outcome.map_err(NotAccepted::into_first)?;
 
@@ -391,13 +391,13 @@ impl ApplicationUser {
     ) -> Result<String, RequestError> {
         let edits_running =
             matches!(request, Request::EditConfig { target: Datastore::Running, .. });
-        let waits_for_votes = request.changes_running()
+        let waits_for_validation = request.changes_running()
             || matches!(
                 request,
                 Request::Validate { .. } | Request::Lock { target: Datastore::Running }
             );
-        if waits_for_votes {
-            self.wait_for_own_vote().await?;
+        if waits_for_validation {
+            self.wait_for_own_validation().await?;
         }
         let session = self.session.open().await?;
         let options = self.options_of(name, save, edits_running);
@@ -407,7 +407,7 @@ impl ApplicationUser {
         let outcome = tokio::select! {
             biased;
             outcome = self.session.request(Incoming::unmarked(request), options) => outcome,
-            never = self.refuse_stuck_votes(), if waits_for_votes => match never {},
+            never = self.refuse_stuck_validations(), if waits_for_validation => match never {},
         };
         mailbox.inspect(|mailbox| mailbox.set_editing(None));
         let accepted = outcome.map_err(NotAccepted::into_first)?;
@@ -417,21 +417,21 @@ impl ApplicationUser {
     /// Breaks a circle of waits while a request of the application is open. The request may come from
     /// its `commit`, and wait for a vote that the application gets only after this `commit`. If the
     /// vote waited for its deadline, the application would be late, and later changes would pass it by.
-    async fn refuse_stuck_votes(&self) -> Infallible {
-        let questions = self.link.questions();
+    async fn refuse_stuck_validations(&self) -> Infallible {
+        let open_calls = self.link.open_changes();
         loop {
             let before = self.link.open_commit();
-            tokio::time::sleep(Duration::from_millis(OWN_QUESTION_WAIT_MS)).await;
+            tokio::time::sleep(Duration::from_millis(OWN_VERDICT_WAIT_MS)).await;
             if before.is_none() || before != self.link.open_commit() {
                 continue;
             }
-            let sent: Vec<_> = questions.borrow().iter().filter_map(|it| it.vote).collect();
-            let unsent = self.mailbox.iter().flat_map(|mailbox| mailbox.take_votes());
+            let sent: Vec<_> = open_calls.borrow().iter().filter_map(|it| it.validation).collect();
+            let unsent = self.mailbox.iter().flat_map(|mailbox| mailbox.take_validations());
 
             for call in sent.into_iter().chain(unsent) {
                 let reason =
                     "it is making a change of its own while it applies an earlier one: try again";
-                self.session.service().applications().refuse_vote(call, reason);
+                self.session.service().applications().refuse_validation(call, reason);
             }
         }
     }
@@ -439,14 +439,15 @@ impl ApplicationUser {
     /// Waits a moment until the application has answered its open vote. The question and the request
     /// may have crossed. If it does not answer, it is probably waiting for this request, which in turn
     /// would wait for the vote.
-    async fn wait_for_own_vote(&self) -> Result<(), RequestError> {
-        let mut questions = self.link.questions();
-        let vote = questions.borrow().front().filter(|it| it.vote.is_some()).map(|it| it.id);
-        let Some(id) = vote else { return Ok(()) };
-        let answered = questions.wait_for(|it| it.iter().all(|open| open.id != id));
+    async fn wait_for_own_validation(&self) -> Result<(), RequestError> {
+        let mut open_calls = self.link.open_changes();
+        let validation =
+            open_calls.borrow().front().filter(|it| it.validation.is_some()).map(|it| it.id);
+        let Some(id) = validation else { return Ok(()) };
+        let answered = open_calls.wait_for(|it| it.iter().all(|open| open.id != id));
         // Wait only once for each vote: its answer may be unread behind many requests.
-        let is_new = self.awaited_vote.swap(id, Ordering::Relaxed) != id;
-        if is_new && timeout(Duration::from_millis(OWN_QUESTION_WAIT_MS), answered).await.is_ok() {
+        let is_new = self.awaited_validation.swap(id, Ordering::Relaxed) != id;
+        if is_new && timeout(Duration::from_millis(OWN_VERDICT_WAIT_MS), answered).await.is_ok() {
             return Ok(());
         }
         let message = format!("answer request {id} before you change running");

@@ -53,7 +53,7 @@ pub enum Hook {
     /// To an application or a pipeline: the next `Commit` is the change that it has prepared in the call `of`.
     Decided { of: CallId },
     /// To an application: it takes part in votes from now on.
-    Voting,
+    Validating,
     /// To an application: it has missed the deadline of the call `of`, and is away until it answers.
     Late { of: CallId },
     /// To an application: its refusal counts. One for a change that was already aborted does not.
@@ -73,9 +73,9 @@ pub struct RoleOrder {
 /// The step that such an application takes. A *tenure* is the number of a time in which no other member was active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RoleStep {
-    /// It gets no hooks. If it was active, it answers with `VoterEvent::Released`.
+    /// It gets no hooks. If it was active, it answers with `ValidatorEvent::Released`.
     Standby,
-    /// It gets the whole content, and answers with `VoterEvent::Ready`. Hooks may begin before `until`.
+    /// It gets the whole content, and answers with `ValidatorEvent::Ready`. Hooks may begin before `until`.
     Activate { tenure: u64, until: Timestamp },
     /// Hooks may begin before this time.
     Extend(Timestamp),
@@ -116,7 +116,7 @@ pub enum HookAnswer {
 
 /// An event of the connection of an application that votes or is required.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum VoterEvent {
+pub enum ValidatorEvent {
     /// The application has processed the whole configuration, or is active only and has attached.
     Present(Attached),
     /// The connection is closed.

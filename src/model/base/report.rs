@@ -36,7 +36,7 @@ pub struct CommitWait {
 /// The step that a member has not taken yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum AwaitedStep {
-    Vote,
+    Verdict,
     Store,
     Apply,
 }
@@ -45,7 +45,7 @@ impl AwaitedStep {
     /// Returns the value of the leaf `step`.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::Vote => "vote",
+            Self::Verdict => "vote",
             Self::Store => "store",
             Self::Apply => "apply",
         }

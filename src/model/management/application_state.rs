@@ -25,7 +25,7 @@ pub struct ApplicationState {
     /// True if it has ended soon after each of its last starts.
     pub keeps_restarting: bool,
     /// True if it is asked about changes while it is present.
-    pub votes: bool,
+    pub is_validator: bool,
     /// True if it is standby, and had applied everything when its member ceased to be active.
     pub is_proven: bool,
     /// True if it is active only, and is applying something in good time. That is usual after each move.

@@ -122,17 +122,17 @@ impl FlipPlan {
 
     /// Returns whether all members of the site have their votes.
     pub fn has_voters(&self, cluster: &ClusterState) -> bool {
-        cluster.outgoing_voters.is_empty() && self.voters.iter().all(|name| votes(cluster, name))
+        cluster.outgoing_voters.is_empty() && self.voters.iter().all(|name| is_voter(cluster, name))
     }
 
     pub fn is_done(&self, cluster: &ClusterState) -> bool {
         self.has_voters(cluster)
-            && !self.learners.iter().any(|name| votes(cluster, name))
+            && !self.learners.iter().any(|name| is_voter(cluster, name))
             && cluster.leader.as_ref().is_some_and(|leader| self.voters.contains(leader))
     }
 }
 
-fn votes(cluster: &ClusterState, name: &str) -> bool {
+fn is_voter(cluster: &ClusterState, name: &str) -> bool {
     cluster.members.iter().any(|member| member.name == name && member.voter)
 }
 

@@ -43,7 +43,7 @@ async fn a_received_snapshot_is_durable_and_decoded_and_both_sides_know_it() {
         disk,
         schema: schema(),
     });
-    let (asking, _questions) = mpsc::channel(8);
+    let (asking, _requests) = mpsc::channel(8);
     let (_, views) = watch::channel(Arc::new(view()));
     let (ends, _) = broadcast::channel(8);
     let (_stop, shutdown) = shutdown::channel();
@@ -191,7 +191,7 @@ async fn a_node_with_a_token_joins_and_can_connect_to_the_members() {
     let mut first = Member::start(&authority, own(1)).await;
     let applicant = applicant(&first, &authority);
     let asked = tokio::spawn(async move { join(&applicant).await });
-    let (event, reply) = timeout(TIMEOUT, first.questions.recv()).await.unwrap().unwrap();
+    let (event, reply) = timeout(TIMEOUT, first.requests.recv()).await.unwrap().unwrap();
     let SessionEvent::Join(request) = event else { panic!("{event:?}") };
     let key = request.key;
     let expected = JoinRequest {
@@ -234,7 +234,7 @@ async fn a_node_that_may_not_join_gets_the_reason() {
     let other = JoinSettings { datastores: "others".to_owned(), ..applicant(&first, &authority) };
     let refused = join(&other).await.unwrap_err().to_string();
     assert!(refused.contains("other settings"), "{refused}");
-    assert!(first.questions.try_recv().is_err(), "the agent was not asked");
+    assert!(first.requests.try_recv().is_err(), "the agent was not asked");
 
     let unknown = applicant(&first, &authority);
     let token = JoinToken { secret: [8; 16], ..unknown.token };
@@ -242,11 +242,11 @@ async fn a_node_that_may_not_join_gets_the_reason() {
     let unknown = JoinSettings { token, datastores: "others".to_owned(), ..unknown };
     let refused = join(&unknown).await.unwrap_err().to_string();
     assert!(refused.contains("the token is unknown"), "{refused}");
-    assert!(first.questions.try_recv().is_err(), "no member can read its secret");
+    assert!(first.requests.try_recv().is_err(), "no member can read its secret");
 
     let applicant = applicant(&first, &authority);
     let asked = tokio::spawn(async move { join(&applicant).await });
-    let (_, reply) = first.questions.recv().await.unwrap();
+    let (_, reply) = first.requests.recv().await.unwrap();
     reply.send(Answer::Refused("the token is not valid any more".to_owned())).unwrap();
     let refused = asked.await.unwrap().unwrap_err();
     let JoinError::Refused { reason, .. } = refused else { panic!("{refused}") };
@@ -272,9 +272,9 @@ async fn a_node_joins_only_if_the_member_reaches_it() {
         }
     }
     let applicant = at(free.to_string());
-    assert!(first.questions.try_recv().is_err(), "the agent was not asked");
+    assert!(first.requests.try_recv().is_err(), "the agent was not asked");
     let asked = tokio::spawn(async move { join(&applicant).await });
-    let (event, _) = timeout(TIMEOUT, first.questions.recv()).await.unwrap().unwrap();
+    let (event, _) = timeout(TIMEOUT, first.requests.recv()).await.unwrap().unwrap();
     assert!(matches!(event, SessionEvent::Join(_)), "{event:?}");
     asked.abort();
 }

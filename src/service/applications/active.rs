@@ -1,6 +1,6 @@
 //! Lets an ok wait for the active-only applications, on whichever member becomes active (PROTOCOL AO6).
 
-use super::members::{Question, Standing};
+use super::members::{ApplicationsQuery, Standing};
 use crate::device::delivery::receipts::{Laggard, WaitLimit};
 use crate::limits::{ACTIVE_AGAIN_MS, OUTCOME_REPORT_MS};
 use crate::service::SessionService;
@@ -46,7 +46,7 @@ impl SessionService {
     /// Asks the leader, and the next one if the leadership moves meanwhile. Returns its name and its laggards.
     pub(super) async fn laggards_of_active(
         &self,
-        question: &Question,
+        query: &ApplicationsQuery,
         awaited: &AwaitedActiveOnly,
         began: Instant,
         limit: &WaitLimit,
@@ -64,7 +64,7 @@ impl SessionService {
             if let Some(leader) = &leader {
                 let answer = tokio::select! {
                     biased;
-                    answer = timeout_at(until, self.standing_of(leader, question)) => answer.ok().flatten(),
+                    answer = timeout_at(until, self.standing_of(leader, query)) => answer.ok().flatten(),
                     Some(()) = self.agent.seen(until - Instant::now(), has_moved) => None,
                 };
                 if let Some(Standing { mut laggards, is_standby: false, .. }) = answer {
@@ -84,10 +84,10 @@ impl SessionService {
         }
     }
 
-    async fn standing_of(&self, member: &str, question: &Question) -> Option<Standing> {
+    async fn standing_of(&self, member: &str, query: &ApplicationsQuery) -> Option<Standing> {
         if self.cluster().node_name == member {
-            return Some(self.own_standing(question.clone()).await);
+            return Some(self.own_standing(query.clone()).await);
         }
-        self.ask_without_turn(member, question).await.ok()
+        self.ask_without_turn(member, query).await.ok()
     }
 }

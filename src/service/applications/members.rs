@@ -1,7 +1,7 @@
 //! Asks another member about its applications, and answers such questions (PROTOCOL E5).
 
 use crate::device::delivery::receipts::{Laggard, WaitLimit};
-use crate::limits::{OUTCOME_QUESTIONS_MAX, OUTCOME_TURN_MS};
+use crate::limits::{OUTCOME_REQUESTS_MAX, OUTCOME_TURN_MS};
 use crate::runtime::lock;
 use crate::service::SessionService;
 use crate::service::relay::RelayedMessage;
@@ -23,7 +23,7 @@ const MARK: &[u8] = b"\0applications";
 /// A question to one member. The member of the client has checked the access rules.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Question {
+pub(super) enum ApplicationsQuery {
     /// Which applications that an ok waits for have not applied this revision?
     Outcome(Revision),
     /// A client has repeated a change, or has made this revision without changing its own view.
@@ -50,10 +50,10 @@ pub(super) struct Standing {
 
 /// The questions to each other member.
 #[derive(Default)]
-pub(in crate::service) struct MemberOutcomes(Mutex<BTreeMap<String, Arc<MemberQuestions>>>);
+pub(in crate::service) struct MemberOutcomes(Mutex<BTreeMap<String, Arc<MemberQueries>>>);
 
 /// Clients take turns to ask a healthy member, and most of them then find their answer in the last one.
-struct MemberQuestions {
+struct MemberQueries {
     turn: tokio::sync::Mutex<()>,
     /// The last `applied_through`, and whether it has covered the revision of its own question.
     last: Mutex<(Revision, bool)>,
@@ -61,15 +61,15 @@ struct MemberQuestions {
     places: Semaphore,
 }
 
-impl MemberQuestions {
+impl MemberQueries {
     fn new() -> Arc<Self> {
         let (last, places) =
-            (Mutex::new((Revision(0), true)), Semaphore::new(OUTCOME_QUESTIONS_MAX));
+            (Mutex::new((Revision(0), true)), Semaphore::new(OUTCOME_REQUESTS_MAX));
         Arc::new(Self { turn: tokio::sync::Mutex::default(), last, places })
     }
 
-    fn has_answer_to(&self, question: &Question) -> bool {
-        matches!(question, Question::Outcome(revision) if *revision <= lock(&self.last).0)
+    fn has_answer_to(&self, query: &ApplicationsQuery) -> bool {
+        matches!(query, ApplicationsQuery::Outcome(revision) if *revision <= lock(&self.last).0)
     }
 }
 
@@ -89,18 +89,20 @@ pub(crate) async fn reply_to(sessions: &SessionService, message: &[u8]) -> Optio
 
 impl SessionService {
     /// Answers a question for this member.
-    pub(super) async fn own_standing(&self, question: Question) -> Standing {
+    pub(super) async fn own_standing(&self, query: ApplicationsQuery) -> Standing {
         let applications = &self.applications;
         let was_standby = applications.has_standby();
-        let laggards = match question {
-            Question::Outcome(revision) => Ok(self.await_revision(revision).await),
-            Question::Repetition(made) => Ok(self.repeat_after(made).await),
-            Question::Retry(name) => applications.retry(&name).await.map(Vec::from_iter),
-            Question::Retried => {
+        let laggards = match query {
+            ApplicationsQuery::Outcome(revision) => Ok(self.await_revision(revision).await),
+            ApplicationsQuery::Repetition(made) => Ok(self.repeat_after(made).await),
+            ApplicationsQuery::Retry(name) => applications.retry(&name).await.map(Vec::from_iter),
+            ApplicationsQuery::Retried => {
                 self.agent.ask(SessionEvent::Share(ShareRequest::Retried)).await;
                 Ok(Vec::new())
             }
-            Question::Forget(name) => self.forget_application(&name).await.map(|()| Vec::new()),
+            ApplicationsQuery::Forget(name) => {
+                self.forget_application(&name).await.map(|()| Vec::new())
+            }
         };
         Standing {
             is_unknown: laggards.is_err(),
@@ -152,31 +154,32 @@ impl SessionService {
     pub(super) async fn ask_in_turn(
         &self,
         member: &str,
-        question: &Question,
+        query: &ApplicationsQuery,
     ) -> Result<Standing, RequestError> {
-        let questions = self.questions_to(member);
+        let queries = self.queries_to(member);
 
         // The open question may wait for an application that this change does not concern. And the
         // answers of a member with a fault hold only for their own revision.
-        let (_, are_answers_shared) = *lock(&questions.last);
+        let (_, are_answers_shared) = *lock(&queries.last);
         let patience = Duration::from_millis(OUTCOME_TURN_MS);
         let _turn = match are_answers_shared {
-            true => timeout(patience, questions.turn.lock()).await.ok(),
+            true => timeout(patience, queries.turn.lock()).await.ok(),
             false => None,
         };
-        if questions.has_answer_to(question) {
+        if queries.has_answer_to(query) {
             return Ok(Standing::default());
         }
 
-        let _place = questions.places.acquire().await;
-        if questions.has_answer_to(question) {
+        let _place = queries.places.acquire().await;
+        if queries.has_answer_to(query) {
             return Ok(Standing::default());
         }
 
-        let standing = self.ask_about_applications(member, question).await?;
+        let standing = self.ask_about_applications(member, query).await?;
         let through = standing.applied_through;
-        let is_shared = !matches!(question, Question::Outcome(revision) if *revision > through);
-        *lock(&questions.last) = (through, is_shared);
+        let is_shared =
+            !matches!(query, ApplicationsQuery::Outcome(revision) if *revision > through);
+        *lock(&queries.last) = (through, is_shared);
         Ok(standing)
     }
 
@@ -184,18 +187,18 @@ impl SessionService {
     pub(super) async fn ask_without_turn(
         &self,
         member: &str,
-        question: &Question,
+        query: &ApplicationsQuery,
     ) -> Result<Standing, RequestError> {
-        let questions = self.questions_to(member);
-        let _place = questions.places.acquire().await;
-        self.ask_about_applications(member, question).await
+        let queries = self.queries_to(member);
+        let _place = queries.places.acquire().await;
+        self.ask_about_applications(member, query).await
     }
 
-    fn questions_to(&self, member: &str) -> Arc<MemberQuestions> {
+    fn queries_to(&self, member: &str) -> Arc<MemberQueries> {
         let cluster = self.cluster();
         let mut all = lock(&self.member_outcomes.0);
         all.retain(|name, _| cluster.members.iter().any(|it| it.name == *name));
-        Arc::clone(all.entry(member.to_owned()).or_insert_with(MemberQuestions::new))
+        Arc::clone(all.entry(member.to_owned()).or_insert_with(MemberQueries::new))
     }
 
     /// Asks another member.
@@ -205,11 +208,11 @@ impl SessionService {
     pub(super) async fn ask_about_applications(
         &self,
         member: &str,
-        question: &Question,
+        query: &ApplicationsQuery,
     ) -> Result<Standing, RequestError> {
         // Each of the questions can be repeated, so no outcome is in doubt.
         let request =
-            RelayedRequest { is_read: true, message: encode(question), ..Default::default() };
+            RelayedRequest { is_read: true, message: encode(query), ..Default::default() };
         match self.agent.ask(SessionEvent::Share(ShareRequest::Relay(member.into(), request))).await
         {
             Some(Answer::Shared(ShareAnswer::Replied { bytes, .. })) => {

@@ -1,7 +1,7 @@
 //! The applications of all members that lack the change of a client, and the commands for them.
 
 use super::active::AwaitedActiveOnly;
-use super::members::{Question, Standing};
+use super::members::{ApplicationsQuery, Standing};
 use crate::application::message::{invalid, printable};
 use crate::device::delivery::receipts::{Laggard, Receipt, WaitLimit};
 use crate::limits::{CONFIRMED_REVISIONS_MAX, OUTCOME_REPORT_MS, OUTCOME_WATCH_MS, RETRY_WAIT_MS};
@@ -144,7 +144,7 @@ impl SessionService {
         match effect {
             ChangeEffect::Revision(revision, receipts) => {
                 let own = self.applications.await_receipts(receipts, &wait.limit);
-                self.gather(revision.map(Question::Outcome), wait, own).await
+                self.gather(revision.map(ApplicationsQuery::Outcome), wait, own).await
             }
             ChangeEffect::Repetition(made) => self.repeat(made, wait).await,
             ChangeEffect::Confirmation
@@ -158,7 +158,7 @@ impl SessionService {
 
     async fn repeat(&self, made: Option<Revision>, wait: &Wait) -> Option<Unapplied> {
         let own = self.applications.repeat(&wait.limit);
-        self.gather(Some(Question::Repetition(made)), wait, own).await
+        self.gather(Some(ApplicationsQuery::Repetition(made)), wait, own).await
     }
 
     /// Returns false if no ok waits for an application of any member.
@@ -176,9 +176,11 @@ impl SessionService {
         }
 
         for revision in (first..=cluster.revision).map(Revision) {
-            let (question, own) =
-                (Question::Outcome(revision), self.await_revision_within(revision, &wait.limit));
-            if self.gather(Some(question), wait, own).await.is_some() {
+            let (query, own) = (
+                ApplicationsQuery::Outcome(revision),
+                self.await_revision_within(revision, &wait.limit),
+            );
+            if self.gather(Some(query), wait, own).await.is_some() {
                 return false;
             }
         }
@@ -188,11 +190,11 @@ impl SessionService {
     /// Asks the other members while this one finds its `own` laggards.
     async fn gather(
         &self,
-        question: Option<Question>,
+        query: Option<ApplicationsQuery>,
         wait: &Wait,
         own: impl Future<Output = Vec<Laggard>>,
     ) -> Option<Unapplied> {
-        let Some(question) = question.filter(|_| wait.is_for_all_members) else {
+        let Some(query) = query.filter(|_| wait.is_for_all_members) else {
             return self.unapplied(own.await, Vec::new());
         };
 
@@ -203,11 +205,11 @@ impl SessionService {
         }
 
         let mut others = JoinSet::new();
-        for (member, asked) in self.members_to_ask(&question, &active_only) {
+        for (member, asked) in self.members_to_ask(&query, &active_only) {
             others.spawn(self.clone().laggards_of(
                 member,
                 asked,
-                question.clone(),
+                query.clone(),
                 wait.limit.clone(),
             ));
         }
@@ -221,7 +223,7 @@ impl SessionService {
             laggards.retain(|it| !active_only.contains_key(&it.application));
         }
         others.push(
-            Box::pin(self.laggards_of_active(&question, &active_only, began, &wait.limit)).await,
+            Box::pin(self.laggards_of_active(&query, &active_only, began, &wait.limit)).await,
         );
         self.unapplied(own, others)
     }
@@ -230,7 +232,7 @@ impl SessionService {
     /// the policy `majority`, an ok waits for no other member.
     fn members_to_ask(
         &self,
-        question: &Question,
+        query: &ApplicationsQuery,
         active_only: &AwaitedActiveOnly,
     ) -> BTreeMap<String, AskedMember> {
         let mut members: BTreeMap<String, AskedMember> = BTreeMap::new();
@@ -242,7 +244,9 @@ impl SessionService {
         let all = cluster.member_applications.iter().filter(|(it, _)| !is_down(&cluster, it));
         for (member, it) in all.filter(|(_, it)| !active_only.contains_key(&it.name)) {
             let wait_ms = it.wait_ms.filter(|_| cluster.policy != Policy::Majority);
-            if wait_ms.is_some() || it.has_failed && matches!(question, Question::Repetition(_)) {
+            if wait_ms.is_some()
+                || it.has_failed && matches!(query, ApplicationsQuery::Repetition(_))
+            {
                 let asked = members.entry(member.clone()).or_default();
                 asked.awaited.extend(wait_ms.map(|_| it.name.clone()));
                 asked.wait_ms = asked.wait_ms.max(wait_ms.unwrap_or(0));
@@ -255,14 +259,14 @@ impl SessionService {
         self,
         member: String,
         asked: AskedMember,
-        question: Question,
+        query: ApplicationsQuery,
         limit: WaitLimit,
     ) -> (String, Vec<Laggard>) {
         let patience = Duration::from_millis(asked.wait_ms.saturating_add(OUTCOME_REPORT_MS));
         let until = limit.cut(Instant::now() + patience);
         let answer = tokio::select! {
             biased;
-            answer = timeout_at(until, self.ask_in_turn(&member, &question)) => answer.ok(),
+            answer = timeout_at(until, self.ask_in_turn(&member, &query)) => answer.ok(),
             Some(()) = self.sees_down(&member, patience) => None,
         };
 
@@ -297,9 +301,9 @@ impl SessionService {
 
         let mut answers = JoinSet::new();
         for member in asked {
-            let (service, member, question) =
-                (self.clone(), member.to_owned(), Question::Retry(name.to_owned()));
-            answers.spawn(async move { (service.command(&member, question).await, member) });
+            let (service, member, query) =
+                (self.clone(), member.to_owned(), ApplicationsQuery::Retry(name.to_owned()));
+            answers.spawn(async move { (service.command(&member, query).await, member) });
         }
 
         let (mut laggards, mut is_known) = (Vec::new(), false);
@@ -320,7 +324,7 @@ impl SessionService {
         // A member that does not hear of it only keeps its doubts about the others.
         for member in all {
             let (service, member) = (self.clone(), member.to_owned());
-            drop(spawn(async move { service.command(&member, Question::Retried).await }));
+            drop(spawn(async move { service.command(&member, ApplicationsQuery::Retried).await }));
         }
         Ok(self.unapplied(Vec::new(), laggards))
     }
@@ -335,18 +339,23 @@ impl SessionService {
         member: Option<&str>,
     ) -> Result<(), RequestError> {
         let own = self.cluster().node_name.clone();
-        let standing =
-            self.command(member.unwrap_or(&own), Question::Forget(name.to_owned())).await?;
+        let standing = self
+            .command(member.unwrap_or(&own), ApplicationsQuery::Forget(name.to_owned()))
+            .await?;
         if standing.is_unknown { Err(unknown(name, member)) } else { Ok(()) }
     }
 
-    async fn command(&self, member: &str, question: Question) -> Result<Standing, RequestError> {
+    async fn command(
+        &self,
+        member: &str,
+        query: ApplicationsQuery,
+    ) -> Result<Standing, RequestError> {
         if self.cluster().node_name == member {
-            return Ok(self.own_standing(question).await);
+            return Ok(self.own_standing(query).await);
         }
 
         let patience = Duration::from_millis(RETRY_WAIT_MS + OUTCOME_REPORT_MS);
-        timeout(patience, self.ask_about_applications(member, &question)).await.unwrap_or_else(
+        timeout(patience, self.ask_about_applications(member, &query)).await.unwrap_or_else(
             |_late| {
                 let message = format!("{member} has not answered in time");
                 Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message))

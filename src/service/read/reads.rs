@@ -258,14 +258,14 @@ impl ClientSession {
     ///
     /// # Errors
     /// The question is not open, or the filter takes too long.
-    pub(crate) async fn read_question(
+    pub(crate) async fn read_open_change(
         &self,
         read: Read,
         server: &Arc<Server>,
         link: &ApplicationLink,
         (id, side): (u64, ChangeSide),
     ) -> Result<Answered, RequestError> {
-        let (_unrestricted, [before, after]) = Self::authorize_question(link, id)?;
+        let (_unrestricted, [before, after]) = Self::authorize_open_change(link, id)?;
         let running = if side == ChangeSide::Before { before } else { after };
 
         let view = Arc::new(View { running, ..View::clone(&self.service.agent.view()) });

@@ -19,7 +19,7 @@ use crate::service::write::flip::SiteFlip;
 use crate::service::write::restoring::pass_on;
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
 use quorate_cluster::agent::event::{Answer, Fresh, SessionEvent};
-use quorate_cluster::limits::OWN_QUESTION_WAIT_MS;
+use quorate_cluster::limits::OWN_VERDICT_WAIT_MS;
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::ages::{ClientEtags, Versions};
 use quorate_model::datastore::conditions::ChangeConditions;
@@ -366,7 +366,7 @@ impl ClientSession {
             false => self.service.applications.is_awaited(link.name()),
         };
         if self.application.as_ref().is_some_and(may_be_hook) {
-            return Some(Duration::from_millis(OWN_QUESTION_WAIT_MS));
+            return Some(Duration::from_millis(OWN_VERDICT_WAIT_MS));
         }
 
         // The manager needs the other half to test the change, and to confirm it.

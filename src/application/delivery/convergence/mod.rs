@@ -64,7 +64,7 @@ pub(crate) struct Convergence {
     /// The commits that it has not answered, oldest first.
     open: VecDeque<OpenCommit>,
     /// The time since which the hooks work on a vote. Revisions wait behind it.
-    voting_since: Option<Timestamp>,
+    validating_since: Option<Timestamp>,
     /// The newest revision that concerned the application when it last missed the deadline of an ok.
     overdue: Option<Revision>,
     failure: Option<Failure>,
@@ -263,7 +263,7 @@ impl Convergence {
         self.misfit = None;
         self.is_proven = false;
         self.link = Link::Absent;
-        self.voting_since = None;
+        self.validating_since = None;
         self.pending = None;
         self.versions.interrupt();
         for open in std::mem::take(&mut self.open).into_iter().filter(|_| self.terms.applies) {
@@ -333,8 +333,8 @@ impl Convergence {
     }
 
     /// Notes since when the hooks work on a vote, or that they no longer do.
-    pub(super) fn set_voting(&mut self, since: Option<Timestamp>) {
-        self.voting_since = since;
+    pub(super) fn set_validating(&mut self, since: Option<Timestamp>) {
+        self.validating_since = since;
     }
 
     /// Notes that the commit of a change is on its way.

@@ -193,8 +193,8 @@ impl Convergence {
     /// Returns the revision for which the hooks have had no answer for too long.
     fn hanging(&self, now: Timestamp) -> Option<Revision> {
         let commit = self.open.front().map(|it| (it.since, it.after.revision));
-        let vote = self.voting_since.zip(self.wanted.as_ref().map(|it| it.revision));
-        let (since, revision) = commit.or(vote)?;
+        let validation = self.validating_since.zip(self.wanted.as_ref().map(|it| it.revision));
+        let (since, revision) = commit.or(validation)?;
 
         let hangs = now.ms_since(since) >= self.terms.hang_ms && !is_planted(Bug::HangUnnoticed);
         hangs.then_some(revision)

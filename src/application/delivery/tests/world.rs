@@ -148,7 +148,7 @@ impl World {
         self.calls += 1;
         let (call, change) = (CallId(self.calls), Box::new(self.change_to(&content)));
         self.undecided.push_back((call, content));
-        self.handle(Event::Vote { phase: ChangePhase::Prepare, call, change });
+        self.handle(Event::Validation { phase: ChangePhase::Prepare, call, change });
     }
 
     /// Commits the oldest undecided change, if the driver has prepared it.
@@ -287,12 +287,12 @@ impl World {
                     self.handle(Event::Found(query.run(&self.schema, &self.attach)));
                 }
                 Some(Action::Recall(recall)) => self.handle(self.recall(recall)),
-                Some(Action::Abort(Reservation { question, .. })) => {
-                    let is_newest = self.reserved.last() == Some(&question);
+                Some(Action::Abort(Reservation { request_id, .. })) => {
+                    let is_newest = self.reserved.last() == Some(&request_id);
                     assert!(is_newest || self.linked.is_none(), "an abort ends the newest change");
-                    self.end_reservation(question);
+                    self.end_reservation(request_id);
                 }
-                Some(Action::Release(prepared)) => self.end_reservation(prepared.question),
+                Some(Action::Release(prepared)) => self.end_reservation(prepared.request_id),
                 Some(Action::Retire) => unreachable!("this application is always active"),
                 Some(Action::Tell(..) | Action::Announce | Action::Admit | Action::End) => {}
             }
@@ -300,17 +300,17 @@ impl World {
         true
     }
 
-    fn end_reservation(&mut self, question: u64) {
-        let at = self.reserved.iter().position(|it| *it == question);
+    fn end_reservation(&mut self, request_id: u64) {
+        let at = self.reserved.iter().position(|it| *it == request_id);
         self.reserved.remove(at.expect("only a prepared change ends"));
     }
 
     fn send(&mut self, request: HookRequest) {
         let request = match request {
-            HookRequest::Vote { call, .. } => OpenRequest::Prepare(call),
+            HookRequest::Validation { call, .. } => OpenRequest::Prepare(call),
             HookRequest::Commit(new, reservation) => {
                 match reservation {
-                    Some(prepared) => self.end_reservation(prepared.question),
+                    Some(prepared) => self.end_reservation(prepared.request_id),
                     None if self.linked == Some(false) => self.reserved.clear(),
                     None => assert!(self.linked.is_none() || self.reserved.is_empty()),
                 }
@@ -360,10 +360,10 @@ impl World {
     fn answer(&mut self) -> Event {
         let (text, hides_failure) = match self.open.pop_front().unwrap() {
             OpenRequest::Commit { text, hides_failure } => (text, hides_failure),
-            OpenRequest::Prepare(CallId(question)) => {
-                self.reserved.push(question);
-                let reservation = Some(Reservation { question, printed: None });
-                return Event::Voted { answer: HookAnswer::Yes, reservation };
+            OpenRequest::Prepare(CallId(request_id)) => {
+                self.reserved.push(request_id);
+                let reservation = Some(Reservation { request_id, printed: None });
+                return Event::Verdict { answer: HookAnswer::Yes, reservation };
             }
         };
 

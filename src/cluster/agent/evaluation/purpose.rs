@@ -41,7 +41,7 @@ pub(in crate::agent) enum EvaluationPurpose {
 #[derive(Debug)]
 pub(in crate::agent) enum LeaderPurpose {
     Change(Box<Attempt>),
-    Vote(VotePurpose),
+    Validation(ValidationPurpose),
     /// An edit of the candidate of the cluster.
     Shared(Box<LeaderRequest>),
     /// A long request of another member, without its content.
@@ -50,7 +50,7 @@ pub(in crate::agent) enum LeaderPurpose {
 
 /// The use of the result of an evaluation for which a vote waits.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::agent) enum VotePurpose {
+pub(in crate::agent) enum ValidationPurpose {
     /// An amendment of a participant on `member` to the change in the vote `slot`.
     Amendment { slot: u64, member: Incarnation },
     /// The change in the vote `slot`, on the head as it is after the vote. Other changes wait for
@@ -61,8 +61,9 @@ pub(in crate::agent) enum VotePurpose {
 impl EvaluationPurpose {
     /// Returns the number of the slot that waits for the result.
     pub(in crate::agent) fn slot(&self) -> Option<u64> {
-        let Self::Leader(LeaderPurpose::Vote(purpose)) = self else { return None };
-        let (VotePurpose::Amendment { slot, .. } | VotePurpose::Merge { slot, .. }) = purpose;
+        let Self::Leader(LeaderPurpose::Validation(purpose)) = self else { return None };
+        let (ValidationPurpose::Amendment { slot, .. } | ValidationPurpose::Merge { slot, .. }) =
+            purpose;
         Some(*slot)
     }
 
@@ -77,7 +78,9 @@ impl EvaluationPurpose {
         match self {
             Self::Arrival { .. } => true,
             Self::Leader(LeaderPurpose::Change(attempt)) => attempt.is_last(),
-            Self::Leader(LeaderPurpose::Vote(VotePurpose::Merge { is_last, .. })) => *is_last,
+            Self::Leader(LeaderPurpose::Validation(ValidationPurpose::Merge {
+                is_last, ..
+            })) => *is_last,
             _ => false,
         }
     }

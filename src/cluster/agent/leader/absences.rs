@@ -34,8 +34,8 @@ impl Absences {
     }
 
     /// Ends the absence of the validators that have taken part in a vote.
-    pub(super) fn end(&mut self, voted: &BTreeSet<String>) {
-        self.awaited_until.retain(|name, _| !voted.contains(name));
+    pub(super) fn end(&mut self, present: &BTreeSet<String>) {
+        self.awaited_until.retain(|name, _| !present.contains(name));
     }
 
     /// Removes the changes of a session, and returns their ids.
@@ -110,7 +110,8 @@ impl LeaderRole {
         }
 
         for WaitingChange { attempt, .. } in waiting {
-            self.votes.push_blocked(BlockedRequest { attempt, voters: Some(Arc::default()) });
+            self.validations
+                .push_blocked(BlockedRequest { attempt, validators: Some(Arc::default()) });
         }
         self.next_work(ctx);
     }

@@ -16,7 +16,7 @@ use crate::agent::leader::candidate::CandidateTurns;
 use crate::agent::leader::queue::WaitingRequest;
 use crate::agent::leader::subjects::view_at;
 use crate::agent::notice::Notice;
-use crate::agent::read_index::{QuestionPurpose, ReadIndex};
+use crate::agent::read_index::{ReadIndex, ReadIndexPurpose};
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{ACK_TIMEOUT_MS, LEASE_MS, RAFT_LARGE_BYTES, TX_QUEUE_MAX};
 use crate::logging;
@@ -95,7 +95,7 @@ impl Decisions {
     }
 
     /// Lets the proof of leadership for a validation travel beside its vote (PROTOCOL L4).
-    pub(super) fn prove_beside_vote(&mut self, txid: TxId) {
+    pub(super) fn reserve_read_index(&mut self, txid: TxId) {
         self.asked_ahead.insert(txid, self.barriers.ask_ahead());
     }
 }
@@ -243,7 +243,7 @@ impl LeaderRole {
     /// Ends a request without a log entry. The conclusion is sent when nothing that it depends on
     /// can be lost any more.
     fn conclude(&mut self, ctx: &mut AgentContext, txid: TxId, conclusion: Conclusion) {
-        let question = self.decisions.asked_ahead.remove(&txid);
+        let query = self.decisions.asked_ahead.remove(&txid);
         let seen = ctx.head.last_index();
         let proven = ctx.rules.hold(Rule::ProvenConclusions);
         if (ctx.peers.alone || !proven) && seen.is_none() {
@@ -251,9 +251,9 @@ impl LeaderRole {
         }
         let after = seen.unwrap_or(ctx.applied);
         let barrier = Barrier { txid, conclusion, after };
-        let Some(question) = question else { return self.decisions.barriers.add_request(barrier) };
+        let Some(query) = query else { return self.decisions.barriers.add_request(barrier) };
 
-        self.decisions.barriers.add_asked_ahead(question, barrier);
+        self.decisions.barriers.add_asked_ahead(query, barrier);
         self.release_barriers(ctx);
     }
 
@@ -299,9 +299,9 @@ impl LeaderRole {
             return;
         }
 
-        let Some(question) = self.decisions.barriers.question(ctx.now.monotonic) else { return };
-        if ctx.ask_read_index(QuestionPurpose::Conclusions, question) {
-            self.decisions.barriers.asked(ctx.now.monotonic, question);
+        let Some(query) = self.decisions.barriers.due_query(ctx.now.monotonic) else { return };
+        if ctx.ask_read_index(ReadIndexPurpose::Conclusions, query) {
+            self.decisions.barriers.asked(ctx.now.monotonic, query);
         } else {
             self.decisions.barriers.leader_changed();
         }
@@ -310,9 +310,9 @@ impl LeaderRole {
     /// Handles a read index, which proves that this node still led at the time of its question.
     pub(in crate::agent) fn leadership_proven(&mut self, ctx: &AgentContext, context: &[u8]) {
         if ctx.head.state().is_some()
-            && let Some(question) = ctx.question_in(QuestionPurpose::Conclusions, context)
+            && let Some(query) = ctx.query_number(ReadIndexPurpose::Conclusions, context)
         {
-            self.decisions.barriers.received(question);
+            self.decisions.barriers.received(query);
         }
     }
 
@@ -393,9 +393,10 @@ impl LeaderRole {
     /// leader decides the requests. What this member has prepared is released when the first entry
     /// of that leader is applied.
     pub(in crate::agent) fn end_term(&mut self, ctx: &mut AgentContext) {
-        self.votes.stop_evaluations(ctx, |purpose| matches!(purpose, EvaluationPurpose::Leader(_)));
+        self.validations
+            .stop_evaluations(ctx, |purpose| matches!(purpose, EvaluationPurpose::Leader(_)));
         self.decisions = Decisions::default();
-        self.votes.end_term();
+        self.validations.end_term();
     }
 
     /// Returns whether every other request that this leader has taken has its outcome.

@@ -35,7 +35,7 @@ impl LeaderRole {
             }
         }
         self.look_after_partner(ctx);
-        self.look_after_votes(ctx);
+        self.update_voters(ctx);
         self.stuck.look(ctx);
     }
 

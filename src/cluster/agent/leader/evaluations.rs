@@ -5,7 +5,9 @@
 //! During the last attempt, no other change is evaluated.
 
 use crate::agent::asked::{ForwardedRequest, LeaderRequest};
-use crate::agent::evaluation::purpose::{Attempt, EvaluationPurpose, LeaderPurpose, VotePurpose};
+use crate::agent::evaluation::purpose::{
+    Attempt, EvaluationPurpose, LeaderPurpose, ValidationPurpose,
+};
 use crate::agent::evaluation::queue::{EvaluationId, refused_outcome};
 use crate::agent::evaluation::{Evaluation, Outcome, Subject};
 use crate::agent::leader::LeaderRole;
@@ -31,7 +33,7 @@ impl LeaderRole {
         }
 
         if let Err(EvaluationPurpose::Leader(purpose)) =
-            self.votes.start_evaluation(ctx, purpose, evaluation)
+            self.validations.start_evaluation(ctx, purpose, evaluation)
         {
             self.use_result(ctx, purpose, refused_outcome());
         }
@@ -71,13 +73,13 @@ impl LeaderRole {
         purpose: LeaderPurpose,
         outcome: Outcome,
     ) {
-        let was_alone = self.votes.stop_waiting_for(id);
+        let was_alone = self.validations.stop_waiting_for(id);
         match purpose {
-            LeaderPurpose::Change(attempt) if !was_alone && self.votes.is_closed() => {
+            LeaderPurpose::Change(attempt) if !was_alone && self.validations.is_closed() => {
                 // It has waited for longer than the other requests.
                 self.decisions.waiting.push_front(WaitingRequest::Evaluated(*attempt, outcome));
             }
-            LeaderPurpose::Change(_) | LeaderPurpose::Vote(_) => {
+            LeaderPurpose::Change(_) | LeaderPurpose::Validation(_) => {
                 self.use_result(ctx, purpose, outcome);
                 self.next_work(ctx);
             }
@@ -96,12 +98,12 @@ impl LeaderRole {
     ) {
         match purpose {
             LeaderPurpose::Change(attempt) => self.take_outcome(ctx, *attempt, outcome),
-            LeaderPurpose::Vote(VotePurpose::Amendment { slot, member }) => {
-                self.votes.amended(ctx, slot, member, outcome)
+            LeaderPurpose::Validation(ValidationPurpose::Amendment { slot, member }) => {
+                self.validations.amended(ctx, slot, member, outcome)
             }
-            LeaderPurpose::Vote(VotePurpose::Merge { slot, .. }) => {
-                let end = self.votes.merged(ctx, slot, outcome);
-                self.finish_vote(ctx, end);
+            LeaderPurpose::Validation(ValidationPurpose::Merge { slot, .. }) => {
+                let end = self.validations.merged(ctx, slot, outcome);
+                self.finish_validation(ctx, end);
             }
             LeaderPurpose::Shared(asked) => self.shared_was_edited(ctx, &asked, outcome),
             LeaderPurpose::FromMember(request) => self.request_was_read(ctx, *request, outcome),
@@ -145,7 +147,7 @@ impl LeaderRole {
         let changes = ctx.evaluations.purposes().filter_map(EvaluationPurpose::change);
         let stopped = changes.filter(|asked| is_its(asked)).map(LeaderRequest::txid).collect();
 
-        self.votes.stop_evaluations(ctx, |purpose| purpose.change().is_some_and(is_its));
+        self.validations.stop_evaluations(ctx, |purpose| purpose.change().is_some_and(is_its));
         stopped
     }
 }

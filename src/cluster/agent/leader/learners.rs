@@ -12,7 +12,7 @@
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::proposals::propose_membership;
 use crate::agent::surroundings::AgentContext;
-use crate::limits::{SECOND_LEARNER_WAIT_MS, VOTE_SILENCE_MS};
+use crate::limits::{SECOND_LEARNER_WAIT_MS, SUSPECT_SILENCE_MS};
 use crate::logging;
 use crate::raft::{ConfState, MembershipChange, RoleChange};
 use crate::replication::entry::{Author, Body, Seat, Task};
@@ -29,14 +29,14 @@ const CAUGHT_UP_BYTES: u64 = 1 << 20;
 impl LeaderRole {
     /// Leaves a joint configuration, or gives their votes to learners that are up and have caught
     /// up (PROTOCOL L8). Removes learners that stay silent (G3).
-    pub(super) fn look_after_votes(&mut self, ctx: &mut AgentContext) {
+    pub(super) fn update_voters(&mut self, ctx: &mut AgentContext) {
         if ctx.peers.alone || ctx.head.state().is_none() || ctx.node.has_pending_membership() {
             return;
         }
         let conf = ctx.node.conf_state();
         if conf.is_joint() {
             let leave = |context| MembershipChange::LeaveJoint { context };
-            return propose_votes(ctx, leave, Seat::Settled);
+            return propose_voter_change(ctx, leave, Seat::Settled);
         }
         let may_go = |it: &Incarnation| {
             conf.learners.contains(it) || conf.contains(*it) && !ctx.rules.hold(Rule::VotersStay)
@@ -56,7 +56,7 @@ impl LeaderRole {
             _ => MembershipChange::EnterJoint { roles, context },
         };
         if !members.is_empty() {
-            propose_votes(ctx, change, Seat::Promoted { members });
+            propose_voter_change(ctx, change, Seat::Promoted { members });
         }
     }
 
@@ -101,7 +101,7 @@ fn may_vote(ctx: &AgentContext, learner: Incarnation) -> bool {
         && !ctx.pair.withholds_vote(ctx, &ctx.peers)
         && matched > 0
         && matched.saturating_add(CAUGHT_UP_ENTRIES) > ctx.node.last_index().0
-        && last_keepalive.is_some_and(|at| ctx.now.monotonic.ms_since(at) < VOTE_SILENCE_MS)
+        && last_keepalive.is_some_and(|at| ctx.now.monotonic.ms_since(at) < SUSPECT_SILENCE_MS)
         && matched >= ctx.node.log_tail(CAUGHT_UP_BYTES).0
 }
 
@@ -109,10 +109,10 @@ fn may_vote(ctx: &AgentContext, learner: Incarnation) -> bool {
 pub(super) fn remove_silent(ctx: &mut AgentContext, incarnation: Incarnation) {
     let change =
         |context| MembershipChange::Simple { role: RoleChange::Removed(incarnation), context };
-    propose_votes(ctx, change, Seat::Removed { incarnation });
+    propose_voter_change(ctx, change, Seat::Removed { incarnation });
 }
 
-pub(super) fn propose_votes(
+pub(super) fn propose_voter_change(
     ctx: &mut AgentContext,
     change: impl FnOnce(Vec<u8>) -> MembershipChange,
     seat: Seat,

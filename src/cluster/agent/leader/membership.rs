@@ -95,7 +95,7 @@ impl LeaderRole {
             Control::Invite(_, invitee) if !self.has_place(ctx, request.txid, &invitee) => {
                 return;
             }
-            Control::Invite(token, it) if ctx.head.has_vote_for(&it) => {
+            Control::Invite(token, it) if ctx.head.would_be_voter(&it) => {
                 Body::Token { request, token }
             }
             Control::Invite(token, _) => Body::LearnerToken { request, token },
@@ -215,7 +215,7 @@ impl LeaderRole {
     /// the origin asks again (PROTOCOL G2).
     fn has_place(&mut self, ctx: &mut AgentContext, txid: TxId, invitee: &Invitee) -> bool {
         let members = ctx.head.state().map_or(&[][..], |head| &head.members);
-        let node = Invitee { is_seed: ctx.head.has_vote_for(invitee), ..invitee.clone() };
+        let node = Invitee { is_seed: ctx.head.would_be_voter(invitee), ..invitee.clone() };
         match self.silence.place_of(ctx.now.monotonic, members, &node) {
             Place::Free => match check_free_slot(ctx) {
                 Ok(()) => return true,
@@ -269,7 +269,7 @@ impl LeaderRole {
             };
         }
         let change = Seat::Removed { incarnation: member };
-        self.propose_without_vote(ctx, asked, RoleChange::Removed(member), change);
+        self.propose_demotion(ctx, asked, RoleChange::Removed(member), change);
     }
 
     /// Sets the role of a member. For Raft, it is a learner in both cases. If it may have a vote
@@ -288,13 +288,13 @@ impl LeaderRole {
             }
             Some(_) => {
                 let change = Seat::Role { incarnation: member, stays_learner };
-                self.propose_without_vote(ctx, asked, RoleChange::Learner(member), change);
+                self.propose_demotion(ctx, asked, RoleChange::Learner(member), change);
             }
         }
     }
 
     /// Proposes a change after which a member has no vote, if the others can go on without it.
-    fn propose_without_vote(
+    fn propose_demotion(
         &mut self,
         ctx: &mut AgentContext,
         asked: &LeaderRequest,
@@ -471,7 +471,7 @@ impl Head {
     }
 
     /// Returns whether a node that the secret admits becomes a voter (PROTOCOL G2, G7).
-    fn has_vote_for(&self, node: &Invitee) -> bool {
+    fn would_be_voter(&self, node: &Invitee) -> bool {
         let has_place = |head: &State| {
             head.voting_site.as_ref().is_some_and(|site| site.has_vote_for(node, &head.members))
         };

@@ -28,7 +28,7 @@ mod votes;
 
 use crate::agent::asked::Ack;
 use crate::agent::leader::decisions::Decisions;
-use crate::agent::leader::votes::Votes;
+use crate::agent::leader::votes::Validations;
 use quorate_model::base::ids::{Incarnation, TxId};
 use quorate_model::base::time::Timestamp;
 
@@ -37,7 +37,7 @@ use quorate_model::base::time::Timestamp;
 pub(super) struct LeaderRole {
     /// The state of the current term of leadership.
     decisions: Decisions,
-    votes: Votes,
+    validations: Validations,
     silence: silence::Silence,
     pairing: Option<pair::ProposedPairing>,
     stuck: stuck::StuckLeader,
@@ -66,12 +66,12 @@ impl LeaderRole {
 
     /// Returns the number of requests that wait for their turn.
     pub(super) fn queue_length(&self) -> usize {
-        self.decisions.queue_length().saturating_add(self.votes.blocked_count())
+        self.decisions.queue_length().saturating_add(self.validations.blocked_count())
     }
 
     /// Returns the members whose votes are missing, each with the number of the slot.
-    pub(super) fn awaited_votes(&self) -> impl Iterator<Item = (Incarnation, u64)> {
-        self.votes.awaited()
+    pub(super) fn awaited_verdicts(&self) -> impl Iterator<Item = (Incarnation, u64)> {
+        self.validations.awaited()
     }
 
     /// Returns the oldest commit that waits until the members have applied it.
@@ -80,7 +80,7 @@ impl LeaderRole {
     }
 
     /// Returns when an open vote, or the wait for a member or a validator, times out.
-    pub(super) fn vote_deadline(&self) -> Option<Timestamp> {
-        self.votes.deadline().into_iter().chain(self.decisions.absences.deadline()).min()
+    pub(super) fn validation_deadline(&self) -> Option<Timestamp> {
+        self.validations.deadline().into_iter().chain(self.decisions.absences.deadline()).min()
     }
 }

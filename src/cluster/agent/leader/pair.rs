@@ -2,7 +2,7 @@
 
 use crate::agent::fault;
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::learners::propose_votes;
+use crate::agent::leader::learners::propose_voter_change;
 use crate::agent::leader::proposals::propose;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::PAIR_AGAIN_MS;
@@ -34,7 +34,7 @@ impl LeaderRole {
         } else if ctx.pair.partner_yields(ctx, &ctx.peers) {
             let role = RoleChange::Learner(partner);
             let change = |context| MembershipChange::Simple { role, context };
-            propose_votes(ctx, change, Seat::Yielded { incarnation: partner });
+            propose_voter_change(ctx, change, Seat::Yielded { incarnation: partner });
         } else {
             self.arm_both(ctx, partner);
         }

@@ -8,7 +8,7 @@ use crate::agent::fault;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::conditions::{check_partial_locks, has_space_for};
 use crate::agent::leader::unchecked::missing_validators;
-use crate::agent::leader::votes::concerned::{Concern, Voters};
+use crate::agent::leader::votes::concerned::{Concern, ValidatorSet};
 use crate::agent::leader::votes::placement::Placement;
 use crate::agent::leader::votes::{BlockedRequest, Participation};
 use crate::agent::surroundings::AgentContext;
@@ -39,7 +39,7 @@ impl WaitingRequest {
 impl LeaderRole {
     /// Evaluates a request now, or queues it if the queue is closed.
     pub(super) fn submit(&mut self, ctx: &mut AgentContext, asked: LeaderRequest) {
-        if !self.votes.is_closed() && self.decisions.waiting.is_empty() {
+        if !self.validations.is_closed() && self.decisions.waiting.is_empty() {
             return self.begin(ctx, asked);
         }
 
@@ -52,8 +52,11 @@ impl LeaderRole {
     /// Begins a request whose turn has come. A lock waits for all votes.
     pub(super) fn begin(&mut self, ctx: &mut AgentContext, asked: LeaderRequest) {
         match &asked.content {
-            RequestContent::Lock(_) if !self.votes.is_idle() => {
-                self.block(ctx, BlockedRequest { attempt: Attempt::first(asked), voters: None });
+            RequestContent::Lock(_) if !self.validations.is_idle() => {
+                self.block(
+                    ctx,
+                    BlockedRequest { attempt: Attempt::first(asked), validators: None },
+                );
             }
             RequestContent::Lock(target) => self.evaluate_lock(ctx, &asked, *target),
             RequestContent::Unlock(target) => self.evaluate_unlock(ctx, &asked, *target),
@@ -92,7 +95,7 @@ impl LeaderRole {
         let concerned = if undoes || evaluated.is_unchecked {
             Vec::new()
         } else {
-            self.votes.concerned(ctx, &evaluated.difference.paths)
+            self.validations.concerned(ctx, &evaluated.difference.paths)
         };
         let starting = concerned.iter().find(|concern| !concern.participant.has_started);
         if let Some(Concern { member, participant }) = starting
@@ -113,17 +116,18 @@ impl LeaderRole {
             return self.await_validators(ctx, attempt, missing);
         }
 
-        let voters: Voters = concerned.iter().filter_map(Concern::voter).collect();
-        if !evaluated.violations.is_empty() && !voters.iter().any(|it| it.may_amend(&evaluated)) {
+        let validators: ValidatorSet = concerned.iter().filter_map(Concern::validator).collect();
+        if !evaluated.violations.is_empty() && !validators.iter().any(|it| it.may_amend(&evaluated))
+        {
             self.abort(ctx, asked.txid(), evaluated.violations.clone());
-        } else if voters.is_empty() {
+        } else if validators.is_empty() {
             self.decide_change(ctx, attempt.asked, evaluated, (step, &Participation::default()));
         } else {
             if asked.test_only {
-                self.decisions.prove_beside_vote(asked.txid());
+                self.decisions.reserve_read_index(asked.txid());
             }
-            match self.votes.place_vote(ctx, attempt, evaluated, Arc::new(voters)) {
-                Placement::Opened(end) => self.finish_vote(ctx, end),
+            match self.validations.open_or_block(ctx, attempt, evaluated, Arc::new(validators)) {
+                Placement::Opened(end) => self.finish_validation(ctx, end),
                 Placement::Blocked(request) => self.block(ctx, *request),
             }
         }
@@ -134,24 +138,24 @@ impl LeaderRole {
         if !attempt.has_waited && self.queue_length() >= TX_QUEUE_MAX {
             return self.abort(ctx, attempt.asked.txid(), vec![fault::queue_full()]);
         }
-        self.votes.push_blocked(request);
+        self.validations.push_blocked(request);
     }
 
     /// Decides the votes that are complete, and then handles the requests that need not wait any
     /// longer.
     pub(in crate::agent) fn next_work(&mut self, ctx: &mut AgentContext) {
         self.advance_slots(ctx);
-        for blocked in self.votes.take_blocked() {
-            if !self.votes.may_go_on(ctx, &blocked) {
-                self.votes.push_blocked(blocked);
-            } else if blocked.voters.is_some() {
+        for blocked in self.validations.take_blocked() {
+            if !self.validations.may_go_on(ctx, &blocked) {
+                self.validations.push_blocked(blocked);
+            } else if blocked.validators.is_some() {
                 self.evaluate(ctx, Attempt { has_waited: true, ..blocked.attempt });
             } else {
                 self.begin(ctx, blocked.attempt.asked);
             }
         }
 
-        while !self.votes.is_closed() {
+        while !self.validations.is_closed() {
             match self.decisions.waiting.pop_front() {
                 Some(WaitingRequest::New(asked)) => self.begin(ctx, asked),
                 Some(WaitingRequest::Evaluated(attempt, outcome)) => {
@@ -166,9 +170,9 @@ impl LeaderRole {
     pub(in crate::agent) fn drop_undecided(&mut self, ctx: &mut AgentContext, session: SessionKey) {
         let is_its = |asked: &LeaderRequest| asked.session() == Some(session);
         let over = || fault::operation_failed("the session is over");
-        for number in self.votes.slots_of(session).into_iter().rev() {
-            let end = self.votes.fail_slot(ctx, number, vec![over()]);
-            self.finish_vote(ctx, Some(end));
+        for number in self.validations.slots_of(session).into_iter().rev() {
+            let end = self.validations.fail_slot(ctx, number, vec![over()]);
+            self.finish_validation(ctx, Some(end));
         }
 
         let mut dropped = self.stop_changes_of(ctx, session);
@@ -178,7 +182,7 @@ impl LeaderRole {
             dropped.extend(goes.then(|| asked.txid()));
             goes
         };
-        self.votes.drop_blocked(&mut goes);
+        self.validations.drop_blocked(&mut goes);
         self.decisions.waiting.retain(|waiting| !goes(waiting.asked()));
         self.decisions.confirmations.retain(|asked| !goes(asked));
         for txid in dropped {

@@ -79,13 +79,13 @@ impl LeaderRole {
         if let Some(earlier) = attempt.earlier.take_if(|known| stands(ctx, test_only, known)) {
             return self.place_change(ctx, attempt, earlier, step);
         }
-        if let Some((stacked, below)) = self.votes.evaluate_on_newest_stack(ctx, &attempt) {
+        if let Some((stacked, below)) = self.validations.evaluate_on_newest_stack(ctx, &attempt) {
             ctx.core.rights.keep(
                 &attempt.asked.identity,
                 stacked.rights.as_ref(),
                 ctx.core.parameters.memory.rights(),
             );
-            return self.votes.stack(ctx, attempt, stacked, below);
+            return self.validations.stack(ctx, attempt, stacked, below);
         }
         let subject = match subject(ctx, &attempt.asked, &change, attempt.earlier.clone()) {
             Ok(subject) => subject,
@@ -185,14 +185,14 @@ impl LeaderRole {
         ctx: &mut AgentContext,
         asked: LeaderRequest,
         evaluated: Arc<Evaluated>,
-        (step, voted): (Option<ConfirmedStep>, &Participation),
+        (step, participation): (Option<ConfirmedStep>, &Participation),
     ) -> bool {
         let txid = asked.txid();
         if asked.test_only {
             self.unchanged(ctx, txid);
             return false;
         }
-        match decide(ctx, &asked, evaluated, step, Some(voted)) {
+        match decide(ctx, &asked, evaluated, step, Some(participation)) {
             Decided::Proposed => {
                 ctx.notices.push(Notice::Proposed(txid));
                 return true;
@@ -207,14 +207,14 @@ impl LeaderRole {
     }
 }
 
-/// Proposes an evaluated change, if the head has not changed since the evaluation. `voted` has the
+/// Proposes an evaluated change, if the head has not changed since the evaluation. `participation` has the
 /// applications that have taken part in its vote, if it could be refused.
 pub(super) fn decide(
     ctx: &mut AgentContext,
     asked: &LeaderRequest,
     evaluated: Arc<Evaluated>,
     step: Option<ConfirmedStep>,
-    voted: Option<&Participation>,
+    participation: Option<&Participation>,
 ) -> Decided {
     assert!(evaluated.violations.is_empty(), "only valid changes are decided");
     let Some(head) = to_decide_on(ctx) else { return Decided::Lost };
@@ -247,7 +247,8 @@ pub(super) fn decide(
     }
 
     // Applications are never asked about the first configuration.
-    let comment = marked_comment(ctx, (head, asked), &evaluated, voted.filter(|_| !is_first));
+    let comment =
+        marked_comment(ctx, (head, asked), &evaluated, participation.filter(|_| !is_first));
     let origin = SmolStr::new(head.name_of(asked.txid().incarnation));
     let has_layout = head.running.layout().is_some();
     // Avoid a copy if nothing else needs the result any more: it is large if the change is
@@ -301,13 +302,14 @@ fn marked_comment(
     ctx: &AgentContext,
     (head, asked): (&State, &LeaderRequest),
     evaluated: &Evaluated,
-    voted: Option<&Participation>,
+    participation: Option<&Participation>,
 ) -> Option<String> {
     // Nobody can refuse the end of a confirmed commit.
     let is_undone = asked.content.change().is_some_and(RequestedChange::undoes);
-    let voted = voted.filter(|_| !is_undone && asked.session().is_some());
+    let participation = participation.filter(|_| !is_undone && asked.session().is_some());
 
     let changed = &evaluated.difference.paths;
-    let unchecked = voted.map(|voted| unchecked_validators(ctx, head, changed, voted));
+    let unchecked =
+        participation.map(|participation| unchecked_validators(ctx, head, changed, participation));
     with_unchecked(asked.comment.as_deref(), &unchecked.unwrap_or_default())
 }

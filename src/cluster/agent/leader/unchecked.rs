@@ -61,7 +61,7 @@ pub(super) fn unchecked_validators<'a>(
         return names;
     }
 
-    let (schema, devices, asked) = (&*ctx.schema, &ctx.peers.devices, &participation.voted);
+    let (schema, devices, asked) = (&*ctx.schema, &ctx.peers.devices, &participation.validated);
     let skipped = ctx.validator_copies(head).filter(|copy| !participation.has_seen(copy));
     names.extend(skipped.filter(|it| is_concerned_copy(schema, it, changed)).map(|it| it.name));
 

@@ -7,7 +7,7 @@ use crate::agent::member::MemberRole;
 use crate::agent::notice::Notice;
 use crate::agent::question::RequiredData;
 use crate::agent::surroundings::AgentContext;
-use crate::limits::{APPLYING_GRACE_MS, PARTICIPANTS_MAX, VOTER_AWAY_MS, VOTER_QUICK_MS};
+use crate::limits::{APPLYING_GRACE_MS, PARTICIPANTS_MAX, VALIDATOR_AWAY_MS, VALIDATOR_QUICK_MS};
 use crate::replication::state::FIRST_APPLICATION;
 use crate::rules::Rule;
 use quorate_model::api::hook::{Attached, CallId, Hook, HookCall, ParticipantId};
@@ -56,7 +56,7 @@ pub(super) struct Application {
 pub(super) enum Attendance {
     /// It waits for its registration in the log, and for the end of votes that began without it.
     Waiting,
-    Voting,
+    Validating,
     /// It has missed the deadline of its oldest call.
     Late,
     Gone,
@@ -68,7 +68,7 @@ pub(super) enum Attendance {
 
 impl Application {
     /// Returns whether it can refuse changes. Otherwise it is known only because it is required.
-    pub(super) fn votes(&self) -> bool {
+    pub(super) fn is_validator(&self) -> bool {
         self.registration.validates || self.registration.prepares || self.registration.rewrites
     }
 
@@ -88,13 +88,13 @@ impl Application {
     /// Returns when its oldest call times out, or when its registration ends.
     fn deadline(&self) -> Option<Timestamp> {
         match self.presence {
-            Attendance::Gone => Some(self.since.plus_ms(VOTER_AWAY_MS)),
+            Attendance::Gone => Some(self.since.plus_ms(VALIDATOR_AWAY_MS)),
             Attendance::Late | Attendance::OnTrial => None,
             Attendance::Standby => {
                 let since = self.awaited_since.filter(|_| !self.is_given_up)?;
                 Some(since.plus_ms(self.registration.deadline_ms))
             }
-            Attendance::Waiting | Attendance::Voting => {
+            Attendance::Waiting | Attendance::Validating => {
                 self.calls.front().map(|_| self.since.plus_ms(self.allowed_ms()))
             }
         }
@@ -128,28 +128,29 @@ impl Applications {
 
     /// Returns the applications for whose vote a change waits, each with its oldest call.
     pub(super) fn awaited(&self) -> impl Iterator<Item = (&str, CallId)> {
-        let voting = self.attached.values().filter(|it| it.presence == Attendance::Voting);
-        voting.filter_map(|it| Some((&*it.registration.name, *it.calls.front()?)))
+        let validating = self.attached.values().filter(|it| it.presence == Attendance::Validating);
+        validating.filter_map(|it| Some((&*it.registration.name, *it.calls.front()?)))
     }
 
     /// Returns the numbers and paths of everything that the log must list.
     pub(super) fn paths(&self) -> impl Iterator<Item = (u32, &[Vec<NodeId>])> {
-        let voters = self.attached.iter().filter(|(_, it)| it.votes());
-        let voters = voters.map(|(number, it)| (*number, &*it.registration.paths));
-        self.required.iter().map(|(number, (_, data))| (*number, &*data.watched)).chain(voters)
+        let validators = self.attached.iter().filter(|(_, it)| it.is_validator());
+        let validators = validators.map(|(number, it)| (*number, &*it.registration.paths));
+        self.required.iter().map(|(number, (_, data))| (*number, &*data.watched)).chain(validators)
     }
 
     /// Returns the required applications that do not take part.
     pub(super) fn missing(&self) -> impl Iterator<Item = &(String, RequiredData)> {
         self.required.values().filter(|(name, _)| {
-            let mut voting = self.attached.values().filter(|it| it.presence == Attendance::Voting);
-            !voting.any(|it| it.registration.name == *name)
+            let mut validating =
+                self.attached.values().filter(|it| it.presence == Attendance::Validating);
+            !validating.any(|it| it.registration.name == *name)
         })
     }
 
     /// Lets a vote on the leader wait for the applications with these numbers, if they are about to become
     /// active. Returns whether it must (PROTOCOL AO6).
-    pub(super) fn await_standby(&mut self, now: Now, voters: &[u32]) -> bool {
+    pub(super) fn await_standby(&mut self, now: Now, validators: &[u32]) -> bool {
         let mut is_awaited = false;
         for (number, it) in &mut self.attached {
             let Attached { name, is_on_trial, .. } = &it.registration;
@@ -157,8 +158,9 @@ impl Applications {
                 continue;
             }
 
-            let mut required = voters.iter().filter_map(|voter| self.required.get(voter));
-            if voters.contains(number) || required.any(|(required, _)| required == name) {
+            let mut required =
+                validators.iter().filter_map(|validator| self.required.get(validator));
+            if validators.contains(number) || required.any(|(required, _)| required == name) {
                 it.awaited_since.get_or_insert(now.monotonic);
                 is_awaited = true;
             }
@@ -191,10 +193,10 @@ impl Applications {
     }
 
     /// Returns the names of the applications with these numbers that vote.
-    pub(super) fn voting_among(&self, numbers: &[u32]) -> impl Iterator<Item = String> {
+    pub(super) fn validating_among(&self, numbers: &[u32]) -> impl Iterator<Item = String> {
         let attached = numbers.iter().filter_map(|number| self.attached.get(number));
         attached
-            .filter(|it| it.presence == Attendance::Voting)
+            .filter(|it| it.presence == Attendance::Validating)
             .map(|it| it.registration.name.clone())
     }
 
@@ -211,7 +213,7 @@ impl Applications {
             return;
         }
         // The socket answers a withdrawn call at once, which says nothing about the application.
-        it.is_quick = now.monotonic.ms_since(it.since) <= VOTER_QUICK_MS
+        it.is_quick = now.monotonic.ms_since(it.since) <= VALIDATOR_QUICK_MS
             && (it.is_quick || awaited == Some(call));
         it.since = now.monotonic;
         if it.presence == Attendance::Late {
@@ -275,7 +277,7 @@ impl MemberRole {
 
         it.presence = Attendance::Standby;
         it.calls.clear();
-        self.withdraw_all(ctx, |question| question.voters.contains(&number));
+        self.withdraw_all(ctx, |request| request.validators.contains(&number));
     }
 
     /// Adds an application, in place of an earlier connection with its name.
@@ -354,7 +356,7 @@ impl MemberRole {
         let all = participants.applications.attached.iter();
         let admitted: Vec<u32> = all
             .filter(|(number, it)| {
-                it.presence == Attendance::Waiting && !(it.votes() && waits(**number))
+                it.presence == Attendance::Waiting && !(it.is_validator() && waits(**number))
             })
             .map(|(number, _)| *number)
             .collect();
@@ -365,10 +367,10 @@ impl MemberRole {
             };
             unseen.retain(|name| *name != it.registration.name);
             let is_on_trial = it.registration.is_on_trial;
-            it.presence = if is_on_trial { Attendance::OnTrial } else { Attendance::Voting };
+            it.presence = if is_on_trial { Attendance::OnTrial } else { Attendance::Validating };
             it.on_probation_since = Some(ctx.now.monotonic);
             ctx.view_is_stale = true;
-            ctx.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Voting });
+            ctx.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Validating });
             if !is_on_trial {
                 ctx.report_validator(&it.registration.name, true);
             }

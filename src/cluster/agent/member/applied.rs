@@ -81,7 +81,7 @@ impl MemberRole {
                     }
                 };
                 self.forget_conversion_at(ctx, &entry);
-                let result = result.or_else(|| self.voted_result(ctx, &entry.body));
+                let result = result.or_else(|| self.validated_result(ctx, &entry.body));
                 let knowledge = Knowledge {
                     schema: &ctx.schema,
                     result: result.as_ref(),
@@ -129,9 +129,9 @@ impl MemberRole {
     }
 
     /// Returns the view that a decision leads to, if this member has computed it for the vote on the change.
-    pub(super) fn voted_result(&self, ctx: &AgentContext, body: &Body) -> Option<Tree> {
+    pub(super) fn validated_result(&self, ctx: &AgentContext, body: &Body) -> Option<Tree> {
         let Body::Decision(decision) = body else { return None };
-        let after = self.participants.result_of_vote(decision.request.txid)?;
+        let after = self.participants.validated_running(decision.request.txid)?;
         let fits =
             ctx.state.former.is_none() && after.digest(&ctx.schema) == decision.result_digest;
         fits.then(|| after.view(decision.member()))

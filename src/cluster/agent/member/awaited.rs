@@ -1,7 +1,7 @@
 //! The required applications that have not attached since the start of this member (PROTOCOL M8).
 
 use crate::agent::member::MemberRole;
-use crate::agent::question::{Question, RequiredData};
+use crate::agent::question::{RequiredData, ValidationRequest};
 use crate::agent::sharing::KnownReports;
 use crate::agent::surroundings::AgentContext;
 use crate::replication::turnout::stand_ins;
@@ -16,16 +16,16 @@ impl MemberRole {
         ctx: &AgentContext,
         name: &String,
         data: &RequiredData,
-        question: &Question,
+        request: &ValidationRequest,
     ) -> bool {
-        let policy = question.scope.policy;
+        let policy = request.scope.policy;
         if !self.unseen_applications().contains(name) || !allows_stand_ins(ctx, policy) {
             return false;
         }
 
         // No application on another member sees the node-local data of this one.
         let before = ctx.state.running.local(ctx.own_name());
-        let after = question.result.local(ctx.own_name());
+        let after = request.result.local(ctx.own_name());
         !data.is_altered(&ctx.schema, [&before, &after])
     }
 

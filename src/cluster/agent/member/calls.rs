@@ -13,7 +13,7 @@ use crate::agent::member::participants::{
 use crate::agent::member::questions::send_verdict;
 use crate::agent::notice::Notice;
 use crate::agent::surroundings::AgentContext;
-use crate::limits::{PREPARE_LEASE_MS, VOTER_QUICK_MS};
+use crate::limits::{PREPARE_LEASE_MS, VALIDATOR_QUICK_MS};
 use crate::replication::message::{DetailedRefusal, PrepareAsk, Verdict};
 use crate::rules::Rule;
 use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, Proposed};
@@ -24,26 +24,26 @@ use std::collections::VecDeque;
 impl Participants {
     /// Returns the calls for a question, in their order.
     fn calls_for(&self, answering: &Answering) -> VecDeque<(CallKind, u32)> {
-        let ask = answering.question.ask;
+        let ask = answering.request.ask;
         let mut calls = Vec::new();
-        for &voter in &answering.voters {
-            let application = self.applications.attached.get(&voter).map(|it| &it.registration);
+        for &validator in &answering.validators {
+            let application = self.applications.attached.get(&validator).map(|it| &it.registration);
             let application = application.map(|it| (it.priority, it.validates, it.prepares));
-            let linked = || self.linked(voter).map(|it| (it.priority, true, true));
+            let linked = || self.linked(validator).map(|it| (it.priority, true, true));
             let Some((priority, validates, prepares)) = application.or_else(linked) else {
                 continue;
             };
             let is_rewrite = matches!(ask, PrepareAsk::Rewrite { .. });
             let kinds = [
-                (CallKind::Rewrite, ask == PrepareAsk::Rewrite { participant: voter }),
+                (CallKind::Rewrite, ask == PrepareAsk::Rewrite { participant: validator }),
                 (CallKind::Validate, validates && !is_rewrite),
                 (CallKind::Prepare, prepares && ask == PrepareAsk::Prepare),
             ];
             let wanted = kinds.into_iter().filter(|(_, is_wanted)| *is_wanted);
-            calls.extend(wanted.map(|(kind, _)| (kind, priority, voter)));
+            calls.extend(wanted.map(|(kind, _)| (kind, priority, validator)));
         }
         calls.sort_unstable();
-        calls.into_iter().map(|(kind, _, voter)| (kind, voter)).collect()
+        calls.into_iter().map(|(kind, _, validator)| (kind, validator)).collect()
     }
 
     /// Returns whether the next call for a question, or its answer if no call is left, must wait
@@ -54,7 +54,8 @@ impl Participants {
         answering.to_ask.front().is_none_or(|call| {
             // Calls for later changes must not delay the first change beyond the leader's timeout.
             let application = self.applications.attached.get(&call.1);
-            let is_slow = |presence, is_quick: bool| presence == Attendance::Voting && !is_quick;
+            let is_slow =
+                |presence, is_quick: bool| presence == Attendance::Validating && !is_quick;
             below.to_ask.contains(call)
                 || application.is_some_and(|it| is_slow(it.presence, it.is_quick))
                 || self.linked(call.1).is_some()
@@ -64,9 +65,9 @@ impl Participants {
 
     /// Records the answer to a call, if it was in the pipeline of a linked participant.
     fn note_pace(&mut self, now: Now, call: OpenCall) {
-        if self.linked(call.voter).is_some_and(|it| it.has_pipeline) {
-            let is_quick = now.monotonic.ms_since(self.turn_of(call)) <= VOTER_QUICK_MS;
-            self.paces.insert(call.voter, Pace { answered_at: now.monotonic, is_quick });
+        if self.linked(call.validator).is_some_and(|it| it.has_pipeline) {
+            let is_quick = now.monotonic.ms_since(self.turn_of(call)) <= VALIDATOR_QUICK_MS;
+            self.paces.insert(call.validator, Pace { answered_at: now.monotonic, is_quick });
         }
     }
 }
@@ -103,17 +104,18 @@ impl MemberRole {
         let Some(answering) = self.participants.answering.get_mut(&slot) else {
             unreachable!("the question was just read")
         };
-        if let Some((kind, voter)) = answering.to_ask.pop_front() {
-            return !self.call_voter(ctx, slot, kind, voter) && !self.refuse_for_missing(ctx, slot);
+        if let Some((kind, validator)) = answering.to_ask.pop_front() {
+            return !self.call_validator(ctx, slot, kind, validator)
+                && !self.refuse_for_missing(ctx, slot);
         }
         answering.progress = AskingStage::Agreed;
         answering.until = ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS);
-        let (leader, question) = (answering.leader, answering.question.id());
+        let (leader, request) = (answering.leader, answering.request.id());
         let verdict = answering.agreement(ctx);
-        if question.ask != PrepareAsk::Prepare {
+        if request.ask != PrepareAsk::Prepare {
             self.participants.answering.remove(&slot);
         }
-        send_verdict(ctx, leader, question, verdict);
+        send_verdict(ctx, leader, request, verdict);
         false
     }
 
@@ -121,23 +123,25 @@ impl MemberRole {
     /// that it is starting. An application waits for the end of earlier votes.
     fn may_begin(&self, ctx: &AgentContext, answering: &Answering) -> bool {
         let participants = &self.participants;
-        let comes = |voter: &u32| match participants.applications.attached.get(voter) {
+        let comes = |validator: &u32| match participants.applications.attached.get(validator) {
             Some(it) => {
                 it.presence == Attendance::Waiting
-                    && is_in_log(ctx, *voter)
+                    && is_in_log(ctx, *validator)
                     && ctx.is_logged_validator(&it.registration.name)
             }
-            None => participants.linked(*voter).is_some_and(|it| !participants.has_started(it.id)),
+            None => {
+                participants.linked(*validator).is_some_and(|it| !participants.has_started(it.id))
+            }
         };
         participants.below(answering).is_none_or(|below| below.progress != AskingStage::NotBegun)
-            && !answering.voters.iter().any(comes)
+            && !answering.validators.iter().any(comes)
     }
 
     fn awaits_activation(&mut self, ctx: &AgentContext, slot: SlotId) -> bool {
         let Participants { answering, applications, .. } = &mut self.participants;
         answering.get(&slot).is_some_and(|it| {
             it.leader == ctx.parameters.incarnation
-                && applications.await_standby(ctx.now, &it.voters)
+                && applications.await_standby(ctx.now, &it.validators)
         })
     }
 
@@ -148,11 +152,12 @@ impl MemberRole {
         if let Some((answering, calls)) = participants.answering.get_mut(&slot).zip(calls) {
             (answering.progress, answering.to_ask) = (AskingStage::Asking, calls);
             let applications = &participants.applications;
-            answering.required_validators.present = applications.present_among(&answering.voters);
+            answering.required_validators.present =
+                applications.present_among(&answering.validators);
             answering
                 .required_validators
                 .present
-                .extend(applications.voting_among(&answering.voters));
+                .extend(applications.validating_among(&answering.validators));
         }
         !self.refuse_for_missing(ctx, slot)
     }
@@ -161,11 +166,11 @@ impl MemberRole {
     /// initial configuration and startup, which have no session, need none.
     fn refuse_for_missing(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
         let participants = &self.participants;
-        let Some(Answering { question, leader, .. }) = participants.answering.get(&slot) else {
+        let Some(Answering { request, leader, .. }) = participants.answering.get(&slot) else {
             unreachable!("only open questions are refused")
         };
         let is_first = ctx.state.revision == Revision(0) || ctx.peers.alone && !ctx.is_open;
-        if is_first && question.session.is_none() || !ctx.rules.hold(Rule::RequiredBlocks) {
+        if is_first && request.session.is_none() || !ctx.rules.hold(Rule::RequiredBlocks) {
             return false;
         }
 
@@ -176,15 +181,15 @@ impl MemberRole {
             if ctx.is_released_here(name)
                 || self.is_new_learner_without(ctx, name)
                 || is_standby && self.is_active_only(ctx, name)
-                || !data.is_altered(&ctx.schema, [&question.before, &question.after])
+                || !data.is_altered(&ctx.schema, [&request.before, &request.after])
             {
                 continue;
             }
-            if !self.may_abstain(ctx, name, data, question) {
+            if !self.may_abstain(ctx, name, data, request) {
                 let reason =
                     if participants.applications.is_on_trial(name) { ON_TRIAL } else { AWAY };
                 let verdict = Verdict::No { participant: name.clone(), reason: reason.to_owned() };
-                self.end_question(ctx, slot, verdict);
+                self.finish_validation(ctx, slot, verdict);
                 return true;
             }
             starting.push(name.clone());
@@ -197,22 +202,22 @@ impl MemberRole {
     }
 
     /// Calls a participant. Returns false if it is away.
-    fn call_voter(
+    fn call_validator(
         &mut self,
         ctx: &mut AgentContext,
         slot: SlotId,
         kind: CallKind,
-        voter: u32,
+        validator: u32,
     ) -> bool {
-        if self.skips_released(ctx, slot, voter) {
+        if self.skips_released(ctx, slot, validator) {
             return false;
         }
 
         let participants = &mut self.participants;
         let id = participants.next_call();
-        let linked = participants.linked(voter).map(|it| it.id);
-        let participant = match participants.applications.attached.get_mut(&voter) {
-            Some(application) if application.presence == Attendance::Voting => {
+        let linked = participants.linked(validator).map(|it| it.id);
+        let participant = match participants.applications.attached.get_mut(&validator) {
+            Some(application) if application.presence == Attendance::Validating => {
                 application.called(ctx.now, id);
                 Some(application.connection)
             }
@@ -222,18 +227,18 @@ impl MemberRole {
             unreachable!("voters are called only for open questions")
         };
         let Some(participant) = participant else {
-            if let Some(gone) = participants.applications.attached.get(&voter) {
+            if let Some(gone) = participants.applications.attached.get(&validator) {
                 answering.required_validators.present.remove(&gone.registration.name);
             }
             return false;
         };
-        let question = &answering.question;
-        let origin = ctx.state.member(question.scope.txid.incarnation);
+        let request = &answering.request;
+        let origin = ctx.state.member(request.scope.txid.incarnation);
         let change = Proposed {
-            before: question.before.clone(),
-            after: question.after.clone(),
-            user: question.user.clone(),
-            session: question.session,
+            before: request.before.clone(),
+            after: request.after.clone(),
+            user: request.user.clone(),
+            session: request.session,
             is_provisional: false,
             origin: origin.map(|member| member.name.clone()).unwrap_or_default(),
         };
@@ -245,7 +250,7 @@ impl MemberRole {
                 Hook::Prepare { id, change }
             }
         };
-        answering.asked = Some(OpenCall { id, voter, made_at: ctx.now.monotonic });
+        answering.asked = Some(OpenCall { id, validator, made_at: ctx.now.monotonic });
         ctx.effects.hooks.push(HookCall { participant, call });
         true
     }
@@ -264,12 +269,12 @@ impl MemberRole {
             Some((*slot, open))
         });
         participants.applications.answered(ctx.now, call, asked.map(|_| call));
-        if let Some((slot, open @ OpenCall { voter, .. })) = asked {
+        if let Some((slot, open @ OpenCall { validator, .. })) = asked {
             participants.note_pace(ctx.now, open);
-            if participants.failures.late_linked.remove(&voter) {
+            if participants.failures.late_linked.remove(&validator) {
                 ctx.notices.push(Notice::LinkedRecovered);
             }
-            let name = || participants.name_of(voter).to_owned();
+            let name = || participants.name_of(validator).to_owned();
             let verdict = match answer {
                 HookAnswer::Yes => None,
                 HookAnswer::Amend(edit) => Some(Verdict::Amend(edit)),
@@ -282,7 +287,7 @@ impl MemberRole {
                     })
                 }
             };
-            let application = participants.applications.attached.get(&voter);
+            let application = participants.applications.attached.get(&validator);
             if let Some(it) =
                 application.filter(|_| !matches!(verdict, None | Some(Verdict::Amend(_))))
             {
@@ -290,7 +295,7 @@ impl MemberRole {
                     .hooks
                     .push(HookCall { participant: it.connection, call: Hook::Refused });
             }
-            verdict.into_iter().for_each(|verdict| self.end_question(ctx, slot, verdict));
+            verdict.into_iter().for_each(|verdict| self.finish_validation(ctx, slot, verdict));
         }
         self.go_on_asking(ctx);
     }
@@ -312,13 +317,17 @@ impl MemberRole {
                 return self.go_on_asking(ctx);
             };
             match due.asked {
-                Some(call @ OpenCall { voter, .. })
+                Some(call @ OpenCall { validator, .. })
                     if is_due(participants.deadline_of_call(call)) =>
                 {
-                    let waited = participants.linked(voter).map_or(0, |it| it.deadline_ms);
-                    self.participants.paces.remove(&voter);
-                    self.participants.failures.late_linked.insert(voter);
-                    self.refuse_for(ctx, voter, &format!("it did not answer within {waited} ms"));
+                    let waited = participants.linked(validator).map_or(0, |it| it.deadline_ms);
+                    self.participants.paces.remove(&validator);
+                    self.participants.failures.late_linked.insert(validator);
+                    self.refuse_for(
+                        ctx,
+                        validator,
+                        &format!("it did not answer within {waited} ms"),
+                    );
                 }
                 Some(_) | None => self.withdraw(ctx, slot),
             }
@@ -326,29 +335,30 @@ impl MemberRole {
     }
 
     /// Refuses the changes that wait for an answer of this voter, in its name, unless it is released.
-    pub(super) fn refuse_for(&mut self, ctx: &mut AgentContext, voter: u32, reason: &str) {
-        if ctx.is_released_here(self.participants.name_of(voter)) {
-            return self.ask_again_without_released(ctx, voter);
+    pub(super) fn refuse_for(&mut self, ctx: &mut AgentContext, validator: u32, reason: &str) {
+        if ctx.is_released_here(self.participants.name_of(validator)) {
+            return self.ask_again_without_released(ctx, validator);
         }
 
-        let (name, mut reason) = (self.participants.name_of(voter).to_owned(), reason.to_owned());
+        let (name, mut reason) =
+            (self.participants.name_of(validator).to_owned(), reason.to_owned());
         if ctx.needs_release(&ctx.state, &name) {
             reason += &release_advice(&name);
         }
 
-        let waits = |it: &Answering| it.asked.is_some_and(|call| call.voter == voter);
+        let waits = |it: &Answering| it.asked.is_some_and(|call| call.validator == validator);
         while let Some((&slot, _)) = self.participants.answering.iter().find(|(_, it)| waits(it)) {
             let verdict = Verdict::No { participant: name.clone(), reason: reason.clone() };
-            self.end_question(ctx, slot, verdict);
+            self.finish_validation(ctx, slot, verdict);
         }
     }
 
     /// Releases a question and answers it. The leader must ask again about the changes on top of it.
-    fn end_question(&mut self, ctx: &mut AgentContext, slot: SlotId, verdict: Verdict) {
+    fn finish_validation(&mut self, ctx: &mut AgentContext, slot: SlotId, verdict: Verdict) {
         let mut verdict = Some(verdict);
-        for it in self.release_question(ctx, slot).iter().rev() {
+        for it in self.release_validation(ctx, slot).iter().rev() {
             let verdict = verdict.take().unwrap_or(Verdict::Stale);
-            send_verdict(ctx, it.leader, it.question.id(), verdict);
+            send_verdict(ctx, it.leader, it.request.id(), verdict);
         }
     }
 }

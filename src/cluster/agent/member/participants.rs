@@ -7,7 +7,9 @@ use crate::agent::member::applications::Applications;
 use crate::agent::member::opening::Delivered;
 use crate::agent::member::questions::send_verdict;
 use crate::agent::member::releases::Failures;
-use crate::agent::question::{ArrivedQuestion, Question, RequiredData, changed_paths, concerns};
+use crate::agent::question::{
+    ReceivedValidation, RequiredData, ValidationRequest, changed_paths, concerns,
+};
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use crate::replication::message::{PrepareAsk, Verdict};
@@ -38,7 +40,7 @@ pub(in crate::agent) struct Participants {
     pub(in crate::agent) delivered: Option<Delivered>,
     pub(super) answering: BTreeMap<SlotId, Answering>,
     /// The questions whose base revision is not applied here yet, oldest first.
-    pub(super) early: VecDeque<ArrivedQuestion>,
+    pub(super) early: VecDeque<ReceivedValidation>,
     next_call: u64,
 }
 
@@ -81,9 +83,9 @@ pub(super) struct Pace {
 /// waits for the decision.
 pub(super) struct Answering {
     pub(super) leader: Incarnation,
-    pub(super) question: Question,
+    pub(super) request: ValidationRequest,
     /// The numbers of the participants that the change concerns.
-    pub(super) voters: Vec<u32>,
+    pub(super) validators: Vec<u32>,
     pub(super) progress: AskingStage,
     pub(super) required_validators: RequiredValidators,
     pub(super) to_ask: VecDeque<(CallKind, u32)>,
@@ -98,7 +100,7 @@ impl Answering {
     /// Returns the answer after all participants have agreed.
     pub(super) fn agreement(&self, ctx: &AgentContext) -> Verdict {
         // An earlier leader would count the turnout as that of the vote.
-        let is_rewrite = matches!(self.question.ask, PrepareAsk::Rewrite { .. });
+        let is_rewrite = matches!(self.request.ask, PrepareAsk::Rewrite { .. });
         if is_rewrite && !ctx.knows_validators(&ctx.state)
             || self.required_validators == RequiredValidators::default()
         {
@@ -129,7 +131,7 @@ pub(super) enum CallKind {
 #[derive(Clone, Copy)]
 pub(super) struct OpenCall {
     pub(super) id: CallId,
-    pub(super) voter: u32,
+    pub(super) validator: u32,
     pub(super) made_at: Timestamp,
 }
 
@@ -156,13 +158,13 @@ impl Participants {
 
     /// Returns when the next call, prepared change or registration times out.
     pub(in crate::agent) fn deadline(&self) -> Option<Timestamp> {
-        let of_questions = self.answering.values().filter_map(|it| self.deadline_of(it));
-        of_questions.chain(self.applications.deadline()).min()
+        let validation_deadlines = self.answering.values().filter_map(|it| self.deadline_of(it));
+        validation_deadlines.chain(self.applications.deadline()).min()
     }
 
     /// Returns when a question times out. A stacked one lasts as long as the one below it.
     pub(super) fn deadline_of(&self, answering: &Answering) -> Option<Timestamp> {
-        let due = answering.question.due;
+        let due = answering.request.due;
         if answering.progress != AskingStage::Agreed {
             let of_call = answering.asked.and_then(|call| self.deadline_of_call(call));
             return Some(of_call.map_or(due, |until| until.min(due)));
@@ -177,17 +179,17 @@ impl Participants {
 
     /// Returns when a call to a linked participant times out. `Applications` watches the other calls.
     pub(super) fn deadline_of_call(&self, call: OpenCall) -> Option<Timestamp> {
-        Some(self.turn_of(call).plus_ms(self.linked(call.voter)?.deadline_ms))
+        Some(self.turn_of(call).plus_ms(self.linked(call.validator)?.deadline_ms))
     }
 
     /// Returns when the time for a call has begun. In a pipeline, it waits for the calls before it.
     pub(super) fn turn_of(&self, call: OpenCall) -> Timestamp {
-        self.paces.get(&call.voter).map_or(call.made_at, |it| it.answered_at.max(call.made_at))
+        self.paces.get(&call.validator).map_or(call.made_at, |it| it.answered_at.max(call.made_at))
     }
 
     /// Returns the undecided question on whose result this one is made.
     pub(super) fn below(&self, answering: &Answering) -> Option<&Answering> {
-        self.answering.get(&answering.question.below()?)
+        self.answering.get(&answering.request.below()?)
     }
 
     pub(super) fn linked(&self, number: u32) -> Option<&LocalParticipant> {
@@ -229,15 +231,15 @@ impl Participants {
     }
 
     /// Returns whether an undecided vote that concerns this voter has begun.
-    pub(super) fn has_begun_with(&self, voter: u32) -> bool {
+    pub(super) fn has_begun_with(&self, validator: u32) -> bool {
         let mut all = self.answering.values();
-        all.any(|it| it.progress != AskingStage::NotBegun && it.voters.contains(&voter))
+        all.any(|it| it.progress != AskingStage::NotBegun && it.validators.contains(&validator))
     }
 
     /// Lets votes go on without the answers of this voter.
-    pub(super) fn forget_calls_to(&mut self, voter: u32) {
+    pub(super) fn forget_calls_to(&mut self, validator: u32) {
         for answering in self.answering.values_mut() {
-            answering.asked.take_if(|call| call.voter == voter);
+            answering.asked.take_if(|call| call.validator == validator);
         }
     }
 
@@ -260,25 +262,25 @@ impl Participants {
     }
 
     /// Returns whether two trees look the same to these voters.
-    pub(super) fn look_alike(&self, voters: &[u32], one: &Tree, other: &Tree) -> bool {
+    pub(super) fn look_alike(&self, validators: &[u32], one: &Tree, other: &Tree) -> bool {
         one == other
-            || !self.concerned(&changed_paths(one, other)).iter().any(|it| voters.contains(it))
+            || !self.concerned(&changed_paths(one, other)).iter().any(|it| validators.contains(it))
     }
 
     /// Returns the data after the change of this transaction, if a vote on it is open.
-    pub(super) fn result_of_vote(&self, txid: TxId) -> Option<&Running> {
-        let mut questions = self.answering.values().map(|it| &it.question);
-        let question = questions.find(|it| it.scope.txid == txid);
-        question.map(|it| &it.result)
+    pub(super) fn validated_running(&self, txid: TxId) -> Option<&Running> {
+        let mut requests = self.answering.values().map(|it| &it.request);
+        let request = requests.find(|it| it.scope.txid == txid);
+        request.map(|it| &it.result)
     }
 
     /// Returns the vote that has led to a revision with the content `after`.
-    fn vote_for(&self, txid: Option<TxId>, after: &Tree) -> Option<SlotId> {
+    fn validation_for(&self, txid: Option<TxId>, after: &Tree) -> Option<SlotId> {
         let is_it = |it: &Answering| {
-            Some(it.question.scope.txid) == txid
-                && it.question.ask == PrepareAsk::Prepare
+            Some(it.request.scope.txid) == txid
+                && it.request.ask == PrepareAsk::Prepare
                 && self.below(it).is_none()
-                && self.look_alike(&it.voters, &it.question.after, after)
+                && self.look_alike(&it.validators, &it.request.after, after)
         };
         self.answering.iter().find(|(_, it)| is_it(it)).map(|(slot, _)| *slot)
     }
@@ -287,16 +289,16 @@ impl Participants {
     /// released, the voter must be spared this call, which would delay the next vote.
     fn open_validation(&self, answering: &Answering) -> Option<(ParticipantId, CallId)> {
         let call = answering.asked?;
-        let application = self.applications.attached.get(&call.voter).map(|it| it.connection);
-        let linked = self.linked(call.voter).filter(|it| it.has_pipeline).map(|it| it.id);
+        let application = self.applications.attached.get(&call.validator).map(|it| it.connection);
+        let linked = self.linked(call.validator).filter(|it| it.has_pipeline).map(|it| it.id);
         let is_prepare = answering.prepared.iter().any(|(_, id)| *id == call.id);
-        application.or(linked).filter(|_| !is_prepare).map(|voter| (voter, call.id))
+        application.or(linked).filter(|_| !is_prepare).map(|validator| (validator, call.id))
     }
 
     /// Returns the question that is stacked on this one.
     fn above(&self, slot: SlotId) -> Option<SlotId> {
         let mut later = self.answering.range(slot..);
-        later.find(|(_, it)| it.question.below() == Some(slot)).map(|(above, _)| *above)
+        later.find(|(_, it)| it.request.below() == Some(slot)).map(|(above, _)| *above)
     }
 }
 
@@ -332,7 +334,7 @@ impl MemberRole {
         let Applications { required, attached, .. } = &participants.applications;
         let required =
             required.iter().map(|(number, (name, data))| record(*number, name, &data.watched));
-        let voters = attached.iter().filter(|(_, it)| it.votes()).map(|(number, it)| {
+        let validators = attached.iter().filter(|(_, it)| it.is_validator()).map(|(number, it)| {
             let it = &it.registration;
             let (priority, deadline_ms) = (it.priority, it.deadline_ms);
             RegisteredParticipant {
@@ -342,19 +344,19 @@ impl MemberRole {
                 ..record(*number, &it.name, &it.paths)
             }
         });
-        linked.chain(required).chain(voters).collect()
+        linked.chain(required).chain(validators).collect()
     }
 
     /// Handles the end of a vote without a decision.
     pub(in crate::agent) fn slot_aborted(&mut self, ctx: &mut AgentContext, term: Term, slot: u64) {
         self.participants.early.retain(|it| it.slot() != (term, slot));
-        self.release_question(ctx, (term, slot));
+        self.release_validation(ctx, (term, slot));
         self.go_on_asking(ctx);
     }
 
     /// Releases a question and those that are stacked on it, newest first. Returns them in this
     /// order.
-    pub(super) fn release_question(
+    pub(super) fn release_validation(
         &mut self,
         ctx: &mut AgentContext,
         slot: SlotId,
@@ -379,8 +381,8 @@ impl MemberRole {
     /// Releases a question although the leader has not ended its vote. Tells the leader to ask
     /// again.
     pub(super) fn withdraw(&mut self, ctx: &mut AgentContext, slot: SlotId) {
-        for it in self.release_question(ctx, slot).iter().rev() {
-            send_verdict(ctx, it.leader, it.question.id(), Verdict::Stale);
+        for it in self.release_validation(ctx, slot).iter().rev() {
+            send_verdict(ctx, it.leader, it.request.id(), Verdict::Stale);
         }
     }
 
@@ -409,7 +411,7 @@ impl MemberRole {
     /// Releases everything that the participants have prepared.
     pub(in crate::agent) fn abort_prepared(&mut self, ctx: &mut AgentContext) {
         while let Some(&slot) = self.participants.answering.keys().next() {
-            self.release_question(ctx, slot);
+            self.release_validation(ctx, slot);
         }
     }
 
@@ -427,17 +429,18 @@ impl MemberRole {
         let participants = &self.participants;
         // The participants have voted on running, but they use other data.
         let is_provisional = self.own_data.is_provisional();
-        let vote = participants.vote_for(txid, &change.after).filter(|_| !is_provisional);
-        let overtakes = vote.is_none() && !participants.answering.is_empty();
+        let validation_slot =
+            participants.validation_for(txid, &change.after).filter(|_| !is_provisional);
+        let overtakes = validation_slot.is_none() && !participants.answering.is_empty();
         let mut concerned = Vec::new();
         if overtakes || !participants.linked.is_empty() {
             concerned = participants.concerned_by(&change);
         }
-        match vote {
-            Some(slot) => self.vote_was_decided(ctx, slot, &mut concerned),
+        match validation_slot {
+            Some(slot) => self.on_validation_committed(ctx, slot, &mut concerned),
             None => self.withdraw_all(ctx, |it| {
-                Some(it.question.scope.txid) == txid
-                    || it.voters.iter().any(|voter| concerned.contains(voter))
+                Some(it.request.scope.txid) == txid
+                    || it.validators.iter().any(|validator| concerned.contains(validator))
             }),
         }
         self.deliver_commit(ctx, concerned, change);
@@ -469,7 +472,12 @@ impl MemberRole {
 
     /// Ends a vote whose change is committed. The leader may have decided without this member. Adds
     /// those to `concerned` whose pipeline has the change, because only a commit takes it out.
-    fn vote_was_decided(&mut self, ctx: &mut AgentContext, slot: SlotId, concerned: &mut Vec<u32>) {
+    fn on_validation_committed(
+        &mut self,
+        ctx: &mut AgentContext,
+        slot: SlotId,
+        concerned: &mut Vec<u32>,
+    ) {
         let participants = &mut self.participants;
         let above = participants.above(slot);
         let Some(decided) = participants.answering.remove(&slot) else {

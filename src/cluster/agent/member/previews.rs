@@ -85,7 +85,7 @@ impl MemberRole {
 
         let position = Position { index, term: logged.term };
         let entry = Entry::decode(&logged.data).ok()?;
-        let result = self.voted_result(ctx, &entry.body);
+        let result = self.validated_result(ctx, &entry.body);
         let knowledge = Knowledge {
             schema: &ctx.schema,
             result: result.as_ref(),

@@ -4,7 +4,7 @@
 use crate::agent::effects::ToPeer;
 use crate::agent::member::MemberRole;
 use crate::agent::member::participants::{Answering, AskingStage};
-use crate::agent::question::{ArrivedQuestion, Question, QuestionId};
+use crate::agent::question::{ReceivedValidation, ValidationId, ValidationRequest};
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, TX_QUEUE_MAX};
 use crate::logging;
@@ -18,7 +18,11 @@ use std::collections::VecDeque;
 
 impl MemberRole {
     /// Handles a question of the leader to the participants of this member.
-    pub(in crate::agent) fn prepare(&mut self, ctx: &mut AgentContext, arrived: ArrivedQuestion) {
+    pub(in crate::agent) fn prepare(
+        &mut self,
+        ctx: &mut AgentContext,
+        arrived: ReceivedValidation,
+    ) {
         if self.is_early(ctx, &arrived) {
             if ctx.node.lacks_room() {
                 // The base cannot arrive. The leader would go on after its timeout anyway (PROTOCOL M5).
@@ -33,8 +37,8 @@ impl MemberRole {
             return early.push_back(arrived);
         }
         let (leader, id) = (arrived.leader, arrived.id());
-        match self.read_question(ctx, arrived) {
-            Ok(question) => self.member_asked(ctx, leader, question),
+        match self.resolve_request(ctx, arrived) {
+            Ok(request) => self.member_asked(ctx, leader, request),
             Err(verdict) => send_verdict(ctx, leader, id, verdict),
         }
     }
@@ -49,7 +53,7 @@ impl MemberRole {
     }
 
     /// Returns whether the data on which the change is made will be known here later.
-    fn is_early(&self, ctx: &AgentContext, arrived: &ArrivedQuestion) -> bool {
+    fn is_early(&self, ctx: &AgentContext, arrived: &ReceivedValidation) -> bool {
         let early = &self.participants.early;
         let comes = |below| early.iter().rev().any(|it| it.slot() == below);
         arrived.prepare.term >= ctx.node.term()
@@ -59,14 +63,14 @@ impl MemberRole {
 
     /// Returns the question with the data before and after the change, or the answer if the
     /// participants cannot be asked.
-    fn read_question(
+    fn resolve_request(
         &self,
         ctx: &AgentContext,
-        arrived: ArrivedQuestion,
-    ) -> Result<Question, Verdict> {
+        arrived: ReceivedValidation,
+    ) -> Result<ValidationRequest, Verdict> {
         let running = self.base_of(ctx, &arrived).ok_or(Verdict::Stale)?;
         let is_stacked = arrived.below().is_some();
-        let ArrivedQuestion { prepare, scope, due, result, member, .. } = arrived;
+        let ReceivedValidation { prepare, scope, due, result, member, .. } = arrived;
         let Prepare { term, slot, base, base_digest, diff, user, session, ask, .. } = *prepare;
         if running.digest(&ctx.schema) != base_digest {
             return Err(if is_stacked { Verdict::Stale } else { on_other_data(ctx, ask) });
@@ -84,7 +88,7 @@ impl MemberRole {
             Some(_) | None => running.view(ctx.own_name()),
         };
         let after = result.view(ctx.own_name());
-        Ok(Question { term, slot, before, after, result, user, session, ask, scope, due })
+        Ok(ValidationRequest { term, slot, before, after, result, user, session, ask, scope, due })
     }
 
     /// Returns the data on which a change is made, unless they are unknown or out of date for its
@@ -92,7 +96,7 @@ impl MemberRole {
     fn base_of<'a>(
         &'a self,
         ctx: &'a AgentContext,
-        arrived: &ArrivedQuestion,
+        arrived: &ReceivedValidation,
     ) -> Option<&'a Running> {
         let participants = &self.participants;
         let Prepare { term, base, .. } = *arrived.prepare;
@@ -100,15 +104,15 @@ impl MemberRole {
             return None;
         }
         if let Some(below) = arrived.below().and_then(|below| participants.answering.get(&below)) {
-            return Some(&below.question.result);
+            return Some(&below.request.result);
         }
         let running = &ctx.state.running;
         if base == ctx.state.revision {
             return Some(running);
         }
-        let voters = &arrived.scope.voters;
+        let validators = &arrived.scope.validators;
         let looks_alike = |kept: &&Running| {
-            participants.look_alike(voters, &kept.view(ctx.own_name()), &ctx.own_view())
+            participants.look_alike(validators, &kept.view(ctx.own_name()), &ctx.own_view())
         };
         ctx.state.running_at(base).filter(looks_alike)
     }
@@ -119,27 +123,28 @@ impl MemberRole {
         &mut self,
         ctx: &mut AgentContext,
         leader: Incarnation,
-        question: Question,
+        request: ValidationRequest,
     ) {
-        let (id, slot) = (question.id(), (question.term, question.slot));
+        let (id, slot) = (request.id(), (request.term, request.slot));
         let answering = &self.participants.answering;
-        if let Some(known) = answering.get(&slot).filter(|known| known.question.id() == id) {
+        if let Some(known) = answering.get(&slot).filter(|known| known.request.id() == id) {
             if known.progress == AskingStage::Agreed {
                 send_verdict(ctx, leader, id, known.agreement(ctx));
             }
             return;
         }
-        let voters = question.scope.voters.clone();
+        let validators = request.scope.validators.clone();
         let is_ordered = ctx.rules.hold(Rule::VotesInOrder);
         let is_rival = |it: &Answering| {
-            let other = (it.question.term, it.question.slot);
-            let is_below = question.below().is_some_and(|it| other.0 == it.0 && other <= it);
+            let other = (it.request.term, it.request.slot);
+            let is_below = request.below().is_some_and(|it| other.0 == it.0 && other <= it);
             // The leader has begun this vote again. Its `SlotAbort` can be lost, and the voters can differ.
-            let is_repeated = it.question.scope.txid == question.scope.txid;
+            let is_repeated = it.request.scope.txid == request.scope.txid;
             other == slot
                 || !is_below
                     && (is_repeated
-                        || is_ordered && it.voters.iter().any(|voter| voters.contains(voter)))
+                        || is_ordered
+                            && it.validators.iter().any(|validator| validators.contains(validator)))
         };
         if answering.iter().any(|(other, it)| *other > slot && is_rival(it)) {
             return;
@@ -147,8 +152,8 @@ impl MemberRole {
         self.withdraw_all(ctx, is_rival);
         let answering = Answering {
             leader,
-            question,
-            voters,
+            request,
+            validators,
             progress: AskingStage::NotBegun,
             required_validators: RequiredValidators::default(),
             to_ask: VecDeque::new(),
@@ -182,14 +187,14 @@ fn on_other_data(ctx: &AgentContext, ask: PrepareAsk) -> Verdict {
 pub(super) fn send_verdict(
     ctx: &mut AgentContext,
     to: Incarnation,
-    question: QuestionId,
+    request: ValidationId,
     verdict: Verdict,
 ) {
     if to == ctx.parameters.incarnation {
-        return ctx.own_votes.push_back((question, verdict));
+        return ctx.own_verdicts.push_back((request, verdict));
     }
-    let QuestionId { term, slot, ask } = question;
-    let message = PeerMessage::Vote { term, slot, ask, verdict };
+    let ValidationId { term, slot, ask } = request;
+    let message = PeerMessage::Verdict { term, slot, ask, verdict };
     ctx.effects.sends.push(ToPeer { to, message });
 }
 

@@ -25,20 +25,25 @@ pub(super) struct Failures {
 
 impl MemberRole {
     /// Returns whether a question goes on without a released participant, which would only fail again.
-    pub(super) fn skips_released(&mut self, ctx: &AgentContext, slot: SlotId, voter: u32) -> bool {
+    pub(super) fn skips_released(
+        &mut self,
+        ctx: &AgentContext,
+        slot: SlotId,
+        validator: u32,
+    ) -> bool {
         let participants = &mut self.participants;
-        if !ctx.is_released_here(participants.name_of(voter)) {
+        if !ctx.is_released_here(participants.name_of(validator)) {
             return false;
         }
 
-        let name = participants.name_of(voter).to_owned();
+        let name = participants.name_of(validator).to_owned();
         let Some(answering) = participants.answering.get_mut(&slot) else { return false };
-        let txid = answering.question.scope.txid;
+        let txid = answering.request.scope.txid;
         let mut fatal_changes = participants.failures.fatal_changes.iter();
         let is_fatal = fatal_changes.any(|(fatal, failed)| *fatal == txid && *failed == name);
 
         // The leader names a released participant that the turnout lacks, also a linked one.
-        let is_linked = participants.linked.iter().any(|linked| linked.number() == voter);
+        let is_linked = participants.linked.iter().any(|linked| linked.number() == validator);
         if is_fatal {
             answering.required_validators.present.remove(&name);
         } else if is_linked {
@@ -49,13 +54,14 @@ impl MemberRole {
 
     /// Lets the leader ask again about the changes at which a released participant has failed. These
     /// changes then skip it.
-    pub(super) fn ask_again_without_released(&mut self, ctx: &mut AgentContext, voter: u32) {
-        let name = self.participants.name_of(voter).to_owned();
-        let waits = |answering: &Answering| answering.asked.is_some_and(|call| call.voter == voter);
+    pub(super) fn ask_again_without_released(&mut self, ctx: &mut AgentContext, validator: u32) {
+        let name = self.participants.name_of(validator).to_owned();
+        let waits =
+            |answering: &Answering| answering.asked.is_some_and(|call| call.validator == validator);
 
         // It has not seen the changes behind the oldest one.
         let oldest = self.participants.answering.values().find(|answering| waits(answering));
-        let txid = oldest.map(|answering| answering.question.scope.txid);
+        let txid = oldest.map(|answering| answering.request.scope.txid);
 
         let fatal_changes = &mut self.participants.failures.fatal_changes;
         if fatal_changes.len() >= TX_QUEUE_MAX {
@@ -143,7 +149,7 @@ impl MemberRole {
 
         let is_over = |since: Timestamp| ctx.now.monotonic.ms_since(since) >= PROBATION_MS;
         match attached.presence {
-            Attendance::Voting => attached.on_probation_since.is_none_or(is_over),
+            Attendance::Validating => attached.on_probation_since.is_none_or(is_over),
             // It cannot vote here, so the copy on the active member decides.
             Attendance::Standby => {
                 let leader = ctx.node.leader().and_then(|leader| ctx.state.member(leader));

@@ -23,7 +23,7 @@ pub(super) struct FenceTest {
 #[derive(Debug, Clone, Copy)]
 enum FenceTestStage {
     /// The partner has until this time to give up its vote.
-    AwaitsVote(Timestamp),
+    AwaitingDemotion(Timestamp),
     /// The fence runs, and must end this boot of the partner.
     Runs {
         boot: u64,
@@ -60,7 +60,7 @@ impl Pairing {
         }
 
         let until = core.now.monotonic.plus_ms(FENCE_TEST_VOTE_MS);
-        self.test = Some(FenceTest { reply, stage: FenceTestStage::AwaitsVote(until) });
+        self.test = Some(FenceTest { reply, stage: FenceTestStage::AwaitingDemotion(until) });
         Ok(())
     }
 
@@ -82,10 +82,10 @@ impl Pairing {
     ) -> Result<FenceTestStage, String> {
         let now = core.now.monotonic;
         match stage {
-            FenceTestStage::AwaitsVote(until) if now >= until => {
+            FenceTestStage::AwaitingDemotion(until) if now >= until => {
                 Err("the partner did not give up its vote, so the fence was not run".to_owned())
             }
-            FenceTestStage::AwaitsVote(_) => {
+            FenceTestStage::AwaitingDemotion(_) => {
                 Ok(self.run_test_when_alone(core, peers).unwrap_or(stage))
             }
             FenceTestStage::Runs { boot } => {

@@ -60,7 +60,7 @@ impl Pairing {
     }
 
     /// Returns whether a card that stops should wait, because its partner would be left without a leader.
-    pub(in crate::agent) fn owes_vote(&self, core: &Core, peers: &Peers) -> bool {
+    pub(in crate::agent) fn must_yield_before_stop(&self, core: &Core, peers: &Peers) -> bool {
         let is_connected =
             self.partner_in_pair(core).is_some_and(|partner| peers.reaches(core, partner));
         if !is_connected || !core.takes_part() {

@@ -104,10 +104,10 @@ impl KnownLinks {
         let has_started =
             |it: &Incarnation| state.member(*it).is_some_and(|it| !it.has_not_started());
         let may_rest = is_learner(&own) && has_started(&own);
-        let of_voters = self.reports.iter().filter(|(from, report)| {
+        let voter_reports = self.reports.iter().filter(|(from, report)| {
             may_rest && !is_learner(from) && report.reached.contains(&own)
         });
-        let resting = of_voters
+        let resting = voter_reports
             .flat_map(|(_, report)| &report.reached)
             .copied()
             .filter(is_learner)

@@ -2,7 +2,7 @@
 //! commit index. The read is answered when this index is applied here (PROTOCOL M2, F43).
 
 use crate::agent::event::{Answer, ReplyTo};
-use crate::agent::read_index::{QuestionPurpose, ReadIndex};
+use crate::agent::read_index::{ReadIndex, ReadIndexPurpose};
 use crate::agent::session::SessionRole;
 use crate::agent::surroundings::AgentContext;
 use quorate_model::base::ids::LogIndex;
@@ -41,9 +41,9 @@ impl SessionRole {
 
     /// Asks for the read index that waiting reads need.
     pub(in crate::agent) fn ask_for_reads(&mut self, ctx: &mut AgentContext) {
-        let Some(question) = self.reads.new.question(ctx.now.monotonic) else { return };
-        if ctx.ask_read_index(QuestionPurpose::Reads, question) {
-            self.reads.new.asked(ctx.now.monotonic, question);
+        let Some(query) = self.reads.new.due_query(ctx.now.monotonic) else { return };
+        if ctx.ask_read_index(ReadIndexPurpose::Reads, query) {
+            self.reads.new.asked(ctx.now.monotonic, query);
         } else {
             self.reads.new.leader_changed();
         }
@@ -57,8 +57,8 @@ impl SessionRole {
         core: &[u8],
         index: LogIndex,
     ) {
-        let Some(question) = ctx.question_in(QuestionPurpose::Reads, core) else { return };
-        self.reads.new.received(question);
+        let Some(query) = ctx.query_number(ReadIndexPurpose::Reads, core) else { return };
+        self.reads.new.received(query);
         while let Some(read) = self.reads.new.advance(|_| true) {
             self.reads.indexed.push((index, read));
         }

@@ -203,7 +203,7 @@ mod tests {
         let (mut bench, mut exchange) = (Bench::new(), ReportExchange::default());
         let wait = |application: Option<&str>| CommitWait {
             member: "n2".to_owned(),
-            step: AwaitedStep::Vote,
+            step: AwaitedStep::Verdict,
             application: application.map(str::to_owned),
         };
         exchange.look(&mut bench.ctx(), vec![wait(None)]);

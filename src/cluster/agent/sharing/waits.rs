@@ -29,12 +29,15 @@ pub(super) fn present(agent: &Agent) -> BTreeSet<(CommitWait, u64)> {
     };
     let mut all = BTreeSet::new();
     for (name, call) in agent.member.awaited_applications() {
-        let own = wait(agent.ctx.parameters.incarnation, AwaitedStep::Vote);
+        let own = wait(agent.ctx.parameters.incarnation, AwaitedStep::Verdict);
         all.insert((CommitWait { application: Some(name.to_owned()), ..own }, call.0));
     }
     if agent.ctx.node.is_leader() {
         all.extend(
-            agent.leader.awaited_votes().map(|(it, slot)| (wait(it, AwaitedStep::Vote), slot)),
+            agent
+                .leader
+                .awaited_verdicts()
+                .map(|(it, slot)| (wait(it, AwaitedStep::Verdict), slot)),
         );
         let committed = agent.ctx.node.committed();
         if agent.ctx.node.last_index() > committed {

@@ -465,7 +465,7 @@ impl Cluster {
             | Hook::Commit { .. }
             | Hook::Abort { .. }
             | Hook::Decided { .. }
-            | Hook::Voting
+            | Hook::Validating
             | Hook::Late { .. }
             | Hook::Refused
             | Hook::Role(_) => None,

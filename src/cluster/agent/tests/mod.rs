@@ -56,7 +56,7 @@ struct World {
     evaluations: Option<Vec<StartedEvaluation>>,
     stopped_evaluations: Vec<EvaluationId>,
     /// The newest call that a participant has to answer.
-    question: Option<CallId>,
+    open_call: Option<CallId>,
     view: Option<Arc<View>>,
     ready: bool,
     fatal: Option<String>,
@@ -97,7 +97,7 @@ impl World {
             hooks: Vec::new(),
             evaluations: None,
             stopped_evaluations: Vec::new(),
-            question: None,
+            open_call: None,
             view: None,
             ready: false,
             fatal: None,
@@ -155,7 +155,7 @@ impl World {
             }
             match &hook.call {
                 Hook::Rewrite { id, .. } | Hook::Validate { id, .. } | Hook::Prepare { id, .. } => {
-                    self.question = Some(*id);
+                    self.open_call = Some(*id);
                 }
                 // The participant starts at once, unless the test delays it.
                 Hook::Start { id, .. } if !self.slow_start => {
@@ -166,7 +166,7 @@ impl World {
                 | Hook::Commit { .. }
                 | Hook::Abort { .. }
                 | Hook::Decided { .. }
-                | Hook::Voting
+                | Hook::Validating
                 | Hook::Late { .. }
                 | Hook::Refused
                 | Hook::Role(_) => {}
@@ -311,7 +311,7 @@ impl World {
             Hook::Commit { revision, .. } => format!("commit {revision}"),
             Hook::Abort { .. } => "abort".to_owned(),
             Hook::Decided { .. } => "decided".to_owned(),
-            Hook::Voting => "voting".to_owned(),
+            Hook::Validating => "voting".to_owned(),
             Hook::Late { .. } => "late".to_owned(),
             Hook::Refused => "refused".to_owned(),
             Hook::Role(_) => "role".to_owned(),
@@ -328,7 +328,7 @@ impl World {
 
     /// Answers the newest call of a participant.
     fn answer_call(&mut self, answer: HookAnswer) {
-        self.agent.hook_answered(self.now(), self.question.expect("a question"), answer);
+        self.agent.hook_answered(self.now(), self.open_call.expect("a question"), answer);
         self.settle();
     }
 }

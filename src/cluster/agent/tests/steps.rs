@@ -5,7 +5,7 @@ use crate::agent::head::NotProposed;
 use crate::agent::leader::proposals::propose;
 use crate::agent::member::overload::Measured;
 use crate::agent::peers::Peers;
-use crate::agent::question::Question;
+use crate::agent::question::ValidationRequest;
 use crate::raft::ReadyNumber;
 use crate::replication::entry::Body;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision};
@@ -26,9 +26,14 @@ impl Agent {
         Peers::peer_refused(&mut self.ctx.core, peer, why);
     }
 
-    pub(super) fn member_asked(&mut self, now: Now, leader: Incarnation, question: Question) {
+    pub(super) fn member_asked(
+        &mut self,
+        now: Now,
+        leader: Incarnation,
+        request: ValidationRequest,
+    ) {
         self.ctx.now = now;
-        self.member.member_asked(&mut self.ctx, leader, question);
+        self.member.member_asked(&mut self.ctx, leader, request);
     }
 
     pub(super) fn propose(&mut self, body: Body) -> Result<LogIndex, NotProposed> {

@@ -6,7 +6,7 @@ use crate::sim::node::NodeInput;
 use crate::sim::oracle::{Violation, ensure};
 use crate::sim::plans::Action;
 use crate::sim::world::{MS, World, WorldPhase};
-use quorate_model::api::hook::{Attached, Hook, ParticipantId, RoleStep, VoterEvent};
+use quorate_model::api::hook::{Attached, Hook, ParticipantId, RoleStep, ValidatorEvent};
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::request::ClusterRequest;
 
@@ -91,15 +91,15 @@ impl World {
         if driver.life != life {
             let last_hook_ended_at = driver.last_hook_ended_at;
             *driver = SimDriver { life, last_hook_ended_at, ..SimDriver::default() };
-            self.give(n, NodeInput::Voter(DRIVER, VoterEvent::Present(registration())));
+            self.give(n, NodeInput::Validator(DRIVER, ValidatorEvent::Present(registration())));
             return Ok(());
         }
 
-        let ready = ended.and_then(|hook| hook.whole_of).map(VoterEvent::Ready);
-        let released = std::mem::take(&mut driver.owes_release).then_some(VoterEvent::Released);
+        let ready = ended.and_then(|hook| hook.whole_of).map(ValidatorEvent::Ready);
+        let released = std::mem::take(&mut driver.owes_release).then_some(ValidatorEvent::Released);
         let owes_whole = driver.owes_whole;
         for event in ready.into_iter().chain(released) {
-            self.give(n, NodeInput::Voter(DRIVER, event));
+            self.give(n, NodeInput::Validator(DRIVER, event));
         }
 
         if !self.may_program(n) || !owes_whole && self.chance.below(4) != 0 {

@@ -125,7 +125,7 @@ fn bypass(state: &ClusterState, application: &ApplicationState) -> &'static str 
         Some(copy) if copy.is_released => {
             " It is released, so changes are committed without its vote."
         }
-        None if application.votes => " Changes are committed without its vote.",
+        None if application.is_validator => " Changes are committed without its vote.",
         Some(_) | None => "",
     }
 }

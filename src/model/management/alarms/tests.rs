@@ -219,7 +219,7 @@ fn applications() -> Vec<ApplicationState> {
         application("g", false, ApplicationPresence::Absent),
         ApplicationState {
             is_remembered: true,
-            votes: true,
+            is_validator: true,
             ..application("h", false, Default::default())
         },
         failed("i", Repairs::OnDemand),

@@ -32,7 +32,7 @@ fn is_missing(
     // Without a leader, no application can begin to vote. A required one has an alarm of its own.
     let is_needed = copy.is_known && !copy.is_released && state.leader.is_some();
     let is_reported = copy.is_required && is_running(state, &copy.member);
-    is_needed && !is_reported && !can_vote(state, applications, &copy.name)
+    is_needed && !is_reported && !can_validate(state, applications, &copy.name)
 }
 
 fn is_running(state: &ClusterState, member: &str) -> bool {
@@ -41,10 +41,10 @@ fn is_running(state: &ClusterState, member: &str) -> bool {
 }
 
 /// Returns whether some member has a copy that votes, or is about to.
-fn can_vote(state: &ClusterState, applications: &[ApplicationState], name: &str) -> bool {
+fn can_validate(state: &ClusterState, applications: &[ApplicationState], name: &str) -> bool {
     use ApplicationPresence::{Present, Starting};
     let own = applications.iter().find(|application| {
-        application.name == name && application.votes && application.trial.is_none()
+        application.name == name && application.is_validator && application.trial.is_none()
     });
     if own.is_some_and(|application| matches!(application.presence, Present | Starting)) {
         return true;

@@ -7,19 +7,21 @@
 
 use crate::agent::effects::ToPeer;
 use crate::agent::evaluated::Evaluated;
-use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose, VotePurpose};
+use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose, ValidationPurpose};
 use crate::agent::evaluation::queue::refused_outcome;
 use crate::agent::evaluation::{Evaluation, Outcome, Subject};
 use crate::agent::fault;
-use crate::agent::leader::votes::concerned::{Voter, Voters};
-use crate::agent::leader::votes::{Participation, Slot, VoteEnd, VoteStage, Votes};
+use crate::agent::leader::votes::concerned::{Validator, ValidatorSet};
+use crate::agent::leader::votes::{Participation, Slot, SlotStage, ValidationEnd, Validations};
 use crate::agent::notice::Notice;
-use crate::agent::question::{ArrivedQuestion, QuestionId};
+use crate::agent::question::{ReceivedValidation, ValidationId};
 use crate::agent::surroundings::AgentContext;
-use crate::limits::{PREPARE_TIMEOUT_MS, VOTE_MARGIN_MS, VOTE_SILENCE_MS, VOTES_OVERTAKEN_MAX};
+use crate::limits::{
+    PREPARE_TIMEOUT_MS, SUSPECT_SILENCE_MS, VALIDATION_MARGIN_MS, VALIDATIONS_OVERTAKEN_MAX,
+};
 use crate::logging;
 use crate::replication::message::{
-    DetailedRefusal, PeerMessage, Prepare, PrepareAsk, Verdict, VoteScope,
+    DetailedRefusal, PeerMessage, Prepare, PrepareAsk, ValidationScope, Verdict,
 };
 use crate::replication::turnout::without_stand_in;
 use crate::rules::Rule;
@@ -35,15 +37,15 @@ impl Slot {
     pub(super) fn new(
         attempt: Attempt,
         evaluated: Arc<Evaluated>,
-        voters: Arc<Voters>,
+        validators: Arc<ValidatorSet>,
         below: Option<u64>,
     ) -> Self {
         Self {
             attempt: attempt.for_slot(),
             evaluated,
-            voters,
+            validators,
             below,
-            stage: VoteStage::Rewrite { asked: Voters::new(), waits_for: None },
+            stage: SlotStage::Rewrite { asked: ValidatorSet::new(), waits_for: None },
             amendments: Vec::new(),
             is_busy: false,
             asked: BTreeSet::new(),
@@ -53,22 +55,26 @@ impl Slot {
     }
 }
 
-impl Votes {
+impl Validations {
     /// Begins the vote on a change.
-    pub(super) fn open_slot(&mut self, ctx: &mut AgentContext, slot: Slot) -> Option<VoteEnd> {
+    pub(super) fn open_slot(
+        &mut self,
+        ctx: &mut AgentContext,
+        slot: Slot,
+    ) -> Option<ValidationEnd> {
         let number = self.last_number.saturating_add(1);
         self.last_number = number;
-        if slot.attempt.overtaken >= VOTES_OVERTAKEN_MAX {
+        if slot.attempt.overtaken >= VALIDATIONS_OVERTAKEN_MAX {
             self.exclusive = Some(number);
         }
 
-        let may_rewrite = slot.voters.iter().any(|voter| voter.rewrites);
+        let may_rewrite = slot.validators.iter().any(|validator| validator.rewrites);
         self.open.insert(number, slot);
         if may_rewrite {
             return self.ask_next_rewriter(ctx, number);
         }
 
-        self.begin_vote(ctx, number);
+        self.request_verdicts(ctx, number);
         None
     }
 
@@ -77,27 +83,27 @@ impl Votes {
         &mut self,
         ctx: &mut AgentContext,
         number: u64,
-    ) -> Option<VoteEnd> {
+    ) -> Option<ValidationEnd> {
         // The end of another vote may have closed this slot.
         let slot = self.open.get(&number).filter(|slot| !slot.is_busy)?;
         let changed = &slot.evaluated.difference.paths;
         match &slot.stage {
-            VoteStage::Rewrite { waits_for: Some((asked, _)), .. } => {
+            SlotStage::Rewrite { waits_for: Some((asked, _)), .. } => {
                 // If the participant is starting again, its member does not answer. Then begin the
                 // vote again (PROTOCOL F13).
-                if !self.voters(ctx, changed).contains(asked) {
-                    self.restart_vote(ctx, number);
+                if !self.validators(ctx, changed).contains(asked) {
+                    self.restart_slot(ctx, number);
                 }
             }
-            VoteStage::Rewrite { .. } => return self.ask_next_rewriter(ctx, number),
-            VoteStage::Vote { missing, .. } => {
-                if self.has_other_voters(ctx, changed, &slot.voters, missing) {
-                    self.restart_vote(ctx, number);
+            SlotStage::Rewrite { .. } => return self.ask_next_rewriter(ctx, number),
+            SlotStage::Verdicts { missing, .. } => {
+                if self.have_validators_changed(ctx, changed, &slot.validators, missing) {
+                    self.restart_slot(ctx, number);
                 } else if missing.is_empty() && self.may_decide(number) {
-                    return self.end_vote(ctx, number);
+                    return self.finish_slot(ctx, number);
                 }
             }
-            VoteStage::Refused(error) => {
+            SlotStage::Refused(error) => {
                 let error = (**error).clone();
                 return Some(self.fail_slot(ctx, number, vec![error]));
             }
@@ -107,11 +113,11 @@ impl Votes {
 
     /// Ends a vote that nobody has refused, unless a starting application has no stand-in
     /// (PROTOCOL M8).
-    fn end_vote(&mut self, ctx: &mut AgentContext, number: u64) -> Option<VoteEnd> {
+    fn finish_slot(&mut self, ctx: &mut AgentContext, number: u64) -> Option<ValidationEnd> {
         let turnouts = &self.slot(number).turnouts;
         let lacking = ctx.head.state().and_then(|head| without_stand_in(turnouts, head));
         let Some((member, name)) = lacking.filter(|_| ctx.rules.hold(Rule::StandInVotes)) else {
-            return Some(VoteEnd::Agreed(number));
+            return Some(ValidationEnd::Agreed(number));
         };
 
         let refusal = DetailedRefusal { participant: name.to_owned(), ..fault::AWAY.into() };
@@ -120,33 +126,34 @@ impl Votes {
     }
 
     /// Asks the next participant that may amend the change. If none is left, begins the vote.
-    fn ask_next_rewriter(&mut self, ctx: &mut AgentContext, number: u64) -> Option<VoteEnd> {
+    fn ask_next_rewriter(&mut self, ctx: &mut AgentContext, number: u64) -> Option<ValidationEnd> {
         let slot = self.slot(number);
         // An amendment can concern further voters. Their open votes must give way.
-        let voters = Arc::new(self.voters(ctx, &slot.evaluated.difference.paths));
-        let rivals = self.numbers(|other| !other.voters.is_disjoint(&voters));
+        let validators = Arc::new(self.validators(ctx, &slot.evaluated.difference.paths));
+        let rivals = self.numbers(|other| !other.validators.is_disjoint(&validators));
         for rival in rivals.into_iter().rev().filter(|rival| *rival != number) {
-            self.restart_vote(ctx, rival);
+            self.restart_slot(ctx, rival);
         }
 
         let slot = self.slot_mut(number);
-        slot.voters = voters;
-        let VoteStage::Rewrite { asked, waits_for } = &mut slot.stage else {
+        slot.validators = validators;
+        let SlotStage::Rewrite { asked, waits_for } = &mut slot.stage else {
             unreachable!("amendments come before the vote")
         };
         let Some(&next) =
-            slot.voters.iter().find(|it| it.may_amend(&slot.evaluated) && !asked.contains(it))
+            slot.validators.iter().find(|it| it.may_amend(&slot.evaluated) && !asked.contains(it))
         else {
             if !slot.evaluated.violations.is_empty() {
-                return Some(VoteEnd::Invalid(number));
+                return Some(ValidationEnd::Invalid(number));
             }
 
             // The amendments may have left no voter. Then no answer would end the vote.
-            let is_unopposed = slot.voters.is_empty();
-            self.begin_vote(ctx, number);
+            let is_unopposed = slot.validators.is_empty();
+            self.request_verdicts(ctx, number);
             return if is_unopposed { self.advance_slot(ctx, number) } else { None };
         };
-        let timeout_ms = ctx.head.voting_ms(next.member).saturating_add(PREPARE_TIMEOUT_MS);
+        let timeout_ms =
+            ctx.head.validation_timeout_ms(next.member).saturating_add(PREPARE_TIMEOUT_MS);
         asked.insert(next);
         *waits_for = Some((next, ctx.now.monotonic.plus_ms(timeout_ms)));
         let ask = PrepareAsk::Rewrite { participant: next.participant };
@@ -154,15 +161,17 @@ impl Votes {
         None
     }
 
-    fn begin_vote(&mut self, ctx: &mut AgentContext, number: u64) {
+    fn request_verdicts(&mut self, ctx: &mut AgentContext, number: u64) {
         let height = self.height(self.slot(number));
         let slot = self.slot_mut(number);
-        let members: BTreeSet<Incarnation> = slot.voters.iter().map(|voter| voter.member).collect();
-        let voting_ms = members.iter().map(|member| ctx.head.voting_ms(*member)).max();
+        let members: BTreeSet<Incarnation> =
+            slot.validators.iter().map(|validator| validator.member).collect();
+        let validation_ms =
+            members.iter().map(|member| ctx.head.validation_timeout_ms(*member)).max();
         // The voters answer for the changes below this one first.
-        let all_ms = voting_ms.unwrap_or(0).saturating_mul(u64::try_from(height).unwrap_or(1));
+        let all_ms = validation_ms.unwrap_or(0).saturating_mul(u64::try_from(height).unwrap_or(1));
         let until = ctx.now.monotonic.plus_ms(all_ms.saturating_add(PREPARE_TIMEOUT_MS));
-        slot.stage = VoteStage::Vote { missing: members.clone(), until };
+        slot.stage = SlotStage::Verdicts { missing: members.clone(), until };
         let is_test = slot.attempt.asked.test_only;
         let ask = if is_test { PrepareAsk::Validate } else { PrepareAsk::Prepare };
         for member in members {
@@ -193,20 +202,22 @@ impl Votes {
             session: asked.session().map(|session| session.id),
             ask,
         });
-        let voters = slot.voters.iter().filter(|voter| voter.member == to);
+        let validators = slot.validators.iter().filter(|validator| validator.member == to);
         let wait_ms = slot.deadline().map_or(0, |until| until.ms_since(ctx.now.monotonic));
-        let scope = VoteScope {
+        let scope = ValidationScope {
             txid: asked.txid(),
-            voters: voters.map(|voter| voter.participant).collect(),
+            validators: validators.map(|validator| validator.participant).collect(),
             below: slot.below,
-            within_ms: wait_ms.saturating_sub(VOTE_MARGIN_MS),
+            within_ms: wait_ms.saturating_sub(VALIDATION_MARGIN_MS),
             policy: ctx.state.policy,
         };
         if is_own {
-            let (result, arrived) =
-                (Some(evaluated.result.clone()), ArrivedQuestion::new(ctx.now, to, prepare, scope));
-            let question = Box::new(ArrivedQuestion { result, ..arrived });
-            return ctx.notices.push(Notice::Asked(question));
+            let (result, arrived) = (
+                Some(evaluated.result.clone()),
+                ReceivedValidation::new(ctx.now, to, prepare, scope),
+            );
+            let validation = Box::new(ReceivedValidation { result, ..arrived });
+            return ctx.notices.push(Notice::Asked(validation));
         }
 
         let message = if evaluated.result.layout().is_some() {
@@ -218,26 +229,26 @@ impl Votes {
     }
 
     /// Counts the answer of the participants of a member. Returns whether a slot may move on now.
-    pub(in crate::agent::leader) fn count_vote(
+    pub(in crate::agent::leader) fn record_verdict(
         &mut self,
         ctx: &mut AgentContext,
         member: Incarnation,
-        QuestionId { term, slot: number, ask }: QuestionId,
+        ValidationId { term, slot: number, ask }: ValidationId,
         verdict: Verdict,
     ) -> bool {
         let leads = ctx.leading_term() == Some(term);
         let slot = self.open.get_mut(&number);
         let Some(slot) = slot.filter(|_| leads) else { return false };
         let expected = match (&mut slot.stage, ask) {
-            (VoteStage::Rewrite { waits_for, .. }, PrepareAsk::Rewrite { participant }) => {
-                let is_it = |of: &Voter| (of.member, of.participant) == (member, participant);
+            (SlotStage::Rewrite { waits_for, .. }, PrepareAsk::Rewrite { participant }) => {
+                let is_it = |of: &Validator| (of.member, of.participant) == (member, participant);
                 waits_for.take_if(|(of, _)| is_it(of)).is_some()
             }
             // A member can withdraw its agreement.
-            (VoteStage::Vote { missing, .. }, PrepareAsk::Validate | PrepareAsk::Prepare) => {
+            (SlotStage::Verdicts { missing, .. }, PrepareAsk::Validate | PrepareAsk::Prepare) => {
                 missing.remove(&member) || verdict == Verdict::Stale
             }
-            (VoteStage::Rewrite { .. } | VoteStage::Vote { .. } | VoteStage::Refused(_), _) => {
+            (SlotStage::Rewrite { .. } | SlotStage::Verdicts { .. } | SlotStage::Refused(_), _) => {
                 false
             }
         };
@@ -253,7 +264,7 @@ impl Votes {
             Verdict::Yes if slot.deadline().is_some() || slot.below.is_some() => return false,
             Verdict::Yes => {}
             Verdict::YesWith(required) => {
-                slot.participation.voted.extend(required.present.iter().cloned());
+                slot.participation.validated.extend(required.present.iter().cloned());
                 slot.turnouts.insert(member, required);
                 if slot.deadline().is_some() || slot.below.is_some() {
                     return false;
@@ -265,7 +276,7 @@ impl Votes {
             Verdict::Amend(_) => self.refuse_slot(ctx, number, member, "it amended a vote".into()),
             Verdict::Stale => {
                 slot.attempt.may_stack = false;
-                self.restart_vote(ctx, number);
+                self.restart_slot(ctx, number);
             }
             Verdict::No { participant, reason } => {
                 let refusal = DetailedRefusal { participant, reason, app_tag: None, path: None };
@@ -275,7 +286,7 @@ impl Votes {
             Verdict::RefusesWithTag(..) if !ctx.rules.hold(Rule::TaggedIsNo) => {}
             Verdict::RefusesWithTag(refusal, tag) => {
                 self.refuse_slot(ctx, number, member, *refusal);
-                if let Some(Slot { stage: VoteStage::Refused(error), .. }) =
+                if let Some(Slot { stage: SlotStage::Refused(error), .. }) =
                     self.open.get_mut(&number)
                 {
                     error.tag = ErrorTag::of_application(&tag);
@@ -302,8 +313,11 @@ impl Votes {
         match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
             Ok(outcome) => self.amended(ctx, number, member, outcome),
             Err(Stopped) => {
-                let purpose = VotePurpose::Amendment { slot: number, member };
-                if self.start_evaluation(ctx, LeaderPurpose::Vote(purpose), evaluation).is_err() {
+                let purpose = ValidationPurpose::Amendment { slot: number, member };
+                if self
+                    .start_evaluation(ctx, LeaderPurpose::Validation(purpose), evaluation)
+                    .is_err()
+                {
                     self.amended(ctx, number, member, refused_outcome());
                 }
             }
@@ -349,13 +363,13 @@ impl Votes {
         member: Incarnation,
     ) {
         let waiting = self.numbers(|slot| match &slot.stage {
-            VoteStage::Rewrite { waits_for, .. } => {
+            SlotStage::Rewrite { waits_for, .. } => {
                 waits_for.is_some_and(|(of, _)| of.member == member)
             }
-            VoteStage::Vote { missing, .. } => missing.contains(&member),
-            VoteStage::Refused(_) => false,
+            SlotStage::Verdicts { missing, .. } => missing.contains(&member),
+            SlotStage::Refused(_) => false,
         });
-        waiting.into_iter().rev().for_each(|number| self.restart_vote(ctx, number));
+        waiting.into_iter().rev().for_each(|number| self.restart_slot(ctx, number));
     }
 
     /// With `fully-synchronous`, a missing answer counts as a refusal. Otherwise the change goes on
@@ -364,20 +378,20 @@ impl Votes {
     pub(in crate::agent::leader) fn time_out(&mut self, ctx: &mut AgentContext, number: u64) {
         let slot = self.slot_mut(number);
         match &mut slot.stage {
-            VoteStage::Rewrite { waits_for, .. } => {
+            SlotStage::Rewrite { waits_for, .. } => {
                 if let Some((voter, _)) = waits_for.take() {
                     self.refuse_slot(ctx, number, voter.member, "it did not answer in time".into());
                 }
             }
-            VoteStage::Vote { missing, .. } => {
+            SlotStage::Verdicts { missing, .. } => {
                 let silent = std::mem::take(missing);
                 let conf = ctx.node.conf_state();
                 let strict = ctx.state.policy == Policy::FullySynchronous;
                 let is_alive = |member| {
                     let heard = ctx.peers.heard_at(member);
-                    heard.is_some_and(|at| ctx.now.monotonic.ms_since(at) < VOTE_SILENCE_MS)
+                    heard.is_some_and(|at| ctx.now.monotonic.ms_since(at) < SUSPECT_SILENCE_MS)
                 };
-                let required = slot.voters.iter().filter(|it| it.is_requirement);
+                let required = slot.validators.iter().filter(|it| it.is_requirement);
                 let mut needed = required
                     .map(|it| it.member)
                     .filter(|it| is_alive(*it))
@@ -395,7 +409,7 @@ impl Votes {
                     self.refuse_slot(ctx, number, member, "it did not vote in time".into());
                 }
             }
-            VoteStage::Refused(_) => {}
+            SlotStage::Refused(_) => {}
         }
     }
 
@@ -418,7 +432,7 @@ impl Votes {
         error.path = why.path;
         self.restart_above(ctx, number);
         let slot = self.slot_mut(number);
-        slot.stage = VoteStage::Refused(Box::new(error));
+        slot.stage = SlotStage::Refused(Box::new(error));
         let asked = std::mem::take(&mut slot.asked);
         self.release(ctx, number, &asked);
     }

@@ -1,11 +1,11 @@
 //! Finds the participants that a change concerns, on all members (PROTOCOL L5).
 
 use crate::agent::evaluated::Evaluated;
-use crate::agent::leader::votes::Votes;
+use crate::agent::leader::votes::Validations;
 use crate::agent::question::concerns;
 use crate::agent::surroundings::AgentContext;
 use crate::agent::views::ChangedPaths;
-use crate::limits::VOTER_RECONNECT_MS;
+use crate::limits::VALIDATOR_RECONNECT_MS;
 use crate::replication::state::{FIRST_APPLICATION, Member, RegisteredParticipant, State};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 /// A participant that votes on changes, because it has started according to the log. After a
 /// restart of its member, it counts as another voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::agent::leader) struct Voter {
+pub(in crate::agent::leader) struct Validator {
     priority: i32,
     pub(in crate::agent::leader) member: Incarnation,
     boot: u64,
@@ -26,9 +26,9 @@ pub(in crate::agent::leader) struct Voter {
 }
 
 /// The voters on a change, by priority.
-pub(in crate::agent::leader) type Voters = BTreeSet<Voter>;
+pub(in crate::agent::leader) type ValidatorSet = BTreeSet<Validator>;
 
-impl Voter {
+impl Validator {
     /// Returns whether it may be asked to amend a change. Linked participants rely on valid data.
     pub(in crate::agent::leader) fn may_amend(&self, change: &Evaluated) -> bool {
         self.rewrites && (change.violations.is_empty() || self.is_application())
@@ -80,12 +80,12 @@ fn concerned<'a>(
 
 impl Concern<'_> {
     /// Returns the participant as a voter, if it has started.
-    pub(in crate::agent::leader) fn voter(&self) -> Option<Voter> {
+    pub(in crate::agent::leader) fn validator(&self) -> Option<Validator> {
         let (member, boot) = (self.member.incarnation, self.member.boot.counter);
         let RegisteredParticipant { number, priority, rewrites, has_started, .. } =
             *self.participant;
         let (participant, is_requirement) = (number, self.participant.is_requirement());
-        has_started.then_some(Voter {
+        has_started.then_some(Validator {
             priority,
             member,
             boot,
@@ -96,7 +96,7 @@ impl Concern<'_> {
     }
 }
 
-impl Votes {
+impl Validations {
     /// Returns the participants that changes at these paths concern, according to the head. Members
     /// that are not connected or have diverged are left out.
     pub(in crate::agent::leader) fn concerned<'a>(
@@ -110,24 +110,27 @@ impl Votes {
     }
 
     /// Returns the concerned participants that have started.
-    pub(super) fn voters(&self, ctx: &AgentContext, changed: &ChangedPaths) -> Voters {
-        self.concerned(ctx, changed).iter().filter_map(Concern::voter).collect()
+    pub(super) fn validators(&self, ctx: &AgentContext, changed: &ChangedPaths) -> ValidatorSet {
+        self.concerned(ctx, changed).iter().filter_map(Concern::validator).collect()
     }
 
     /// Returns whether the participants have changed since the vote began: one has started that was
     /// not asked, or one whose member has not voted yet is not registered any more (PROTOCOL L6,
     /// F13).
-    pub(super) fn has_other_voters(
+    pub(super) fn have_validators_changed(
         &self,
         ctx: &AgentContext,
         changed: &ChangedPaths,
-        voters: &Voters,
+        validators: &ValidatorSet,
         missing: &BTreeSet<Incarnation>,
     ) -> bool {
-        let current = self.voters(ctx, changed);
-        let is_gone = |voter: &Voter| missing.contains(&voter.member) && !current.contains(voter);
+        let current = self.validators(ctx, changed);
+        let is_gone = |validator: &Validator| {
+            missing.contains(&validator.member) && !current.contains(validator)
+        };
         ctx.rules.hold(Rule::RegistrationsCompared)
-            && (current.iter().any(|voter| !voters.contains(voter)) || voters.iter().any(is_gone))
+            && (current.iter().any(|validator| !validators.contains(validator))
+                || validators.iter().any(is_gone))
     }
 
     fn is_in_reach(&self, ctx: &AgentContext, member: Incarnation) -> bool {
@@ -145,7 +148,7 @@ impl Votes {
     ) {
         let is_application = |it: &RegisteredParticipant| !it.is_linked();
         if ctx.state.member(member).is_some_and(|it| it.participants.iter().any(is_application)) {
-            self.reconnecting.insert(member, ctx.now.monotonic.plus_ms(VOTER_RECONNECT_MS));
+            self.reconnecting.insert(member, ctx.now.monotonic.plus_ms(VALIDATOR_RECONNECT_MS));
         }
     }
 

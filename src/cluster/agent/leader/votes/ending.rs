@@ -8,9 +8,11 @@ use crate::agent::asked::LeaderRequest;
 use crate::agent::effects::ToPeer;
 use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::Outcome;
-use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose, VotePurpose};
+use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose, ValidationPurpose};
 use crate::agent::leader::subjects::evaluation_of;
-use crate::agent::leader::votes::{BlockedRequest, Participation, Slot, VoteEnd, Votes};
+use crate::agent::leader::votes::{
+    BlockedRequest, Participation, Slot, ValidationEnd, Validations,
+};
 use crate::agent::notice::Notice;
 use crate::agent::surroundings::AgentContext;
 use crate::agent::views::ChangedPaths;
@@ -40,13 +42,13 @@ pub(in crate::agent::leader) struct ClosedSlot {
     asked: BTreeSet<Incarnation>,
 }
 
-impl Votes {
+impl Validations {
     /// Evaluates the change in a slot again, because the head has moved during its vote.
     pub(in crate::agent::leader) fn merge_slot(
         &mut self,
         ctx: &mut AgentContext,
         number: u64,
-    ) -> Option<VoteEnd> {
+    ) -> Option<ValidationEnd> {
         let slot = self.slot(number);
         // A new evaluation would not contain the amendments.
         let may_merge = slot.amendments.is_empty() && self.exclusive != Some(number);
@@ -63,8 +65,9 @@ impl Votes {
 
         let slot = self.slot_mut(number);
         slot.is_busy = true;
-        let purpose = VotePurpose::Merge { slot: number, is_last: slot.attempt.count_merge() };
-        if self.start_evaluation(ctx, LeaderPurpose::Vote(purpose), evaluation).is_err() {
+        let purpose =
+            ValidationPurpose::Merge { slot: number, is_last: slot.attempt.count_merge() };
+        if self.start_evaluation(ctx, LeaderPurpose::Validation(purpose), evaluation).is_err() {
             self.was_overtaken(ctx, number);
         }
         None
@@ -76,10 +79,11 @@ impl Votes {
         ctx: &mut AgentContext,
         number: u64,
         outcome: Outcome,
-    ) -> Option<VoteEnd> {
+    ) -> Option<ValidationEnd> {
         let slot = self.slot(number);
         if let Outcome::Change(merged) = outcome
-            && (self.vote_stands(ctx, slot, &merged) || !ctx.rules.hold(Rule::VotedIsCommitted))
+            && (self.are_verdicts_reusable(ctx, slot, &merged)
+                || !ctx.rules.hold(Rule::VotedIsCommitted))
         {
             let slot = self.slot_mut(number);
             slot.evaluated = merged;
@@ -92,24 +96,26 @@ impl Votes {
     }
 
     /// Returns whether `merged` is the same change to the voters as the one that they have accepted.
-    fn vote_stands(&self, ctx: &AgentContext, slot: &Slot, merged: &Evaluated) -> bool {
+    fn are_verdicts_reusable(&self, ctx: &AgentContext, slot: &Slot, merged: &Evaluated) -> bool {
         let Some(head) = ctx.head.state() else { return false };
         let look_alike = |one: &Running, other: &Running| {
-            self.voters(ctx, &ChangedPaths::between(head, one, other)).is_disjoint(&slot.voters)
+            self.validators(ctx, &ChangedPaths::between(head, one, other))
+                .is_disjoint(&slot.validators)
         };
-        let voted = &slot.evaluated;
-        self.voters(ctx, &merged.difference.paths) == self.voters(ctx, &voted.difference.paths)
-            && look_alike(&voted.views.running, &merged.views.running)
-            && look_alike(&voted.result, &merged.result)
+        let validated = &slot.evaluated;
+        self.validators(ctx, &merged.difference.paths)
+            == self.validators(ctx, &validated.difference.paths)
+            && look_alike(&validated.views.running, &merged.views.running)
+            && look_alike(&validated.result, &merged.result)
     }
 
     fn was_overtaken(&mut self, ctx: &mut AgentContext, number: u64) {
         let attempt = &mut self.slot_mut(number).attempt;
         attempt.overtaken = attempt.overtaken.saturating_add(1);
-        self.restart_vote(ctx, number);
+        self.restart_slot(ctx, number);
     }
 
-    /// Closes a slot after `VoteEnd::Agreed`, and returns its change. Then the leader must call
+    /// Closes a slot after `ValidationEnd::Agreed`, and returns its change. Then the leader must call
     /// `was_proposed` or `was_dropped`.
     pub(in crate::agent::leader) fn take_agreed(&mut self, number: u64) -> AgreedChange {
         let above = self.above(number).next();
@@ -137,7 +143,7 @@ impl Votes {
     ) {
         // A new vote on the dropped change may have restarted them already.
         if let Some(above) = closed.above.filter(|above| self.open.contains_key(above)) {
-            self.restart_vote(ctx, above);
+            self.restart_slot(ctx, above);
         }
         self.release(ctx, closed.number, &closed.asked);
     }
@@ -164,7 +170,7 @@ impl Votes {
 
     /// Ends a vote, and those on top of it, because its conditions have changed. `next_work`
     /// evaluates the changes again.
-    pub(in crate::agent::leader) fn restart_vote(&mut self, ctx: &mut AgentContext, number: u64) {
+    pub(in crate::agent::leader) fn restart_slot(&mut self, ctx: &mut AgentContext, number: u64) {
         self.restart_above(ctx, number);
         self.put_back(ctx, number);
     }
@@ -178,7 +184,7 @@ impl Votes {
     fn put_back(&mut self, ctx: &mut AgentContext, number: u64) {
         let slot = self.take(number);
         self.release(ctx, number, &slot.asked);
-        let blocked = BlockedRequest { attempt: slot.attempt, voters: Some(slot.voters) };
+        let blocked = BlockedRequest { attempt: slot.attempt, validators: Some(slot.validators) };
         self.blocked.push_front(blocked);
     }
 
@@ -188,8 +194,8 @@ impl Votes {
         ctx: &mut AgentContext,
         number: u64,
         errors: Vec<RequestError>,
-    ) -> VoteEnd {
-        VoteEnd::Failed { txid: self.give_up_slot(ctx, number).asked.txid(), errors }
+    ) -> ValidationEnd {
+        ValidationEnd::Failed { txid: self.give_up_slot(ctx, number).asked.txid(), errors }
     }
 
     /// Ends a vote without a decision, and returns its change.
@@ -213,7 +219,7 @@ impl Votes {
     ) {
         let is_old = |slot: &Slot| slot.below.is_none() && slot.evaluated.base < revision;
         for number in self.numbers(is_old).into_iter().rev() {
-            self.restart_vote(ctx, number);
+            self.restart_slot(ctx, number);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The votes of participants on changes (PROTOCOL L5, L6, L13).
 //!
 //! Each vote has a slot. `placement.rs` decides when a slot opens, `asking.rs` collects the answers,
-//! and `ending.rs` closes the slot. Votes decide nothing: they return a [`VoteEnd`] to the leader.
+//! and `ending.rs` closes the slot. Votes decide nothing: they return a [`ValidationEnd`] to the leader.
 
 mod asking;
 pub(super) mod concerned;
@@ -15,7 +15,7 @@ use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::Evaluation;
 use crate::agent::evaluation::purpose::{Attempt, EvaluationPurpose, LeaderPurpose};
 use crate::agent::evaluation::queue::EvaluationId;
-use crate::agent::leader::votes::concerned::{Voter, Voters};
+use crate::agent::leader::votes::concerned::{Validator, ValidatorSet};
 use crate::agent::surroundings::AgentContext;
 use crate::agent::validators::ValidatorCopy;
 use crate::replication::turnout::RequiredValidators;
@@ -30,7 +30,7 @@ use std::sync::Arc;
 ///
 /// Invariant: two open slots have no voter in common, or they belong to one stack.
 #[derive(Default)]
-pub(super) struct Votes {
+pub(super) struct Validations {
     open: BTreeMap<u64, Slot>,
     /// The final attempt to evaluate a change on a thread of its own. No other change is decided
     /// until it ends (PROTOCOL L11).
@@ -47,7 +47,7 @@ pub(super) struct Votes {
 
 /// The end of a vote, on which the leader must act.
 #[derive(Debug, PartialEq)]
-pub(super) enum VoteEnd {
+pub(super) enum ValidationEnd {
     /// Nobody has refused the change in this slot. The slot stays open until the leader takes the
     /// change, merges it with the head, or restarts the vote.
     Agreed(u64),
@@ -62,10 +62,10 @@ struct Slot {
     attempt: Attempt,
     evaluated: Arc<Evaluated>,
     /// The slots of a stack share this allocation.
-    voters: Arc<Voters>,
+    validators: Arc<ValidatorSet>,
     /// The open slot on whose result the change was evaluated. It is decided first.
     below: Option<u64>,
-    stage: VoteStage,
+    stage: SlotStage,
     /// The amendments of participants to the change, in this order.
     amendments: Vec<Arc<Edit>>,
     /// True while an amendment, or the merge with the head, is being evaluated.
@@ -80,14 +80,14 @@ struct Slot {
 /// The names of the applications that have taken part in a vote on some member.
 #[derive(Default)]
 pub(super) struct Participation {
-    pub(super) voted: BTreeSet<String>,
+    pub(super) validated: BTreeSet<String>,
     /// These were asked for amendments.
     amended: BTreeSet<String>,
 }
 
 impl Participation {
     pub(super) fn has_seen(&self, copy: &ValidatorCopy<'_>) -> bool {
-        self.voted.contains(copy.name) && self.has_amended(copy)
+        self.validated.contains(copy.name) && self.has_amended(copy)
     }
 
     /// Returns false if a validator amends changes, and was not asked to amend this one.
@@ -97,13 +97,13 @@ impl Participation {
 }
 
 /// The stage of a vote.
-enum VoteStage {
+enum SlotStage {
     /// Participants may amend the change, one after the other. `asked` are those that were asked.
     /// `waits_for` is the one that has not answered yet, with its deadline.
-    Rewrite { asked: Voters, waits_for: Option<(Voter, Timestamp)> },
+    Rewrite { asked: ValidatorSet, waits_for: Option<(Validator, Timestamp)> },
     /// The voters vote, until the deadline `until`. `missing` are the members that have not
     /// answered.
-    Vote { missing: BTreeSet<Incarnation>, until: Timestamp },
+    Verdicts { missing: BTreeSet<Incarnation>, until: Timestamp },
     /// The change was refused. This is final only when the changes below it are decided.
     Refused(Box<RequestError>),
 }
@@ -112,30 +112,30 @@ enum VoteStage {
 pub(super) struct BlockedRequest {
     pub(super) attempt: Attempt,
     /// `None` for a lock, which waits for all votes.
-    pub(super) voters: Option<Arc<Voters>>,
+    pub(super) validators: Option<Arc<ValidatorSet>>,
 }
 
 impl Slot {
     /// Returns the deadline for the participants that are being asked.
     fn deadline(&self) -> Option<Timestamp> {
         match &self.stage {
-            VoteStage::Rewrite { waits_for, .. } => waits_for.map(|(_, until)| until),
-            VoteStage::Vote { missing, until } => (!missing.is_empty()).then_some(*until),
-            VoteStage::Refused(_) => None,
+            SlotStage::Rewrite { waits_for, .. } => waits_for.map(|(_, until)| until),
+            SlotStage::Verdicts { missing, until } => (!missing.is_empty()).then_some(*until),
+            SlotStage::Refused(_) => None,
         }
     }
 }
 
-impl Votes {
+impl Validations {
     /// Returns the members whose votes are missing, each with the number of the slot.
     pub(super) fn awaited(&self) -> impl Iterator<Item = (Incarnation, u64)> {
         self.open.iter().flat_map(|(number, slot)| {
             let members: Vec<Incarnation> = match &slot.stage {
-                VoteStage::Rewrite { waits_for, .. } => {
+                SlotStage::Rewrite { waits_for, .. } => {
                     waits_for.iter().map(|it| it.0.member).collect()
                 }
-                VoteStage::Vote { missing, .. } => missing.iter().copied().collect(),
-                VoteStage::Refused(_) => Vec::new(),
+                SlotStage::Verdicts { missing, .. } => missing.iter().copied().collect(),
+                SlotStage::Refused(_) => Vec::new(),
             };
             members.into_iter().map(|member| (member, *number))
         })
@@ -158,22 +158,22 @@ impl Votes {
 
     /// Returns the slots that are stacked on this one, oldest first.
     fn above(&self, number: u64) -> impl Iterator<Item = u64> {
-        let voters = self.open.get(&number).map(|slot| &slot.voters);
+        let validators = self.open.get(&number).map(|slot| &slot.validators);
         let later = self.open.range(number.saturating_add(1)..);
-        let above =
-            later.filter(move |(_, it)| voters.is_some_and(|of| Arc::ptr_eq(of, &it.voters)));
+        let above = later
+            .filter(move |(_, it)| validators.is_some_and(|of| Arc::ptr_eq(of, &it.validators)));
         above.map(|(number, _)| *number)
     }
 
     /// Returns the number of slots in the stack of this one.
     fn height(&self, slot: &Slot) -> usize {
-        self.open.values().filter(|it| Arc::ptr_eq(&it.voters, &slot.voters)).count()
+        self.open.values().filter(|it| Arc::ptr_eq(&it.validators, &slot.validators)).count()
     }
 
     /// Returns whether a blocked request has a voter in common with these.
-    fn is_claimed(&self, voters: &Voters) -> bool {
+    fn is_claimed(&self, validators: &ValidatorSet) -> bool {
         let mut blocked = self.blocked.iter();
-        blocked.any(|it| it.voters.as_ref().is_none_or(|other| !other.is_disjoint(voters)))
+        blocked.any(|it| it.validators.as_ref().is_none_or(|other| !other.is_disjoint(validators)))
     }
 
     /// Removes an open slot.

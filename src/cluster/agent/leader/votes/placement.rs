@@ -11,10 +11,10 @@ use crate::agent::evaluation::purpose::Attempt;
 use crate::agent::leader::conditions::has_space_for;
 use crate::agent::leader::proposals::to_decide_on;
 use crate::agent::leader::subjects::evaluation_of;
-use crate::agent::leader::votes::concerned::Voters;
-use crate::agent::leader::votes::{BlockedRequest, Slot, VoteEnd, VoteStage, Votes};
+use crate::agent::leader::votes::concerned::ValidatorSet;
+use crate::agent::leader::votes::{BlockedRequest, Slot, SlotStage, ValidationEnd, Validations};
 use crate::agent::surroundings::AgentContext;
-use crate::limits::{VOTES_OVERTAKEN_MAX, VOTES_STACKED_MAX};
+use crate::limits::{VALIDATIONS_OVERTAKEN_MAX, VALIDATIONS_STACKED_MAX};
 use crate::rules::Rule;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::policy::Policy;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 /// The result of placing a change that has voters.
 pub(in crate::agent::leader) enum Placement {
     /// Its vote has begun, and may have ended at once.
-    Opened(Option<VoteEnd>),
+    Opened(Option<ValidationEnd>),
     /// It must wait for its voters.
     Blocked(Box<BlockedRequest>),
 }
@@ -38,18 +38,18 @@ enum Place {
     Blocked,
 }
 
-impl Votes {
+impl Validations {
     /// Begins the vote on a change, unless it must wait for its voters.
-    pub(in crate::agent::leader) fn place_vote(
+    pub(in crate::agent::leader) fn open_or_block(
         &mut self,
         ctx: &mut AgentContext,
         mut attempt: Attempt,
         evaluated: Arc<Evaluated>,
-        voters: Arc<Voters>,
+        validators: Arc<ValidatorSet>,
     ) -> Placement {
-        match self.place_in_turn(ctx, &attempt, &voters) {
+        match self.place_in_turn(ctx, &attempt, &validators) {
             Place::Free => {
-                let slot = Slot::new(attempt, evaluated, voters, None);
+                let slot = Slot::new(attempt, evaluated, validators, None);
                 return Placement::Opened(self.open_slot(ctx, slot));
             }
             Place::On(below) => match self.evaluate_on_slot(ctx, &attempt.asked, below) {
@@ -63,7 +63,7 @@ impl Votes {
         }
 
         attempt.earlier = attempt.is_costly().then_some(evaluated);
-        Placement::Blocked(Box::new(BlockedRequest { attempt, voters: Some(voters) }))
+        Placement::Blocked(Box::new(BlockedRequest { attempt, validators: Some(validators) }))
     }
 
     /// Returns a change as it is on the newest open slot, and the number of this slot, if that is its
@@ -77,7 +77,7 @@ impl Votes {
         let (&number, top) = self.open.last_key_value()?;
         // With this policy, `place_change` also looks for participants that are starting.
         let is_strict = ctx.head.state()?.policy == Policy::FullySynchronous;
-        if is_strict || self.place_in_turn(ctx, attempt, &top.voters) != Place::On(number) {
+        if is_strict || self.place_in_turn(ctx, attempt, &top.validators) != Place::On(number) {
             return None;
         }
 
@@ -93,31 +93,37 @@ impl Votes {
         stacked: Arc<Evaluated>,
         below: u64,
     ) {
-        let voters = Arc::clone(&self.slot(below).voters);
-        let end = self.open_slot(ctx, Slot::new(attempt, stacked, voters, Some(below)));
+        let validators = Arc::clone(&self.slot(below).validators);
+        let end = self.open_slot(ctx, Slot::new(attempt, stacked, validators, Some(below)));
         assert!(end.is_none(), "a stacked vote ends after the one below it");
     }
 
     /// Returns the place of a change, which must not pass the requests that wait for its voters.
-    fn place_in_turn(&self, ctx: &AgentContext, attempt: &Attempt, voters: &Voters) -> Place {
-        let is_behind = !attempt.has_waited && self.is_claimed(voters);
-        if is_behind { Place::Blocked } else { self.place_of(ctx, attempt, voters) }
+    fn place_in_turn(
+        &self,
+        ctx: &AgentContext,
+        attempt: &Attempt,
+        validators: &ValidatorSet,
+    ) -> Place {
+        let is_behind = !attempt.has_waited && self.is_claimed(validators);
+        if is_behind { Place::Blocked } else { self.place_of(ctx, attempt, validators) }
     }
 
-    fn place_of(&self, ctx: &AgentContext, attempt: &Attempt, voters: &Voters) -> Place {
-        let top = self.open.iter().rev().find(|(_, slot)| !slot.voters.is_disjoint(voters));
+    fn place_of(&self, ctx: &AgentContext, attempt: &Attempt, validators: &ValidatorSet) -> Place {
+        let top = self.open.iter().rev().find(|(_, slot)| !slot.validators.is_disjoint(validators));
         let Some((number, top)) = top.filter(|_| ctx.rules.hold(Rule::VotesInOrder)) else {
             return Place::Free;
         };
         // A linked participant without a pipeline prepares one change at a time, and an amendment can add voters.
-        let may_stack = voters.iter().all(|voter| voter.is_application() && !voter.rewrites)
-            && attempt.may_stack
-            && attempt.overtaken < VOTES_OVERTAKEN_MAX
-            && !attempt.is_costly()
-            && !attempt.asked.test_only
-            && !top.attempt.asked.test_only
-            && matches!(top.stage, VoteStage::Vote { .. })
-            && *top.voters == *voters;
+        let may_stack =
+            validators.iter().all(|validator| validator.is_application() && !validator.rewrites)
+                && attempt.may_stack
+                && attempt.overtaken < VALIDATIONS_OVERTAKEN_MAX
+                && !attempt.is_costly()
+                && !attempt.asked.test_only
+                && !top.attempt.asked.test_only
+                && matches!(top.stage, SlotStage::Verdicts { .. })
+                && *top.validators == *validators;
         if may_stack && self.has_room_on(ctx, top) { Place::On(*number) } else { Place::Blocked }
     }
 
@@ -127,7 +133,7 @@ impl Votes {
         let height = self.height(top);
         let below = u64::try_from(height.saturating_sub(1)).unwrap_or(u64::MAX);
         let expected = to_decide_on(ctx).map(|head| head.revision.0.saturating_add(below));
-        height < VOTES_STACKED_MAX && expected == Some(top.evaluated.base.0)
+        height < VALIDATIONS_STACKED_MAX && expected == Some(top.evaluated.base.0)
     }
 
     /// Evaluates a change on the result of an open slot. Returns `None` unless it is valid there and
@@ -139,7 +145,7 @@ impl Votes {
         below: u64,
     ) -> Option<Arc<Evaluated>> {
         let below = self.slot(below);
-        let (below, voters) = (&below.evaluated, &below.voters);
+        let (below, validators) = (&below.evaluated, &below.validators);
         let mut evaluation = evaluation_of(ctx, asked, None)?;
         evaluation.base = Revision(below.base.0.saturating_add(1));
         evaluation.views.running = below.result.clone();
@@ -150,7 +156,7 @@ impl Votes {
 
         let steps = Steps::only(ctx.parameters.steps_at_once);
         let Ok(Outcome::Change(stacked)) = evaluation.run(&steps) else { return None };
-        let is_same = self.voters(ctx, &stacked.difference.paths) == **voters;
+        let is_same = self.validators(ctx, &stacked.difference.paths) == **validators;
         is_same.then_some(stacked)
     }
 
@@ -159,11 +165,12 @@ impl Votes {
     pub(in crate::agent::leader) fn may_go_on(
         &self,
         ctx: &AgentContext,
-        BlockedRequest { attempt, voters }: &BlockedRequest,
+        BlockedRequest { attempt, validators }: &BlockedRequest,
     ) -> bool {
-        let is_free = |voters: &Arc<Voters>| {
-            !self.is_claimed(voters) && self.place_of(ctx, attempt, voters) != Place::Blocked
+        let is_free = |validators: &Arc<ValidatorSet>| {
+            !self.is_claimed(validators)
+                && self.place_of(ctx, attempt, validators) != Place::Blocked
         };
-        !self.is_closed() && voters.as_ref().map_or(self.is_idle(), is_free)
+        !self.is_closed() && validators.as_ref().map_or(self.is_idle(), is_free)
     }
 }

@@ -8,8 +8,8 @@ use crate::agent::evaluation::purpose::Attempt;
 use crate::agent::input::AgentStart;
 use crate::agent::leader::subjects::evaluation_of;
 use crate::agent::leader::votes::placement::Placement;
-use crate::agent::leader::votes::{VoteEnd, Votes};
-use crate::agent::question::QuestionId;
+use crate::agent::leader::votes::{ValidationEnd, Validations};
+use crate::agent::question::ValidationId;
 use crate::agent::surroundings::AgentContext;
 use crate::agent::tests::set;
 use crate::level::NEWEST;
@@ -26,7 +26,7 @@ const MODEL: &str = r#"module m { namespace "urn:m"; prefix m;
     container c { leaf both { type string; } leaf second { type string; } leaf third { type string; } } }"#;
 
 struct Bench {
-    votes: Votes,
+    validations: Validations,
     ctx: AgentContext,
 }
 
@@ -36,7 +36,10 @@ impl Bench {
         let schema = quorate_model::yang::libyang::compile_for_test(&[("m", MODEL)]);
         let mut ctx = AgentContext::new(AgentStart::for_test(&schema, 1, &[1, 2, 3])).unwrap();
         let leader = Member::joining(Incarnation(1), "n1", "");
-        ctx.state.members = [leader, voter(2, "second"), voter(3, "third")].into_iter().collect();
+        ctx.state.members =
+            [leader, member_with_validator(2, "second"), member_with_validator(3, "third")]
+                .into_iter()
+                .collect();
         ctx.state.level = NEWEST;
         ctx.core.head.begin(ctx.core.state.clone());
 
@@ -48,44 +51,49 @@ impl Bench {
         ctx.peers.greet(&mut ctx.core, &mut ctx.pair, Incarnation(2));
         ctx.peers.greet(&mut ctx.core, &mut ctx.pair, Incarnation(3));
         ctx.effects.sends.clear();
-        Self { votes: Votes::default(), ctx }
+        Self { validations: Validations::default(), ctx }
     }
 
     /// Begins the vote on a new value of a leaf. Returns false if the change must wait.
     fn open(&mut self, leaf: &str) -> bool {
         let ctx = &mut self.ctx;
         let (asked, evaluated) = evaluate(ctx, leaf);
-        let voters = self.votes.voters(ctx, &evaluated.difference.paths);
-        match self.votes.place_vote(ctx, Attempt::first(asked), evaluated, voters.into()) {
+        let validators = self.validations.validators(ctx, &evaluated.difference.paths);
+        match self.validations.open_or_block(
+            ctx,
+            Attempt::first(asked),
+            evaluated,
+            validators.into(),
+        ) {
             Placement::Opened(end) => {
                 assert_eq!(end, None);
                 true
             }
             Placement::Blocked(request) => {
-                self.votes.push_blocked(*request);
+                self.validations.push_blocked(*request);
                 false
             }
         }
     }
 
     /// Counts an answer, and returns the votes that end by it.
-    fn vote(&mut self, member: u64, slot: u64, verdict: Verdict) -> Vec<VoteEnd> {
-        let question = QuestionId { term: self.ctx.node.term(), slot, ask: PrepareAsk::Prepare };
-        self.votes.count_vote(&mut self.ctx, Incarnation(member), question, verdict);
+    fn answer(&mut self, member: u64, slot: u64, verdict: Verdict) -> Vec<ValidationEnd> {
+        let id = ValidationId { term: self.ctx.node.term(), slot, ask: PrepareAsk::Prepare };
+        self.validations.record_verdict(&mut self.ctx, Incarnation(member), id, verdict);
         self.ends()
     }
 
     /// Lets the next deadline pass, and returns the votes that end by it.
-    fn wait(&mut self) -> Vec<VoteEnd> {
-        self.ctx.now.monotonic = self.votes.deadline().unwrap();
-        let slot = self.votes.overdue(self.ctx.now.monotonic).unwrap();
-        self.votes.time_out(&mut self.ctx, slot);
+    fn wait(&mut self) -> Vec<ValidationEnd> {
+        self.ctx.now.monotonic = self.validations.deadline().unwrap();
+        let slot = self.validations.overdue(self.ctx.now.monotonic).unwrap();
+        self.validations.time_out(&mut self.ctx, slot);
         self.ends()
     }
 
-    fn ends(&mut self) -> Vec<VoteEnd> {
-        let slots = self.votes.first_slots().into_iter();
-        slots.filter_map(|slot| self.votes.advance_slot(&mut self.ctx, slot)).collect()
+    fn ends(&mut self) -> Vec<ValidationEnd> {
+        let slots = self.validations.first_slots().into_iter();
+        slots.filter_map(|slot| self.validations.advance_slot(&mut self.ctx, slot)).collect()
     }
 
     /// Returns the messages since the last call.
@@ -125,7 +133,7 @@ fn evaluate(ctx: &mut AgentContext, leaf: &str) -> (LeaderRequest, Arc<Evaluated
     (asked, evaluated)
 }
 
-fn voter(id: u64, leaf: &str) -> Member {
+fn member_with_validator(id: u64, leaf: &str) -> Member {
     let application = RegisteredParticipant {
         number: FIRST_APPLICATION,
         name: "app".to_owned(),
@@ -147,8 +155,8 @@ fn no() -> Verdict {
 }
 
 #[track_caller]
-fn check_refused(ends: &[VoteEnd], reason: &str) {
-    let [VoteEnd::Failed { errors, .. }] = ends else { panic!("{ends:?}") };
+fn check_refused(ends: &[ValidationEnd], reason: &str) {
+    let [ValidationEnd::Failed { errors, .. }] = ends else { panic!("{ends:?}") };
     assert!(errors[0].message.contains(reason), "{errors:?}");
 }
 
@@ -158,9 +166,9 @@ fn a_vote_ends_when_every_concerned_member_has_agreed() {
     assert!(bench.open("both"));
     assert_eq!(bench.sent(), ["n2 prepare 1", "n3 prepare 1"]);
 
-    assert_eq!(bench.vote(2, 1, Verdict::Yes), []);
-    assert_eq!(bench.vote(2, 1, Verdict::Yes), [], "an answer counts once");
-    assert_eq!(bench.vote(3, 1, Verdict::Yes), [VoteEnd::Agreed(1)]);
+    assert_eq!(bench.answer(2, 1, Verdict::Yes), []);
+    assert_eq!(bench.answer(2, 1, Verdict::Yes), [], "an answer counts once");
+    assert_eq!(bench.answer(3, 1, Verdict::Yes), [ValidationEnd::Agreed(1)]);
 }
 
 #[test]
@@ -169,10 +177,10 @@ fn one_refusal_releases_all_members_and_later_answers_are_ignored() {
     bench.open("both");
     bench.sent();
 
-    check_refused(&bench.vote(3, 1, no()), "no such port");
+    check_refused(&bench.answer(3, 1, no()), "no such port");
     assert_eq!(bench.sent(), ["n2 abort 1", "n3 abort 1"]);
-    assert_eq!(bench.vote(2, 1, Verdict::Yes), []);
-    assert!(bench.votes.is_idle());
+    assert_eq!(bench.answer(2, 1, Verdict::Yes), []);
+    assert!(bench.validations.is_idle());
 }
 
 #[test]
@@ -180,7 +188,7 @@ fn changes_without_a_common_voter_do_not_wait_for_each_other() {
     let mut bench = Bench::new();
     bench.open("second");
     assert!(bench.open("third"));
-    assert_eq!(bench.vote(3, 2, Verdict::Yes), [VoteEnd::Agreed(2)]);
+    assert_eq!(bench.answer(3, 2, Verdict::Yes), [ValidationEnd::Agreed(2)]);
 }
 
 #[test]
@@ -197,12 +205,12 @@ fn a_stacked_vote_ends_after_the_change_below_it_is_proposed() {
     let mut bench = Bench::new();
     bench.open("second");
     assert!(bench.open("second"));
-    assert_eq!(bench.vote(2, 2, Verdict::Yes), []);
-    assert_eq!(bench.vote(2, 1, Verdict::Yes), [VoteEnd::Agreed(1)]);
+    assert_eq!(bench.answer(2, 2, Verdict::Yes), []);
+    assert_eq!(bench.answer(2, 1, Verdict::Yes), [ValidationEnd::Agreed(1)]);
 
-    let agreed = bench.votes.take_agreed(1);
-    bench.votes.was_proposed(agreed.slot);
-    assert_eq!(bench.ends(), [VoteEnd::Agreed(2)]);
+    let agreed = bench.validations.take_agreed(1);
+    bench.validations.was_proposed(agreed.slot);
+    assert_eq!(bench.ends(), [ValidationEnd::Agreed(2)]);
 }
 
 #[test]
@@ -213,9 +221,9 @@ fn a_refusal_restarts_the_votes_on_top_of_it_newest_first() {
     }
     bench.sent();
 
-    check_refused(&bench.vote(2, 1, no()), "no such port");
+    check_refused(&bench.answer(2, 1, no()), "no such port");
     assert_eq!(bench.sent(), ["n2 abort 3", "n2 abort 2", "n2 abort 1"]);
-    let blocked = bench.votes.take_blocked();
+    let blocked = bench.validations.take_blocked();
     let order: Vec<u64> = blocked.iter().map(|request| request.attempt.asked.txid().seq).collect();
     assert_eq!(order, [3, 4]);
 }
@@ -224,18 +232,18 @@ fn a_refusal_restarts_the_votes_on_top_of_it_newest_first() {
 fn a_withdrawn_agreement_restarts_the_vote() {
     let mut bench = Bench::new();
     bench.open("both");
-    bench.vote(2, 1, Verdict::Yes);
-    bench.vote(2, 1, Verdict::Stale);
+    bench.answer(2, 1, Verdict::Yes);
+    bench.answer(2, 1, Verdict::Stale);
 
-    assert_eq!(bench.vote(3, 1, Verdict::Yes), []);
-    assert_eq!(bench.votes.blocked_count(), 1);
+    assert_eq!(bench.answer(3, 1, Verdict::Yes), []);
+    assert_eq!(bench.validations.blocked_count(), 1);
 }
 
 #[test]
 fn a_silent_minority_does_not_stop_a_change() {
     let mut bench = Bench::new();
     bench.open("second");
-    assert_eq!(bench.wait(), [VoteEnd::Agreed(1)]);
+    assert_eq!(bench.wait(), [ValidationEnd::Agreed(1)]);
 }
 
 #[test]
@@ -254,8 +262,8 @@ fn a_new_term_begins_without_votes_and_repeats_no_number() {
     let mut bench = Bench::new();
     bench.open("second");
     bench.open("both");
-    bench.votes.end_term();
-    assert!(bench.votes.is_idle());
+    bench.validations.end_term();
+    assert!(bench.validations.is_idle());
 
     bench.open("second");
     assert_eq!(bench.sent(), ["n2 prepare 1", "n2 prepare 2"]);

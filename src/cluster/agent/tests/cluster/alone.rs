@@ -56,7 +56,7 @@ impl Cluster {
             | Hook::Prepare { .. }
             | Hook::Abort { .. }
             | Hook::Decided { .. }
-            | Hook::Voting
+            | Hook::Validating
             | Hook::Late { .. }
             | Hook::Refused
             | Hook::Role(_) => None,

@@ -4,10 +4,10 @@ use super::*;
 use crate::agent::question::RequiredData;
 use crate::limits::{
     PREPARE_TIMEOUT_MS, PROBATION_MS, REQUIRED_SEARCH_ENTRIES_MAX, REQUIRED_SEARCH_STEPS_MAX,
-    VOTE_MARGIN_MS, VOTER_AWAY_MS, VOTER_RECONNECT_MS,
+    VALIDATION_MARGIN_MS, VALIDATOR_AWAY_MS, VALIDATOR_RECONNECT_MS,
 };
 use crate::replication::message::Room;
-use quorate_model::api::hook::{Attached, RequiredApplication, VoterEvent};
+use quorate_model::api::hook::{Attached, RequiredApplication, ValidatorEvent};
 use quorate_model::base::policy::Policy;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::path_text::parse_schema_path;
@@ -31,7 +31,7 @@ impl Cluster {
         let voters: Vec<u64> = (1..=count).collect();
         voters.iter().for_each(|id| cluster.add(*id, &voters, Vec::new()));
         let mut start = AgentStart::for_test(&cluster.schema, count, &voters);
-        let Attached { name, paths, .. } = cluster.voter("a", &["a"]);
+        let Attached { name, paths, .. } = cluster.validator("a", &["a"]);
         start.parameters.required = vec![RequiredApplication { name, paths }];
         if let Request::EditConfig { edit, .. } = cluster.set(Datastore::Running, "a", initial) {
             start.parameters.initial = initial.map(|_| edit);
@@ -46,7 +46,7 @@ impl Cluster {
     }
 
     /// Returns the registration of an application that prepares changes of these leafs.
-    pub(super) fn voter(&self, name: &str, leafs: &[&str]) -> Attached {
+    pub(super) fn validator(&self, name: &str, leafs: &[&str]) -> Attached {
         let path = |leaf| parse_schema_path(&self.schema, &format!("/m:c/{leaf}")).unwrap();
         let (name, paths) = (name.to_owned(), leafs.iter().map(path).collect());
         Attached {
@@ -62,25 +62,25 @@ impl Cluster {
         }
     }
 
-    pub(super) fn connect_voter(&mut self, id: u64, registration: Attached) -> Connection {
+    pub(super) fn connect_validator(&mut self, id: u64, registration: Attached) -> Connection {
         self.next_reply += 1;
         let number = ParticipantId::FIRST_CONNECTION.0 + u32::try_from(self.next_reply).unwrap();
         let connection = (id, ParticipantId(number));
-        self.voter_event(connection, VoterEvent::Present(registration));
+        self.validator_event(connection, ValidatorEvent::Present(registration));
         connection
     }
 
     /// Attaches a voter for one leaf, with the name of the leaf, and checks that it votes.
     #[track_caller]
     pub(super) fn attach(&mut self, id: u64, leaf: &str) -> Connection {
-        let connection = self.connect_voter(id, self.voter(leaf, &[leaf]));
+        let connection = self.connect_validator(id, self.validator(leaf, &[leaf]));
         assert_eq!(self.told(connection), "voting");
         connection
     }
 
-    fn voter_event(&mut self, (id, connection): Connection, event: VoterEvent) {
+    fn validator_event(&mut self, (id, connection): Connection, event: ValidatorEvent) {
         let now = self.now();
-        self.nodes.get_mut(&id).unwrap().agent.voter_event(now, connection, event);
+        self.nodes.get_mut(&id).unwrap().agent.on_application_event(now, connection, event);
         self.settle();
     }
 
@@ -136,7 +136,7 @@ impl Cluster {
                 }
                 Hook::Abort { .. } => "abort".to_owned(),
                 Hook::Decided { .. } => "decided".to_owned(),
-                Hook::Voting => "voting".to_owned(),
+                Hook::Validating => "voting".to_owned(),
                 Hook::Late { .. } => "late".to_owned(),
                 Hook::Refused | Hook::Role(_) => continue,
                 other @ (Hook::Start { .. } | Hook::Rewrite { .. } | Hook::Commit { .. }) => {
@@ -173,9 +173,11 @@ impl Cluster {
 #[test]
 fn an_application_gets_only_its_phases_and_learns_the_decision() {
     let mut cluster = Cluster::for_applications(3);
-    let validating = Attached { validates: true, prepares: false, ..cluster.voter("v", &["a"]) };
+    let validating =
+        Attached { validates: true, prepares: false, ..cluster.validator("v", &["a"]) };
     let id = cluster.follower();
-    let (validator, preparer) = (cluster.connect_voter(id, validating), cluster.attach(id, "a"));
+    let (validator, preparer) =
+        (cluster.connect_validator(id, validating), cluster.attach(id, "a"));
     let reply = cluster.change("a", "x");
     assert_eq!(cluster.told(preparer), "");
     cluster.accepts(validator, "voting, validate");
@@ -187,9 +189,9 @@ fn an_application_gets_only_its_phases_and_learns_the_decision() {
 #[test]
 fn the_app_tag_and_the_path_of_a_refusal_reach_the_client() {
     let mut cluster = Cluster::for_applications(3);
-    let voter = cluster.attach(cluster.follower(), "a");
+    let validator = cluster.attach(cluster.follower(), "a");
     let reply = cluster.change("a", "x");
-    cluster.told(voter);
+    cluster.told(validator);
     let (app_tag, path) = (Some("too-hot".to_owned()), Some(InstancePath::default()));
     let refusal = HookAnswer::Refuses {
         tag: None,
@@ -197,7 +199,7 @@ fn the_app_tag_and_the_path_of_a_refusal_reach_the_client() {
         app_tag: app_tag.clone(),
         path: path.clone(),
     };
-    cluster.says(voter, refusal);
+    cluster.says(validator, refusal);
     let Some(Answer::Errors(errors)) = cluster.reply(reply) else { panic!("no errors") };
     assert_eq!((&errors[0].app_tag, &errors[0].path), (&app_tag, &path));
 }
@@ -205,9 +207,9 @@ fn the_app_tag_and_the_path_of_a_refusal_reach_the_client() {
 #[test]
 fn an_optional_voter_that_is_away_is_skipped() {
     let mut cluster = Cluster::for_applications(3);
-    let voter = cluster.attach(cluster.follower(), "a");
+    let validator = cluster.attach(cluster.follower(), "a");
     let reply = cluster.change("a", "x");
-    cluster.voter_event(voter, VoterEvent::Gone);
+    cluster.validator_event(validator, ValidatorEvent::Gone);
     assert!(cluster.refusal(reply).ends_with("it disconnected before it answered"));
     assert_eq!(cluster.write("a", "y"), Some(Answer::Ok));
 }
@@ -215,12 +217,12 @@ fn an_optional_voter_that_is_away_is_skipped() {
 #[test]
 fn a_voter_that_comes_back_needs_no_log_entry_and_leaves_the_log_later() {
     let mut cluster = Cluster::for_applications(1);
-    let voter = cluster.attach(1, "a");
+    let validator = cluster.attach(1, "a");
     let index = cluster.last_index();
-    cluster.voter_event(voter, VoterEvent::Gone);
-    let voter = cluster.attach(1, "a");
-    cluster.voter_event(voter, VoterEvent::Gone);
-    cluster.clock_ms += VOTER_AWAY_MS - 100;
+    cluster.validator_event(validator, ValidatorEvent::Gone);
+    let validator = cluster.attach(1, "a");
+    cluster.validator_event(validator, ValidatorEvent::Gone);
+    cluster.clock_ms += VALIDATOR_AWAY_MS - 100;
     cluster.wait(50);
     assert_eq!(cluster.last_index(), index);
     cluster.wait(50);
@@ -233,10 +235,10 @@ fn a_required_application_that_is_away_blocks_only_its_own_paths() {
     let reply = cluster.change("a", "x");
     assert!(cluster.refusal(reply).contains("a on node-3 refused the change: this application is"));
     assert_eq!(cluster.write("b", "1"), Some(Answer::Ok));
-    let observer = Attached { prepares: false, ..cluster.voter("a", &["a"]) };
-    let observer = cluster.connect_voter(3, observer);
+    let observer = Attached { prepares: false, ..cluster.validator("a", &["a"]) };
+    let observer = cluster.connect_validator(3, observer);
     assert_eq!(cluster.write("a", "x"), Some(Answer::Ok));
-    cluster.voter_event(observer, VoterEvent::Gone);
+    cluster.validator_event(observer, ValidatorEvent::Gone);
     let reply = cluster.change("a", "y");
     assert!(cluster.refusal(reply).contains("required"));
     cluster.kill(3);
@@ -250,13 +252,13 @@ fn a_required_application_that_is_away_blocks_only_its_own_paths() {
 fn a_required_application_blocks_neither_the_initial_configuration_nor_a_rollback() {
     let mut cluster = Cluster::with_required(1, Some("first"));
     cluster.check_running("a=first twin=0");
-    let voter = cluster.attach(1, "a");
+    let validator = cluster.attach(1, "a");
     let at = cluster.open(1);
     cluster.ok(at, cluster.set(Datastore::Candidate, "a", Some("x")));
     cluster.begin(at, confirmed(1, None, None));
-    cluster.accepts(voter, "prepare a=first > a=x");
+    cluster.accepts(validator, "prepare a=first > a=x");
     cluster.check_running("a=x twin=0");
-    cluster.voter_event(voter, VoterEvent::Gone);
+    cluster.validator_event(validator, ValidatorEvent::Gone);
     cluster.wait(1100);
     cluster.check_running("a=first twin=0");
 }
@@ -315,10 +317,10 @@ fn the_search_for_defaults_of_a_required_application_ends_after_a_fixed_number_o
 fn an_application_that_attaches_during_a_vote_waits_for_its_end() {
     let mut cluster = Cluster::for_applications(1);
     let (slow, first) =
-        (cluster.connect_voter(1, cluster.voter("s", &["a"])), cluster.attach(1, "a"));
-    cluster.voter_event(first, VoterEvent::Gone);
+        (cluster.connect_validator(1, cluster.validator("s", &["a"])), cluster.attach(1, "a"));
+    cluster.validator_event(first, ValidatorEvent::Gone);
     cluster.change("a", "x");
-    let back = cluster.connect_voter(1, cluster.voter("a", &["a"]));
+    let back = cluster.connect_validator(1, cluster.validator("a", &["a"]));
     cluster.change("a", "y");
     assert_eq!(cluster.told(back), "");
     cluster.accepts(slow, "voting, prepare - > a=x");
@@ -332,7 +334,7 @@ fn a_participant_registered_during_a_vote_is_asked_too() {
     let mut cluster = Cluster::for_applications(3);
     let first = cluster.attach(1, "a");
     let reply = cluster.change("a", "x");
-    let second = cluster.connect_voter(2, cluster.voter("a", &["a"]));
+    let second = cluster.connect_validator(2, cluster.validator("a", &["a"]));
     cluster.accepts(first, "prepare - > a=x, abort, prepare - > a=x");
     cluster.says(first, HookAnswer::Yes);
     assert_eq!(cluster.reply(reply), None);
@@ -348,9 +350,10 @@ fn a_repeated_vote_replaces_the_first_one_even_if_the_abort_is_lost() {
     cluster.change("a", "x");
     cluster.accepts(old, "prepare - > a=x");
     // With another priority, the application counts as another voter.
-    let present = VoterEvent::Present(Attached { priority: 1, ..cluster.voter("a", &["a"]) });
+    let present =
+        ValidatorEvent::Present(Attached { priority: 1, ..cluster.validator("a", &["a"]) });
     let (new, now) = ((id, ParticipantId(old.1.0 + 100)), cluster.now());
-    cluster.nodes.get_mut(&id).unwrap().agent.voter_event(now, new.1, present);
+    cluster.nodes.get_mut(&id).unwrap().agent.on_application_event(now, new.1, present);
     let mut lost = 0;
     loop {
         (1..=3).for_each(|id| cluster.carry_out(id));
@@ -371,13 +374,13 @@ fn a_repeated_vote_replaces_the_first_one_even_if_the_abort_is_lost() {
 #[test]
 fn a_late_yes_is_aborted() {
     let mut cluster = Cluster::for_applications(1);
-    let voter = cluster.attach(1, "a");
+    let validator = cluster.attach(1, "a");
     let reply = cluster.change("a", "x");
     cluster.wait(DEADLINE_MS);
     assert!(cluster.refusal(reply).ends_with("it did not answer within 2000 ms"));
     assert_eq!(cluster.write("a", "y"), Some(Answer::Ok));
-    cluster.accepts(voter, "prepare - > a=x, late, abort");
-    assert_eq!(cluster.told(voter), "voting");
+    cluster.accepts(validator, "prepare - > a=x, late, abort");
+    assert_eq!(cluster.told(validator), "voting");
     cluster.check_running("a=y twin=0");
 }
 
@@ -385,25 +388,25 @@ fn a_late_yes_is_aborted() {
 fn a_vote_waits_a_moment_for_a_member_that_only_reconnects() {
     let mut cluster = Cluster::for_applications(3);
     let (leader, member) = (cluster.leader(), cluster.follower());
-    let voter = cluster.attach(member, "a");
+    let validator = cluster.attach(member, "a");
     let lose = |cluster: &mut Cluster| {
         cluster.cut.push([leader, member]);
         cluster.lose(member);
     };
     let reply = cluster.change("a", "x");
-    assert_eq!(cluster.told(voter), "prepare - > a=x");
+    assert_eq!(cluster.told(validator), "prepare - > a=x");
     lose(&mut cluster);
-    cluster.wait(VOTER_RECONNECT_MS / 2);
+    cluster.wait(VALIDATOR_RECONNECT_MS / 2);
     cluster.cut.clear();
     cluster.connect_all();
     cluster.settle();
-    cluster.accepts(voter, "abort, prepare - > a=x");
-    cluster.says(voter, HookAnswer::No("never".to_owned()));
+    cluster.accepts(validator, "abort, prepare - > a=x");
+    cluster.says(validator, HookAnswer::No("never".to_owned()));
     assert!(cluster.refusal(reply).ends_with("never"));
-    cluster.wait(VOTER_RECONNECT_MS);
+    cluster.wait(VALIDATOR_RECONNECT_MS);
     lose(&mut cluster);
     cluster.change("a", "y");
-    cluster.wait(VOTER_RECONNECT_MS - 10);
+    cluster.wait(VALIDATOR_RECONNECT_MS - 10);
     assert_eq!(cluster.running(leader), "twin=0");
     cluster.wait(10);
     assert_eq!(cluster.running(leader), "a=y twin=0");
@@ -440,7 +443,7 @@ fn a_change_passes_the_required_application_of_a_silent_member_only_if_that_seem
         if !is_alive {
             cluster.cut.push([leader, 3]);
         }
-        cluster.wait(DEADLINE_MS + 2 * PREPARE_TIMEOUT_MS + VOTE_MARGIN_MS);
+        cluster.wait(DEADLINE_MS + 2 * PREPARE_TIMEOUT_MS + VALIDATION_MARGIN_MS);
         if is_alive {
             assert!(cluster.refusal(reply).ends_with("it did not vote in time"));
         }
@@ -456,10 +459,10 @@ fn a_release_ends_when_the_application_has_worked_for_ten_minutes() {
     cluster.cluster(at, ClusterRequest::ReleaseApplication { name, may_release_required: true });
 
     for (worked_ms, is_still_released) in [(PROBATION_MS - 1_000, true), (PROBATION_MS, false)] {
-        let voter = cluster.attach(1, "a");
+        let validator = cluster.attach(1, "a");
         cluster.clock_ms += worked_ms;
         cluster.wait(200);
-        cluster.voter_event(voter, VoterEvent::Gone);
+        cluster.validator_event(validator, ValidatorEvent::Gone);
 
         let answer = cluster.write("a", &worked_ms.to_string());
         assert_eq!(!matches!(answer, Some(Answer::Errors(_))), is_still_released, "{answer:?}");

@@ -1,9 +1,9 @@
 //! Votes of participants on several members (PROTOCOL L5, M1).
 
 use super::*;
-use crate::agent::question::Question;
+use crate::agent::question::ValidationRequest;
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
-use crate::replication::message::VoteScope;
+use crate::replication::message::ValidationScope;
 use crate::replication::message::{PrepareAsk, Verdict};
 use quorate_model::base::ids::TxId;
 use quorate_model::management::request::ConfigSource;
@@ -87,10 +87,10 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
     };
     let txid = TxId { incarnation: Incarnation(leader), boot: 1, seq: 99 };
     let policy = Policy::Synchronous;
-    let question = Question {
+    let request = ValidationRequest {
         term: cluster.nodes[&follower].agent.ctx.node.term(),
         slot: 99,
-        scope: VoteScope { txid, voters: vec![0], below: None, within_ms: 5000, policy },
+        scope: ValidationScope { txid, validators: vec![0], below: None, within_ms: 5000, policy },
         due: cluster.now().monotonic.plus_ms(5000),
         before: change.before,
         result: change.after.clone().into(),
@@ -99,19 +99,20 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
         session: None,
         ask: PrepareAsk::Prepare,
     };
-    let gets_vote = |cluster: &mut Cluster| {
+    let gets_verdict = |cluster: &mut Cluster| {
         let (now, node) = (cluster.now(), cluster.nodes.get_mut(&follower).unwrap());
-        node.agent.member_asked(now, Incarnation(leader), question.clone());
+        node.agent.member_asked(now, Incarnation(leader), request.clone());
         cluster.carry_out(follower);
-        let is_yes =
-            |sent: ToPeer| matches!(sent.message, PeerMessage::Vote { verdict: Verdict::Yes, .. });
+        let is_yes = |sent: ToPeer| {
+            matches!(sent.message, PeerMessage::Verdict { verdict: Verdict::Yes, .. })
+        };
         cluster.network.drain(..).any(|(_, sent)| is_yes(sent))
     };
     for _ in ["validate", "prepare"] {
-        assert!(!gets_vote(&mut cluster), "the participant has not answered yet");
+        assert!(!gets_verdict(&mut cluster), "the participant has not answered yet");
         cluster.answer_call(follower, HookAnswer::Yes);
     }
-    assert!(gets_vote(&mut cluster));
+    assert!(gets_verdict(&mut cluster));
 }
 
 #[test]

@@ -2,17 +2,17 @@
 
 use super::applications::Connection;
 use super::*;
-use crate::limits::{VOTER_QUICK_MS, VOTES_OVERTAKEN_MAX, VOTES_STACKED_MAX};
+use crate::limits::{VALIDATIONS_OVERTAKEN_MAX, VALIDATIONS_STACKED_MAX, VALIDATOR_QUICK_MS};
 use quorate_model::api::hook::Attached;
 
 /// Returns a cluster with a voter for `a` on each node. They have accepted `a=0` quickly.
-fn with_voters(count: u64) -> (Cluster, Vec<Connection>) {
+fn with_validators(count: u64) -> (Cluster, Vec<Connection>) {
     let mut cluster = Cluster::for_applications(count);
-    let voters: Vec<Connection> = (1..=count).map(|id| cluster.attach(id, "a")).collect();
+    let validators: Vec<Connection> = (1..=count).map(|id| cluster.attach(id, "a")).collect();
     cluster.change("a", "0");
-    voters.iter().for_each(|voter| cluster.accepts(*voter, "prepare - > a=0"));
-    voters.iter().for_each(|voter| assert_eq!(cluster.told(*voter), "decided"));
-    (cluster, voters)
+    validators.iter().for_each(|validator| cluster.accepts(*validator, "prepare - > a=0"));
+    validators.iter().for_each(|validator| assert_eq!(cluster.told(*validator), "decided"));
+    (cluster, validators)
 }
 
 fn no() -> HookAnswer {
@@ -21,28 +21,28 @@ fn no() -> HookAnswer {
 
 #[test]
 fn changes_without_a_common_voter_do_not_wait_for_each_other() {
-    let (mut cluster, voters) = with_voters(3);
+    let (mut cluster, validators) = with_validators(3);
     let other = cluster.attach(2, "b");
     let slow = cluster.change("a", "x");
     assert_eq!(cluster.write("needs", "n"), Some(Answer::Ok));
     let quick = cluster.change("b", "1");
     cluster.accepts(other, "prepare a=0 needs=n > a=0 b=1 needs=n");
     assert_eq!((cluster.reply(quick), cluster.reply(slow)), (Some(Answer::Ok), None));
-    voters.iter().for_each(|voter| cluster.accepts(*voter, "prepare a=0 > a=x"));
+    validators.iter().for_each(|validator| cluster.accepts(*validator, "prepare a=0 > a=x"));
     assert_eq!(cluster.reply(slow), Some(Answer::Ok));
-    voters.iter().for_each(|voter| assert_eq!(cluster.told(*voter), "decided"));
+    validators.iter().for_each(|validator| assert_eq!(cluster.told(*validator), "decided"));
     cluster.check_running("a=x b=1 twin=0 needs=n");
 }
 
 #[test]
 fn a_change_that_others_have_made_invalid_during_its_vote_fails() {
-    let (mut cluster, voters) = with_voters(1);
+    let (mut cluster, validators) = with_validators(1);
     let at = cluster.open(1);
     let removal = cluster.begin(at, cluster.set(Datastore::Running, "a", None));
     assert_eq!(cluster.write("needs", "n"), Some(Answer::Ok));
-    cluster.accepts(voters[0], "prepare a=0 > -");
+    cluster.accepts(validators[0], "prepare a=0 > -");
     assert!(cluster.refusal(removal).contains("../a"));
-    assert_eq!(cluster.told(voters[0]), "abort");
+    assert_eq!(cluster.told(validators[0]), "abort");
 }
 
 #[test]
@@ -52,54 +52,54 @@ fn a_change_is_voted_on_again_if_others_have_altered_its_effect() {
         [cluster.write("a", "0"), cluster.write("bound", "y")],
         [const { Some(Answer::Ok) }; 2]
     );
-    let voter = cluster.connect_voter(1, cluster.voter("v", &["a", "bound"]));
+    let validator = cluster.connect_validator(1, cluster.validator("v", &["a", "bound"]));
     cluster.change("a", "x");
     // After other changes, nothing is stacked on the open vote.
     for (leaf, value) in [("twin", "1"), ("twin", "0"), ("b", "1")] {
         assert_eq!(cluster.write(leaf, value), Some(Answer::Ok));
     }
-    cluster.accepts(voter, "voting, prepare a=0 bound=y > a=x bound=y");
-    cluster.accepts(voter, "abort, prepare a=0 b=1 bound=y > a=x b=1");
+    cluster.accepts(validator, "voting, prepare a=0 bound=y > a=x bound=y");
+    cluster.accepts(validator, "abort, prepare a=0 b=1 bound=y > a=x b=1");
     cluster.check_running("a=x b=1 twin=0");
 }
 
 #[test]
 fn changes_with_the_same_voters_are_stacked_and_decided_in_order() {
-    let (mut cluster, voters) = with_voters(3);
+    let (mut cluster, validators) = with_validators(3);
     let replies = ["1", "2"].map(|value| cluster.change("a", value));
-    for voter in &voters {
-        cluster.accepts(*voter, "prepare a=0 > a=1, prepare a=1 > a=2");
+    for validator in &validators {
+        cluster.accepts(*validator, "prepare a=0 > a=1, prepare a=1 > a=2");
     }
     assert_eq!(replies.map(|reply| cluster.reply(reply)), [Some(Answer::Ok), None]);
     assert_eq!(cluster.write("b", "1"), Some(Answer::Ok));
-    voters.iter().for_each(|voter| cluster.accepts(*voter, "decided"));
-    voters.iter().for_each(|voter| assert_eq!(cluster.told(*voter), "decided"));
+    validators.iter().for_each(|validator| cluster.accepts(*validator, "decided"));
+    validators.iter().for_each(|validator| assert_eq!(cluster.told(*validator), "decided"));
     cluster.check_running("a=2 b=1 twin=0");
 }
 
 #[test]
 fn a_refusal_makes_the_votes_on_top_of_it_void_even_if_they_are_refusals() {
-    let (mut cluster, voters) = with_voters(3);
+    let (mut cluster, validators) = with_validators(3);
     let replies = ["1", "2"].map(|value| cluster.change("a", value));
-    cluster.accepts(voters[0], "prepare a=0 > a=1, prepare a=1 > a=2");
-    cluster.says(voters[0], no());
+    cluster.accepts(validators[0], "prepare a=0 > a=1, prepare a=1 > a=2");
+    cluster.says(validators[0], no());
     assert_eq!(cluster.reply(replies[1]), None);
-    cluster.told(voters[1]);
-    cluster.says(voters[1], no());
+    cluster.told(validators[1]);
+    cluster.says(validators[1], no());
     assert!(cluster.refusal(replies[0]).contains("node-2"));
-    assert_eq!(cluster.told(voters[0]), "abort, abort, prepare a=0 > a=2");
+    assert_eq!(cluster.told(validators[0]), "abort, abort, prepare a=0 > a=2");
     assert_eq!(cluster.reply(replies[1]), None);
 }
 
 #[test]
 #[ignore = "slow"]
 fn the_refusal_of_a_stacked_change_is_final_when_the_one_below_is_decided() {
-    let (mut cluster, voters) = with_voters(3);
+    let (mut cluster, validators) = with_validators(3);
     let replies = ["1", "2"].map(|value| cluster.change("a", value));
-    cluster.accepts(voters[0], "prepare a=0 > a=1, prepare a=1 > a=2");
-    cluster.says(voters[0], no());
-    for voter in &voters[1..] {
-        cluster.accepts(*voter, "prepare a=0 > a=1, prepare a=1 > a=2, abort");
+    cluster.accepts(validators[0], "prepare a=0 > a=1, prepare a=1 > a=2");
+    cluster.says(validators[0], no());
+    for validator in &validators[1..] {
+        cluster.accepts(*validator, "prepare a=0 > a=1, prepare a=1 > a=2, abort");
     }
     assert!(cluster.refusal(replies[1]).contains("node-1"));
     cluster.check_running("a=1 twin=0");
@@ -109,48 +109,48 @@ fn the_refusal_of_a_stacked_change_is_final_when_the_one_below_is_decided() {
 fn a_change_that_is_invalid_on_top_of_an_open_vote_waits_for_its_end() {
     let mut cluster = Cluster::for_applications(1);
     assert_eq!(cluster.write("a", "0"), Some(Answer::Ok));
-    let voter = cluster.connect_voter(1, cluster.voter("v", &["a", "needs"]));
+    let validator = cluster.connect_validator(1, cluster.validator("v", &["a", "needs"]));
     let at = cluster.open(1);
     cluster.begin(at, cluster.set(Datastore::Running, "a", None));
     let reply = cluster.change("needs", "n");
-    assert_eq!(cluster.told(voter), "voting, prepare a=0 > -");
-    cluster.says(voter, no());
-    cluster.accepts(voter, "abort, prepare a=0 > a=0 needs=n");
+    assert_eq!(cluster.told(validator), "voting, prepare a=0 > -");
+    cluster.says(validator, no());
+    cluster.accepts(validator, "abort, prepare a=0 > a=0 needs=n");
     assert_eq!(cluster.reply(reply), Some(Answer::Ok));
 }
 
 #[test]
 fn the_deadline_of_a_call_runs_from_the_answer_to_the_call_before_it() {
-    let (mut cluster, voters) = with_voters(1);
+    let (mut cluster, validators) = with_validators(1);
     let replies = ["1", "2", "3"].map(|value| cluster.change("a", value));
-    cluster.told(voters[0]);
+    cluster.told(validators[0]);
     for reply in replies {
         cluster.wait(1_500);
-        cluster.says(voters[0], HookAnswer::Yes);
+        cluster.says(validators[0], HookAnswer::Yes);
         assert_eq!(cluster.reply(reply), Some(Answer::Ok));
     }
 }
 
 #[test]
 fn calls_do_not_queue_up_for_a_slow_voter() {
-    let (mut cluster, voters) = with_voters(1);
+    let (mut cluster, validators) = with_validators(1);
     cluster.change("a", "1");
-    cluster.wait(2 * VOTER_QUICK_MS);
-    cluster.accepts(voters[0], "prepare a=0 > a=1");
+    cluster.wait(2 * VALIDATOR_QUICK_MS);
+    cluster.accepts(validators[0], "prepare a=0 > a=1");
     cluster.change("a", "2");
     cluster.change("a", "3");
-    assert_eq!(cluster.told(voters[0]), "decided, prepare a=1 > a=2");
+    assert_eq!(cluster.told(validators[0]), "decided, prepare a=1 > a=2");
 }
 
 #[test]
 fn a_stack_has_a_limited_height() {
-    let (mut cluster, voters) = with_voters(1);
-    for value in 0..=VOTES_STACKED_MAX {
+    let (mut cluster, validators) = with_validators(1);
+    for value in 0..=VALIDATIONS_STACKED_MAX {
         cluster.change("a", &format!("v{value}"));
     }
-    assert_eq!(cluster.told(voters[0]).matches("prepare").count(), VOTES_STACKED_MAX);
-    cluster.says(voters[0], HookAnswer::Yes);
-    assert_eq!(cluster.told(voters[0]).matches("prepare").count(), 1);
+    assert_eq!(cluster.told(validators[0]).matches("prepare").count(), VALIDATIONS_STACKED_MAX);
+    cluster.says(validators[0], HookAnswer::Yes);
+    assert_eq!(cluster.told(validators[0]).matches("prepare").count(), 1);
 }
 
 #[test]
@@ -171,23 +171,26 @@ fn a_change_that_is_overtaken_again_and_again_makes_the_others_wait() {
     else {
         panic!("no edit")
     };
-    for round in 0..=VOTES_OVERTAKEN_MAX {
+    for round in 0..=VALIDATIONS_OVERTAKEN_MAX {
         let other = cluster.write("b", &round.to_string());
-        assert_eq!((other.is_some(), cluster.reply(reply)), (round < VOTES_OVERTAKEN_MAX, None));
+        assert_eq!(
+            (other.is_some(), cluster.reply(reply)),
+            (round < VALIDATIONS_OVERTAKEN_MAX, None)
+        );
         for answer in [HookAnswer::Amend(edit.clone()), HookAnswer::Yes, HookAnswer::Yes] {
             cluster.answer_call(1, answer);
         }
     }
-    cluster.check_running(&format!("a=x b={VOTES_OVERTAKEN_MAX} twin=x"));
+    cluster.check_running(&format!("a=x b={VALIDATIONS_OVERTAKEN_MAX} twin=x"));
 }
 
 #[test]
 fn an_answer_to_a_later_call_does_not_stop_the_deadline_of_an_earlier_one() {
-    let (mut cluster, voters) = with_voters(1);
+    let (mut cluster, validators) = with_validators(1);
     let [reply, _] = ["1", "2"].map(|value| cluster.change("a", value));
-    cluster.told(voters[0]);
+    cluster.told(validators[0]);
     cluster.nodes.get_mut(&1).unwrap().open_calls.reverse();
-    cluster.says(voters[0], HookAnswer::Yes);
+    cluster.says(validators[0], HookAnswer::Yes);
     cluster.wait(2_000);
     assert!(cluster.refusal(reply).ends_with("it did not answer within 2000 ms"));
 }
@@ -195,17 +198,17 @@ fn an_answer_to_a_later_call_does_not_stop_the_deadline_of_an_earlier_one() {
 #[test]
 fn a_voter_that_turns_slow_under_a_stack_is_not_passed_over() {
     let mut cluster = Cluster::for_applications(3);
-    let registration = Attached { validates: true, ..cluster.voter("a", &["a"]) };
-    let voter = cluster.connect_voter(cluster.follower(), registration);
+    let registration = Attached { validates: true, ..cluster.validator("a", &["a"]) };
+    let validator = cluster.connect_validator(cluster.follower(), registration);
     cluster.change("a", "0");
-    cluster.accepts(voter, "voting, validate");
-    cluster.accepts(voter, "prepare - > a=0");
+    cluster.accepts(validator, "voting, validate");
+    cluster.accepts(validator, "prepare - > a=0");
     let replies: Vec<ReplyTo> = (1..=12).map(|it| cluster.change("a", &it.to_string())).collect();
-    let mut told = cluster.told(voter);
+    let mut told = cluster.told(validator);
     for _ in 0..10 {
         cluster.wait(1_500);
-        cluster.says(voter, HookAnswer::Yes);
-        told += &cluster.told(voter);
+        cluster.says(validator, HookAnswer::Yes);
+        told += &cluster.told(validator);
     }
     assert_eq!(cluster.reply(replies[0]), None);
     assert_eq!(told.matches("abort").count(), 6, "one prepare and five validations end");
@@ -215,16 +218,17 @@ fn a_voter_that_turns_slow_under_a_stack_is_not_passed_over() {
 #[test]
 #[ignore = "slow"]
 fn a_prepared_change_is_kept_while_the_leader_waits_for_other_members() {
-    let (mut cluster, voters) = with_voters(3);
-    let slow = Attached { validates: true, deadline_ms: 60_000, ..cluster.voter("slow", &["a"]) };
-    let slow = cluster.connect_voter(1, slow);
+    let (mut cluster, validators) = with_validators(3);
+    let slow =
+        Attached { validates: true, deadline_ms: 60_000, ..cluster.validator("slow", &["a"]) };
+    let slow = cluster.connect_validator(1, slow);
     let reply = cluster.change("a", "x");
-    voters[1..].iter().for_each(|voter| cluster.accepts(*voter, "prepare a=0 > a=x"));
+    validators[1..].iter().for_each(|validator| cluster.accepts(*validator, "prepare a=0 > a=x"));
     cluster.wait(31_000);
     cluster.accepts(slow, "voting, validate");
-    cluster.accepts(voters[0], "prepare a=0 > a=x");
+    cluster.accepts(validators[0], "prepare a=0 > a=x");
     cluster.wait(31_000);
-    assert_eq!((cluster.told(voters[1]), cluster.reply(reply)), (String::new(), None));
+    assert_eq!((cluster.told(validators[1]), cluster.reply(reply)), (String::new(), None));
 }
 
 #[test]
@@ -243,17 +247,17 @@ fn a_voter_on_a_member_with_a_full_disk_delays_nobody() {
 #[test]
 fn answers_to_withdrawn_calls_do_not_make_a_slow_voter_quick() {
     let mut cluster = Cluster::for_applications(1);
-    let registration = Attached { validates: true, ..cluster.voter("a", &["a"]) };
-    let voter = cluster.connect_voter(1, registration);
+    let registration = Attached { validates: true, ..cluster.validator("a", &["a"]) };
+    let validator = cluster.connect_validator(1, registration);
     cluster.change("a", "0");
-    cluster.accepts(voter, "voting, validate");
-    cluster.accepts(voter, "prepare - > a=0");
+    cluster.accepts(validator, "voting, validate");
+    cluster.accepts(validator, "prepare - > a=0");
     let [refused, ..] = ["1", "2", "3"].map(|value| cluster.change("a", value));
-    assert_eq!(cluster.told(voter).matches("validate").count(), 3);
+    assert_eq!(cluster.told(validator).matches("validate").count(), 3);
     cluster.wait(1_500);
-    cluster.says(voter, HookAnswer::No("no".to_owned()));
+    cluster.says(validator, HookAnswer::No("no".to_owned()));
     assert!(cluster.refusal(refused).ends_with("no"));
-    assert_eq!(cluster.told(voter).matches("validate").count(), 1);
-    (0..2).for_each(|_| cluster.says(voter, HookAnswer::Yes));
-    assert_eq!(cluster.told(voter), "");
+    assert_eq!(cluster.told(validator).matches("validate").count(), 1);
+    (0..2).for_each(|_| cluster.says(validator, HookAnswer::Yes));
+    assert_eq!(cluster.told(validator), "");
 }

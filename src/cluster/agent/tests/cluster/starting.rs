@@ -28,7 +28,7 @@ impl Cluster {
             Hook::Commit { .. } => "commit",
             Hook::Abort { .. } => "abort",
             Hook::Decided { .. } => "decided",
-            Hook::Voting => "voting",
+            Hook::Validating => "voting",
             Hook::Late { .. } => "late",
             Hook::Refused => "refused",
             Hook::Role(_) => "role",

@@ -28,8 +28,8 @@ impl HashPasswordArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
         let Self {} = self;
         let password = if io::stdin().is_terminal() {
-            let password = ask("Password: ")?;
-            ensure!(ask("Again: ")? == password, "the two passwords differ");
+            let password = read_password("Password: ")?;
+            ensure!(read_password("Again: ")? == password, "the two passwords differ");
             password
         } else {
             read_line(&mut io::stdin().lock())?
@@ -63,7 +63,7 @@ impl Drop for Hidden {
     }
 }
 
-fn ask(prompt: &str) -> anyhow::Result<String> {
+fn read_password(prompt: &str) -> anyhow::Result<String> {
     let hidden = Hidden::new().context("cannot hide the password on this terminal")?;
     io::stderr().write_all(prompt.as_bytes())?;
     let line = read_line(&mut io::stdin().lock());

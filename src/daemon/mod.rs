@@ -186,7 +186,7 @@ fn restate_users(settings: &Settings, node: &RunningNode) {
     let Some((name, value)) = settings.common().remove_entry(&noted("users")) else { return };
     let agent = node.agent.clone();
     let event = SessionEvent::Setting { name, value };
-    node.runtime.spawn(boxed(async move { drop(agent.ask(event).await) }));
+    node.runtime.spawn(boxed(async move { drop(agent.request(event).await) }));
 }
 
 #[cfg(test)]

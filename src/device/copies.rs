@@ -80,7 +80,7 @@ impl ReplicatedState {
         self.agent.seen(wait, |view| has_members(view).then_some(())).await;
 
         let request = ShareRequest::Push(application.into(), bytes);
-        match self.agent.ask(SessionEvent::Share(request)).await {
+        match self.agent.request(SessionEvent::Share(request)).await {
             Some(Answer::Shared(ShareAnswer::Pushed(serial))) => {
                 let request = ShareRequest::Confirm(application.into(), serial);
                 Ok(UnconfirmedPush { agent: self.agent.clone(), requests: vec![request] })
@@ -101,7 +101,7 @@ impl ReplicatedState {
     ) -> Result<(Arc<Vec<u8>>, ShareRequest), RequestError> {
         let request =
             ShareRequest::FindOrphan { member: member.into(), application: application.into() };
-        match self.agent.ask(SessionEvent::Share(request)).await {
+        match self.agent.request(SessionEvent::Share(request)).await {
             Some(Answer::Shared(ShareAnswer::Orphan(name, serial, bytes))) => {
                 Ok((bytes, ShareRequest::Adopted(name, serial)))
             }
@@ -282,7 +282,7 @@ impl UnconfirmedPush {
     /// That is not known in time. The state may still reach the other members.
     pub(crate) async fn confirmed(self) -> Result<(), RequestError> {
         for request in self.requests {
-            match self.agent.ask(SessionEvent::Share(request)).await {
+            match self.agent.request(SessionEvent::Share(request)).await {
                 Some(Answer::Ok) => {}
                 other => return Err(error_of(other)),
             }

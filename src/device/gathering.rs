@@ -52,9 +52,9 @@ impl Device {
             return None;
         }
 
-        let is_asked =
+        let is_queried =
             |provider: &Provider| provider.link.name() == application || !provider.has_keys();
-        Some(self.gather_from(user, demand, &|_| true, &is_asked).await)
+        Some(self.gather_from(user, demand, &|_| true, &is_queried).await)
     }
 
     fn has_keyed_provider(&self, application: &str) -> bool {
@@ -62,14 +62,14 @@ impl Device {
         providers.iter().any(|provider| provider.link.name() == application && provider.has_keys())
     }
 
-    /// Does the same as `gather`, with only the providers that `is_asked` accepts. It is not
+    /// Does the same as `gather`, with only the providers that `is_queried` accepts. It is not
     /// generic, because each caller would add a copy of all this code to the program.
     pub(super) async fn gather_from(
         &self,
         user: &str,
         demand: &Demand,
         is_wanted: &(dyn Fn(NodeId) -> bool + Sync),
-        is_asked: &(dyn Fn(&Provider) -> bool + Sync),
+        is_queried: &(dyn Fn(&Provider) -> bool + Sync),
     ) -> GatheredState {
         let StateWorker { schema, seed, .. } = &self.worker;
         let needs = |node: &NodeId| demand.needs(schema, *node) && is_wanted(*node);
@@ -89,9 +89,10 @@ impl Device {
             }
         }
 
-        let is_asked = |provider: &Provider| needs(&provider.offer.path.node) && is_asked(provider);
+        let is_queried =
+            |provider: &Provider| needs(&provider.offer.path.node) && is_queried(provider);
         let (paths, reads): (Vec<_>, _) =
-            self.provider_reads(user, demand, &is_asked).into_iter().unzip();
+            self.provider_reads(user, demand, &is_queried).into_iter().unzip();
         for (path, answer) in paths.into_iter().zip(all_of(reads).await) {
             state.add_answer(path, answer);
         }
@@ -110,10 +111,10 @@ impl Device {
         &self,
         user: &str,
         demand: &Demand,
-        is_asked: &dyn Fn(&Provider) -> bool,
+        is_queried: &dyn Fn(&Provider) -> bool,
     ) -> Vec<(KeyedPath, impl Future<Output = Result<ProvidedState, FailedProvider>> + use<>)> {
         let mut reads = Vec::new();
-        for provider in lock(&self.table).providers.iter().filter(|provider| is_asked(provider)) {
+        for provider in lock(&self.table).providers.iter().filter(|provider| is_queried(provider)) {
             let path = provider.offer.path.clone();
             let Some(keys) = keys_for(&self.worker.schema, &path, demand) else { continue };
             let query = ProviderQuery { keys, part: ListPart::Whole };

@@ -44,21 +44,21 @@ impl Handler {
         params: String,
         WaitingClient { reply, last_subscription, progress }: WaitingClient,
     ) -> Result<String, RequestError> {
-        let mut asking = self.link.ask("call", params);
-        self.link.note_reply(asking.id(), reply);
+        let mut pending = self.link.request("call", params);
+        self.link.note_reply(pending.id(), reply);
         if let Some(progress) = progress {
-            asking.report_to(progress);
+            pending.report_to(progress);
         }
 
         let answer = async {
             // A manager subscribes, and at once calls an rpc that needs its subscription.
             self.link.await_told_subscription(last_subscription).await;
-            asking.next().await
+            pending.next().await
         };
         let piece = timeout(Duration::from_millis(self.deadline_ms), answer).await;
 
         let unanswered = |app_tag: &str, what: &str| {
-            let outcome = if asking.is_sent() { "may have been" } else { "was not" };
+            let outcome = if pending.is_sent() { "may have been" } else { "was not" };
             self.failed(app_tag, &format!("{what}: the operation {outcome} executed"))
         };
         match piece {
@@ -67,7 +67,7 @@ impl Handler {
             Ok(ResponsePiece::Part(_)) => {
                 Err(self.invalid_output("output cannot be sent in parts"))
             }
-            Ok(ResponsePiece::Gone) if !asking.is_sent() => Err(no_handler()),
+            Ok(ResponsePiece::Gone) if !pending.is_sent() => Err(no_handler()),
             Ok(ResponsePiece::Gone) => {
                 Err(unanswered("quorate:outcome-unknown", "has disconnected"))
             }

@@ -59,7 +59,7 @@ pub(crate) struct OpenChange {
 }
 
 /// A request to an application, whose response has not ended. Dropping it sends `cancel`.
-pub(crate) struct Asking {
+pub(crate) struct PendingRequest {
     link: ApplicationLink,
     id: u64,
     /// The line of the request, until it is sent.
@@ -89,12 +89,12 @@ impl ApplicationLink {
         &self.0.name
     }
 
-    /// Returns a request, which is sent at the first call of `Asking::next`. `params` is a JSON
+    /// Returns a request, which is sent at the first call of `PendingRequest::next`. `params` is a JSON
     /// object.
-    pub(crate) fn ask(&self, method: &'static str, params: String) -> Asking {
-        let mut asking = self.expect_response();
-        asking.unsent = Some(message::request(asking.id, method, &params));
-        asking
+    pub(crate) fn request(&self, method: &'static str, params: String) -> PendingRequest {
+        let mut pending = self.expect_response();
+        pending.unsent = Some(message::request(pending.id, method, &params));
+        pending
     }
 
     /// Waits until the connection has ended.
@@ -150,7 +150,7 @@ impl ApplicationLink {
     }
 
     /// Returns the id and the response of a request that the caller sends itself.
-    pub(crate) fn expect_response(&self) -> Asking {
+    pub(crate) fn expect_response(&self) -> PendingRequest {
         let (sender, pieces) = mpsc::channel(PIECES_WAITING);
         let mut responses = lock(&self.0.responses);
         responses.last_id += 1;
@@ -158,7 +158,14 @@ impl ApplicationLink {
         if !responses.is_closed {
             responses.expected.insert(id, sender);
         }
-        Asking { link: self.clone(), id, unsent: None, is_cancellable: false, turn: None, pieces }
+        PendingRequest {
+            link: self.clone(),
+            id,
+            unsent: None,
+            is_cancellable: false,
+            turn: None,
+            pieces,
+        }
     }
 
     /// Sends a line, after those that wait.
@@ -228,7 +235,7 @@ impl ApplicationLink {
     }
 }
 
-impl Asking {
+impl PendingRequest {
     pub(crate) fn id(&self) -> u64 {
         self.id
     }
@@ -260,7 +267,7 @@ impl Asking {
     }
 }
 
-impl Drop for Asking {
+impl Drop for PendingRequest {
     fn drop(&mut self) {
         let mut responses = lock(&self.link.0.responses);
         responses.watched.remove(&self.id);

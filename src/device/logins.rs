@@ -55,7 +55,7 @@ impl LoginChecker {
     }
 
     /// Returns the groups of the user, or `None` if the application refuses the login.
-    pub(crate) async fn ask(
+    pub(crate) async fn check_login(
         &self,
         user: &str,
         credential: Credential,
@@ -76,9 +76,9 @@ impl LoginChecker {
         let answer = async {
             // The limit of unauthenticated connections is that of this queue.
             let Ok(turn) = self.turns.enter(&source).await else { return ResponsePiece::Gone };
-            let mut asking = self.link.ask("login", params.to_string());
-            asking.keep(Arc::new(turn));
-            asking.next().await
+            let mut pending = self.link.request("login", params.to_string());
+            pending.keep(Arc::new(turn));
+            pending.next().await
         };
 
         match timeout(Duration::from_millis(self.deadline_ms), answer).await {

@@ -34,7 +34,7 @@ struct SharedAnswer {
     answer: SetOnce<Result<ProvidedState, ReadError>>,
     /// The read that asks the provider holds this permit.
     asker: Semaphore,
-    was_asked: AtomicBool,
+    was_requested: AtomicBool,
 }
 
 /// A node whose state an application returns on request.
@@ -186,7 +186,9 @@ impl Provider {
         let error = match timeout_at(deadline, answer).await {
             Ok(Ok(tree)) => return Ok(tree.clone()),
             Ok(Err(error)) => error.clone(),
-            Err(_) if !shared.was_asked.load(Ordering::Relaxed) => ReadError::Busy { deadline_ms },
+            Err(_) if !shared.was_requested.load(Ordering::Relaxed) => {
+                ReadError::Busy { deadline_ms }
+            }
             Err(_) => {
                 self.link.note_missed_deadline();
                 ReadError::Timeout { deadline_ms }
@@ -253,7 +255,7 @@ impl Provider {
         let shared = Arc::new(SharedAnswer {
             answer: SetOnce::new(),
             asker: Semaphore::new(1),
-            was_asked: AtomicBool::new(false),
+            was_requested: AtomicBool::new(false),
         });
         open.insert(query.clone(), Arc::downgrade(&shared));
         shared
@@ -285,7 +287,7 @@ impl Provider {
             };
             if let Ok(_asker) = shared.asker.try_acquire() {
                 if !shared.answer.initialized() {
-                    shared.was_asked.store(true, Ordering::Relaxed);
+                    shared.was_requested.store(true, Ordering::Relaxed);
                     // Only the holder of the permit sets the answer.
                     drop(shared.answer.set(self.fetch(query, deadline, &turn).await));
                 }
@@ -312,7 +314,7 @@ impl Provider {
             return Ok(tree);
         }
 
-        let tree = self.ask(query, deadline, turn).await?;
+        let tree = self.send_read(query, deadline, turn).await?;
         if self.offer.cache_ms > 0 && query.part == ListPart::Whole && self.is_connected() {
             let expires = Instant::now() + Duration::from_millis(self.offer.cache_ms);
             let cached = CachedAnswer { keys: query.keys.clone(), expires, state: tree.clone() };
@@ -322,7 +324,7 @@ impl Provider {
         Ok(tree)
     }
 
-    async fn ask(
+    async fn send_read(
         &self,
         query: &ProviderQuery,
         deadline: Instant,
@@ -339,16 +341,16 @@ impl Provider {
             ListPart::Beginnings(limit) => (format!(",\"limit-each\":{limit}"), None),
         };
         let params = read_parameters(&worker.schema, path, &query.keys, &paging, left_ms);
-        let mut asking = self.link.ask("read", params);
+        let mut pending = self.link.request("read", params);
         // A cancelled read keeps its turn until it is answered, so a provider that hangs gets no
         // more of them.
-        asking.keep(Arc::clone(turn));
+        pending.keep(Arc::clone(turn));
 
         let mut answer = ProviderAnswer::new(path.node, path.keys.clone(), worker.seed, piece);
         let mut total_bytes = 0;
         let mut is_complete = false;
         while !is_complete {
-            let piece = asking.next().await;
+            let piece = pending.next().await;
             is_complete = matches!(piece, ResponsePiece::Done(_));
             let text = match piece {
                 ResponsePiece::Part(text) | ResponsePiece::Done(text) => text,
@@ -364,14 +366,14 @@ impl Provider {
 
             let add = move |schema: &Schema| answer.add(schema, &text).map(|()| answer);
             let added = worker.run(name, bytes, add).await;
-            answer = added.map_err(|reason| self.reject(asking.id(), reason))?;
+            answer = added.map_err(|reason| self.reject(pending.id(), reason))?;
         }
 
         let bytes = answer.instances() * BYTES_PER_INSTANCE;
         let finished = worker.run(name, bytes, |schema| answer.finish(schema)).await;
-        let state = finished.map_err(|reason| self.reject(asking.id(), reason))?;
+        let state = finished.map_err(|reason| self.reject(pending.id(), reason))?;
         if let Some(reason) = &state.loss {
-            self.tell_invalid(asking.id(), reason);
+            self.tell_invalid(pending.id(), reason);
             self.note_failure(reason);
         }
         Ok(state)

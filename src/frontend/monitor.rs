@@ -148,7 +148,7 @@ async fn page(path: &str, query: &str, node: Option<&SessionService>) -> Monitor
             MonitorPage::check(Err("the node is starting".to_owned()))
         }
         ("/livez", Some(node)) => MonitorPage::check(is_alive(node)),
-        ("/readyz", Some(node)) => match asks_for_writes(query) {
+        ("/readyz", Some(node)) => match writes_parameter(query) {
             Some(false) => MonitorPage::check(answers_reads(node).await.map(drop)),
             Some(true) => MonitorPage::check(accepts_changes(node).await),
             None => MonitorPage::text(400, "writes must be 1, true, 0 or false"),
@@ -163,7 +163,7 @@ async fn page(path: &str, query: &str, node: Option<&SessionService>) -> Monitor
 
 /// Returns the value of the parameter `writes`, or `None` if it is not valid. Other parameters are
 /// ignored, because some probes and collectors add their own.
-fn asks_for_writes(query: &str) -> Option<bool> {
+fn writes_parameter(query: &str) -> Option<bool> {
     let mut parameters = query.split('&').map(|it| it.split_once('=').unwrap_or((it, "")));
     let value = parameters.find(|(name, _)| *name == "writes").map_or("0", |(_, value)| value);
     match &*value.to_ascii_lowercase() {

@@ -384,7 +384,7 @@ async fn greet(
             Ok((stream, greeting))
         }
         Some(Opening::Refused(why)) if why == TAKEN_OVER => {
-            let news = meeting::ask_survivor(shared, &mut stream).await?;
+            let news = meeting::query_survivor(shared, &mut stream).await?;
             Err(DialError::TakenOver(Box::new(news)))
         }
         Some(Opening::Refused(why)) => Err(DialError::Refused(one_line(&why))),

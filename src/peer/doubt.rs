@@ -33,8 +33,8 @@ pub(super) struct Opinion {
 impl Opinion {
     fn new(list: &MemberList, agree: usize, contradict: usize) -> Self {
         // The opinion of a node about itself does not count.
-        let asked = list.members.len().saturating_sub(1);
-        Self { agree, contradict, unknown: asked.saturating_sub(agree + contradict) }
+        let others = list.members.len().saturating_sub(1);
+        Self { agree, contradict, unknown: others.saturating_sub(agree + contradict) }
     }
 
     /// Counts the members that consider a node a member, according to the log of this node and the
@@ -200,7 +200,7 @@ pub(super) async fn is_removal_proved(shared: &PeerContext, address: &str) -> bo
 pub(super) async fn invites_back(shared: &PeerContext, address: &str) -> Option<bool> {
     let MemberName { lineage, incarnation, .. } = shared.own.name;
     let request = SeedRequest::Removal(lineage, incarnation);
-    let reply = Box::pin(shared.terms.secret?.ask(address, request)).await.ok()?;
+    let reply = Box::pin(shared.terms.secret?.query(address, request)).await.ok()?;
     Some(matches!(reply, SeedReply::Removed))
 }
 

@@ -550,7 +550,7 @@ async fn grant(
     // A node with other models gets the served ones when it connects (PROTOCOL K4).
     let schema_id = own.schema_id;
     let join = JoinRequest { secret, name, address, version, schema_id, key, newest_level };
-    let answer = timeout(ANSWER_TIMEOUT, agent.ask(SessionEvent::Join(join))).await;
+    let answer = timeout(ANSWER_TIMEOUT, agent.request(SessionEvent::Join(join))).await;
     let admission = match answer {
         Ok(Some(Answer::Admitted(admission))) => *admission,
         Ok(Some(Answer::Refused(reason))) => return Err(reason),

@@ -63,12 +63,12 @@ async fn visit(shared: Arc<PeerContext>, seed: String) {
             Some(lineage) if lineage == own && shared.agent.view().cluster.keeps_data => {
                 // The others have removed this member, and would not know that it waits for a choice (M3).
                 let side = Side { is_split: true, ..own_side(&shared) };
-                secret.ask(&seed, SeedRequest::Meeting(side)).await.ok();
+                secret.query(&seed, SeedRequest::Meeting(side)).await.ok();
             }
             Some(lineage) if lineage == own => sleep(MEMBER_PAUSE).await,
             Some(_) => {
                 let own = own_side(&shared);
-                let side = match secret.ask(&seed, SeedRequest::Meeting(own.clone())).await {
+                let side = match secret.query(&seed, SeedRequest::Meeting(own.clone())).await {
                     Ok(SeedReply::Meeting(other)) => Some(own.meet(&other)),
                     Ok(_) | Err(_) => None,
                 };
@@ -107,7 +107,7 @@ pub(super) fn receive_visitor(shared: &PeerContext, visitor: &Side) -> Side {
 }
 
 /// Asks a member that has refused this one with `TAKEN_OVER` what it has taken along.
-pub(super) async fn ask_survivor(
+pub(super) async fn query_survivor(
     shared: &PeerContext,
     stream: &mut TlsStream<TcpStream>,
 ) -> Result<TakeoverNews, FrameError> {

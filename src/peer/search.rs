@@ -78,7 +78,7 @@ impl Search<'_> {
         let mut answers = JoinSet::new();
         loop {
             let found = tokio::select! {
-                found = self.ask_all(number, &mut report) => found,
+                found = self.poll_until_decided(number, &mut report) => found,
                 never = self.answer_all(&listener, &tls.server, number, &mut answers) => match never {},
             };
             if !found.members.is_empty() {
@@ -121,7 +121,7 @@ impl Search<'_> {
         let number = random::number()?;
         let mut answers = JoinSet::new();
         tokio::select! {
-            round = self.ask_once(number) => Ok(round),
+            round = self.poll_seeds(number) => Ok(round),
             never = self.answer_all(&listener, &tls.server, number, &mut answers) => match never {},
         }
     }
@@ -143,11 +143,11 @@ impl Search<'_> {
             || self.first_call.get().is_some_and(|called| called.elapsed() < PROOF_WAIT)
     }
 
-    async fn ask_all(&self, number: u64, mut report: impl FnMut(String)) -> Found {
+    async fn poll_until_decided(&self, number: u64, mut report: impl FnMut(String)) -> Found {
         let mut founding = Founding::default();
         let began = Instant::now();
         loop {
-            let Round { states: round, mut reasons, found } = self.ask_once(number).await;
+            let Round { states: round, mut reasons, found } = self.poll_seeds(number).await;
             let may_found = !self.knows_cluster() && began.elapsed() >= REMINDER_WAIT;
             if !found.members.is_empty() || founding.is_due(&round, Rules::default()) && may_found {
                 return found;
@@ -168,15 +168,16 @@ impl Search<'_> {
         }
     }
 
-    async fn ask_once(&self, number: u64) -> Round {
+    async fn poll_seeds(&self, number: u64) -> Round {
         let secret = self.secret;
-        let ask = |seed: String| spawn(async move { secret.ask(&seed, SeedRequest::State).await });
-        let queries: Vec<_> = self.seeds.iter().cloned().map(ask).collect();
+        let query =
+            |seed: String| spawn(async move { secret.query(&seed, SeedRequest::State).await });
+        let queries: Vec<_> = self.seeds.iter().cloned().map(query).collect();
 
         let mut states = Vec::new();
         let mut reasons = Vec::new();
-        for (seed, asked) in self.seeds.iter().zip(queries) {
-            let reply = asked.await.unwrap_or_else(|panic| Err(panic.into()));
+        for (seed, pending) in self.seeds.iter().zip(queries) {
+            let reply = pending.await.unwrap_or_else(|panic| Err(panic.into()));
             states.push(self.state_of(seed, reply, number).unwrap_or_else(|why| {
                 reasons.push(format!("{seed}: {why}"));
                 SeedState::Unknown

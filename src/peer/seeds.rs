@@ -95,7 +95,7 @@ impl ClusterSecret {
         Ok(["question", "answer"].map(|purpose| session.digest(purpose.as_bytes(), &self.0.0).0))
     }
 
-    pub(super) async fn ask(self, seed: &str, request: SeedRequest) -> anyhow::Result<SeedReply> {
+    pub(super) async fn query(self, seed: &str, request: SeedRequest) -> anyhow::Result<SeedReply> {
         let mut stream =
             connect(seed, &TlsConnector::from(Arc::new(seed_client()?)), STEP_TIMEOUT).await?;
         let [ours, theirs] = self.proofs(&stream)?;
@@ -116,7 +116,7 @@ impl ClusterSecret {
 
     /// Returns the lineage of the node at an address, if it answers as a member.
     pub(crate) async fn lineage(self, address: &str, visitor: Option<Visitor>) -> Option<Lineage> {
-        let reply = self.ask(address, SeedRequest::Lineage(visitor)).await;
+        let reply = self.query(address, SeedRequest::Lineage(visitor)).await;
         let Ok(SeedReply::Lineage(lineage)) = reply else { return None };
         Some(lineage)
     }
@@ -126,7 +126,7 @@ impl ClusterSecret {
     /// # Errors
     /// If it cannot be reached, or refuses.
     pub(crate) async fn token(self, member: &str, wish: TokenWish) -> anyhow::Result<JoinToken> {
-        match self.ask(member, SeedRequest::Token(wish)).await? {
+        match self.query(member, SeedRequest::Token(wish)).await? {
             SeedReply::Token(token) => Ok(token.parse()?),
             SeedReply::Refused(why) => bail!(one_line(&why)),
             SeedReply::Searching { .. }
@@ -185,7 +185,7 @@ async fn remind(
     mut connected: watch::Receiver<Vec<String>>,
 ) {
     while connected.wait_for(|members| !members.contains(&seed)).await.is_ok() {
-        let reply = secret.ask(&seed, SeedRequest::Reminder(address.clone())).await;
+        let reply = secret.query(&seed, SeedRequest::Reminder(address.clone())).await;
         let is_member = matches!(reply, Ok(SeedReply::Member));
         sleep(if is_member { MEMBER_PAUSE } else { REMINDER_PAUSE }).await;
     }
@@ -282,7 +282,7 @@ async fn invite(
     wish.capacity.check(agent).await?;
     let secret = random::bytes().map_err(|error| error.to_string())?;
     let event = SessionEvent::Invite(secret, wish.node, wish.site);
-    match timeout(ANSWER_TIMEOUT, agent.ask(event)).await {
+    match timeout(ANSWER_TIMEOUT, agent.request(event)).await {
         Ok(Some(Answer::Output(leafs))) => Ok(leafs.into_iter().map(|(_, token)| token).collect()),
         Ok(Some(Answer::Refused(why))) => Err(why),
         Ok(Some(Answer::Errors(errors))) => Err(errors.into_iter().map(|it| it.message).collect()),

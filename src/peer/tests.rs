@@ -133,7 +133,7 @@ impl Member {
             schema: schema(),
         };
         let (handle, events, server) = open(settings);
-        let (asking, requests) = mpsc::channel(8);
+        let (request_sender, requests) = mpsc::channel(8);
         // The log of this member contains one join token.
         let tokens = vec![secret_digest(&TOKEN)];
         let cluster = ClusterView::new(0, || ClusterState { tokens, ..ClusterState::default() });
@@ -141,7 +141,7 @@ impl Member {
         let (_, views) = watch::channel(Arc::new(view));
         let (ends, _) = broadcast::channel(8);
         let (stop, shutdown) = shutdown::channel();
-        let agent = AgentHandle::new(asking, views, ends);
+        let agent = AgentHandle::new(request_sender, views, ends);
         let serving = tokio::spawn(server.serve(agent, AdmissionControl::default(), shutdown));
         let address = address.to_string();
         Self { incarnation, key, handle, events, requests, address, directory, disk, stop, serving }

@@ -147,13 +147,13 @@ impl AgentHandle {
 
     /// Sends a request and waits for the answer. Returns `None` if the agent has ended. In this
     /// case, the request may or may not have been carried out.
-    pub(crate) async fn ask(&self, event: SessionEvent) -> Option<Answer> {
-        self.ask_counted(event, None).await
+    pub(crate) async fn request(&self, event: SessionEvent) -> Option<Answer> {
+        self.request_with_reservation(event, None).await
     }
 
-    /// Works like `ask`, but keeps the memory of the request reserved until the agent has answered,
+    /// Works like `request`, but keeps the memory of the request reserved until the agent has answered,
     /// even if the session ends earlier.
-    pub(crate) async fn ask_counted(
+    pub(crate) async fn request_with_reservation(
         &self,
         event: SessionEvent,
         memory: Option<Arc<MemoryReservation>>,
@@ -177,7 +177,7 @@ impl AgentHandle {
 
     /// Makes the agent publish a new view. If it is busy for longer, the last one must do.
     pub(crate) async fn renew_view(&self, within: Duration) {
-        drop(timeout(within, self.ask(SessionEvent::Read { wait_ms: 0 })).await);
+        drop(timeout(within, self.request(SessionEvent::Read { wait_ms: 0 })).await);
     }
 
     /// Returns the first result that `find` has for a published state, or `None` if there is none
@@ -247,9 +247,9 @@ impl AgentHandle {
     ) -> Result<Arc<View>, MaybeStale> {
         if !self.lease.is_unlimited() {
             let wait_ms = u64::try_from(read_wait.as_millis()).unwrap_or(u64::MAX);
-            let asked = clock::now();
-            match self.ask(SessionEvent::Read { wait_ms }).await {
-                Some(Answer::Ok) => self.lease.currency.confirm(asked),
+            let requested_at = clock::now();
+            match self.request(SessionEvent::Read { wait_ms }).await {
+                Some(Answer::Ok) => self.lease.currency.confirm(requested_at),
                 Some(_) | None => return Err(MaybeStale),
             }
         }
@@ -419,7 +419,7 @@ mod tests {
     #[test]
     fn a_supervisor_sees_how_long_a_step_takes() {
         let (_views, receiver) = watch::channel(Arc::new(view()));
-        let (requests, asked) = mpsc::channel(1);
+        let (requests, incoming) = mpsc::channel(1);
         let handle = AgentHandle::new(requests, receiver, broadcast::channel(1).0);
         assert_eq!(handle.busy_ms(), Some(0));
         handle.pulse().beats();
@@ -428,7 +428,7 @@ mod tests {
         assert!(handle.busy_ms().unwrap() >= HANG_MS);
         handle.pulse().rests();
         assert_eq!(handle.busy_ms(), Some(0));
-        drop(asked);
+        drop(incoming);
         assert_eq!(handle.busy_ms(), None, "the agent has ended");
     }
 
@@ -483,13 +483,13 @@ mod tests {
     #[tokio::test]
     async fn without_a_lease_the_agent_must_confirm_the_view() {
         let (_views, receiver) = watch::channel(Arc::new(view()));
-        let (requests, mut asked) = mpsc::channel(1);
+        let (requests, mut incoming) = mpsc::channel(1);
         let handle = AgentHandle::new(requests, receiver, broadcast::channel(1).0);
         for (answer, is_returned) in [(Answer::Ok, true), (Answer::Refused(String::new()), false)] {
-            let asking = handle.clone();
+            let reader = handle.clone();
             let wait = if is_returned { LONG } else { SHORT };
-            let reading = tokio::spawn(async move { asking.view_with_lease(wait).await });
-            let (event, reply) = asked.recv().await.unwrap();
+            let reading = tokio::spawn(async move { reader.view_with_lease(wait).await });
+            let (event, reply) = incoming.recv().await.unwrap();
             assert!(matches!(event, SessionEvent::Read { .. }), "{event:?}");
             // The read may have timed out by now.
             drop(reply.send(answer));

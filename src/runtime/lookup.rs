@@ -30,7 +30,7 @@ type Resolver = fn(&str) -> io::Result<Vec<SocketAddr>>;
 struct KnownName {
     name: String,
     last_answer: watch::Sender<Option<Answer>>,
-    is_asked: bool,
+    is_pending: bool,
 }
 
 /// The oldest name is the first.
@@ -47,12 +47,12 @@ impl Lookup {
         }
 
         let resolver: Resolver = |name| Ok(name.to_socket_addrs()?.collect());
-        self.ask(name, resolver).await.map_err(|(kind, reason)| {
+        self.resolve(name, resolver).await.map_err(|(kind, reason)| {
             io::Error::new(kind, format!("the lookup of the name has failed: {reason}"))
         })
     }
 
-    async fn ask(self, name: &str, resolver: Resolver) -> Answer {
+    async fn resolve(self, name: &str, resolver: Resolver) -> Answer {
         let mut answers = begin(name, resolver).map_err(|it| (it.kind(), it.to_string()))?;
         let takes_last = self == Self::Recent && answers.borrow().is_some();
         let patience = match takes_last {
@@ -104,11 +104,11 @@ fn begin(name: &str, resolver: Resolver) -> io::Result<watch::Receiver<Option<An
     };
     let answers = known.last_answer.subscribe();
 
-    if !known.is_asked {
+    if !known.is_pending {
         let name = name.to_owned();
         let thread = std::thread::Builder::new().name("lookup".to_owned());
         thread.spawn(move || finish(&name, resolver(&name)))?;
-        known.is_asked = true;
+        known.is_pending = true;
     }
 
     names.push(known);
@@ -117,11 +117,15 @@ fn begin(name: &str, resolver: Resolver) -> io::Result<watch::Receiver<Option<An
 
 fn new_name(names: &mut Vec<KnownName>, name: &str) -> io::Result<KnownName> {
     if names.len() >= NAMES_MAX {
-        let idle = names.iter().position(|known| !known.is_asked);
+        let idle = names.iter().position(|known| !known.is_pending);
         names.remove(idle.ok_or_else(|| io::Error::other("too many lookups are under way"))?);
     }
 
-    Ok(KnownName { name: name.to_owned(), last_answer: watch::Sender::new(None), is_asked: false })
+    Ok(KnownName {
+        name: name.to_owned(),
+        last_answer: watch::Sender::new(None),
+        is_pending: false,
+    })
 }
 
 fn finish(name: &str, found: io::Result<Vec<SocketAddr>>) {
@@ -132,7 +136,7 @@ fn finish(name: &str, found: io::Result<Vec<SocketAddr>>) {
     });
 
     if let Some(known) = lock(&NAMES).iter_mut().find(|known| known.name == name) {
-        known.is_asked = false;
+        known.is_pending = false;
         known.last_answer.send_replace(Some(answer));
     }
 }
@@ -158,15 +162,15 @@ mod tests {
     #[tokio::test]
     #[expect(clippy::await_holding_lock, reason = "the lock stands for a silent name server")]
     async fn a_silent_name_server_gets_one_question_and_delays_no_known_name() {
-        assert_eq!(Lookup::Recent.ask("a:1", resolver).await, Ok(address(1)));
+        assert_eq!(Lookup::Recent.resolve("a:1", resolver).await, Ok(address(1)));
 
         let silence = SERVER.lock().unwrap();
         for _ in 0..3 {
-            assert_eq!(Lookup::Recent.ask("a:1", resolver).await, Ok(address(1)));
+            assert_eq!(Lookup::Recent.resolve("a:1", resolver).await, Ok(address(1)));
         }
 
         let (fresh, ()) =
-            tokio::join!(biased; Lookup::Fresh.ask("a:1", resolver), async { drop(silence) });
+            tokio::join!(biased; Lookup::Fresh.resolve("a:1", resolver), async { drop(silence) });
         assert_eq!(fresh, Ok(address(2)));
         assert_eq!(CALLS.load(Ordering::SeqCst), 2);
     }

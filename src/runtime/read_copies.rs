@@ -97,7 +97,7 @@ impl ReadCopies {
 impl CountedCopies {
     /// Counts a copy that exists already, unless other readers have used up the share.
     pub(crate) fn add(&self, bytes: usize) -> Result<(), NoMemory> {
-        match self.ask(bytes, true) {
+        match self.try_reserve(bytes, true) {
             Verdict::Granted => Ok(()),
             Verdict::Later | Verdict::Refused => Err(NoMemory),
         }
@@ -109,12 +109,12 @@ impl CountedCopies {
     /// It does not even fit alone, or the other readers have kept theirs for too long.
     pub(crate) async fn reserve(&self, bytes: usize) -> Result<(), NoMemory> {
         let deadline = Instant::now() + Duration::from_secs(READ_COPY_WAIT_S);
-        let asked = u64::try_from(bytes).unwrap_or(u64::MAX);
+        let requested = u64::try_from(bytes).unwrap_or(u64::MAX);
 
         loop {
             let released = self.all.released.notified();
-            let has_room = asked <= FREE_GROWTH_BYTES || memory::has_room_for(asked);
-            match self.ask(bytes, has_room) {
+            let has_room = requested <= FREE_GROWTH_BYTES || memory::has_room_for(requested);
+            match self.try_reserve(bytes, has_room) {
                 Verdict::Granted => return Ok(()),
                 Verdict::Refused => return Err(NoMemory),
                 Verdict::Later if Instant::now() >= deadline => return Err(NoMemory),
@@ -124,7 +124,7 @@ impl CountedCopies {
         }
     }
 
-    fn ask(&self, bytes: usize, has_room: bool) -> Verdict {
+    fn try_reserve(&self, bytes: usize, has_room: bool) -> Verdict {
         if bytes <= READ_COPY_FREE_BYTES {
             return Verdict::Granted;
         }
@@ -186,9 +186,9 @@ mod tests {
         let all = ReadCopies::with_share(6 * MIB, |_| false, |_| false);
         let [first, second] = [all.begin(), all.begin()];
 
-        assert_eq!(second.ask(MIB, false), Verdict::Refused);
+        assert_eq!(second.try_reserve(MIB, false), Verdict::Refused);
         first.add(MIB).unwrap();
-        assert_eq!(second.ask(MIB, false), Verdict::Later);
+        assert_eq!(second.try_reserve(MIB, false), Verdict::Later);
     }
 
     #[tokio::test(start_paused = true)]

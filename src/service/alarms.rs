@@ -138,7 +138,7 @@ async fn tell_members(sessions: &SessionService) {
         {
             let event = SessionEvent::Share(ShareRequest::Report(report.clone()));
             // An agent that refuses it takes no part in the cluster any more.
-            drop(sessions.agent.ask(event).await);
+            drop(sessions.agent.request(event).await);
             last_report = Some(report);
         }
 

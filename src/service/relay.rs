@@ -69,7 +69,7 @@ impl ClientSession {
             RelayKind::Operation => record.audited(),
         };
 
-        let result = self.ask_member(member, message, kind).await;
+        let result = self.send_to_member(member, message, kind).await;
         match &result {
             Ok(reply) if reply.is_error => record.end("failed"),
             _ => record.finish(&result),
@@ -77,7 +77,7 @@ impl ClientSession {
         result
     }
 
-    async fn ask_member(
+    async fn send_to_member(
         &self,
         member: &str,
         message: Vec<u8>,
@@ -114,7 +114,7 @@ impl ClientSession {
         kind: RelayKind,
     ) -> Result<RelayedMessage, RequestError> {
         let event = self.relay_event(member, message, kind);
-        match timeout(REPLY_TIMEOUT, self.service.agent.ask(event)).await.ok().flatten() {
+        match timeout(REPLY_TIMEOUT, self.service.agent.request(event)).await.ok().flatten() {
             Some(Answer::Shared(ShareAnswer::Replied { bytes, is_error })) => {
                 Ok(RelayedMessage { bytes, is_error })
             }
@@ -139,8 +139,8 @@ impl SessionService {
     /// Waits for the next request of another member. Returns `None` if there will be none any more.
     /// Only one task may call this, and a request is lost if the future is dropped.
     pub(crate) async fn next_relayed(&self) -> Option<ArrivedRequest> {
-        let answer = self.agent.ask(SessionEvent::Share(ShareRequest::NextRequest)).await?;
-        let Answer::Shared(ShareAnswer::Asked(asker, request)) = answer else { return None };
+        let answer = self.agent.request(SessionEvent::Share(ShareRequest::NextRequest)).await?;
+        let Answer::Shared(ShareAnswer::Relayed(asker, request)) = answer else { return None };
         let RelayedRequest { identity, admin, source_host, session: id, message, .. } = *request;
 
         let transport = if source_host.is_some() { Transport::Ssh } else { Transport::Unix };
@@ -174,6 +174,6 @@ impl ReplySender {
 
     async fn send(self, reply: RelayedReply) {
         // If the agent has ended, the other member notices the end of the connection.
-        drop(self.agent.ask(SessionEvent::Share(ShareRequest::Reply(self.asker, reply))).await);
+        drop(self.agent.request(SessionEvent::Share(ShareRequest::Reply(self.asker, reply))).await);
     }
 }

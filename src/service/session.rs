@@ -310,7 +310,7 @@ impl ClientSession {
             .events
             .tell_in_batch(self.client.session(session.id).end(cause.reason(), killed_by));
 
-        let ended = self.service.agent.ask(SessionEvent::Ended(session));
+        let ended = self.service.agent.request(SessionEvent::Ended(session));
         match timeout(Duration::from_secs(SESSION_END_TIMEOUT_S), ended).await {
             Ok(Some(_)) => tracing::debug!(session = session.id.0, ?cause, "session ended"),
             Ok(None) => tracing::debug!(session = session.id.0, "the agent has already ended"),
@@ -336,7 +336,7 @@ async fn open_in_agent(
         counters,
     };
 
-    match service.agent.ask(SessionEvent::Open(client)).await {
+    match service.agent.request(SessionEvent::Open(client)).await {
         Some(Answer::Opened(key)) => {
             // With this session, the member gives no further receipts.
             service.agent.await_receipts().await;

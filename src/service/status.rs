@@ -90,7 +90,7 @@ impl SessionService {
 
     /// Adds a statement to those that this member sends with its settings.
     pub(crate) async fn tell_members(&self, name: &str, value: String) {
-        self.agent.ask(SessionEvent::Setting { name: name.to_owned(), value }).await;
+        self.agent.request(SessionEvent::Setting { name: name.to_owned(), value }).await;
     }
 
     /// Passes on a report of `quorate attend`, or its end. Returns the milliseconds of its
@@ -99,7 +99,7 @@ impl SessionService {
         &self,
         report: Option<AttendReport>,
     ) -> Option<(u64, Option<FenceOrder>)> {
-        match self.agent.ask(SessionEvent::Attend(report)).await? {
+        match self.agent.request(SessionEvent::Attend(report)).await? {
             Answer::Permit(permit_ms, fence) => Some((permit_ms, fence)),
             _ => None,
         }

@@ -63,7 +63,7 @@ impl Trusted<'_> {
 
         loop {
             let offer = SessionEvent::Initial { user: user.clone(), edit: edit.clone() };
-            match self.session.service.agent.ask(offer).await {
+            match self.session.service.agent.request(offer).await {
                 Some(Answer::Ok) => return Ok(true),
                 Some(Answer::Output(_)) => return Ok(false),
                 Some(Answer::Refused(_)) => tokio::time::sleep(INITIALIZE_RETRY).await,

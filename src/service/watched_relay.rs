@@ -72,7 +72,7 @@ impl Drop for Cancellation<'_> {
 
         // If this is lost, the other member stops because no `Next` comes.
         let agent = self.session.service.agent.clone();
-        drop(spawn(async move { agent.ask(event).await }));
+        drop(spawn(async move { agent.request(event).await }));
     }
 }
 

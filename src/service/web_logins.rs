@@ -84,7 +84,7 @@ impl SessionService {
     }
 
     pub(super) async fn change_logins(&self, change: WebLoginChange) -> Result<(), RequestError> {
-        match self.agent.ask(SessionEvent::Logins(change)).await {
+        match self.agent.request(SessionEvent::Logins(change)).await {
             Some(Answer::Ok) => Ok(()),
             other => Err(first_error(other)),
         }

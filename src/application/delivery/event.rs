@@ -114,7 +114,7 @@ pub(crate) enum Remark {
     /// The hooks get the whole configuration in place of their revisions.
     TooFarBehind,
     /// The late vote was still waiting behind an earlier request.
-    NotAskedYet,
+    NotSentYet,
     /// The application has not answered the revision. Otherwise only its repair takes long.
     Overdue,
 }

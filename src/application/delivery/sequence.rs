@@ -157,7 +157,7 @@ impl Sequence {
             Event::Aborted(call) if !self.backlog.withdraw(call) => {
                 self.push(ChangeTask::Abort(call));
             }
-            Event::Late(call) => return self.backlog.withdraw(call).then_some(Remark::NotAskedYet),
+            Event::Late(call) => return self.backlog.withdraw(call).then_some(Remark::NotSentYet),
             Event::Admitted => drop(self.push(ChangeTask::Admit)),
             Event::Hurried => self.is_hurried = self.pause_end.take().is_none_or(|end| end <= now),
             Event::Closed => (self.is_closed, self.pause_end) = (true, None),

@@ -66,7 +66,7 @@ fn serve(mut agent: Connection, config: &Path) -> Result<()> {
 
 fn check(login: &PamLogin, config: &Path) -> Answer {
     let PamLogin { user, source, .. } = login;
-    match worker::ask(login, config) {
+    match worker::check_in_child(login, config) {
         Ok(groups) => {
             tracing::info!(user, source, ?groups, "admitted a user");
             Answer::Groups(groups)

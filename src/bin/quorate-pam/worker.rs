@@ -34,7 +34,7 @@ pub(crate) struct PamLogin {
 type WorkerAnswer = Result<Vec<String>, String>;
 
 /// Lets a new process check a login, and returns the groups of the user.
-pub(crate) fn ask(login: &PamLogin, config: &Path) -> Result<Vec<String>> {
+pub(crate) fn check_in_child(login: &PamLogin, config: &Path) -> Result<Vec<String>> {
     let (ours, theirs) = UnixStream::pair()?;
     // This path still works after an upgrade has replaced the program.
     let mut worker = Command::new("/proc/self/exe")
@@ -67,7 +67,7 @@ fn exchange(stream: &UnixStream, login: &PamLogin) -> io::Result<WorkerAnswer> {
     receive(stream)
 }
 
-/// Answers the question of `ask`, in the new process.
+/// Answers the question of `check_in_child`, in the new process.
 pub(crate) fn serve(config: &Path) -> Result<()> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
     let stream = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);

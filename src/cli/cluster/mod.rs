@@ -402,7 +402,7 @@ fn carry_out(
             "The alarm lone-start has ended, if this card had it.".to_owned()
         }
         ClusterCommand::FallBack { to } => recovery::fall_back(client, to)?,
-        ClusterCommand::Outcome(arguments) => arguments.ask(client)?,
+        ClusterCommand::Outcome(arguments) => arguments.send_request(client)?,
         ClusterCommand::Rollback(arguments) => arguments.run(client)?,
     };
     Ok((line + "\n").into())
@@ -417,7 +417,7 @@ fn discard_changes(client: &mut NetconfClient) -> anyhow::Result<String> {
 }
 
 impl OutcomeArguments {
-    fn ask(&self, client: &mut NetconfClient) -> anyhow::Result<String> {
+    fn send_request(&self, client: &mut NetconfClient) -> anyhow::Result<String> {
         let session_id = self.session_id.map(|id| id.to_string());
         let leafs = [
             ("transaction-id", &self.transaction_id),

@@ -196,14 +196,14 @@ fn await_state(
     })
 }
 
-/// Calls `ask` until it returns something. After `COMMAND_WAIT_S`, fails with this text.
+/// Calls `poll` until it returns something. After `COMMAND_WAIT_S`, fails with this text.
 pub(in crate::cli) fn wait_for<T>(
     failure: &'static str,
-    mut ask: impl FnMut() -> anyhow::Result<Option<T>>,
+    mut poll: impl FnMut() -> anyhow::Result<Option<T>>,
 ) -> anyhow::Result<T> {
     let started = clock::now();
     while clock::now().ms_since(started) < COMMAND_WAIT_S * 1000 {
-        if let Some(found) = ask()? {
+        if let Some(found) = poll()? {
             return Ok(found);
         }
         #[expect(clippy::disallowed_methods, reason = "a command has nothing else to do")]

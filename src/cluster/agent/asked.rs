@@ -87,7 +87,7 @@ impl RequestContent {
     }
 
     /// Returns whether this is the request for more session-ids.
-    pub(super) fn asks_session_ids(&self) -> bool {
+    pub(super) fn is_session_id_request(&self) -> bool {
         matches!(self, Self::Control(body) if matches!(**body, Control::SessionIds { .. }))
     }
 
@@ -414,7 +414,7 @@ pub(super) struct LocalRunning<'a> {
 /// A request of another member, whose content is not read yet.
 #[derive(Debug)]
 pub(super) struct ForwardedRequest {
-    pub(super) asked: LeaderRequest,
+    pub(super) request: LeaderRequest,
     /// True for a candidate that conflicts with a newer revision that the member has.
     pub(super) conflicts: bool,
 }

@@ -201,7 +201,7 @@ impl Agent {
                 self.register_validators();
             }
         }
-        self.member.go_on_asking(&mut self.ctx);
+        self.member.advance_validations(&mut self.ctx);
     }
 
     /// Handles the answer of a participant to a call.

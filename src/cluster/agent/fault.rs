@@ -50,12 +50,12 @@ pub(super) fn locked(what: &str, holder: &Blocker) -> String {
     format!("{what} is locked by {holder}. <kill-session> ends this session and releases the lock")
 }
 
-/// Says who has a confirmed commit pending, and how `asking` can end it.
-pub(super) fn pending_commit(pending: &PendingCommit, asking: Option<SessionKey>) -> String {
+/// Says who has a confirmed commit pending, and how `requester` can end it.
+pub(super) fn pending_commit(pending: &PendingCommit, requester: Option<SessionKey>) -> String {
     let way = if pending.is_persistent {
         "<commit> and <cancel-commit> with its persist-id end it, and root on the local socket \
          learns the persist-id from the reply to <cancel-commit/>"
-    } else if asking.is_some_and(|asking| asking.id == pending.owner.session) {
+    } else if requester.is_some_and(|requester| requester.id == pending.owner.session) {
         "<commit> confirms it, and <cancel-commit> undoes it"
     } else {
         "<kill-session> ends this session and undoes the commit"
@@ -307,7 +307,7 @@ pub(super) fn not_proposed(error: &NotProposed) -> RequestError {
 pub(super) fn not_yours(
     error: &NotYours,
     pending: Option<&PendingCommit>,
-    asking: Option<SessionKey>,
+    requester: Option<SessionKey>,
 ) -> RequestError {
     match error {
         NotYours::UnknownPersistId => {
@@ -315,7 +315,7 @@ pub(super) fn not_yours(
         }
         NotYours::Pending => {
             let message = pending
-                .map_or_else(|| error.to_string(), |pending| pending_commit(pending, asking));
+                .map_or_else(|| error.to_string(), |pending| pending_commit(pending, requester));
             in_use(message).tagged("quorate:confirmed-commit-pending")
         }
         NotYours::NonePending => operation_failed(error.to_string()),

@@ -26,7 +26,7 @@ pub(crate) struct Inspection<'a> {
     pub(crate) is_armed: bool,
     /// The term of the question that the participants of this node answer, or for which they have
     /// prepared a change.
-    pub(crate) asked_in: Option<Term>,
+    pub(crate) validation_term: Option<Term>,
     /// The number of requests without an outcome.
     pub(crate) pending: usize,
     /// The members to which this node has a connection.
@@ -88,7 +88,7 @@ impl Agent {
             seats: self.ctx.node.conf_state(),
             decides: self.ctx.head.state().is_some(),
             is_armed: self.ctx.pair.is_armed(&self.ctx.core),
-            asked_in: self.member.asked_in(),
+            validation_term: self.member.asked_in(),
             pending: self.session.pending_ids().len(),
             connected: self.ctx.peers.connected(),
         }

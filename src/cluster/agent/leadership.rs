@@ -51,7 +51,7 @@ impl Agent {
             (None, None) => Some(self.ctx.now.monotonic),
         };
         self.ctx.view_is_stale = true;
-        self.session.ask_reads_again();
+        self.session.reset_read_index_requests();
         self.member.forget_long_entry();
         self.ctx.peers.end_contacts(&self.ctx.core);
         if seen.1.is_some() && seen.1 != own {

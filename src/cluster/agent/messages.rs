@@ -133,8 +133,8 @@ impl Agent {
                 ctx,
                 ReceivedValidation::new(ctx.now, from, prepare, *scope).in_view_of(member),
             ),
-            PeerMessage::Verdict { term, slot, ask, verdict } => {
-                self.leader.on_verdict(ctx, from, ValidationId { term, slot, ask }, verdict)
+            PeerMessage::Verdict { term, slot, kind, verdict } => {
+                self.leader.on_verdict(ctx, from, ValidationId { term, slot, kind }, verdict)
             }
             PeerMessage::SlotAbort { term, slot } => self.member.slot_aborted(ctx, term, slot),
             PeerMessage::Removed => self.session.was_removed(ctx),
@@ -199,7 +199,7 @@ impl Agent {
 
         // Send again what may have been lost.
         self.share(ShareEvent::LinkChanged(peer));
-        self.leader.ask_again_without(&mut self.ctx, peer);
+        self.leader.restart_validations_for(&mut self.ctx, peer);
         self.pass_on();
 
         if self.ctx.node.leader() == Some(peer) {
@@ -223,7 +223,7 @@ impl Agent {
         self.ctx.peers.lose(&mut self.ctx.core, &mut self.ctx.pair, peer);
         self.session.audit_for(&mut self.ctx, peer, 0);
 
-        self.leader.ask_again_without(&mut self.ctx, peer);
+        self.leader.restart_validations_for(&mut self.ctx, peer);
         self.pass_on();
 
         self.session.kill_without(&mut self.ctx, peer);

@@ -303,8 +303,8 @@ impl Agent {
             }
         }
 
-        self.session.ask_for_reads(&mut self.ctx);
-        self.leader.ask_for_conclusions(&mut self.ctx);
+        self.session.request_read_index(&mut self.ctx);
+        self.leader.request_leadership_proof(&mut self.ctx);
     }
 
     fn take_ready(&mut self, ready: Ready) {

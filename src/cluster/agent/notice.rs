@@ -23,13 +23,18 @@ pub(super) enum Notice {
     /// A client closes or kills a session of this node.
     SessionEnds(SessionKey, ReplyTo),
     /// A recovery session edits node-local data while there is no leader.
-    RepairAsked(Sender, Box<Edit>),
+    ProvisionalEditRequested(Sender, Box<Edit>),
     /// An operator wants this member to use an earlier revision without the log.
-    FallBackAsked(Sender, Revision),
+    FallBackRequested(Sender, Revision),
     /// An operator wants to go on without the `lost` members. Without `operator`, it is a test.
-    TakeOverAsked { reply: ReplyTo, lost: Vec<String>, operator: Option<SmolStr>, random: [u8; 16] },
+    TakeoverRequested {
+        reply: ReplyTo,
+        lost: Vec<String>,
+        operator: Option<SmolStr>,
+        random: [u8; 16],
+    },
     /// An operator gives up the data of this member.
-    RejoinAsked { reply: ReplyTo, is_test: bool },
+    RejoinRequested { reply: ReplyTo, is_test: bool },
     /// The request for the provisional change has its outcome.
     ProvisionalDecided(Result<(), Vec<RequestError>>),
     /// An operator has released an application without a log entry.
@@ -45,7 +50,7 @@ pub(super) enum Notice {
     /// The wait of `AwaitsMembers` is over. `missing` have not applied the commit.
     Acknowledged { txid: TxId, missing: Vec<Incarnation> },
     /// A vote needs the participants of this node.
-    Asked(Box<ReceivedValidation>),
+    ValidationRequested(Box<ReceivedValidation>),
     /// A vote in which this node was asked has ended without a decision.
     SlotAborted { term: Term, slot: u64 },
     /// A node joins again, and the member as which it has joined before has never started.

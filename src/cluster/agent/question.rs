@@ -2,7 +2,7 @@
 //! concerns.
 
 use crate::limits::{REQUIRED_SEARCH_ENTRIES_MAX, REQUIRED_SEARCH_STEPS_MAX};
-use crate::replication::message::{Prepare, PrepareAsk, ValidationScope};
+use crate::replication::message::{Prepare, PrepareKind, ValidationScope};
 use quorate_model::api::hook::registered_paths;
 use quorate_model::base::ids::{Incarnation, SessionId, Term};
 use quorate_model::base::limits::FOOTPRINT_ROOTS_MAX;
@@ -28,7 +28,7 @@ pub(super) struct ValidationRequest {
     pub(super) result: Running,
     pub(super) user: String,
     pub(super) session: Option<SessionId>,
-    pub(super) ask: PrepareAsk,
+    pub(super) kind: PrepareKind,
     pub(super) scope: ValidationScope,
     /// The time by which the member must answer, so that the leader does not go on without it.
     pub(super) due: Timestamp,
@@ -52,12 +52,12 @@ pub(super) struct ReceivedValidation {
 pub(super) struct ValidationId {
     pub(super) term: Term,
     pub(super) slot: u64,
-    pub(super) ask: PrepareAsk,
+    pub(super) kind: PrepareKind,
 }
 
 impl ValidationRequest {
     pub(super) fn id(&self) -> ValidationId {
-        ValidationId { term: self.term, slot: self.slot, ask: self.ask }
+        ValidationId { term: self.term, slot: self.slot, kind: self.kind }
     }
 
     /// Returns the term and the number of the slot on which the change is stacked.
@@ -79,7 +79,7 @@ impl ReceivedValidation {
     }
 
     pub(super) fn id(&self) -> ValidationId {
-        ValidationId { term: self.prepare.term, slot: self.prepare.slot, ask: self.prepare.ask }
+        ValidationId { term: self.prepare.term, slot: self.prepare.slot, kind: self.prepare.kind }
     }
 
     /// Returns the question with a diff that changes the view of this member.

@@ -16,35 +16,35 @@ pub(super) struct ReadIndex<T> {
     /// Each request, with the number of the first question that serves it.
     waiting: VecDeque<(u64, T)>,
     /// The number of the last question that was asked.
-    asked: u64,
+    last_sent: u64,
     /// The time of the last question. `None` if the current leader does not know it.
-    asked_at: Option<Timestamp>,
+    last_sent_at: Option<Timestamp>,
     /// The number of the last question that was answered.
     answered: u64,
-    /// The number of the last question that `ask_ahead` has promised.
+    /// The number of the last question that `reserve_query` has promised.
     ahead: u64,
 }
 
 impl<T> Default for ReadIndex<T> {
     fn default() -> Self {
-        Self { waiting: VecDeque::new(), asked: 0, asked_at: None, answered: 0, ahead: 0 }
+        Self { waiting: VecDeque::new(), last_sent: 0, last_sent_at: None, answered: 0, ahead: 0 }
     }
 }
 
 impl<T> ReadIndex<T> {
     /// Adds a request. The next question serves it.
     pub(super) fn add_request(&mut self, request: T) {
-        self.waiting.push_back((self.asked.saturating_add(1), request));
+        self.waiting.push_back((self.last_sent.saturating_add(1), request));
     }
 
     /// Makes a question due for a request that has arrived, but is added later. Returns its number.
-    pub(super) fn ask_ahead(&mut self) -> u64 {
-        self.ahead = self.asked.saturating_add(1);
+    pub(super) fn reserve_query(&mut self) -> u64 {
+        self.ahead = self.last_sent.saturating_add(1);
         self.ahead
     }
 
-    /// Adds a request with its question from `ask_ahead`. It overtakes no other request.
-    pub(super) fn add_asked_ahead(&mut self, query: u64, request: T) {
+    /// Adds a request with its question from `reserve_query`. It overtakes no other request.
+    pub(super) fn add_reserved(&mut self, query: u64, request: T) {
         let of_last = self.waiting.back().map_or(0, |(query, _)| *query);
         self.waiting.push_back((query.max(of_last), request));
     }
@@ -52,35 +52,35 @@ impl<T> ReadIndex<T> {
     /// Returns the number of the question to ask now, if one is due: for new requests, or because
     /// no answer came to the last one.
     pub(super) fn due_query(&self, now: Timestamp) -> Option<u64> {
-        let ahead = (self.ahead > self.asked).then_some(self.ahead);
+        let ahead = (self.ahead > self.last_sent).then_some(self.ahead);
         let last = ahead.or(self.waiting.back().map(|(query, _)| *query))?;
-        let unanswered = self.asked.saturating_sub(self.answered);
-        let is_new = last > self.asked && unanswered < READ_INDEX_REQUESTS_MAX;
+        let unanswered = self.last_sent.saturating_sub(self.answered);
+        let is_new = last > self.last_sent && unanswered < READ_INDEX_REQUESTS_MAX;
         let is_late = unanswered > 0 && self.again_at().is_none_or(|at| at <= now);
-        (is_new || is_late).then_some(self.asked.saturating_add(1))
+        (is_new || is_late).then_some(self.last_sent.saturating_add(1))
     }
 
     /// Records that this question was asked.
-    pub(super) fn asked(&mut self, now: Timestamp, query: u64) {
-        (self.asked, self.asked_at) = (query, Some(now));
+    pub(super) fn record_sent(&mut self, now: Timestamp, query: u64) {
+        (self.last_sent, self.last_sent_at) = (query, Some(now));
     }
 
     /// Records that the current leader, if any, does not know the earlier questions. They are asked
     /// again as soon as there is a leader.
     pub(super) fn leader_changed(&mut self) {
-        self.asked_at = None;
+        self.last_sent_at = None;
     }
 
     /// Handles the answer to a question. Answers may arrive late, twice or never.
     pub(super) fn received(&mut self, query: u64) {
-        self.answered = self.answered.max(query.min(self.asked));
+        self.answered = self.answered.max(query.min(self.last_sent));
     }
 
     /// Marks all waiting requests as served, without an answer from a leader. Call this only if
     /// there is no other member, so that no other member can have become the leader.
     pub(super) fn received_all(&mut self) {
-        self.asked = self.asked.saturating_add(1);
-        self.answered = self.asked;
+        self.last_sent = self.last_sent.saturating_add(1);
+        self.answered = self.last_sent;
     }
 
     /// Removes and returns the first request, if it is served and `is_done` returns true for it.
@@ -110,12 +110,12 @@ impl<T> ReadIndex<T> {
 
     /// Returns when the question must be asked again. Returns `None` while there is no leader.
     pub(super) fn due(&self) -> Option<Timestamp> {
-        let waits = !self.waiting.is_empty() && self.asked > self.answered;
+        let waits = !self.waiting.is_empty() && self.last_sent > self.answered;
         self.again_at().filter(|_| waits)
     }
 
     fn again_at(&self) -> Option<Timestamp> {
-        self.asked_at.map(|at| at.plus_ms(READ_INDEX_AGAIN_MS))
+        self.last_sent_at.map(|at| at.plus_ms(READ_INDEX_AGAIN_MS))
     }
 }
 
@@ -130,7 +130,7 @@ pub(super) enum ReadIndexPurpose {
 
 impl Core {
     /// Asks the leader for a read index. Returns false if there is no leader.
-    pub(super) fn ask_read_index(&mut self, purpose: ReadIndexPurpose, query: u64) -> bool {
+    pub(super) fn request_read_index(&mut self, purpose: ReadIndexPurpose, query: u64) -> bool {
         let context = context_of(self, purpose, query);
         self.node.read_index(context).is_ok()
     }
@@ -169,7 +169,7 @@ mod tests {
 
     /// Checks which questions are asked, and in which order the requests are served.
     #[track_caller]
-    fn check(events: &[Event], asked: &[u64], served: &str) {
+    fn check(events: &[Event], sent: &[u64], served: &str) {
         let (mut index, mut now) = (ReadIndex::default(), Timestamp(1000));
         let (mut queries, mut requests) = (Vec::new(), String::new());
         for event in events {
@@ -180,12 +180,12 @@ mod tests {
                 Wait(ms) => now = now.plus_ms(*ms),
             }
             while let Some(query) = index.due_query(now) {
-                index.asked(now, query);
+                index.record_sent(now, query);
                 queries.push(query);
             }
             requests.extend(std::iter::from_fn(|| index.advance(|_| true)));
         }
-        assert_eq!((queries.as_slice(), requests.as_str()), (asked, served));
+        assert_eq!((queries.as_slice(), requests.as_str()), (sent, served));
     }
 
     #[test]
@@ -210,7 +210,7 @@ mod tests {
     fn no_question_is_due_while_there_is_no_leader() {
         let (mut index, now) = (ReadIndex::default(), Timestamp(1000));
         index.add_request('a');
-        index.asked(now, 1);
+        index.record_sent(now, 1);
         assert_eq!(index.due(), Some(now.plus_ms(READ_INDEX_AGAIN_MS)));
         index.leader_changed();
         assert_eq!((index.due_query(now), index.due()), (Some(2), None));
@@ -219,11 +219,11 @@ mod tests {
     #[test]
     fn the_number_of_unanswered_questions_is_limited() {
         let events: Vec<Event> = "abcdefghijklmnop".chars().map(Arrives).collect();
-        let asked: Vec<u64> = (1..=READ_INDEX_REQUESTS_MAX).collect();
-        check(&events, &asked, "");
+        let sent: Vec<u64> = (1..=READ_INDEX_REQUESTS_MAX).collect();
+        check(&events, &sent, "");
         let events: Vec<Event> = events.into_iter().chain([Answered(1), Answered(5)]).collect();
-        let asked: Vec<u64> = (1..=READ_INDEX_REQUESTS_MAX + 1).collect();
-        check(&events, &asked, "abcde");
+        let sent: Vec<u64> = (1..=READ_INDEX_REQUESTS_MAX + 1).collect();
+        check(&events, &sent, "abcde");
     }
 
     #[test]

@@ -25,23 +25,25 @@ impl Agent {
         match notice {
             Notice::Requested(txid) => {
                 // An earlier notice may have ended the request.
-                if let Some(asked) = self.session.open_request(txid) {
-                    self.leader.lead(ctx, asked);
+                if let Some(request) = self.session.open_request(txid) {
+                    self.leader.lead(ctx, request);
                 }
             }
             Notice::AwaitsMembers(ack) => self.leader.wait_for_members(ctx, ack),
             Notice::SessionEnds(session, reply) => self.end_session(session, reply),
-            Notice::RepairAsked(from, edit) => self.member.edit_provisionally(ctx, from, *edit),
-            Notice::FallBackAsked(from, revision) => {
+            Notice::ProvisionalEditRequested(from, edit) => {
+                self.member.edit_provisionally(ctx, from, *edit)
+            }
+            Notice::FallBackRequested(from, revision) => {
                 if let Err(error) = self.member.fall_back(ctx, from, revision) {
                     ctx.answer(from.reply, Answer::Errors(vec![error]));
                 }
             }
-            Notice::TakeOverAsked { reply, lost, operator, random } => {
+            Notice::TakeoverRequested { reply, lost, operator, random } => {
                 let answer = self.take_over(&lost, operator, random);
                 self.ctx.answer(reply, answer.unwrap_or_else(|error| Answer::Errors(vec![error])));
             }
-            Notice::RejoinAsked { reply, is_test } => self.rejoin(reply, is_test),
+            Notice::RejoinRequested { reply, is_test } => self.rejoin(reply, is_test),
             Notice::ProvisionalDecided(outcome) => {
                 self.member.provisional_was_decided(ctx, outcome)
             }
@@ -55,7 +57,7 @@ impl Agent {
             Notice::Acknowledged { txid, missing } => {
                 self.session.acknowledged(ctx, txid, Some(&missing))
             }
-            Notice::Asked(request) => self.member.prepare(ctx, *request),
+            Notice::ValidationRequested(request) => self.member.prepare(ctx, *request),
             Notice::SlotAborted { term, slot } => self.member.slot_aborted(ctx, term, slot),
             Notice::JoinRepeated(earlier) => self.session.order_removal(ctx, earlier),
 

@@ -123,14 +123,14 @@ impl Switchover {
     }
 
     /// Returns the request, unless it must wait for the end of an attempt to switch.
-    pub(super) fn let_pass(&mut self, asked: LeaderRequest) -> Option<LeaderRequest> {
+    pub(super) fn let_pass(&mut self, request: LeaderRequest) -> Option<LeaderRequest> {
         if !self.plan.holds_requests() {
-            return Some(asked);
+            return Some(request);
         }
         // The origin sends a request again if it is dropped.
-        let is_copy = self.held.iter().any(|held| held.txid() == asked.txid());
+        let is_copy = self.held.iter().any(|held| held.txid() == request.txid());
         if !is_copy && self.held.len() < TX_QUEUE_MAX {
-            self.held.push(asked);
+            self.held.push(request);
         }
         None
     }

@@ -4,22 +4,22 @@ use super::MessageKind;
 use super::test_cluster::TestCluster;
 use quorate_model::base::ids::{Incarnation, LogIndex};
 
-/// Lets `asking` request a snapshot after each of its events, as an agent does. Returns whether it
+/// Lets `requester` request a snapshot after each of its events, as an agent does. Returns whether it
 /// succeeds.
-fn requests(cluster: &mut TestCluster, asking: u64) -> bool {
+fn requests(cluster: &mut TestCluster, requester: u64) -> bool {
     let mut is_requested = false;
     for _ in 0..200 {
         for id in cluster.ids() {
             cluster.node(id).tick();
         }
-        is_requested |= cluster.node(asking).request_snapshot();
+        is_requested |= cluster.node(requester).request_snapshot();
         loop {
             for id in cluster.ids() {
                 cluster.finish(id);
             }
             let Some(packet) = cluster.network.pop_front() else { break };
             cluster.deliver(&packet).unwrap();
-            is_requested |= cluster.node(asking).request_snapshot();
+            is_requested |= cluster.node(requester).request_snapshot();
         }
     }
     is_requested

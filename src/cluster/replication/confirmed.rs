@@ -99,21 +99,20 @@ pub(crate) enum NotYours {
 pub(crate) fn commit_step(
     pending: Option<&ConfirmedCommit>,
     session: SessionKey,
-    ask: &CommitParameters,
+    parameters: &CommitParameters,
 ) -> Result<Option<ConfirmedStep>, NotYours> {
     let Some(pending) = pending else {
-        if ask.persist_id.is_some() {
+        if parameters.persist_id.is_some() {
             return Err(NotYours::UnknownPersistId);
         }
-        let start = ask.confirmed.as_ref().map(|(timeout_s, persist)| ConfirmedStep::Start {
-            timeout_s: *timeout_s,
-            persist_id: persist.clone(),
+        let start = parameters.confirmed.as_ref().map(|(timeout_s, persist)| {
+            ConfirmedStep::Start { timeout_s: *timeout_s, persist_id: persist.clone() }
         });
         return Ok(start);
     };
-    admit(pending, session, ask.persist_id.as_deref())?;
+    admit(pending, session, parameters.persist_id.as_deref())?;
     let generation = pending.generation;
-    Ok(Some(match &ask.confirmed {
+    Ok(Some(match &parameters.confirmed {
         Some((timeout_s, persist)) => {
             ConfirmedStep::Extend { generation, timeout_s: *timeout_s, persist_id: persist.clone() }
         }
@@ -185,7 +184,7 @@ mod tests {
         }
     }
 
-    fn ask(confirmed: bool, persist_id: Option<&str>) -> CommitParameters {
+    fn parameters(confirmed: bool, persist_id: Option<&str>) -> CommitParameters {
         CommitParameters {
             confirmed: confirmed.then_some((30, None)),
             persist_id: persist_id.map(str::to_owned),
@@ -196,23 +195,23 @@ mod tests {
     fn check(
         pending_persist_id: Option<Option<&str>>,
         session: SessionKey,
-        ask: &CommitParameters,
+        parameters: &CommitParameters,
         expected: Result<Option<ConfirmedStep>, NotYours>,
     ) {
         let pending = pending_persist_id.map(pending);
-        assert_eq!(commit_step(pending.as_ref(), session, ask), expected);
+        assert_eq!(commit_step(pending.as_ref(), session, parameters), expected);
     }
 
     #[test]
     fn a_commit_starts_a_confirmed_commit_only_if_it_contains_confirmed() {
-        check(None, OWNER, &ask(false, None), Ok(None));
+        check(None, OWNER, &parameters(false, None), Ok(None));
         check(
             None,
             OWNER,
-            &ask(true, None),
+            &parameters(true, None),
             Ok(Some(ConfirmedStep::Start { timeout_s: 30, persist_id: None })),
         );
-        check(None, OWNER, &ask(false, Some("t")), Err(NotYours::UnknownPersistId));
+        check(None, OWNER, &parameters(false, Some("t")), Err(NotYours::UnknownPersistId));
     }
 
     #[test]
@@ -220,18 +219,23 @@ mod tests {
         let confirm = ConfirmedStep::Confirm { generation: GENERATION };
         let extend =
             ConfirmedStep::Extend { generation: GENERATION, timeout_s: 30, persist_id: None };
-        check(Some(None), OWNER, &ask(false, None), Ok(Some(confirm)));
-        check(Some(None), OWNER, &ask(true, None), Ok(Some(extend)));
-        check(Some(None), OWNER, &ask(false, Some("t")), Err(NotYours::UnknownPersistId));
-        check(Some(None), OTHER, &ask(false, None), Err(NotYours::Pending));
+        check(Some(None), OWNER, &parameters(false, None), Ok(Some(confirm)));
+        check(Some(None), OWNER, &parameters(true, None), Ok(Some(extend)));
+        check(Some(None), OWNER, &parameters(false, Some("t")), Err(NotYours::UnknownPersistId));
+        check(Some(None), OTHER, &parameters(false, None), Err(NotYours::Pending));
     }
 
     #[test]
     fn with_a_persist_id_every_session_that_states_it_can_continue() {
         let confirm = ConfirmedStep::Confirm { generation: GENERATION };
-        check(Some(Some("t")), OTHER, &ask(false, Some("t")), Ok(Some(confirm)));
-        check(Some(Some("t")), OWNER, &ask(false, None), Err(NotYours::Pending));
-        check(Some(Some("t")), OTHER, &ask(false, Some("u")), Err(NotYours::UnknownPersistId));
+        check(Some(Some("t")), OTHER, &parameters(false, Some("t")), Ok(Some(confirm)));
+        check(Some(Some("t")), OWNER, &parameters(false, None), Err(NotYours::Pending));
+        check(
+            Some(Some("t")),
+            OTHER,
+            &parameters(false, Some("u")),
+            Err(NotYours::UnknownPersistId),
+        );
     }
 
     #[test]

@@ -85,7 +85,7 @@ pub enum PeerMessage {
     /// `ScopedPrepare` has replaced it.
     RetiredPrepare,
     /// To the leader: the answer of the participants.
-    Verdict { term: Term, slot: u64, ask: PrepareAsk, verdict: Verdict },
+    Verdict { term: Term, slot: u64, kind: PrepareKind, verdict: Verdict },
     /// To a member whose participants were asked to vote on a change: the vote has ended, and the
     /// change was not committed. The participants release what they have prepared.
     SlotAbort { term: Term, slot: u64 },
@@ -431,7 +431,7 @@ pub struct Prepare {
     pub(crate) diff: Vec<u8>,
     pub(crate) user: String,
     pub(crate) session: Option<SessionId>,
-    pub(crate) ask: PrepareAsk,
+    pub(crate) kind: PrepareKind,
 }
 
 /// The place of a vote among the other open votes.
@@ -452,7 +452,7 @@ pub struct ValidationScope {
 
 /// The question to the participants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PrepareAsk {
+pub enum PrepareKind {
     /// To one participant: which amendments does the change need?
     Rewrite { participant: u32 },
     /// To all participants of the member: is the change valid?

@@ -27,7 +27,7 @@ pub(super) struct SimAttendant {
     /// The process of the agent to which it is connected.
     life: Option<u64>,
     /// The report that it has sent, with the time of its clock.
-    asked: Option<(ReplyTo, Timestamp)>,
+    open_request: Option<(ReplyTo, Timestamp)>,
     /// True if that report has promised a gate.
     promised_gate: bool,
     /// The answer, until it is read.
@@ -146,11 +146,11 @@ impl World {
         let attendant = &mut self.attendants[n];
         if std::mem::replace(&mut attendant.life, life) != life {
             attendant.holder.revoke();
-            (attendant.asked, attendant.permit_ms) = (None, None);
+            (attendant.open_request, attendant.permit_ms) = (None, None);
         }
         self.change_address(n)?;
         let attendant = &mut self.attendants[n];
-        if life.is_some() && attendant.asked.is_none() {
+        if life.is_some() && attendant.open_request.is_none() {
             let trouble = attendant.trouble.filter(|_| self.time < attendant.trouble_until);
             let held = attendant.holder.report().then(String::new);
             let has_gate = attendant.holder.has_gate();
@@ -165,7 +165,8 @@ impl World {
                 absence: self.absence_report(n),
             };
             let reply = self.send_report(n, Some(report));
-            self.attendants[n].asked = Some((reply, self.nodes[n].clock.now(self.time).monotonic));
+            self.attendants[n].open_request =
+                Some((reply, self.nodes[n].clock.now(self.time).monotonic));
         }
         Ok(())
     }
@@ -192,7 +193,7 @@ impl World {
         }
 
         let attendant = &mut self.attendants[n];
-        if attendant.asked.is_some_and(|(asked, _)| asked == reply) {
+        if attendant.open_request.is_some_and(|(open_request, _)| open_request == reply) {
             attendant.permit_ms = Some(*permit_ms);
             if attendant.away_until <= self.time {
                 self.change_address(n)?;
@@ -205,7 +206,7 @@ impl World {
     fn change_address(&mut self, n: usize) -> Result<(), Violation> {
         let (now, attendant) = (self.nodes[n].clock.now(self.time), &mut self.attendants[n]);
         if let Some(permit_ms) = attendant.permit_ms.take()
-            && let Some((_, sent)) = attendant.asked.take()
+            && let Some((_, sent)) = attendant.open_request.take()
         {
             attendant.holder.permit(sent, permit_ms, attendant.promised_gate);
         }

@@ -89,7 +89,7 @@ pub(super) struct Verdicts {
     /// The nodes on which the required application does not start yet.
     pub(super) held_back: BTreeSet<usize>,
     /// The time of the first question of each term to each member.
-    pub(super) first_asked: BTreeMap<(Term, Incarnation), u64>,
+    pub(super) first_requested: BTreeMap<(Term, Incarnation), u64>,
     /// For each revision that needed a vote: its term, and the members that the leader could ask.
     pub(super) revisions: BTreeMap<Revision, (Term, BTreeSet<Incarnation>)>,
 }
@@ -246,11 +246,11 @@ impl World {
             }
             (Hook::Prepare { id, change }, Some(_)) => {
                 self.application_prepares(n, participant, id, &change)?;
-                self.ask_application(n, participant, id, &change);
+                self.request_validation(n, participant, id, &change);
             }
             (Hook::Validate { id, change } | Hook::Rewrite { id, change }, Some(it)) => {
                 it.validations.insert(id);
-                self.ask_application(n, participant, id, &change);
+                self.request_validation(n, participant, id, &change);
             }
         }
         Ok(())
@@ -403,7 +403,7 @@ impl World {
         let restarted = node.life.as_ref().and_then(|life| life.applications.restarted);
         members.contains(&node.incarnation)
             && verdicts
-                .first_asked
+                .first_requested
                 .get(&(*term, node.incarnation))
                 .is_none_or(|at| is_recent(*at) && !self.faults.full_disks)
             && !restarted.is_some_and(is_recent)

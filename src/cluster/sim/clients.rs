@@ -43,7 +43,7 @@ pub(super) struct SimClient {
     pub(super) life: u64,
     pub(super) session: Option<SessionKey>,
     plan: VecDeque<Action>,
-    asked: Option<SentRequest>,
+    open_request: Option<SentRequest>,
     /// True if it holds the lock of the candidate, as far as it knows.
     candidate: bool,
     /// The value that it has written to the candidate under this lock.
@@ -63,7 +63,7 @@ impl SimClient {
             life: 0,
             session: None,
             plan: VecDeque::new(),
-            asked: None,
+            open_request: None,
             candidate: false,
             staged: None,
             staged_at: Revision(0),
@@ -84,7 +84,7 @@ impl SimClient {
 
     /// Returns whether it has planned or sent such a request that has no outcome yet.
     pub(super) fn intends(&self, is_wanted: impl Fn(&Action) -> bool) -> bool {
-        let sent = self.asked.as_ref().and_then(|asked| asked.action.as_ref());
+        let sent = self.open_request.as_ref().and_then(|open_request| open_request.action.as_ref());
         self.plan.iter().chain(sent).any(is_wanted)
     }
 
@@ -99,19 +99,19 @@ impl SimClient {
 
     /// Returns whether it has no session and waits for no reply.
     pub(super) fn is_idle(&self) -> bool {
-        self.session.is_none() && self.asked.is_none()
+        self.session.is_none() && self.open_request.is_none()
     }
 
     /// Returns the node from which it waits for a reply, and since when.
     pub(super) fn waits(&self) -> Option<(usize, u64)> {
-        self.asked.as_ref().map(|asked| (self.node, asked.since))
+        self.open_request.as_ref().map(|open_request| (self.node, open_request.since))
     }
 }
 
 impl World {
     /// Lets a client open a session, or carry out the next step of its plan.
     pub(super) fn act(&mut self, c: usize) -> Result<(), Violation> {
-        if self.clients[c].asked.is_some() {
+        if self.clients[c].open_request.is_some() {
             return Ok(());
         }
         if self.clients[c].session.is_none() {
@@ -169,10 +169,10 @@ impl World {
             admin: true,
             counters: Arc::new(Counters::default()),
         };
-        self.ask(c, None, None, SessionEvent::Open(client));
+        self.send_request(c, None, None, SessionEvent::Open(client));
     }
 
-    pub(super) fn ask(
+    pub(super) fn send_request(
         &mut self,
         c: usize,
         action: Option<Action>,
@@ -181,10 +181,11 @@ impl World {
     ) {
         self.next_reply += 1;
         let reply = ReplyTo(self.next_reply);
-        self.say_ask(c, reply, action.as_ref(), value.as_ref());
+        self.say_request(c, reply, action.as_ref(), value.as_ref());
         let (floor, term) = (self.oracle.acknowledged, self.oracle.last_term());
         let client = &mut self.clients[c];
-        client.asked = Some(SentRequest { reply, action, value, since: self.time, floor, term });
+        client.open_request =
+            Some(SentRequest { reply, action, value, since: self.time, floor, term });
         let n = client.node;
         self.replies.insert(reply, c);
         self.give(n, NodeInput::Request(reply, event));
@@ -259,7 +260,7 @@ impl World {
         let echoes =
             self.habits.echoes && matches!(action, Action::Confirm { persist_id: Some(_) });
         let again = echoes.then(|| action.clone());
-        self.ask(c, Some(action), value, event);
+        self.send_request(c, Some(action), value, event);
         again.map_or(Ok(()), |action| self.echo(action))
     }
 
@@ -287,7 +288,7 @@ impl World {
     /// Lets another client that is idle send the same request.
     fn echo(&mut self, action: Action) -> Result<(), Violation> {
         let is_free = |client: &SimClient| {
-            client.session.is_some() && client.asked.is_none() && !client.candidate
+            client.session.is_some() && client.open_request.is_none() && !client.candidate
         };
         let mut others = (0..self.clients.len())
             .filter(|other| !self.is_watcher(*other) && !self.is_application(*other));
@@ -309,7 +310,7 @@ impl World {
         };
         let Some(session) = self.clients[c].session else { return Ok(()) };
         let event = operation(session, self.next_reply.to_string(), request, ViewScope::default());
-        self.ask(c, Some(action), None, event);
+        self.send_request(c, Some(action), None, event);
         Ok(())
     }
 
@@ -337,11 +338,12 @@ impl World {
 
     /// Ends a session on the side of the client.
     fn lost_session(&mut self, c: usize) -> Result<(), Violation> {
-        let asked = self.clients[c].asked.take();
-        if let Some(asked) = asked {
-            self.replies.remove(&asked.reply);
+        let open_request = self.clients[c].open_request.take();
+        if let Some(open_request) = open_request {
+            self.replies.remove(&open_request.reply);
             self.oracle.counts.unknown += 1;
-            if let (Some(session), Some(what)) = (self.clients[c].session, effective(&asked.action))
+            if let (Some(session), Some(what)) =
+                (self.clients[c].session, effective(&open_request.action))
             {
                 self.oracle.told(session, what, false)?;
             }
@@ -356,7 +358,7 @@ impl World {
     pub(super) fn sessions_lost(&mut self, n: usize, life: u64) -> Result<(), Violation> {
         for c in 0..self.clients.len() {
             let client = &self.clients[c];
-            let there = client.session.is_some() || client.asked.is_some();
+            let there = client.session.is_some() || client.open_request.is_some();
             if there && (client.node, client.life) == (n, life) {
                 self.lost_session(c)?;
             }
@@ -403,7 +405,9 @@ impl World {
             return Ok(());
         }
         let Some(c) = self.replies.remove(&reply) else { return Ok(()) };
-        let Some(asked) = self.clients[c].asked.take_if(|asked| asked.reply == reply) else {
+        let Some(open_request) =
+            self.clients[c].open_request.take_if(|open_request| open_request.reply == reply)
+        else {
             return Ok(());
         };
         self.say(format_args!("client {c} at {n} receives {}", brief(&answer)));
@@ -411,7 +415,7 @@ impl World {
             Answer::Errors(errors) => !errors.iter().any(|error| error.is(AppTag::OutcomeUnknown)),
             _ => true,
         };
-        match (&answer, &asked.action) {
+        match (&answer, &open_request.action) {
             (Answer::Opened(session), None) => self.clients[c].session = Some(*session),
             (_, None) => {
                 self.clients[c].forget();
@@ -420,16 +424,16 @@ impl World {
             }
             (_, Some(Action::View(action))) => self.view_answered(reply.0 - 1, action, &answer)?,
             (Answer::Ok, Some(_)) => {
-                self.granted(c, n, &asked)?;
+                self.granted(c, n, &open_request)?;
             }
-            (_, Some(action)) if known => self.refused(c, action, asked.value.as_deref())?,
-            (_, Some(_)) => self.unknown(c, &asked)?,
+            (_, Some(action)) if known => self.refused(c, action, open_request.value.as_deref())?,
+            (_, Some(_)) => self.unknown(c, &open_request)?,
         }
         self.next(c)
     }
 
-    fn granted(&mut self, c: usize, n: usize, asked: &SentRequest) -> Result<(), Violation> {
-        let Some(action) = &asked.action else { return Ok(()) };
+    fn granted(&mut self, c: usize, n: usize, open_request: &SentRequest) -> Result<(), Violation> {
+        let Some(action) = &open_request.action else { return Ok(()) };
         self.oracle.counts.acknowledged += 1;
         let Some(session) = self.clients[c].session else { return Ok(()) };
         if let Some(what) = effective(&Some(action.clone())) {
@@ -438,10 +442,10 @@ impl World {
         let is_own_edit = self.is_application(c) && matches!(action, Action::Edit(_));
         self.oracle.counts.own_edits += u64::from(is_own_edit);
         let client = &mut self.clients[c];
-        let (fence, waited_us) = (client.fence, self.time - asked.since);
+        let (fence, waited_us) = (client.fence, self.time - open_request.since);
         match action {
             Action::Edit(_) => {
-                let value = asked.value.as_deref().unwrap_or_default();
+                let value = open_request.value.as_deref().unwrap_or_default();
                 let revision = self.oracle.acknowledged(
                     n,
                     &self.nodes,
@@ -455,12 +459,12 @@ impl World {
                 let of = OkReply { value: &sent.value, fence: None, waited_us };
                 self.oracle.acknowledged(n, &self.nodes, of)?;
             }
-            Action::Remove(spot) => self.oracle.history.was_absent(*spot, asked.floor)?,
+            Action::Remove(spot) => self.oracle.history.was_absent(*spot, open_request.floor)?,
             Action::Transfer(to) => {
                 self.oracle.counts.transfers += 1;
                 // Another node may have the name of one that is gone.
                 let to = to.filter(|to| !self.nodes[*to].is_gone);
-                to.map_or(Ok(()), |to| self.oracle.took_over(to, asked.term))?;
+                to.map_or(Ok(()), |to| self.oracle.took_over(to, open_request.term))?;
             }
             Action::Expel(name) => {
                 let seat = self.oracle.history.last_state().member_named(name);
@@ -470,7 +474,7 @@ impl World {
             }
             Action::Policy(_) => self.oracle.counts.policies += 1,
             Action::FinishUpgrade => self.oracle.counts.upgrades += 1,
-            Action::Stage(_) if client.candidate => client.staged.clone_from(&asked.value),
+            Action::Stage(_) if client.candidate => client.staged.clone_from(&open_request.value),
             Action::Commit | Action::CommitConfirmed { .. } => {
                 if let Some(value) = client.staged.take() {
                     let revision = self.oracle.acknowledged(
@@ -530,19 +534,21 @@ impl World {
         Ok(())
     }
 
-    fn unknown(&mut self, c: usize, asked: &SentRequest) -> Result<(), Violation> {
+    fn unknown(&mut self, c: usize, open_request: &SentRequest) -> Result<(), Violation> {
         self.oracle.counts.unknown += 1;
-        if let (Some(session), Some(what)) = (self.clients[c].session, effective(&asked.action)) {
+        if let (Some(session), Some(what)) =
+            (self.clients[c].session, effective(&open_request.action))
+        {
             self.oracle.told(session, what, false)?;
         }
         self.clients[c].staged = None;
-        if asked.action == Some(Action::Close) {
+        if open_request.action == Some(Action::Close) {
             self.clients[c].forget();
         }
         Ok(())
     }
 
-    fn say_ask(
+    fn say_request(
         &mut self,
         c: usize,
         reply: ReplyTo,

@@ -65,7 +65,7 @@ impl World {
             checks: vec!["/".into()],
             ..Default::default()
         };
-        self.ask_to_share(reporter, ShareRequest::Applications(vec![report]), None);
+        self.request_sharing(reporter, ShareRequest::Applications(vec![report]), None);
         self.run_until(self.time + settle_us(members))?;
 
         let value = "unchecked".to_owned();
@@ -85,7 +85,7 @@ impl World {
         for n in members {
             let report =
                 ApplicationReport { name: "dataplane".into(), fitness, ..Default::default() };
-            self.ask_to_share(*n, ShareRequest::Applications(vec![report]), None);
+            self.request_sharing(*n, ShareRequest::Applications(vec![report]), None);
         }
     }
 }

@@ -72,10 +72,10 @@ pub(super) struct History {
     pub(super) vetoes: BTreeMap<(Term, Digest, Incarnation), BTreeSet<(ParticipantId, u8)>>,
     /// The digests of the data about which the participants of a member were asked, with the term: of
     /// the whole configuration if the question was sent, and of the view if they were called.
-    pub(super) asked: BTreeSet<(Term, Digest, Incarnation)>,
+    pub(super) validation_requests: BTreeSet<(Term, Digest, Incarnation)>,
     /// The questions that were sent while data were node-local. Changes of other views can alter the
     /// result of such a vote without a new question.
-    pub(super) asked_in_views: BTreeSet<(TxId, Incarnation)>,
+    pub(super) view_validation_requests: BTreeSet<(TxId, Incarnation)>,
     /// The members to which a leader was connected when it created an entry.
     pub(super) reach: BTreeMap<LogPosition, BTreeSet<Incarnation>>,
     pub(super) verdicts: Verdicts,
@@ -101,8 +101,8 @@ impl History {
             incarnations: founders.clone(),
             founders: Rc::new(Electorate { voters: founders, before: BTreeSet::new() }),
             vetoes: BTreeMap::new(),
-            asked: BTreeSet::new(),
-            asked_in_views: BTreeSet::new(),
+            validation_requests: BTreeSet::new(),
+            view_validation_requests: BTreeSet::new(),
             reach: BTreeMap::new(),
             verdicts: Verdicts::default(),
             intents: BTreeMap::new(),
@@ -403,7 +403,7 @@ impl History {
             format!("entry {} was rejected by a participant", position.index)
         })?;
         if !changed.is_empty() {
-            self.was_asked_about(position, decision, &changed, before)?;
+            self.check_validated(position, decision, &changed, before)?;
         }
         // Such a change writes earlier values again.
         if is_rollback {

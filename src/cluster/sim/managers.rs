@@ -32,7 +32,7 @@ struct Manager {
     life: u64,
     session: SessionKey,
     plan: VecDeque<Operation>,
-    asked: Option<(ReplyTo, Operation)>,
+    open_request: Option<(ReplyTo, Operation)>,
     /// True if the cluster may have ended the session, which explains every error.
     may_have_ended: bool,
 }
@@ -96,7 +96,7 @@ impl World {
         let (_, session) = self.connect_at(node)?;
         let life = self.nodes[node].life.as_ref().map_or(0, |life| life.number);
         let plan = VecDeque::new();
-        Ok(Manager { node, life, session, plan, asked: None, may_have_ended: false })
+        Ok(Manager { node, life, session, plan, open_request: None, may_have_ended: false })
     }
 
     /// Crashes a member or cuts it off, and returns for how long.
@@ -151,7 +151,10 @@ impl World {
             // Managers slow down in a long outage, which would otherwise take most of the run.
             let pace = if end - self.time > 3 * BUSY_US { 200 } else { 8 };
             for manager in managers.iter_mut() {
-                if manager.asked.is_none() && self.is_up(manager) && self.chance.below(pace) == 0 {
+                if manager.open_request.is_none()
+                    && self.is_up(manager)
+                    && self.chance.below(pace) == 0
+                {
                     self.send_next(manager, serial);
                 }
             }
@@ -167,7 +170,7 @@ impl World {
         serial: &mut SerialCandidate,
     ) -> Result<(), Violation> {
         let end = self.time + PROBE_US;
-        while managers.iter().any(|manager| manager.asked.is_some()) {
+        while managers.iter().any(|manager| manager.open_request.is_some()) {
             ensure("V2", self.time < end, || "a manager waits for a reply".to_owned())?;
             self.run_until(self.time + MS)?;
             for manager in &mut managers {
@@ -238,7 +241,7 @@ impl World {
         };
         let reply = self.send_manager_request(manager.node, event);
         serial.send(reply.0, manager.call(operation.clone()));
-        manager.asked = Some((reply, operation));
+        manager.open_request = Some((reply, operation));
     }
 
     /// Returns the request to the agent, or `None` for a read.
@@ -265,12 +268,14 @@ impl World {
         manager: &mut Manager,
         serial: &mut SerialCandidate,
     ) -> Result<(), Violation> {
-        let Some((ReplyTo(number), operation)) = manager.asked.clone() else { return Ok(()) };
+        let Some((ReplyTo(number), operation)) = manager.open_request.clone() else {
+            return Ok(());
+        };
         let answer = self.device.take_answer(ReplyTo(number));
         if answer.is_none() && self.is_up(manager) {
             return Ok(());
         }
-        manager.asked = None;
+        manager.open_request = None;
         self.say(format_args!("{:?} gets {answer:?}", manager.call(operation.clone())));
 
         let class = match &answer {

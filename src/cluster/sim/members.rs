@@ -26,7 +26,7 @@ const TOKENS: u8 = 32;
 pub(super) struct JoiningNode {
     name: String,
     /// The node and the process that received the request.
-    asked: (usize, u64),
+    contact: (usize, u64),
 }
 
 /// Returns the initial state of the cluster. If there are several nodes, all of them are members,
@@ -62,7 +62,7 @@ fn secret(number: u8) -> [u8; 16] {
 
 impl World {
     /// Lets a new node ask a member to join.
-    pub(super) fn ask_to_join(&mut self) {
+    pub(super) fn request_join(&mut self) {
         if self.phase != WorldPhase::Faults {
             return;
         }
@@ -97,14 +97,14 @@ impl World {
             schema_id: self.model.schema.schema_id,
             key: Digest([8; 32]),
         };
-        self.ask_for_node(n, name, SessionEvent::Join(request));
+        self.forward_for_node(n, name, SessionEvent::Join(request));
     }
 
     /// Passes the request of a node that is no member to node `n`.
-    pub(super) fn ask_for_node(&mut self, n: usize, name: String, event: SessionEvent) {
+    pub(super) fn forward_for_node(&mut self, n: usize, name: String, event: SessionEvent) {
         self.next_reply += 1;
-        let (reply, asked) = (ReplyTo(self.next_reply), (n, self.nodes[n].lives));
-        self.applicants.insert(reply, JoiningNode { name, asked });
+        let (reply, contact) = (ReplyTo(self.next_reply), (n, self.nodes[n].lives));
+        self.applicants.insert(reply, JoiningNode { name, contact });
         self.give(n, NodeInput::Request(reply, event));
     }
 
@@ -158,7 +158,7 @@ impl World {
     fn member_without_node(&self) -> Option<String> {
         let waits = |name: &str| {
             let mut applicants = self.applicants.values();
-            applicants.any(|one| one.name == name && self.lives(one.asked.0, one.asked.1))
+            applicants.any(|one| one.name == name && self.lives(one.contact.0, one.contact.1))
         };
         let has_node = |member: &&Member| self.node_of(member.incarnation).is_some();
         let mut members = self.oracle.history.last_state().members.iter();

@@ -169,11 +169,19 @@ impl World {
             message
         {
             let asked = (prepare.term, prepare.result_digest, self.nodes[to].incarnation);
-            self.oracle.history.asked.insert(asked);
-            self.oracle.history.verdicts.first_asked.entry((asked.0, asked.2)).or_insert(self.time);
+            self.oracle.history.validation_requests.insert(asked);
+            self.oracle
+                .history
+                .verdicts
+                .first_requested
+                .entry((asked.0, asked.2))
+                .or_insert(self.time);
         }
         if let PeerMessage::PrepareFor(_, _, scope) = message {
-            self.oracle.history.asked_in_views.insert((scope.txid, self.nodes[to].incarnation));
+            self.oracle
+                .history
+                .view_validation_requests
+                .insert((scope.txid, self.nodes[to].incarnation));
         }
         let is_raft = matches!(message, PeerMessage::Consensus { .. });
         if is_raft && self.time < self.network.direction(from, to).loses_raft_until {

@@ -28,18 +28,18 @@ pub(super) struct OneDevice {
     pub(super) preferred: Option<usize>,
     /// The member whose budget a single long value can exhaust.
     pub(super) small: Option<usize>,
-    asked: BTreeMap<ReplyTo, Option<Answer>>,
+    open_requests: BTreeMap<ReplyTo, Option<Answer>>,
 }
 
 impl OneDevice {
     /// Keeps an answer. Returns false if it belongs to another request.
     pub(super) fn answered(&mut self, reply: ReplyTo, answer: &Answer) -> bool {
-        self.asked.get_mut(&reply).map(|slot| *slot = Some(answer.clone())).is_some()
+        self.open_requests.get_mut(&reply).map(|slot| *slot = Some(answer.clone())).is_some()
     }
 
     /// Returns the answer to a question, if it has come.
     pub(super) fn take_answer(&mut self, reply: ReplyTo) -> Option<Answer> {
-        self.asked.get_mut(&reply)?.take()
+        self.open_requests.get_mut(&reply)?.take()
     }
 }
 
@@ -230,7 +230,7 @@ impl World {
     pub(super) fn send_manager_request(&mut self, n: usize, event: SessionEvent) -> ReplyTo {
         self.next_reply += 1;
         let reply = ReplyTo(self.next_reply);
-        self.device.asked.insert(reply, None);
+        self.device.open_requests.insert(reply, None);
         self.give(n, NodeInput::Request(reply, event));
         reply
     }

@@ -445,9 +445,9 @@ impl Oracle {
     }
 
     /// Checks a successful transfer of leadership: `n` must have been the leader in the term
-    /// `asked` or later.
-    pub(super) fn took_over(&self, n: usize, asked: Term) -> Result<(), Violation> {
-        let led = self.leaders.range(asked..).any(|(_, leader)| *leader == n);
+    /// `requested_term` or later.
+    pub(super) fn took_over(&self, n: usize, requested_term: Term) -> Result<(), Violation> {
+        let led = self.leaders.range(requested_term..).any(|(_, leader)| *leader == n);
         ensure("S12", led, || {
             format!("the transfer to {n} was acknowledged, but {n} did not become the leader")
         })

@@ -25,7 +25,7 @@ impl World {
             return Ok(());
         };
         // No vote is open, so no earlier question can excuse a missing vote any more.
-        self.oracle.history.verdicts.first_asked.clear();
+        self.oracle.history.verdicts.first_requested.clear();
         // The leader's application answers each of its two calls just before the deadline.
         let began = self.time;
         self.keep_busy(leader, began + 180 * MS);

@@ -87,7 +87,7 @@ impl World {
     }
 
     /// Hands a vote to an application, unless it is about its own edit.
-    pub(super) fn ask_application(
+    pub(super) fn request_validation(
         &mut self,
         n: usize,
         id: ParticipantId,

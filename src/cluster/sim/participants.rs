@@ -151,7 +151,7 @@ impl History {
     /// Checks that the participants were asked before a change was committed (S2). This applies to
     /// all participants that had started, if the leader could reach their member, and if its view is
     /// among the `changed` ones.
-    pub(super) fn was_asked_about(
+    pub(super) fn check_validated(
         &mut self,
         position: Position,
         decision: &Decision,
@@ -170,9 +170,11 @@ impl History {
         let mut voters = before.members.iter().filter(votes).map(|member| member.incarnation);
         let skipped = voters.find(|it| {
             reach.contains(it)
-                && !self.asked.contains(&(term, decision.result_digest, *it))
-                && !self.asked_in_views.contains(&(decision.request.txid, *it))
-                && changed.iter().any(|view| view.2 == *it && !self.asked.contains(view))
+                && !self.validation_requests.contains(&(term, decision.result_digest, *it))
+                && !self.view_validation_requests.contains(&(decision.request.txid, *it))
+                && changed
+                    .iter()
+                    .any(|view| view.2 == *it && !self.validation_requests.contains(view))
         });
         ensure("S2", skipped.is_none(), || {
             format!("{index} was decided without the participants of {skipped:?}")
@@ -200,10 +202,10 @@ impl World {
         };
         let Some(life) = &self.nodes[n].life else { return false };
         let seen = life.agent.inspect();
-        let term = seen.asked_in.unwrap_or(seen.term);
+        let term = seen.validation_term.unwrap_or(seen.term);
         let result = self.model.digest(&change.after);
         let member = self.nodes[n].incarnation;
-        self.oracle.history.asked.insert((term, result, member));
+        self.oracle.history.validation_requests.insert((term, result, member));
         let who = format!("{n} {} {stage} {term} {result}", call.participant.0);
         let mut chance = SplitMix64::new(u64::from(crc32fast::hash(who.as_bytes())));
         let refuses = chance.below(100) < self.habits.refusals;
@@ -285,7 +287,7 @@ impl World {
             Hook::Prepare { id, change } => {
                 let (participant, seen) = (&mut life.participants[number], life.agent.inspect());
                 if !refuses || participant.registration.has_pipeline {
-                    let term = seen.asked_in.unwrap_or(seen.term);
+                    let term = seen.validation_term.unwrap_or(seen.term);
                     self.oracle.counts.stacked += u64::from(participant.prepare(id, term, change)?);
                 }
                 (id, if refuses { rejection() } else { HookAnswer::Yes })

@@ -118,7 +118,7 @@ impl World {
             .ok_or_else(|| Violation::new("V1", "there is no leader"))?;
         let (n, secret) = (self.nodes.len(), u128::from(self.chance.next()).to_le_bytes());
         let invitee = Invitee { name: name.to_owned(), address: format!("node-{n}:1"), is_seed };
-        self.ask_for_node(leader, name.to_owned(), SessionEvent::Invite(secret, invitee, None));
+        self.forward_for_node(leader, name.to_owned(), SessionEvent::Invite(secret, invitee, None));
         self.run_until(self.time + STEP_US)?;
         self.join_with(leader, name.to_owned(), secret);
         self.run_until(self.time + 2 * STEP_US)?;

@@ -57,7 +57,7 @@ impl World {
         self.miss_validator(&members)
     }
 
-    pub(super) fn ask_to_share(
+    pub(super) fn request_sharing(
         &mut self,
         n: usize,
         request: ShareRequest,
@@ -79,7 +79,7 @@ impl World {
         for round in 0..=ROUNDS {
             for n in members {
                 let alarm = ReportedAlarm { cause: round.to_string(), ..ReportedAlarm::default() };
-                self.ask_to_share(*n, ShareRequest::Report(vec![alarm]), None);
+                self.request_sharing(*n, ShareRequest::Report(vec![alarm]), None);
             }
             self.run_until(self.time + 5 * MS)?;
         }
@@ -96,14 +96,14 @@ impl World {
     /// Relays requests between random members. Stray copies of them arrive during the next step.
     fn relay_requests(&mut self, members: &[usize]) -> Result<(), Violation> {
         for n in members {
-            self.ask_to_share(*n, ShareRequest::NextRequest, Some(Purpose::Take));
+            self.request_sharing(*n, ShareRequest::NextRequest, Some(Purpose::Take));
         }
         self.network.weather.stray = STRAY;
         for round in 0..ROUNDS {
             let [from, to] = [(); 2].map(|()| members[self.chance.place(members.len())]);
             let request = RelayedRequest { message: vec![round], ..RelayedRequest::default() };
             let request = ShareRequest::Relay(self.nodes[to].name.as_str().into(), request);
-            self.ask_to_share(from, request, Some(Purpose::Relay(vec![round])));
+            self.request_sharing(from, request, Some(Purpose::Relay(vec![round])));
             self.run_until(self.time + 5 * MS)?;
         }
         Ok(())
@@ -115,7 +115,7 @@ impl World {
         self.network.weather.stray = STRAY;
         for round in 0..ROUNDS {
             let request = ShareRequest::Push(APPLICATION.into(), vec![round]);
-            self.ask_to_share(writer, request, Some(Purpose::Push(round)));
+            self.request_sharing(writer, request, Some(Purpose::Push(round)));
             self.run_until(self.time + 5 * MS)?;
         }
         self.network.weather.clear();
@@ -124,7 +124,7 @@ impl World {
         // The writer was only taken for dead, and goes on.
         self.end_adopted(restarted, members)?;
         let request = ShareRequest::Push(APPLICATION.into(), vec![ROUNDS]);
-        self.ask_to_share(writer, request, Some(Purpose::Push(ROUNDS)));
+        self.request_sharing(writer, request, Some(Purpose::Push(ROUNDS)));
         self.run_until(self.time + settle_us(members))?;
 
         self.nodes[writer].is_gone = true;
@@ -143,7 +143,7 @@ impl World {
     /// Lets a node declare the last version adopted, and checks that it ends on all members (V23).
     fn end_adopted(&mut self, adopter: usize, members: &[usize]) -> Result<(), Violation> {
         let (name, serial) = self.sharing.pushed.clone().expect("a push");
-        self.ask_to_share(adopter, ShareRequest::Adopted(name, serial), Some(Purpose::Adoption));
+        self.request_sharing(adopter, ShareRequest::Adopted(name, serial), Some(Purpose::Adoption));
         self.run_until(self.time + settle_us(members))?;
         members.iter().try_for_each(|n| {
             ensure("V23", !self.holds(*n, 0), || format!("{n} still shows state that was adopted"))
@@ -176,11 +176,11 @@ impl World {
         let property =
             if let Purpose::Push(_) | Purpose::Adoption = purpose { "S41" } else { "S40" };
         let is_right = match (purpose, answer) {
-            (Purpose::Take, Answer::Shared(ShareAnswer::Asked(asker, request))) => {
+            (Purpose::Take, Answer::Shared(ShareAnswer::Relayed(asker, request))) => {
                 let message =
                     RelayedReply::Message { bytes: request.message.clone(), is_error: false };
-                self.ask_to_share(n, ShareRequest::Reply(*asker, message), None);
-                self.ask_to_share(n, ShareRequest::NextRequest, Some(Purpose::Take));
+                self.request_sharing(n, ShareRequest::Reply(*asker, message), None);
+                self.request_sharing(n, ShareRequest::NextRequest, Some(Purpose::Take));
                 self.sharing.ended.insert(request.message.clone())
             }
             (Purpose::Relay(sent), Answer::Shared(ShareAnswer::Replied { bytes, .. })) => {
@@ -193,7 +193,7 @@ impl World {
                 self.sharing.pushed =
                     Some(((self.nodes[n].incarnation, APPLICATION.into()), *serial));
                 let request = ShareRequest::Confirm(APPLICATION.into(), *serial);
-                self.ask_to_share(n, request, Some(Purpose::Push(round)));
+                self.request_sharing(n, request, Some(Purpose::Push(round)));
                 true
             }
             (Purpose::Adoption, Answer::Ok) => !self.majority_holds(0),

@@ -78,7 +78,11 @@ impl World {
             for (at, driver) in drivers.iter_mut().enumerate() {
                 let report = driver.report(self.time, leader == Some(at));
                 if driver.reported.replace(report.clone()).as_ref() != Some(&report) {
-                    self.ask_to_share(driver.node, ShareRequest::Applications(vec![report]), None);
+                    self.request_sharing(
+                        driver.node,
+                        ShareRequest::Applications(vec![report]),
+                        None,
+                    );
                 }
             }
             self.run_until(self.time + STEP_US)?;

@@ -361,7 +361,7 @@ impl World {
             },
             Err(request) => super::clients::operation(session, message_id, request, scope),
         };
-        self.ask(c, Some(Action::View(action)), None, event);
+        self.send_request(c, Some(Action::View(action)), None, event);
         Ok(())
     }
 

@@ -478,7 +478,7 @@ impl World {
             WorldEvent::Pair(event) => self.pair_event(event),
             WorldEvent::Outage => self.outage(),
             WorldEvent::Join => {
-                self.ask_to_join();
+                self.request_join();
                 Ok(())
             }
         }

@@ -173,14 +173,15 @@ impl InitService {
 
         let name = loop {
             let outcome = match session.next_step() {
-                SessionStep::AskCluster {
-                    request: ClusterRequest::Init { name, address }, ..
+                SessionStep::ClusterRequest {
+                    request: ClusterRequest::Init { name, address },
+                    ..
                 } => match (peer.identity.recovery, address.is_empty()) {
                     (true, true) => break name,
                     (true, false) => Err(failure("the setting seeds has the address of this card")),
                     (false, _) => Err(denied()),
                 },
-                SessionStep::Ask { request: Request::CloseSession, .. } => Ok(()),
+                SessionStep::Request { request: Request::CloseSession, .. } => Ok(()),
                 SessionStep::Send(reply) => {
                     writer.write_all(&reply).await?;
                     continue;

@@ -173,7 +173,7 @@ pub(super) fn join(
                 .ensure_no_configuration(former)
                 .context("a node with data of its own needs --join and --token")?;
         }
-        match ask_members(setup, &found, secret, ended) {
+        match request_admission(setup, &found, secret, ended) {
             Ok((joined, token)) => {
                 let membership = setup.become_member(joined, token, former)?;
                 forget_caller(disk)?;
@@ -198,7 +198,7 @@ pub(super) fn join(
 }
 
 /// Asks one member after the other to admit this node. The error has the reasons of all.
-fn ask_members(
+fn request_admission(
     setup: &MembershipSetup<'_>,
     found: &Found,
     secret: ClusterSecret,
@@ -209,7 +209,7 @@ fn ask_members(
         return Err(NO_OWN_SEED.to_owned());
     }
 
-    let ask = |member: &str| {
+    let request_from = |member: &str| {
         let wish = wish(setup, found.own.is_some());
         let token = setup.runtime.block_on(token_of(member, secret, wish, ended))?;
         anyhow::Ok((setup.request_membership(member, token, Duration::ZERO)?, token))
@@ -217,7 +217,7 @@ fn ask_members(
 
     let mut reasons = Vec::new();
     for member in &found.members {
-        match ask(member) {
+        match request_from(member) {
             Ok(admitted) => return Ok(admitted),
             Err(error) => reasons.push(format!("{member}: {error:#}")),
         }

@@ -218,7 +218,7 @@ fn give_order(record: &ApplicationRecord, order: RoleOrder) {
 
 fn note_late(record: &ApplicationRecord, call: CallId) {
     record.note_missed_deadline();
-    record.note_error(if record.handle(Event::Late(call)) == Some(Remark::NotAskedYet) {
+    record.note_error(if record.handle(Event::Late(call)) == Some(Remark::NotSentYet) {
         "missed the deadline of a vote, because it had not answered an earlier request"
     } else {
         "missed the deadline of a vote"

@@ -11,7 +11,7 @@ use crate::application::delivery::{
 };
 use crate::application::message::{self, ApplicationError, ResponsePiece};
 use crate::application::reasons::GivenData;
-use crate::device::link::{ApplicationLink, Asking, Disconnected};
+use crate::device::link::{ApplicationLink, Disconnected, PendingRequest};
 use crate::limits::COMMIT_SLOW_MS;
 use quorate_cluster::agent::input::Input;
 use quorate_model::api::hook::{Attached, HookAnswer, ValidatorEvent, registered_paths};
@@ -56,7 +56,7 @@ pub(crate) trait AmendmentReader {
 /// The answer of an application to a request with a change.
 enum ChangeAnswer {
     /// The change touches no subscription, so the request was not sent.
-    NotAsked,
+    NotSent,
     /// The application has accepted the request with this id, with this result.
     Accepted(u64, String),
     Failed(ApplicationError),
@@ -172,14 +172,14 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
 
     /// Waits for the answer to a request, and returns it as an event.
     async fn answer_to(&self, request: SentChange) -> Result<Event, Disconnected> {
-        let SentChange { subject, asking, printed, given } = request;
+        let SentChange { subject, pending, printed, given } = request;
         if let ChangeSubject::Validation(phase, _) = subject {
-            let answer = self.unless_standby(response_to(asking).await?);
+            let answer = self.unless_standby(response_to(pending).await?);
             self.end_probation(&answer).await?;
             return Ok(self.verdict_event(phase, answer, printed, given).await);
         }
 
-        let mut answer = self.unless_standby(self.applying(response_to(asking)).await??);
+        let mut answer = self.unless_standby(self.applying(response_to(pending)).await??);
         if let ChangeAnswer::Failed(error) = answer {
             let mask = self.mask();
             answer = ChangeAnswer::Failed(self.applying(Box::pin(mask.error(given, error))).await?);
@@ -191,7 +191,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         }
         self.note_outcome(subject, &answer);
         Ok(Event::Answered(match answer {
-            ChangeAnswer::NotAsked => CommitAnswer::Skipped,
+            ChangeAnswer::NotSent => CommitAnswer::Skipped,
             ChangeAnswer::Accepted(..) => CommitAnswer::Applied,
             ChangeAnswer::Failed(ApplicationError { message: reason, named, .. }) => {
                 CommitAnswer::Failed { reason, named }
@@ -201,7 +201,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
 
     /// Tells the agent of the first answer to a change.
     async fn end_probation(&self, answer: &ChangeAnswer) -> Result<(), Disconnected> {
-        let has_answered = !matches!(answer, ChangeAnswer::NotAsked);
+        let has_answered = !matches!(answer, ChangeAnswer::NotSent);
         if has_answered && self.is_on_probation.swap(false, Ordering::Relaxed) {
             self.report_validator(ValidatorEvent::Proved).await?;
         }
@@ -216,7 +216,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     /// The libraries break a request off when their member becomes standby, which is no failure.
     fn unless_standby(&self, answer: ChangeAnswer) -> ChangeAnswer {
         let is_standby = self.roles.as_ref().is_some_and(RoleTeller::is_standby);
-        if is_standby { ChangeAnswer::NotAsked } else { answer }
+        if is_standby { ChangeAnswer::NotSent } else { answer }
     }
 
     /// Tells the agent when the last hook has returned.
@@ -278,7 +278,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
             ChangeAnswer::Accepted(request_id, _) => {
                 (HookAnswer::Yes, Some(Reservation { request_id, printed }))
             }
-            ChangeAnswer::NotAsked => (HookAnswer::Yes, None),
+            ChangeAnswer::NotSent => (HookAnswer::Yes, None),
             ChangeAnswer::Failed(error) => (Box::pin(self.refusal(error, given)).await, None),
         };
         Event::Verdict { answer, reservation }
@@ -376,12 +376,12 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     }
 }
 
-async fn response_to(asking: Option<Asking>) -> Result<ChangeAnswer, Disconnected> {
-    let Some(mut asking) = asking else { return Ok(ChangeAnswer::NotAsked) };
+async fn response_to(pending: Option<PendingRequest>) -> Result<ChangeAnswer, Disconnected> {
+    let Some(mut pending) = pending else { return Ok(ChangeAnswer::NotSent) };
     loop {
-        match asking.next().await {
+        match pending.next().await {
             ResponsePiece::Part(_) => {}
-            ResponsePiece::Done(result) => return Ok(ChangeAnswer::Accepted(asking.id(), result)),
+            ResponsePiece::Done(result) => return Ok(ChangeAnswer::Accepted(pending.id(), result)),
             ResponsePiece::Failed(failure) => return Ok(ChangeAnswer::Failed(failure)),
             ResponsePiece::Gone => return Err(Disconnected),
         }

@@ -149,7 +149,7 @@ impl RunningHistory {
         application: &str,
     ) -> Option<Version> {
         let answer =
-            self.agent.ask(SessionEvent::Earlier(RevisionName::Number(revision.0))).await?;
+            self.agent.request(SessionEvent::Earlier(RevisionName::Number(revision.0))).await?;
         let Answer::Earlier(_, way) = answer else { return None };
         let size_at_start = walk.as_ref().map_or_else(memory::size, |it| it.size_at_start);
         let rest = match walk.take() {

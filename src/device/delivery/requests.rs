@@ -9,7 +9,7 @@ use crate::application::delivery::{
     HookRequest, NewRevision, PrintedChange, Reservation, WholeContent, WholeRequest,
 };
 use crate::application::reasons::GivenData;
-use crate::device::link::{ApplicationLink, Asking, Disconnected, OpenChange};
+use crate::device::link::{ApplicationLink, Disconnected, OpenChange, PendingRequest};
 use crate::device::output::{Printed, Printing};
 use crate::runtime::tasks::spawn_blocking;
 use quorate_model::api::hook::{CallId, Proposed};
@@ -36,14 +36,14 @@ pub(super) struct RequestSender<'a> {
 pub(super) struct SentChange {
     pub(super) subject: ChangeSubject,
     /// `None` if the application need not be asked.
-    pub(super) asking: Option<Asking>,
+    pub(super) pending: Option<PendingRequest>,
     pub(super) printed: Option<PrintedChange>,
     pub(super) given: GivenData,
 }
 
 impl SentChange {
-    fn not_asked(subject: ChangeSubject) -> Self {
-        Self { subject, asking: None, printed: None, given: GivenData::default() }
+    fn not_sent(subject: ChangeSubject) -> Self {
+        Self { subject, pending: None, printed: None, given: GivenData::default() }
     }
 }
 
@@ -110,7 +110,7 @@ impl<'a> RequestSender<'a> {
             true | false => ChangeSubject::Revision(revision),
         };
         if !self.enrolment.attach.has(ChangePhase::Commit) {
-            return Ok(SentChange::not_asked(subject));
+            return Ok(SentChange::not_sent(subject));
         }
 
         // The hook may crash at a missed deletion, and the agent with it. It must not get that one again.
@@ -132,7 +132,7 @@ impl<'a> RequestSender<'a> {
             &self.office,
         ];
         let sides = [Tree::empty(tree.seed), tree];
-        self.ask(subject, members.concat(), sides, IfEmpty::SendAsFirst(additions)).await
+        self.send_change(subject, members.concat(), sides, IfEmpty::SendAsFirst(additions)).await
     }
 
     async fn commit(
@@ -158,13 +158,13 @@ impl<'a> RequestSender<'a> {
             it.sides.iter().zip(&sides).all(|(one, other)| one.root.known_equal(&other.root))
         };
         let Some(PrintedChange { changes, .. }) = printed.flatten().filter(is_same) else {
-            return self.ask(subject, members, sides, if_empty).await;
+            return self.send_change(subject, members, sides, if_empty).await;
         };
-        let asking = self.link.expect_response();
+        let pending = self.link.expect_response();
         let given = given_data(&sides, None);
-        self.link.add_open_change(OpenChange { id: asking.id(), validation: None, sides });
-        self.link.send(last_line(asking.id(), "commit", &members, &changes)).await?;
-        Ok(SentChange { subject, asking: Some(asking), printed: None, given })
+        self.link.add_open_change(OpenChange { id: pending.id(), validation: None, sides });
+        self.link.send(last_line(pending.id(), "commit", &members, &changes)).await?;
+        Ok(SentChange { subject, pending: Some(pending), printed: None, given })
     }
 
     async fn send_validation(
@@ -174,17 +174,18 @@ impl<'a> RequestSender<'a> {
         change: Proposed,
     ) -> Result<SentChange, Disconnected> {
         if !self.enrolment.attach.has(phase) {
-            return Ok(SentChange::not_asked(ChangeSubject::Validation(phase, call)));
+            return Ok(SentChange::not_sent(ChangeSubject::Validation(phase, call)));
         }
 
         let deadline_ms = self.enrolment.attach.deadline_ms;
         let members = format!("\"deadline-ms\":{deadline_ms},{}{}", self.office, author(&change));
         let sides = [change.before, change.after];
-        self.ask(ChangeSubject::Validation(phase, call), members, sides, IfEmpty::Skip).await
+        self.send_change(ChangeSubject::Validation(phase, call), members, sides, IfEmpty::Skip)
+            .await
     }
 
     /// Sends the change between two configurations.
-    async fn ask(
+    async fn send_change(
         &self,
         subject: ChangeSubject,
         members: String,
@@ -195,8 +196,8 @@ impl<'a> RequestSender<'a> {
             ChangeSubject::Revision(_) | ChangeSubject::Repair(_) => (ChangePhase::Commit, None),
             ChangeSubject::Validation(phase, call) => (phase, Some(call)),
         };
-        let asking = self.link.expect_response();
-        let (id, schema) = (asking.id(), Arc::clone(self.schema));
+        let pending = self.link.expect_response();
+        let (id, schema) = (pending.id(), Arc::clone(self.schema));
         let (attach, [before, after]) = (Arc::clone(&self.enrolment.attach), sides.clone());
         let repeated = members.clone();
         let may_skip = matches!(if_empty, IfEmpty::Skip);
@@ -222,17 +223,17 @@ impl<'a> RequestSender<'a> {
                 && roles.sync().await?
             {
                 self.link.remove_open_change(id);
-                return Ok(SentChange::not_asked(subject));
+                return Ok(SentChange::not_sent(subject));
             }
         };
         if changes.is_empty() && may_skip {
             self.link.remove_open_change(id);
-            return Ok(SentChange::not_asked(subject));
+            return Ok(SentChange::not_sent(subject));
         }
         self.link.send(last_line(id, phase.name(), &members, &changes)).await?;
         let is_whole = matches!(printing, Printing::Short(_));
         let printed = is_whole.then_some(PrintedChange { sides, changes });
-        Ok(SentChange { subject, asking: Some(asking), printed, given })
+        Ok(SentChange { subject, pending: Some(pending), printed, given })
     }
 }
 

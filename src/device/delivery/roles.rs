@@ -55,9 +55,9 @@ impl<'a> RoleTeller<'a> {
     pub(super) async fn sync(&self) -> Result<bool, Disconnected> {
         self.tell().await?;
 
-        let mut asking = self.link.ask("sync", "{}".to_owned());
+        let mut pending = self.link.request("sync", "{}".to_owned());
         loop {
-            match asking.next().await {
+            match pending.next().await {
                 ResponsePiece::Part(_) => {}
                 ResponsePiece::Done(_) | ResponsePiece::Failed(_) => return Ok(self.is_standby()),
                 ResponsePiece::Gone => return Err(Disconnected),

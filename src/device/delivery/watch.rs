@@ -56,7 +56,7 @@ async fn tell_members(applications: &Registry, agent: &AgentHandle) {
         if reports != last_reports {
             let event = SessionEvent::Share(ShareRequest::Applications(reports.clone()));
             // An agent that refuses it takes no part in the cluster any more.
-            drop(agent.ask(event).await);
+            drop(agent.request(event).await);
             last_reports = reports;
             sleep(Duration::from_millis(APPLICATIONS_REPORT_PAUSE_MS)).await;
         }

@@ -267,7 +267,7 @@ impl ApplicationUser {
             move |it: &Server, params: &str| (requests::edit(it, params, came), save_of(params));
         let (edit, save) = self.parse(params, parse).await;
         let (request, name) = edit?;
-        self.ask_agent(request, name, save?).await
+        self.submit_to_agent(request, name, save?).await
     }
 
     async fn await_reply(&self, params: &str) -> Result<String, RequestError> {
@@ -334,7 +334,7 @@ impl ApplicationUser {
         match path.strip_prefix(NETCONF) {
             Some(name) => {
                 let request = requests::control(self.session.service().server(), name, input)?;
-                self.ask_agent(request, None, save_of(params)?).await
+                self.submit_to_agent(request, None, save_of(params)?).await
             }
             None => self.call_device(path, input.to_owned()).await,
         }
@@ -383,7 +383,7 @@ impl ApplicationUser {
         Ok(json!(result).to_string())
     }
 
-    async fn ask_agent(
+    async fn submit_to_agent(
         &self,
         request: Request,
         name: Option<ClientName>,

@@ -70,7 +70,7 @@ impl<'a> Conversation<'a> {
     }
 
     /// Carries out a request, unless it confirms a commit too late.
-    pub(super) async fn ask(
+    pub(super) async fn submit_request(
         &mut self,
         request: Request,
         options: RequestOptions,

@@ -157,11 +157,12 @@ impl Conversation<'_> {
         loop {
             drop(self.session.take_copies());
             match self.machine.next_step() {
-                SessionStep::Ask { message_id, request, transaction } => {
-                    let result = self.ask(request, self.options(message_id, transaction)).await;
+                SessionStep::Request { message_id, request, transaction } => {
+                    let result =
+                        self.submit_request(request, self.options(message_id, transaction)).await;
                     self.reply(result).await?;
                 }
-                SessionStep::AskCluster { message_id, request, transaction } => {
+                SessionStep::ClusterRequest { message_id, request, transaction } => {
                     let options =
                         RequestOptions { save: Save::Yes, ..self.options(message_id, transaction) };
                     let result = self.session.cluster(request, options).await;

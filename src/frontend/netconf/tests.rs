@@ -87,11 +87,11 @@ fn server() -> Arc<Server> {
 
 fn start_with(admission: &AdmissionControl, limits: SessionLimits, view: View) -> World {
     let (client, ours) = duplex(512);
-    let (asking, requests) = mpsc::channel(8);
+    let (request_sender, requests) = mpsc::channel(8);
     let (_, views) = watch::channel(Arc::new(view));
     let (ends, _) = broadcast::channel(8);
     let (stop, shutdown) = shutdown::channel();
-    let agent = AgentHandle::new(asking, views, ends.clone());
+    let agent = AgentHandle::new(request_sender, views, ends.clone());
     let lease = agent.lease();
     lease.publish(Lease::Unlimited);
     let sessions = service(agent, limits, shutdown, admission.clone());

@@ -90,8 +90,8 @@ impl ShellSession<'_> {
             table.add_of_device(self.schema, source, &tree_of(answered.output).root);
             answered.incomplete.is_empty()
         } else {
-            let asked = self.relay_with_warnings(member, SHOW_DEVICE_ALARMS.to_owned());
-            let answer = timeout(Duration::from_secs(MEMBER_ANSWER_S), asked).await;
+            let relayed = self.relay_with_warnings(member, SHOW_DEVICE_ALARMS.to_owned());
+            let answer = timeout(Duration::from_secs(MEMBER_ANSWER_S), relayed).await;
             let (lines, warnings) =
                 answer.map_err(|_late| ShellError::new("it does not answer"))??;
             table.add_printed(source, lines);

@@ -372,7 +372,7 @@ impl<'a> ShellSession<'a> {
     async fn carry_out(&mut self, command: ShellCommand) -> ShellResult {
         match command {
             ShellCommand::Print(mut printed, pipes) => {
-                Box::pin(self.ask_before(&mut printed)).await?;
+                Box::pin(self.prompt_before(&mut printed)).await?;
                 self.print(printed, pipes).await
             }
             ShellCommand::Help => self.complete("", "", false).await,

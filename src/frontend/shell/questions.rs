@@ -22,7 +22,7 @@ const NOT_DONE: &str = "the operation was not carried out";
 
 impl ShellSession<'_> {
     /// Asks for the passwords that an operation lacks, and whether a restart or the like is meant.
-    pub(super) async fn ask_before(&mut self, printed: &mut OutputSource) -> ShellResult {
+    pub(super) async fn prompt_before(&mut self, printed: &mut OutputSource) -> ShellResult {
         if !self.has_person() {
             return Ok(());
         }
@@ -30,7 +30,7 @@ impl ShellSession<'_> {
         match printed {
             OutputSource::Request(path, input) => {
                 let own = self.session.service().cluster().node_name.clone();
-                self.ask_for_secrets(path, input).await?;
+                self.prompt_for_secrets(path, input).await?;
                 self.confirm(path, &own).await
             }
             OutputSource::OnMember(command) => match &command.printed {
@@ -72,7 +72,7 @@ impl ShellSession<'_> {
         }
     }
 
-    async fn ask_for_secrets(
+    async fn prompt_for_secrets(
         &mut self,
         path: &InstancePath,
         input: &mut Vec<PathEdit>,

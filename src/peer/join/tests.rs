@@ -41,7 +41,7 @@ async fn a_removed_member_cannot_read_the_secret_or_admit_a_node() {
         version: String::new(),
         schema_id: Digest::default(),
     };
-    let asked = tokio::spawn(async move { join(&applicant).await });
+    let joining = tokio::spawn(async move { join(&applicant).await });
     let (stream, _) = listener.accept().await.unwrap();
     let mut stream = TlsAcceptor::from(tls.server).accept(stream).await.unwrap();
     let request = frame::read(&mut stream, PEER_OPENING_BYTES_MAX, ANSWER_TIMEOUT).await.unwrap();
@@ -59,7 +59,7 @@ async fn a_removed_member_cannot_read_the_secret_or_admit_a_node() {
     };
     let reply = postcard::to_vec(&JoinReply::Granted(Box::new(grant))).unwrap();
     frame::write(&mut stream, &reply, ANSWER_TIMEOUT).await.unwrap();
-    let error = asked.await.unwrap().unwrap_err();
+    let error = joining.await.unwrap().unwrap_err();
     assert!(matches!(error, JoinError::OtherCluster { .. }), "{error}");
 }
 

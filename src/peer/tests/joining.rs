@@ -43,12 +43,12 @@ async fn a_received_snapshot_is_durable_and_decoded_and_both_sides_know_it() {
         disk,
         schema: schema(),
     });
-    let (asking, _requests) = mpsc::channel(8);
+    let (request_sender, _requests) = mpsc::channel(8);
     let (_, views) = watch::channel(Arc::new(view()));
     let (ends, _) = broadcast::channel(8);
     let (_stop, shutdown) = shutdown::channel();
     tokio::spawn(server.serve(
-        AgentHandle::new(asking, views, ends),
+        AgentHandle::new(request_sender, views, ends),
         AdmissionControl::default(),
         shutdown,
     ));
@@ -190,7 +190,7 @@ async fn a_node_with_a_token_joins_and_can_connect_to_the_members() {
     let authority = create("lab").unwrap();
     let mut first = Member::start(&authority, own(1)).await;
     let applicant = applicant(&first, &authority);
-    let asked = tokio::spawn(async move { join(&applicant).await });
+    let joining = tokio::spawn(async move { join(&applicant).await });
     let (event, reply) = timeout(TIMEOUT, first.requests.recv()).await.unwrap().unwrap();
     let SessionEvent::Join(request) = event else { panic!("{event:?}") };
     let key = request.key;
@@ -209,7 +209,7 @@ async fn a_node_with_a_token_joins_and_can_connect_to_the_members() {
     let list = members(vec![first.here(), entry]);
     let admission = Admission { incarnation, authority: authority.clone(), members: list.clone() };
     reply.send(Answer::Admitted(Box::new(admission))).unwrap();
-    let joined = asked.await.unwrap().unwrap();
+    let joined = joining.await.unwrap().unwrap();
     assert_eq!(joined.identity.incarnation, incarnation);
     assert_eq!((joined.identity.cluster, joined.identity.tree_seed), (ClusterId(1), [5; 16]));
     assert_eq!(joined.members, list);
@@ -245,10 +245,10 @@ async fn a_node_that_may_not_join_gets_the_reason() {
     assert!(first.requests.try_recv().is_err(), "no member can read its secret");
 
     let applicant = applicant(&first, &authority);
-    let asked = tokio::spawn(async move { join(&applicant).await });
+    let joining = tokio::spawn(async move { join(&applicant).await });
     let (_, reply) = first.requests.recv().await.unwrap();
     reply.send(Answer::Refused("the token is not valid any more".to_owned())).unwrap();
-    let refused = asked.await.unwrap().unwrap_err();
+    let refused = joining.await.unwrap().unwrap_err();
     let JoinError::Refused { reason, .. } = refused else { panic!("{refused}") };
     assert_eq!(reason, "the token is not valid any more");
 }
@@ -273,10 +273,10 @@ async fn a_node_joins_only_if_the_member_reaches_it() {
     }
     let applicant = at(free.to_string());
     assert!(first.requests.try_recv().is_err(), "the agent was not asked");
-    let asked = tokio::spawn(async move { join(&applicant).await });
+    let joining = tokio::spawn(async move { join(&applicant).await });
     let (event, _) = timeout(TIMEOUT, first.requests.recv()).await.unwrap().unwrap();
     assert!(matches!(event, SessionEvent::Join(_)), "{event:?}");
-    asked.abort();
+    joining.abort();
 }
 
 #[tokio::test]

@@ -162,9 +162,9 @@ impl Agent {
                 session.parsed(message.parse(&self.device.running));
                 self.reply(session)
             }
-            SessionStep::Ask { request, .. } => Some(session.answered(self.change(request))),
+            SessionStep::Request { request, .. } => Some(session.answered(self.change(request))),
             SessionStep::Read(read) => self.read(session, read),
-            SessionStep::AskCluster { .. }
+            SessionStep::ClusterRequest { .. }
             | SessionStep::Call(_)
             | SessionStep::Subscribe(_)
             | SessionStep::Prepare(_) => Some(session.answered(Ok(()))),

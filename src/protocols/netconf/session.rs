@@ -31,7 +31,7 @@ use std::sync::Arc;
 
 /// A NETCONF session from its first byte to its last.
 ///
-/// Invariant: at most one request waits for its answer (`asked`). Until then, no other message is
+/// Invariant: at most one request waits for its answer (`open_rpc`). Until then, no other message is
 /// processed.
 pub struct Session {
     server: Arc<Server>,
@@ -50,7 +50,7 @@ pub struct Session {
     parsed: Option<Parsed>,
     /// Set if no more input can be processed. Earlier messages are still processed.
     input_end: Option<Closing>,
-    asked: Option<OpenRpc>,
+    open_rpc: Option<OpenRpc>,
     /// The arrival times of the next message.
     arrival: Arrival,
     closing: Option<Closing>,
@@ -68,10 +68,10 @@ struct OpenRpc {
 #[derive(Debug)]
 pub enum SessionStep {
     /// Pass the request to the agent, then call `answered`.
-    Ask { message_id: String, request: Request, transaction: Option<ClientName> },
+    Request { message_id: String, request: Request, transaction: Option<ClientName> },
     /// Pass an operation of the module `quorate-cluster` to the agent, then call `answered` or
     /// `output`.
-    AskCluster { message_id: String, request: ClusterRequest, transaction: Option<ClientName> },
+    ClusterRequest { message_id: String, request: ClusterRequest, transaction: Option<ClientName> },
     /// Parse this long message on another thread, then call `parsed`.
     Parse(LongMessage),
     /// Compute the answer of the read, pass it to `data`, then write the complete reply.
@@ -145,7 +145,7 @@ impl Session {
             received_bytes: 0,
             parsed: None,
             input_end: None,
-            asked: None,
+            open_rpc: None,
             arrival: Arrival::default(),
             closing: None,
             refused: None,
@@ -237,7 +237,7 @@ impl Session {
         if let Some(closing) = &self.closing {
             return SessionStep::Close(closing.clone());
         }
-        if self.asked.is_some() {
+        if self.open_rpc.is_some() {
             return SessionStep::Wait;
         }
         if let Some(Parsed(parsed)) = self.parsed.take() {
@@ -271,24 +271,24 @@ impl Session {
         }
     }
 
-    /// Processes the answer of the agent to `SessionStep::Ask`. Returns the reply, which must be
+    /// Processes the answer of the agent to `SessionStep::Request`. Returns the reply, which must be
     /// sent.
     pub fn answered(&mut self, outcome: Result<(), Vec<RequestError>>) -> Vec<u8> {
-        let Some(asked) = self.asked.take() else { return Vec::new() };
+        let Some(open_rpc) = self.open_rpc.take() else { return Vec::new() };
         match outcome {
             Ok(()) => {
-                if asked.closes {
+                if open_rpc.closes {
                     self.closing = Some(Closing::CloseSession);
                 }
-                self.encoder.message(&reply::ok(&asked.attributes))
+                self.encoder.message(&reply::ok(&open_rpc.attributes))
             }
-            Err(errors) => self.errors(&asked.attributes, &errors),
+            Err(errors) => self.errors(&open_rpc.attributes, &errors),
         }
     }
 
     /// Returns the consistency that the client requests for the open read.
     pub fn consistency(&self) -> Option<Consistency> {
-        self.asked.as_ref().and_then(|asked| asked.attributes.consistency())
+        self.open_rpc.as_ref().and_then(|open_rpc| open_rpc.attributes.consistency())
     }
 
     /// Returns whether the client has asked for a candidate of its own.
@@ -298,39 +298,39 @@ impl Session {
 
     /// Returns the marks of the configuration in the open request.
     pub fn export_marks(&self) -> ExportMarks {
-        let marks = self.asked.as_ref().and_then(|asked| asked.attributes.marks.clone());
+        let marks = self.open_rpc.as_ref().and_then(|open_rpc| open_rpc.attributes.marks.clone());
         marks.unwrap_or(ExportMarks::NONE)
     }
 
     /// Takes the transaction ids of the open request.
     pub fn take_txid(&mut self) -> TxidWishes {
-        self.asked
+        self.open_rpc
             .as_mut()
-            .map(|asked| std::mem::take(&mut asked.attributes.txid))
+            .map(|open_rpc| std::mem::take(&mut open_rpc.attributes.txid))
             .unwrap_or_default()
     }
 
     /// Gives a transaction id to the `<ok>` or `<data>` that answers the open request.
     pub fn set_etag(&mut self, etag: Option<String>) {
-        if let Some(asked) = &mut self.asked {
-            asked.attributes.etag = etag;
+        if let Some(open_rpc) = &mut self.open_rpc {
+            open_rpc.attributes.etag = etag;
         }
     }
 
     /// Returns the part of the configuration that the open request is for.
     pub fn scope(&self) -> ViewScope {
-        self.asked.as_ref().map(|asked| asked.attributes.view_scope()).unwrap_or_default()
+        self.open_rpc.as_ref().map(|open_rpc| open_rpc.attributes.view_scope()).unwrap_or_default()
     }
 
     /// Takes the message of the open request, if it is for the state or an operation of a named member.
     pub fn take_for_member(&mut self) -> Option<(smol_str::SmolStr, Vec<u8>)> {
-        let attributes = &mut self.asked.as_mut()?.attributes;
+        let attributes = &mut self.open_rpc.as_mut()?.attributes;
         attributes.for_member.take().and_then(|it| Some((attributes.view_scope().member?, it)))
     }
 
     /// Processes the reply that another member has made for the open request. Returns it with its framing.
     pub fn relayed(&mut self, reply: &[u8], is_error: bool) -> Vec<u8> {
-        self.asked = None;
+        self.open_rpc = None;
         if is_error {
             self.count(|counters| &counters.out_rpc_errors);
         }
@@ -339,7 +339,9 @@ impl Session {
 
     /// Returns the reply to a change that only this member has made, provisionally.
     pub fn answered_provisionally(&mut self) -> Vec<u8> {
-        self.asked.iter_mut().for_each(|asked| asked.attributes.add_own("provisional", "true"));
+        self.open_rpc
+            .iter_mut()
+            .for_each(|open_rpc| open_rpc.attributes.add_own("provisional", "true"));
         self.answered(Ok(()))
     }
 
@@ -350,7 +352,7 @@ impl Session {
         members: Option<&str>,
         reason: Option<&str>,
     ) {
-        if let Some(OpenRpc { attributes, .. }) = &mut self.asked {
+        if let Some(OpenRpc { attributes, .. }) = &mut self.open_rpc {
             attributes.add_own("applied", "false");
             attributes.add_own("application", applications);
             if let Some(members) = members {
@@ -364,22 +366,22 @@ impl Session {
 
     /// Lets it say that these validators have not checked its change.
     pub fn not_checked_by(&mut self, validators: &str) {
-        if let Some(OpenRpc { attributes, .. }) = &mut self.asked {
+        if let Some(OpenRpc { attributes, .. }) = &mut self.open_rpc {
             attributes.add_own("unchecked-by", validators);
         }
     }
 
-    /// Processes the output of the agent for `SessionStep::AskCluster`. `elements` contains names
+    /// Processes the output of the agent for `SessionStep::ClusterRequest`. `elements` contains names
     /// and texts. Returns the reply, which must be sent.
     pub fn output(&mut self, elements: &[(&'static str, String)]) -> Vec<u8> {
-        let Some(asked) = self.asked.take() else { return Vec::new() };
-        self.encoder.message(&reply::output(&asked.attributes, cluster::NAMESPACE, elements))
+        let Some(open_rpc) = self.open_rpc.take() else { return Vec::new() };
+        self.encoder.message(&reply::output(&open_rpc.attributes, cluster::NAMESPACE, elements))
     }
 
     /// Processes the output for `SessionStep::Call`. Returns the reply, which must be sent.
     pub fn called(&mut self, xml: &[u8]) -> Vec<u8> {
-        let Some(asked) = self.asked.take() else { return Vec::new() };
-        self.encoder.message(&reply::with_content(&asked.attributes, xml))
+        let Some(open_rpc) = self.open_rpc.take() else { return Vec::new() };
+        self.encoder.message(&reply::with_content(&open_rpc.attributes, xml))
     }
 
     /// Appends a notification with its framing to `out`.
@@ -396,22 +398,22 @@ impl Session {
 
     /// Lets the reply to the open read say that the state at these paths is missing.
     pub fn lacks(&mut self, paths: &[String]) {
-        if let Some(asked) = self.asked.as_mut().filter(|_| !paths.is_empty()) {
-            asked.attributes.add_own("incomplete", &paths.join(" "));
+        if let Some(open_rpc) = self.open_rpc.as_mut().filter(|_| !paths.is_empty()) {
+            open_rpc.attributes.add_own("incomplete", &paths.join(" "));
         }
     }
 
     /// Lets the reply to the open read say that its data may lack acknowledged changes.
     pub fn mark_stale(&mut self) {
-        if let Some(asked) = &mut self.asked {
-            asked.attributes.add_own("stale", "true");
+        if let Some(open_rpc) = &mut self.open_rpc {
+            open_rpc.attributes.add_own("stale", "true");
         }
     }
 
     /// Lets the reply to the open read say that access rules may hide data from its user.
     pub fn mark_partial(&mut self) {
-        if let Some(asked) = &mut self.asked {
-            asked.attributes.mark_partial();
+        if let Some(open_rpc) = &mut self.open_rpc {
+            open_rpc.attributes.mark_partial();
         }
     }
 
@@ -422,7 +424,8 @@ impl Session {
 
     /// Returns the reply with the result of a read.
     pub fn data(&mut self, result: ReadResult) -> DataReply {
-        let attributes = self.asked.take().map(|asked| asked.attributes).unwrap_or_default();
+        let attributes =
+            self.open_rpc.take().map(|open_rpc| open_rpc.attributes).unwrap_or_default();
         match result {
             Ok(output) => {
                 DataReply::new(self.encoder.clone(), &attributes, output, &self.server.schema)
@@ -485,8 +488,8 @@ impl Session {
             Ok(Operation::Request(request)) => {
                 let closes = request == Request::CloseSession;
                 let transaction = attributes.client_name(self.arrival);
-                self.asked = Some(OpenRpc { attributes, closes });
-                SessionStep::Ask {
+                self.open_rpc = Some(OpenRpc { attributes, closes });
+                SessionStep::Request {
                     message_id: message_id.unwrap_or_default(),
                     request,
                     transaction,
@@ -494,24 +497,24 @@ impl Session {
             }
             Ok(Operation::Cluster(request)) => {
                 let transaction = attributes.client_name(self.arrival);
-                self.asked = Some(OpenRpc { attributes, closes: false });
+                self.open_rpc = Some(OpenRpc { attributes, closes: false });
                 let message_id = message_id.unwrap_or_default();
-                SessionStep::AskCluster { message_id, request, transaction }
+                SessionStep::ClusterRequest { message_id, request, transaction }
             }
             Ok(Operation::Read(read)) => {
-                self.asked = Some(OpenRpc { attributes, closes: false });
+                self.open_rpc = Some(OpenRpc { attributes, closes: false });
                 SessionStep::Read(read)
             }
             Ok(Operation::Call(call)) => {
-                self.asked = Some(OpenRpc { attributes, closes: false });
+                self.open_rpc = Some(OpenRpc { attributes, closes: false });
                 SessionStep::Call(call)
             }
             Ok(Operation::Subscribe(request)) => {
-                self.asked = Some(OpenRpc { attributes, closes: false });
+                self.open_rpc = Some(OpenRpc { attributes, closes: false });
                 SessionStep::Subscribe(request)
             }
             Ok(Operation::Prepared(operation)) => {
-                self.asked = Some(OpenRpc { attributes, closes: false });
+                self.open_rpc = Some(OpenRpc { attributes, closes: false });
                 SessionStep::Prepare(operation)
             }
             Err(error) => self.refusal(&attributes, error),

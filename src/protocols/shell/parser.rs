@@ -308,7 +308,7 @@ impl<'a> WordParser<'a> {
     /// Takes a path below `level`, which may be empty. In state and in tables, `*` stands for all
     /// entries of a list, whose step then has no selector.
     pub(super) fn path(&mut self, level: &InstancePath, reach: Reach) -> WordResult<InstancePath> {
-        let takes_wildcards = reach == Reach::Everything || self.asks_for_table();
+        let takes_wildcards = reach == Reach::Everything || self.requests_table();
         let mut path = level.clone();
         let mut has_wildcard = false;
         let mut leads_on = self.leads_on(&path);
@@ -330,7 +330,7 @@ impl<'a> WordParser<'a> {
     }
 
     /// Returns whether `| display table` follows, perhaps abbreviated.
-    fn asks_for_table(&self) -> bool {
+    fn requests_table(&self) -> bool {
         let means = |word: &Word, keyword: &str| !word.is_quoted && keyword.starts_with(&word.text);
         self.words.windows(3).any(|words| {
             matches!(words, [bar, pipe, format]

@@ -88,6 +88,6 @@ impl SessionService {
         if self.cluster().node_name == member {
             return Some(self.own_standing(query.clone()).await);
         }
-        self.ask_without_turn(member, query).await.ok()
+        self.query_unshared(member, query).await.ok()
     }
 }

@@ -97,7 +97,7 @@ impl SessionService {
             ApplicationsQuery::Repetition(made) => Ok(self.repeat_after(made).await),
             ApplicationsQuery::Retry(name) => applications.retry(&name).await.map(Vec::from_iter),
             ApplicationsQuery::Retried => {
-                self.agent.ask(SessionEvent::Share(ShareRequest::Retried)).await;
+                self.agent.request(SessionEvent::Share(ShareRequest::Retried)).await;
                 Ok(Vec::new())
             }
             ApplicationsQuery::Forget(name) => {
@@ -151,7 +151,7 @@ impl SessionService {
     }
 
     /// Asks another member about the outcome of a change, when it is this client's turn.
-    pub(super) async fn ask_in_turn(
+    pub(super) async fn query_shared(
         &self,
         member: &str,
         query: &ApplicationsQuery,
@@ -175,7 +175,7 @@ impl SessionService {
             return Ok(Standing::default());
         }
 
-        let standing = self.ask_about_applications(member, query).await?;
+        let standing = self.query_applications(member, query).await?;
         let through = standing.applied_through;
         let is_shared =
             !matches!(query, ApplicationsQuery::Outcome(revision) if *revision > through);
@@ -184,14 +184,14 @@ impl SessionService {
     }
 
     /// Does the same without a shared answer, which may be from a time when that member was standby.
-    pub(super) async fn ask_without_turn(
+    pub(super) async fn query_unshared(
         &self,
         member: &str,
         query: &ApplicationsQuery,
     ) -> Result<Standing, RequestError> {
         let queries = self.queries_to(member);
         let _place = queries.places.acquire().await;
-        self.ask_about_applications(member, query).await
+        self.query_applications(member, query).await
     }
 
     fn queries_to(&self, member: &str) -> Arc<MemberQueries> {
@@ -205,7 +205,7 @@ impl SessionService {
     ///
     /// # Errors
     /// There is no such member, or no answer.
-    pub(super) async fn ask_about_applications(
+    pub(super) async fn query_applications(
         &self,
         member: &str,
         query: &ApplicationsQuery,
@@ -213,7 +213,10 @@ impl SessionService {
         // Each of the questions can be repeated, so no outcome is in doubt.
         let request =
             RelayedRequest { is_read: true, message: encode(query), ..Default::default() };
-        match self.agent.ask(SessionEvent::Share(ShareRequest::Relay(member.into(), request))).await
+        match self
+            .agent
+            .request(SessionEvent::Share(ShareRequest::Relay(member.into(), request)))
+            .await
         {
             Some(Answer::Shared(ShareAnswer::Replied { bytes, .. })) => {
                 decode(&bytes).ok_or_else(|| {

@@ -45,7 +45,7 @@ pub(in crate::service) struct Wait {
 
 /// The applications of another member that a question concerns.
 #[derive(Default)]
-struct AskedMember {
+struct QueriedMember {
     awaited: Vec<String>,
     wait_ms: u64,
 }
@@ -205,10 +205,10 @@ impl SessionService {
         }
 
         let mut others = JoinSet::new();
-        for (member, asked) in self.members_to_ask(&query, &active_only) {
+        for (member, queried) in self.members_to_query(&query, &active_only) {
             others.spawn(self.clone().laggards_of(
                 member,
-                asked,
+                queried,
                 query.clone(),
                 wait.limit.clone(),
             ));
@@ -230,12 +230,12 @@ impl SessionService {
 
     /// Returns the members that have an application with `wait`, or one that a repetition repairs. With
     /// the policy `majority`, an ok waits for no other member.
-    fn members_to_ask(
+    fn members_to_query(
         &self,
         query: &ApplicationsQuery,
         active_only: &AwaitedActiveOnly,
-    ) -> BTreeMap<String, AskedMember> {
-        let mut members: BTreeMap<String, AskedMember> = BTreeMap::new();
+    ) -> BTreeMap<String, QueriedMember> {
+        let mut members: BTreeMap<String, QueriedMember> = BTreeMap::new();
         if !self.agent.view().has_member_applications {
             return members;
         }
@@ -247,9 +247,9 @@ impl SessionService {
             if wait_ms.is_some()
                 || it.has_failed && matches!(query, ApplicationsQuery::Repetition(_))
             {
-                let asked = members.entry(member.clone()).or_default();
-                asked.awaited.extend(wait_ms.map(|_| it.name.clone()));
-                asked.wait_ms = asked.wait_ms.max(wait_ms.unwrap_or(0));
+                let queried = members.entry(member.clone()).or_default();
+                queried.awaited.extend(wait_ms.map(|_| it.name.clone()));
+                queried.wait_ms = queried.wait_ms.max(wait_ms.unwrap_or(0));
             }
         }
         members
@@ -258,21 +258,21 @@ impl SessionService {
     async fn laggards_of(
         self,
         member: String,
-        asked: AskedMember,
+        queried: QueriedMember,
         query: ApplicationsQuery,
         limit: WaitLimit,
     ) -> (String, Vec<Laggard>) {
-        let patience = Duration::from_millis(asked.wait_ms.saturating_add(OUTCOME_REPORT_MS));
+        let patience = Duration::from_millis(queried.wait_ms.saturating_add(OUTCOME_REPORT_MS));
         let until = limit.cut(Instant::now() + patience);
         let answer = tokio::select! {
             biased;
-            answer = timeout_at(until, self.ask_in_turn(&member, &query)) => answer.ok(),
+            answer = timeout_at(until, self.query_shared(&member, &query)) => answer.ok(),
             Some(()) = self.sees_down(&member, patience) => None,
         };
 
         let laggards = match answer {
             Some(Ok(Standing { laggards, .. })) => laggards,
-            Some(Err(_)) | None => asked.awaited.into_iter().map(silent).collect(),
+            Some(Err(_)) | None => queried.awaited.into_iter().map(silent).collect(),
         };
         (member, laggards)
     }
@@ -297,24 +297,24 @@ impl SessionService {
         let cluster = self.cluster();
         let others = cluster.members.iter().filter(|it| it.connected).map(|it| &*it.name);
         let all = BTreeSet::from_iter(others.chain([&*cluster.node_name]));
-        let asked = member.map_or_else(|| all.clone(), |one| [one].into());
+        let queried = member.map_or_else(|| all.clone(), |one| [one].into());
 
         let mut answers = JoinSet::new();
-        for member in asked {
+        for member in queried {
             let (service, member, query) =
                 (self.clone(), member.to_owned(), ApplicationsQuery::Retry(name.to_owned()));
             answers.spawn(async move { (service.command(&member, query).await, member) });
         }
 
         let (mut laggards, mut is_known) = (Vec::new(), false);
-        for (answer, asked) in answers.join_all().await {
+        for (answer, queried) in answers.join_all().await {
             match answer {
                 Ok(standing) => {
                     is_known |= !standing.is_unknown;
-                    laggards.push((asked, standing.laggards));
+                    laggards.push((queried, standing.laggards));
                 }
                 Err(error) if member.is_some() => return Err(error),
-                Err(_) => laggards.push((asked, vec![silent(name.to_owned())])),
+                Err(_) => laggards.push((queried, vec![silent(name.to_owned())])),
             }
         }
         if !is_known {
@@ -355,12 +355,10 @@ impl SessionService {
         }
 
         let patience = Duration::from_millis(RETRY_WAIT_MS + OUTCOME_REPORT_MS);
-        timeout(patience, self.ask_about_applications(member, &query)).await.unwrap_or_else(
-            |_late| {
-                let message = format!("{member} has not answered in time");
-                Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message))
-            },
-        )
+        timeout(patience, self.query_applications(member, &query)).await.unwrap_or_else(|_late| {
+            let message = format!("{member} has not answered in time");
+            Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message))
+        })
     }
 
     fn unapplied(

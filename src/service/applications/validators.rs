@@ -13,7 +13,7 @@ impl SessionService {
     pub(crate) async fn set_validator(&self, name: &str, terms: Option<ValidatorTerms>) {
         if self.applications.set_validator(name, terms.as_ref()) {
             self.store_applications().await;
-            self.agent.ask(SessionEvent::Validator(name.to_owned(), terms)).await;
+            self.agent.request(SessionEvent::Validator(name.to_owned(), terms)).await;
         }
     }
 

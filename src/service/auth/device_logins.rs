@@ -48,7 +48,7 @@ impl DeviceLogins {
         };
 
         let source = source.to_canonical().to_string().into();
-        match checker.ask(user, credential, source).await {
+        match checker.check_login(user, credential, source).await {
             Ok(Some(groups)) => Ok(groups),
             Ok(None) => Err(PasswordRefusal::ByApplication),
             Err(error) => {

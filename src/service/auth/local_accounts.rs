@@ -94,14 +94,14 @@ impl LocalAccounts {
         if is_admin(uid) {
             return Ok(identity_of(uid, gid, true));
         }
-        let ask = move || match ask_name_service(uid, gid) {
+        let query = move || match query_name_service(uid, gid) {
             // Small systems do not have the programs.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 Ok(identity_of(uid, gid, false))
             }
             answer => answer,
         };
-        self.in_turn(async { spawn_blocking(ask).await? }).await
+        self.in_turn(async { spawn_blocking(query).await? }).await
     }
 
     /// Runs a look-up as soon as few enough others are running.
@@ -136,8 +136,9 @@ impl LocalClient {
                 (numbers.next()? == Ok(uid)).then(|| numbers.next()?.ok())?
             })
         };
-        let asked = || gid_in(output_of("getent", &["passwd", &uid.to_string()], PATIENCE).ok()?);
-        match gid_in(text_of(PASSWD)).or_else(asked) {
+        let from_name_service =
+            || gid_in(output_of("getent", &["passwd", &uid.to_string()], PATIENCE).ok()?);
+        match gid_in(text_of(PASSWD)).or_else(from_name_service) {
             Some(gid) => Ok(Self { uid, gid }),
             None if is_admin(uid) => Ok(Self { uid, gid: rustix::process::getegid().as_raw() }),
             None => Err(io::Error::other(format!("the account {uid} does not exist"))),
@@ -213,12 +214,13 @@ pub(crate) fn group_id(group: &str) -> io::Result<u32> {
         let line = text.lines().find(|line| line.split(':').next() == Some(group))?;
         line.split(':').nth(2)?.parse().ok()
     };
-    let asked = || number_in(output_of("getent", &["group", "--", group], PATIENCE).ok()?);
-    let found = group.parse().ok().or_else(|| number_in(text_of(GROUP))).or_else(asked);
+    let from_name_service =
+        || number_in(output_of("getent", &["group", "--", group], PATIENCE).ok()?);
+    let found = group.parse().ok().or_else(|| number_in(text_of(GROUP))).or_else(from_name_service);
     found.ok_or_else(|| io::Error::other("there is no such group"))
 }
 
-fn ask_name_service(uid: u32, gid: u32) -> io::Result<Identity> {
+fn query_name_service(uid: u32, gid: u32) -> io::Result<Identity> {
     let name = name_in(&output_of("getent", &["passwd", &uid.to_string()], PATIENCE)?, uid);
     // Ask for numbers, because the names of groups can contain spaces.
     let numbers = name.as_ref().map(|name| output_of("id", &["-G", "--", name], PATIENCE));
@@ -310,7 +312,7 @@ fn groups_in(group: &str, user: &str, gid: u32) -> Vec<SmolStr> {
 mod tests {
     use super::{
         ACCOUNT_LOOKUPS_MAX, ACCOUNT_LOOKUPS_WAITING_MAX, Duration, LocalAccounts, PATIENCE,
-        ask_name_service, groups_in, identity_of, is_admin, name_in, output_of,
+        groups_in, identity_of, is_admin, name_in, output_of, query_name_service,
     };
     use std::sync::Arc;
     use tokio::time::{Instant, sleep};
@@ -344,9 +346,9 @@ mod tests {
 
     #[test]
     fn the_name_service_knows_names_and_groups() {
-        let root = ask_name_service(0, 4_000_000_000).unwrap();
+        let root = query_name_service(0, 4_000_000_000).unwrap();
         assert!(root.user == "root" && root.groups.contains(&"root".into()), "{root:?}");
-        let unknown = ask_name_service(4_000_000_000, 4_000_000_000).unwrap();
+        let unknown = query_name_service(4_000_000_000, 4_000_000_000).unwrap();
         assert_eq!((&*unknown.user, unknown.groups.len()), ("4000000000", 0));
     }
 

@@ -139,7 +139,8 @@ impl SystemUsers {
     }
 
     async fn hash_at(&self, revision: u64, name: &str) -> Option<PasswordHash> {
-        let answer = self.agent.ask(SessionEvent::Earlier(RevisionName::Number(revision))).await?;
+        let answer =
+            self.agent.request(SessionEvent::Earlier(RevisionName::Number(revision))).await?;
         let Answer::Earlier(_, recall) = answer else { return None };
         let running = recall.in_memory()?;
 

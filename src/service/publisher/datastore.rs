@@ -329,7 +329,7 @@ pub(super) fn pace_of(
             "the device does not announce changes of this state: subscribe with a period",
         ));
     }
-    Ok(Pace::OnChange { asks_every_ms: None })
+    Ok(Pace::OnChange { poll_every_ms: None })
 }
 
 /// Returns a `push-update`. Fails if it is too big.

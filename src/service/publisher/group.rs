@@ -93,9 +93,9 @@ impl Group {
                 task.anchor = requested.unwrap_or(anchor);
                 tokio::spawn(boxed(task.run_periodic(period_ms, polled, Arc::clone(&resample))))
             }
-            Pace::OnChange { asks_every_ms } => {
+            Pace::OnChange { poll_every_ms } => {
                 service.publisher.dispatch.register(scope.clone(), &inbox);
-                tokio::spawn(boxed(task.run_on_change(Arc::clone(&inbox), asks_every_ms)))
+                tokio::spawn(boxed(task.run_on_change(Arc::clone(&inbox), poll_every_ms)))
             }
         };
 

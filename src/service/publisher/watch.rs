@@ -48,7 +48,7 @@ pub(crate) enum Pace {
     /// Without an anchor, the periods count from the start of the first equal subscription.
     Periodic { period_ms: u64, anchor: Option<EventTime> },
     /// Polled state is left out, unless there is a period for it.
-    OnChange { asks_every_ms: Option<u64> },
+    OnChange { poll_every_ms: Option<u64> },
 }
 
 /// The pieces of an update, unless it is too big.
@@ -148,7 +148,7 @@ impl Pace {
     pub(super) fn period_ms(self) -> Option<u64> {
         match self {
             Self::Periodic { period_ms, .. } => Some(period_ms),
-            Self::OnChange { asks_every_ms } => asks_every_ms,
+            Self::OnChange { poll_every_ms } => poll_every_ms,
         }
     }
 }

@@ -40,7 +40,8 @@ impl ClientSession {
         &self,
         name: RevisionName,
     ) -> Result<(Revision, Running), RequestError> {
-        let (revision, recall) = match self.service.agent.ask(SessionEvent::Earlier(name)).await {
+        let (revision, recall) = match self.service.agent.request(SessionEvent::Earlier(name)).await
+        {
             Some(Answer::Earlier(revision, recall)) => (revision, recall),
             other => return Err(first_error(other)),
         };
@@ -64,7 +65,7 @@ impl ClientSession {
 
         if replaced > READ_COPY_FREE_BYTES.max(length / 4)
             && let Some(Answer::Earlier(_, recall)) =
-                self.service.agent.ask(SessionEvent::Earlier(RevisionName::Back(1))).await
+                self.service.agent.request(SessionEvent::Earlier(RevisionName::Back(1))).await
             && let Some(previous) = recall.in_memory()
         {
             return previous.view(&view.cluster.node_name);

@@ -20,7 +20,7 @@ impl ClientSession {
     ///
     /// # Errors
     /// The request was not passed on.
-    pub(super) async fn ask_and_save(
+    pub(super) async fn send_and_save(
         &self,
         event: SessionEvent,
         save: Save,
@@ -53,12 +53,12 @@ impl ClientSession {
                 return Box::pin(self.commit_and_save(Arc::clone(file), event, memory)).await;
             }
             (Startup::Distinct(file), StartupEffect::BlocksSaves) => {
-                return Ok(Box::pin(self.ask_after_saves(file, event, save, memory)).await);
+                return Ok(Box::pin(self.send_after_saves(file, event, save, memory)).await);
             }
             _ => {}
         }
 
-        Ok(self.service.agent.ask_counted(event, memory).await)
+        Ok(self.service.agent.request_with_reservation(event, memory).await)
     }
 
     /// Returns whether this continues a confirmed commit whose client expects it to be saved.
@@ -85,7 +85,7 @@ impl ClientSession {
         // The commit goes on if the client leaves, so the save must go on too.
         let task = spawn(async move {
             let _open_commit = open_commit;
-            let answer = service.agent.ask_counted(event, memory).await?;
+            let answer = service.agent.request_with_reservation(event, memory).await?;
 
             if let Answer::Ok | Answer::Committed { .. } = answer
                 && let Err(error) = save_running(&service, file, &user).await
@@ -98,7 +98,7 @@ impl ClientSession {
     }
 
     /// Lets the commits and saves that have begun end first, and keeps new ones waiting.
-    async fn ask_after_saves(
+    async fn send_after_saves(
         &self,
         file: &StartupFile,
         event: SessionEvent,
@@ -115,7 +115,7 @@ impl ClientSession {
             // Keep both until the request is decided, even if the client leaves.
             let _turn = turn;
             let _no_commits = no_commits;
-            let answer = agent.ask_counted(event, memory).await;
+            let answer = agent.request_with_reservation(event, memory).await;
 
             if is_commit && matches!(answer, Some(Answer::Ok | Answer::Committed { .. })) {
                 saves_confirmation.store(save == Save::Yes, Ordering::SeqCst);

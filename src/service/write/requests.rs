@@ -172,7 +172,7 @@ impl ClientSession {
     }
 
     /// Carries out a request that the agent understands as it is.
-    pub(super) async fn ask_agent(
+    pub(super) async fn prepare_and_send(
         &self,
         access: Authorized,
         request: Request,
@@ -317,7 +317,7 @@ impl ClientSession {
         let _answer = may_end_login.then(|| self.guard_answer());
 
         let mut accepted = Accepted::default();
-        match self.ask_and_save(event, save, memory).await? {
+        match self.send_and_save(event, save, memory).await? {
             Some(Answer::Ok) => {}
             Some(Answer::Committed { revision, confirms, unchecked_by }) => {
                 accepted.unchecked_by = unchecked_by;

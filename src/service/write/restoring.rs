@@ -39,7 +39,7 @@ pub(super) async fn pass_on(
             _ => Box::pin(replacement.replace_candidate(options)).await,
         };
     }
-    session.ask_agent(access, request, options).await
+    session.prepare_and_send(access, request, options).await
 }
 
 /// Gathers the facts for a replacement of `content`, which is that of `target`.
@@ -164,6 +164,6 @@ impl Replacement<'_> {
         if let Some(content) = request.edit_mut() {
             *content = edit;
         }
-        self.session.ask_agent(self.access.clone(), request, options).await
+        self.session.prepare_and_send(self.access.clone(), request, options).await
     }
 }

@@ -252,7 +252,7 @@ impl ClientSession {
 
         let content = self.replacing_edit(after.tree().clone()).await;
         let validation = Request::Validate { source: ConfigSource::Inline(content) };
-        self.ask_agent(access.clone(), validation, RequestOptions::new(Save::No)).await?;
+        self.prepare_and_send(access.clone(), validation, RequestOptions::new(Save::No)).await?;
         Ok(self.with_owners(access, &stored, after.tree().clone()))
     }
 

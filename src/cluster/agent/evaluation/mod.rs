@@ -184,9 +184,9 @@ impl Evaluation {
                 return Ok(edited
                     .map_or_else(Outcome::Errors, |it| Outcome::Candidate(Box::new(it), rights)));
             }
-            Subject::ToLeader(asked, on_way) => {
+            Subject::ToLeader(request, on_way) => {
                 let here = LocalRunning { revision: self.base, tree: &self.before };
-                return asked.to_wire(*on_way, &self.schema, here, steps).map(Outcome::ForLeader);
+                return request.to_wire(*on_way, &self.schema, here, steps).map(Outcome::ForLeader);
             }
             Subject::FromMember { body, base } => {
                 let (body, base) = ((**body).clone(), base.clone());

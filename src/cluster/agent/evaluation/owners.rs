@@ -23,19 +23,19 @@ impl Author {
     pub(in crate::agent) fn of(
         schema: &Schema,
         head: &State,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
     ) -> Option<Self> {
         if !schema.has_configured_subscriptions() {
             return None;
         }
 
-        let epoch = head.web_logins.epochs.get(asked.identity.user.as_str());
-        let owner = Owner::new(&asked.identity, epoch.map_or(0, |epoch| epoch.number));
-        if asked.session().is_some() {
+        let epoch = head.web_logins.epochs.get(request.identity.user.as_str());
+        let owner = Owner::new(&request.identity, epoch.map_or(0, |epoch| epoch.number));
+        if request.session().is_some() {
             return Some(Self::User(owner));
         }
 
-        let is_first = matches!(asked.content.change(), Some(RequestedChange::Initial(_)));
+        let is_first = matches!(request.content.change(), Some(RequestedChange::Initial(_)));
         is_first.then_some(Self::Device(Owner { kind: OwnerKind::Recovery, ..owner }))
     }
 }

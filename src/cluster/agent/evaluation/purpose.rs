@@ -70,7 +70,7 @@ impl EvaluationPurpose {
     /// Returns the request, if the leader evaluates a change of running.
     pub(in crate::agent) fn change(&self) -> Option<&LeaderRequest> {
         let Self::Leader(LeaderPurpose::Change(attempt)) = self else { return None };
-        Some(&attempt.asked)
+        Some(&attempt.request)
     }
 
     /// Returns whether other changes or log entries wait for the result.
@@ -89,7 +89,7 @@ impl EvaluationPurpose {
 /// A change that is being evaluated.
 #[derive(Debug, Clone)]
 pub(in crate::agent) struct Attempt {
-    pub(in crate::agent) asked: LeaderRequest,
+    pub(in crate::agent) request: LeaderRequest,
     /// The number of times that it was evaluated on a thread of its own.
     pub(in crate::agent) times: u32,
     /// The result of the last attempt.
@@ -105,9 +105,9 @@ pub(in crate::agent) struct Attempt {
 }
 
 impl Attempt {
-    pub(in crate::agent) fn first(asked: LeaderRequest) -> Self {
+    pub(in crate::agent) fn first(request: LeaderRequest) -> Self {
         Self {
-            asked,
+            request,
             times: 0,
             earlier: None,
             overtaken: 0,

@@ -40,8 +40,8 @@ impl Absences {
 
     /// Removes the changes of a session, and returns their ids.
     pub(super) fn drop_changes_of(&mut self, session: SessionKey) -> Vec<TxId> {
-        let is_its = |change: &mut WaitingChange| change.attempt.asked.session() == Some(session);
-        self.waiting.extract_if(.., is_its).map(|change| change.attempt.asked.txid()).collect()
+        let is_its = |change: &mut WaitingChange| change.attempt.request.session() == Some(session);
+        self.waiting.extract_if(.., is_its).map(|change| change.attempt.request.txid()).collect()
     }
 }
 
@@ -66,7 +66,7 @@ impl LeaderRole {
 
         if until <= now || absences.waiting.len() >= TX_QUEUE_MAX {
             let error = fault::validators_missing(missing.keys());
-            return self.abort(ctx, attempt.asked.txid(), vec![error]);
+            return self.abort(ctx, attempt.request.txid(), vec![error]);
         }
         absences.waiting.push(WaitingChange { attempt, missing, until });
     }
@@ -77,7 +77,7 @@ impl LeaderRole {
         let overdue = Vec::from_iter(self.decisions.absences.waiting.extract_if(.., is_overdue));
         for WaitingChange { attempt, missing, .. } in overdue {
             let error = fault::validators_missing(missing.keys());
-            self.abort(ctx, attempt.asked.txid(), vec![error]);
+            self.abort(ctx, attempt.request.txid(), vec![error]);
         }
     }
 

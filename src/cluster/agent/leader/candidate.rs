@@ -47,9 +47,9 @@ pub(super) struct CandidateTurns {
 
 impl CandidateTurns {
     /// Returns false if too many requests wait.
-    pub(super) fn add(&mut self, asked: LeaderRequest) -> bool {
+    pub(super) fn add(&mut self, request: LeaderRequest) -> bool {
         let has_room = self.waiting.len() < TX_QUEUE_MAX;
-        self.waiting.extend(has_room.then_some(asked));
+        self.waiting.extend(has_room.then_some(request));
         has_room
     }
 
@@ -86,14 +86,15 @@ pub(super) fn candidate_for(
 }
 
 /// Checks that the session may change the candidate (RFC 6241, 7.5 and 8.3.4.2).
-pub(super) fn may_change(head: &State, asked: &LeaderRequest) -> Result<(), RequestError> {
-    if !asked.session().is_some_and(|it| head.is_alive(it)) {
+pub(super) fn may_change(head: &State, request: &LeaderRequest) -> Result<(), RequestError> {
+    if !request.session().is_some_and(|it| head.is_alive(it)) {
         return Err(fault::operation_failed("the session is over"));
     }
-    if !holds_its_locks(head, asked) {
+    if !holds_its_locks(head, request) {
         return Err(fault::lock_lost());
     }
-    let foreign = head.lock(LockTarget::Candidate).filter(|it| Some(it.session) != asked.session());
+    let foreign =
+        head.lock(LockTarget::Candidate).filter(|it| Some(it.session) != request.session());
     foreign.map_or(Ok(()), |lock| Err(fault::locked_by("candidate", &lock_holder(head, lock))))
 }
 
@@ -252,7 +253,7 @@ impl LeaderRole {
         }
 
         let body = Body::Candidate { request: request.head.clone(), step: None };
-        self.propose_asked(ctx, request, body);
+        self.propose_or_abort(ctx, request, body);
     }
 
     /// Empties the candidate if it keeps too much of an old revision in memory (Q7).

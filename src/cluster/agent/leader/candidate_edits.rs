@@ -241,7 +241,7 @@ impl LeaderRole {
         let edited =
             SharedCandidate::new(self.candidate_turns().edit_start.member.clone(), candidate);
         match entry_for(ctx, request, edited) {
-            Ok(Some(body)) => self.propose_asked(ctx, request, body),
+            Ok(Some(body)) => self.propose_or_abort(ctx, request, body),
             Ok(None) => self.propose_discard(ctx, request),
             Err(error) => return self.abort(ctx, request.txid(), vec![error]),
         }

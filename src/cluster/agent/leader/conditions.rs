@@ -22,72 +22,73 @@ use quorate_model::management::member_changes::check_idle_rollback;
 /// Checks that a change may be made now. Returns its effect on a confirmed commit.
 pub(super) fn check_change(
     ctx: &AgentContext,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
     change: &RequestedChange,
 ) -> Result<Option<ConfirmedStep>, Vec<RequestError>> {
     all_members_are_connected(ctx).map_err(|error| vec![error])?;
     let head = to_decide_on(ctx).ok_or_else(|| vec![fault::no_leader()])?;
-    check_conditions(ctx, head, asked).map_err(|error| vec![error])?;
-    admit(head, asked, change, ctx.rules)
+    check_conditions(ctx, head, request).map_err(|error| vec![error])?;
+    admit(head, request, change, ctx.rules)
 }
 
 /// Checks the conditions on which a change depends (PROTOCOL L17).
 pub(super) fn check_conditions(
     ctx: &AgentContext,
     head: &State,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
 ) -> Result<(), RequestError> {
-    if asked.conditions.is_empty() || !ctx.rules.hold(Rule::ConditionsHold) {
+    if request.conditions.is_empty() || !ctx.rules.hold(Rule::ConditionsHold) {
         return Ok(());
     }
 
-    check_etags(&ctx.schema, &ctx.versions_of(head), &asked.conditions.etags)?;
-    let member = asked.view.as_deref().unwrap_or_else(|| head.name_of(asked.txid().incarnation));
-    check_contents(&ctx.schema, &head.running.view(member), &asked.conditions.contents)
+    check_etags(&ctx.schema, &ctx.versions_of(head), &request.conditions.etags)?;
+    let member =
+        request.view.as_deref().unwrap_or_else(|| head.name_of(request.txid().incarnation));
+    check_contents(&ctx.schema, &head.running.view(member), &request.conditions.contents)
 }
 
 /// Checks that a change leaves the partial locks of others alone. A `<validate>` changes nothing.
 pub(super) fn check_partial_locks(
     ctx: &AgentContext,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
     change: &Evaluated,
 ) -> Result<(), RequestError> {
-    let is_validation = matches!(asked.content.change(), Some(RequestedChange::Validate(_)));
+    let is_validation = matches!(request.content.change(), Some(RequestedChange::Validate(_)));
     let head =
         to_decide_on(ctx).filter(|_| !is_validation && ctx.rules.hold(Rule::PartialLocksHold));
-    head.map_or(Ok(()), |head| partial::check_change(&ctx.schema, head, asked, change))
+    head.map_or(Ok(()), |head| partial::check_change(&ctx.schema, head, request, change))
 }
 
 /// Returns whether the disks have space for an evaluated change. A change that only ends a
 /// confirmed commit is made even if there is no space, and a test needs none.
 pub(super) fn has_space_for(
     ctx: &AgentContext,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
     evaluated: &Evaluated,
     step: Option<&ConfirmedStep>,
 ) -> bool {
-    let undoes = asked.content.change().is_some_and(RequestedChange::undoes);
+    let undoes = request.content.change().is_some_and(RequestedChange::undoes);
     let confirms = matches!(step, Some(ConfirmedStep::Confirm { .. }));
     let ends = undoes || confirms && evaluated.difference.is_empty();
     let Difference { bytes, only_removes, .. } = &evaluated.difference;
     let bytes = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
     let is_enough = |room: Room| bytes < room.change || *only_removes && bytes < room.removal;
-    ends || asked.test_only || ctx.peers.disks_have(ctx, is_enough)
+    ends || request.test_only || ctx.peers.disks_have(ctx, is_enough)
 }
 
 /// Checks that ok is a true answer to a change without an effect.
 pub(super) fn check_unchanged(
     ctx: &AgentContext,
     head: &State,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
 ) -> Result<(), RequestError> {
-    if let Some(RequestedChange::Restore(revision)) = asked.content.change()
+    if let Some(RequestedChange::Restore(revision)) = request.content.change()
         // Without node-local data, the view is the whole revision.
         && head.running.layout().is_some()
         && let Some(recall) = head.recall(*revision)
         && let Ok(Ok(earlier)) = recall.compute(&ctx.schema, &Steps::only(u64::MAX))
     {
-        let member = asked.member(head);
+        let member = request.member(head);
         return check_idle_rollback(&ctx.schema, revision.0, &earlier, &head.running, member);
     }
     Ok(())
@@ -121,11 +122,11 @@ pub(super) fn absent_member<'a>(ctx: &AgentContext, head: &'a State) -> Option<&
 /// pending confirmed commit (L3). Returns the effect of the change on a confirmed commit.
 pub(super) fn admit(
     head: &State,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
     change: &RequestedChange,
     rules: Rules,
 ) -> Result<Option<ConfirmedStep>, Vec<RequestError>> {
-    if let Some(name) = asked.view.as_ref().filter(|name| !head.has_view(name)) {
+    if let Some(name) = request.view.as_ref().filter(|name| !head.has_view(name)) {
         return Err(vec![fault::no_member(name, head)]);
     }
 
@@ -141,19 +142,19 @@ pub(super) fn admit(
     }
 
     let undoes = matches!(change, RequestedChange::Cancel { .. } | RequestedChange::Restore(_));
-    let passes = undoes || asked.test_only || asked.head.author.passes_locks();
+    let passes = undoes || request.test_only || request.head.author.passes_locks();
     if head.is_read_only && !passes && rules.hold(Rule::ReadOnlyHolds) {
         return Err(vec![fault::read_only()]);
     }
 
-    let Author::Session(session) = asked.head.author else {
-        return admit_of_agent(head, asked).map(|()| None).map_err(|error| vec![error]);
+    let Author::Session(session) = request.head.author else {
+        return admit_of_agent(head, request).map(|()| None).map_err(|error| vec![error]);
     };
     if !head.is_alive(session) {
         return Err(vec![fault::operation_failed("the session is over")]);
     }
 
-    if !holds_its_locks(head, asked) && rules.hold(Rule::LockFences) {
+    if !holds_its_locks(head, request) && rules.hold(Rule::LockFences) {
         return Err(vec![fault::lock_lost()]);
     }
 
@@ -188,27 +189,27 @@ pub(super) fn admit(
             None => Ok(None),
         },
     };
-    step.map_err(|error| vec![not_yours(head, asked, &error)])
+    step.map_err(|error| vec![not_yours(head, request, &error)])
 }
 
 /// Returns whether the session holds each lock that its origin states, with the same fence.
-pub(super) fn holds_its_locks(head: &State, asked: &LeaderRequest) -> bool {
-    asked.held.iter().all(|(target, fence): &(LockTarget, LogIndex)| {
+pub(super) fn holds_its_locks(head: &State, request: &LeaderRequest) -> bool {
+    request.held.iter().all(|(target, fence): &(LockTarget, LogIndex)| {
         head.lock(*target)
-            .is_some_and(|lock| Some(lock.session) == asked.session() && lock.fence == *fence)
+            .is_some_and(|lock| Some(lock.session) == request.session() && lock.fence == *fence)
     })
 }
 
 /// Checks a change that an agent requests itself.
-fn admit_of_agent(head: &State, asked: &LeaderRequest) -> Result<(), RequestError> {
-    let author = asked.head.author;
+fn admit_of_agent(head: &State, request: &LeaderRequest) -> Result<(), RequestError> {
+    let author = request.head.author;
     if author.passes_locks() {
         Ok(())
     } else if !author.is_provisional() {
         Err(fault::operation_failed(
             "an agent must not change the configuration itself for this reason",
         ))
-    } else if head.member(asked.txid().incarnation).is_none_or(|it| !it.up) {
+    } else if head.member(request.txid().incarnation).is_none_or(|it| !it.up) {
         // The participants of a member that counts as lost would not be asked.
         Err(fault::not_ready())
     } else {
@@ -216,23 +217,29 @@ fn admit_of_agent(head: &State, asked: &LeaderRequest) -> Result<(), RequestErro
     }
 }
 
-/// Checks that no confirmed commit is pending, and that no other session than `asking` has locked running.
-pub(super) fn nobody_blocks(head: &State, asking: Option<SessionKey>) -> Result<(), RequestError> {
-    if let Some(lock) = head.lock(LockTarget::Running).filter(|lock| Some(lock.session) != asking) {
+/// Checks that no confirmed commit is pending, and that no other session than `requester` has locked running.
+pub(super) fn nobody_blocks(
+    head: &State,
+    requester: Option<SessionKey>,
+) -> Result<(), RequestError> {
+    if let Some(lock) =
+        head.lock(LockTarget::Running).filter(|lock| Some(lock.session) != requester)
+    {
         return Err(fault::locked_by("running", &lock_holder(head, lock)));
     }
 
-    partial::whole_is_free(head, asking).map_err(|error| fault::in_use(error.message))?;
-    pending_commit(head).map_or(Ok(()), |it| Err(fault::in_use(fault::pending_commit(&it, asking))))
+    partial::whole_is_free(head, requester).map_err(|error| fault::in_use(error.message))?;
+    pending_commit(head)
+        .map_or(Ok(()), |it| Err(fault::in_use(fault::pending_commit(&it, requester))))
 }
 
 /// Returns the error for a request that the pending confirmed commit does not allow. Nobody can end a
 /// persistent one without its persist-id, so a recovery session that tries to cancel it gets that id.
-fn not_yours(head: &State, asked: &LeaderRequest, why: &NotYours) -> RequestError {
-    let mut error = fault::not_yours(why, pending_commit(head).as_ref(), asked.session());
+fn not_yours(head: &State, request: &LeaderRequest, why: &NotYours) -> RequestError {
+    let mut error = fault::not_yours(why, pending_commit(head).as_ref(), request.session());
     let persist_id = head.confirmed.as_ref().and_then(|pending| pending.persist_id.as_ref());
-    let cancels = asked.content.change().is_some_and(RequestedChange::undoes);
-    if let Some(id) = persist_id.filter(|_| cancels && asked.identity.recovery) {
+    let cancels = request.content.change().is_some_and(RequestedChange::undoes);
+    if let Some(id) = persist_id.filter(|_| cancels && request.identity.recovery) {
         error.message += &format!(". The persist-id is \"{id}\"");
     }
     error

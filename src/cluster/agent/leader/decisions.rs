@@ -63,7 +63,7 @@ pub(super) struct Decisions {
     floors: BTreeMap<(Incarnation, u64), u64>,
     barriers: ReadIndex<Barrier>,
     /// The validations on which participants vote, each with the question for its read index.
-    asked_ahead: BTreeMap<TxId, u64>,
+    reserved_queries: BTreeMap<TxId, u64>,
     /// Commits that wait until the members have applied them.
     acks: BTreeSet<Ack>,
     /// Commits that may confirm a pending confirmed commit. They wait until its age is known
@@ -91,12 +91,12 @@ impl Decisions {
     /// Forgets the request: its outcome is in the log, or another copy of it may be decided.
     pub(in crate::agent) fn forget(&mut self, txid: TxId) {
         self.known.remove(&txid);
-        self.asked_ahead.remove(&txid);
+        self.reserved_queries.remove(&txid);
     }
 
     /// Lets the proof of leadership for a validation travel beside its vote (PROTOCOL L4).
     pub(super) fn reserve_read_index(&mut self, txid: TxId) {
-        self.asked_ahead.insert(txid, self.barriers.ask_ahead());
+        self.reserved_queries.insert(txid, self.barriers.reserve_query());
     }
 }
 
@@ -133,36 +133,37 @@ impl LeaderRole {
             let conclusion = conclusion.clone();
             return self.deliver(ctx, txid, conclusion);
         }
-        let (asked, body) = LeaderRequest::from_wire(ctx.now, &ctx.head, request, view);
-        let base = match asked.test_only && !ctx.rules.hold(Rule::ValidatesOnBase) {
+        let (leader_request, body) = LeaderRequest::from_wire(ctx.now, &ctx.head, request, view);
+        let base = match leader_request.test_only && !ctx.rules.hold(Rule::ValidatesOnBase) {
             true => Some(ctx.head.deciding().revision),
             false => body.base(),
         };
-        let base = base.and_then(|base| view_at(ctx, base, &asked, Rule::ConflictsInOwnView));
+        let base =
+            base.and_then(|base| view_at(ctx, base, &leader_request, Rule::ConflictsInOwnView));
         let conflicts = body.candidate().is_some_and(|change| change.conflicts);
         if body.encoded_bytes() >= RAFT_LARGE_BYTES {
             self.decisions.known.insert(txid, Known::Working);
             return self.read_request_beside(
                 ctx,
-                ForwardedRequest { asked, conflicts },
+                ForwardedRequest { request: leader_request, conflicts },
                 body,
                 base,
             );
         }
         let content = read_body(body, base, &ctx.schema, ctx.state.running.shared.seed);
-        self.take_content(ctx, ForwardedRequest { asked, conflicts }, content);
+        self.take_content(ctx, ForwardedRequest { request: leader_request, conflicts }, content);
     }
 
     /// Handles the content of a request from another member.
     pub(super) fn take_content(
         &mut self,
         ctx: &mut AgentContext,
-        ForwardedRequest { asked, conflicts }: ForwardedRequest,
+        ForwardedRequest { request, conflicts }: ForwardedRequest,
         content: Result<Option<RequestContent>, String>,
     ) {
-        let txid = asked.txid();
+        let txid = request.txid();
         match content {
-            Ok(Some(content)) => self.lead(ctx, LeaderRequest { content, ..asked }),
+            Ok(Some(content)) => self.lead(ctx, LeaderRequest { content, ..request }),
             Ok(None) | Err(_)
                 if self.decisions.known.contains_key(&txid) || ctx.head.has_outcome(txid) => {}
             Ok(None) if conflicts => self.abort(ctx, txid, vec![fault::conflict_with_forgotten()]),
@@ -196,10 +197,10 @@ impl LeaderRole {
     }
 
     /// Evaluates a request, unless the leader knows it already (PROTOCOL L2).
-    pub(in crate::agent) fn lead(&mut self, ctx: &mut AgentContext, asked: LeaderRequest) {
+    pub(in crate::agent) fn lead(&mut self, ctx: &mut AgentContext, request: LeaderRequest) {
         let Some(head) = ctx.core.head.state() else { return };
-        let Some(asked) = ctx.core.switchover.let_pass(asked) else { return };
-        let txid = asked.txid();
+        let Some(request) = ctx.core.switchover.let_pass(request) else { return };
+        let txid = request.txid();
         if self.is_working_on(ctx, txid) {
             return;
         }
@@ -211,7 +212,7 @@ impl LeaderRole {
             // This is a late copy: its origin has already received the answer (PROTOCOL F2).
             return;
         }
-        let begins = matches!(&asked.content, RequestContent::Control(body)
+        let begins = matches!(&request.content, RequestContent::Control(body)
             if matches!(**body, Control::NodeUp { .. }));
         let member = head.member(txid.incarnation);
         let closed =
@@ -219,20 +220,20 @@ impl LeaderRole {
         if closed && !begins {
             return self.conclude(ctx, txid, Conclusion::Abort(vec![fault::expired(txid)]));
         }
-        self.forget_below(txid, asked.head.low);
+        self.forget_below(txid, request.head.low);
         self.decisions.known.insert(txid, Known::Working);
-        match &asked.content {
+        match &request.content {
             RequestContent::SessionEnd(session) => {
                 let session = *session;
                 self.drop_undecided(ctx, session);
-                self.evaluate_session_end(ctx, asked, session);
+                self.evaluate_session_end(ctx, request, session);
             }
-            RequestContent::Control(_) => self.evaluate_control(ctx, asked),
+            RequestContent::Control(_) => self.evaluate_control(ctx, request),
             RequestContent::Change(_) | RequestContent::Lock(_) | RequestContent::Unlock(_) => {
-                self.submit(ctx, asked)
+                self.submit(ctx, request)
             }
             RequestContent::Shared(_) => {
-                if !self.decisions.shared.add(asked) {
+                if !self.decisions.shared.add(request) {
                     self.abort(ctx, txid, vec![fault::queue_full()]);
                 }
             }
@@ -243,7 +244,7 @@ impl LeaderRole {
     /// Ends a request without a log entry. The conclusion is sent when nothing that it depends on
     /// can be lost any more.
     fn conclude(&mut self, ctx: &mut AgentContext, txid: TxId, conclusion: Conclusion) {
-        let query = self.decisions.asked_ahead.remove(&txid);
+        let query = self.decisions.reserved_queries.remove(&txid);
         let seen = ctx.head.last_index();
         let proven = ctx.rules.hold(Rule::ProvenConclusions);
         if (ctx.peers.alone || !proven) && seen.is_none() {
@@ -253,7 +254,7 @@ impl LeaderRole {
         let barrier = Barrier { txid, conclusion, after };
         let Some(query) = query else { return self.decisions.barriers.add_request(barrier) };
 
-        self.decisions.barriers.add_asked_ahead(query, barrier);
+        self.decisions.barriers.add_reserved(query, barrier);
         self.release_barriers(ctx);
     }
 
@@ -294,14 +295,14 @@ impl LeaderRole {
     }
 
     /// Asks for the read index that waiting conclusions need.
-    pub(in crate::agent) fn ask_for_conclusions(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn request_leadership_proof(&mut self, ctx: &mut AgentContext) {
         if ctx.head.state().is_none() || ctx.peers.alone {
             return;
         }
 
         let Some(query) = self.decisions.barriers.due_query(ctx.now.monotonic) else { return };
-        if ctx.ask_read_index(ReadIndexPurpose::Conclusions, query) {
-            self.decisions.barriers.asked(ctx.now.monotonic, query);
+        if ctx.request_read_index(ReadIndexPurpose::Conclusions, query) {
+            self.decisions.barriers.record_sent(ctx.now.monotonic, query);
         } else {
             self.decisions.barriers.leader_changed();
         }

@@ -44,8 +44,8 @@ impl LeaderRole {
         if self.decisions.confirmations.is_empty() || !judge_confirmed(ctx) {
             return;
         }
-        for asked in std::mem::take(&mut self.decisions.confirmations) {
-            self.submit(ctx, asked);
+        for request in std::mem::take(&mut self.decisions.confirmations) {
+            self.submit(ctx, request);
         }
     }
 }
@@ -132,9 +132,9 @@ pub(super) fn roll_back(ctx: &mut AgentContext, cause: RollbackCause) {
         RollbackCause::SessionEnd => "rollback: the session of the confirmed commit ended",
     };
     let change = RequestedChange::Rollback(step.clone());
-    let asked = LeaderRequest::of_leader(ctx, Task::Rollback, comment, change);
+    let request = LeaderRequest::of_leader(ctx, Task::Rollback, comment, change);
     if let Some(undone) = undone(ctx) {
         // If the entry cannot be proposed now, the leader tries again later.
-        decide(ctx, &asked, undone, Some(step), None);
+        decide(ctx, &request, undone, Some(step), None);
     }
 }

@@ -27,7 +27,7 @@ impl LeaderRole {
         evaluation: Evaluation,
     ) {
         if let LeaderPurpose::Change(attempt) = &purpose {
-            let txid = attempt.asked.txid();
+            let txid = attempt.request.txid();
             let is_last = attempt.is_last();
             logging::debug!(%txid, is_last, "evaluating a change on a separate thread");
         }
@@ -58,7 +58,7 @@ impl LeaderRole {
         request: ForwardedRequest,
         outcome: Outcome,
     ) {
-        self.decisions.forget(request.asked.txid());
+        self.decisions.forget(request.request.txid());
         // Without an outcome, the member sends the request again.
         if let Outcome::Content(content) = outcome {
             self.take_content(ctx, request, content);
@@ -105,7 +105,7 @@ impl LeaderRole {
                 let end = self.validations.merged(ctx, slot, outcome);
                 self.finish_validation(ctx, end);
             }
-            LeaderPurpose::Shared(asked) => self.shared_was_edited(ctx, &asked, outcome),
+            LeaderPurpose::Shared(request) => self.shared_was_edited(ctx, &request, outcome),
             LeaderPurpose::FromMember(request) => self.request_was_read(ctx, *request, outcome),
         }
     }
@@ -119,10 +119,10 @@ impl LeaderRole {
         outcome: Outcome,
     ) {
         match outcome {
-            Outcome::Errors(errors) => self.abort(ctx, attempt.asked.txid(), errors),
+            Outcome::Errors(errors) => self.abort(ctx, attempt.request.txid(), errors),
             Outcome::Change(evaluated) => {
                 ctx.core.rights.keep(
-                    &attempt.asked.identity,
+                    &attempt.request.identity,
                     evaluated.rights.as_ref(),
                     ctx.core.parameters.memory.rights(),
                 );
@@ -143,9 +143,9 @@ impl LeaderRole {
         ctx: &mut AgentContext,
         session: SessionKey,
     ) -> Vec<TxId> {
-        let is_its = |asked: &LeaderRequest| asked.session() == Some(session);
+        let is_its = |request: &LeaderRequest| request.session() == Some(session);
         let changes = ctx.evaluations.purposes().filter_map(EvaluationPurpose::change);
-        let stopped = changes.filter(|asked| is_its(asked)).map(LeaderRequest::txid).collect();
+        let stopped = changes.filter(|request| is_its(request)).map(LeaderRequest::txid).collect();
 
         self.validations.stop_evaluations(ctx, |purpose| purpose.change().is_some_and(is_its));
         stopped

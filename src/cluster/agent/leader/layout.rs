@@ -76,12 +76,12 @@ pub(super) fn adopt_initial_layout(ctx: &mut AgentContext) -> Result<(), Request
 /// Returns the change for the log, or `None` if the request would change nothing.
 pub(super) fn layout_change(
     ctx: &AgentContext,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
     change: LayoutChange,
 ) -> Result<Option<LayoutChange>, RequestError> {
     let head = ctx.head.state().ok_or_else(fault::no_leader)?;
     // The end of an unconfirmed commit would restore the earlier layout.
-    nobody_blocks(head, asked.session())?;
+    nobody_blocks(head, request.session())?;
     match change {
         LayoutChange::Paths(paths) => {
             Ok(changed_layout(ctx, head, &paths)?.map(LayoutChange::Paths))

@@ -18,49 +18,51 @@ impl LeaderRole {
     pub(super) fn evaluate_lock(
         &mut self,
         ctx: &mut AgentContext,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
         target: LockTarget,
     ) {
-        if let Err(error) = may_lock(ctx, asked, target) {
-            return self.abort(ctx, asked.txid(), vec![error]);
+        if let Err(error) = may_lock(ctx, request, target) {
+            return self.abort(ctx, request.txid(), vec![error]);
         }
-        let body = Body::Lock { request: asked.head.clone(), target };
-        self.propose_asked(ctx, asked, body);
+        let body = Body::Lock { request: request.head.clone(), target };
+        self.propose_or_abort(ctx, request, body);
     }
 
     /// Handles a request to unlock a datastore (RFC 6241, 7.6).
     pub(super) fn evaluate_unlock(
         &mut self,
         ctx: &mut AgentContext,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
         target: LockTarget,
     ) {
         let held = to_decide_on(ctx).and_then(|head| head.lock(target));
-        if held.is_none_or(|lock| Some(lock.session) != asked.session()) {
+        if held.is_none_or(|lock| Some(lock.session) != request.session()) {
             let error = fault::operation_failed("this session does not hold the lock");
-            return self.abort(ctx, asked.txid(), vec![error]);
+            return self.abort(ctx, request.txid(), vec![error]);
         }
-        let body = Body::Unlock { request: asked.head.clone(), target };
-        self.propose_asked(ctx, asked, body);
+        let body = Body::Unlock { request: request.head.clone(), target };
+        self.propose_or_abort(ctx, request, body);
     }
 
     pub(super) fn evaluate_partial(
         &mut self,
         ctx: &mut AgentContext,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
         step: PartialStep<KeyPath>,
     ) {
-        let may_ask = match step {
-            PartialStep::Lock(_) => locking_session(ctx, asked),
-            PartialStep::Unlock(_) => living_session(ctx, asked),
+        let session_check = match step {
+            PartialStep::Lock(_) => locking_session(ctx, request),
+            PartialStep::Unlock(_) => living_session(ctx, request),
         };
-        match may_ask
+        match session_check
             .and_then(|(head, session)| partial::step_for(&ctx.schema, head, session, step))
         {
-            Ok(step) => {
-                self.propose_asked(ctx, asked, Body::Partial { request: asked.head.clone(), step })
-            }
-            Err(error) => self.abort(ctx, asked.txid(), vec![error]),
+            Ok(step) => self.propose_or_abort(
+                ctx,
+                request,
+                Body::Partial { request: request.head.clone(), step },
+            ),
+            Err(error) => self.abort(ctx, request.txid(), vec![error]),
         }
     }
 }
@@ -68,10 +70,10 @@ impl LeaderRole {
 /// Returns the head and the session of a request, unless that has ended.
 fn living_session<'a>(
     ctx: &'a AgentContext,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
 ) -> Result<(&'a State, SessionKey), RequestError> {
     let Some(head) = to_decide_on(ctx) else { return Err(fault::no_leader()) };
-    let Some(session) = asked.session().filter(|session| head.is_alive(*session)) else {
+    let Some(session) = request.session().filter(|session| head.is_alive(*session)) else {
         return Err(fault::operation_failed("the session is over"));
     };
     Ok((head, session))
@@ -80,9 +82,9 @@ fn living_session<'a>(
 /// Does the same, if the session may get a lock now.
 fn locking_session<'a>(
     ctx: &'a AgentContext,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
 ) -> Result<(&'a State, SessionKey), RequestError> {
-    let (head, session) = living_session(ctx, asked)?;
+    let (head, session) = living_session(ctx, request)?;
     if !head.is_up(session) {
         return Err(fault::not_ready());
     }
@@ -97,10 +99,10 @@ fn locking_session<'a>(
 /// Checks that a session may lock a datastore (RFC 6241, 7.5).
 fn may_lock(
     ctx: &AgentContext,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
     target: LockTarget,
 ) -> Result<(), RequestError> {
-    let (head, session) = locking_session(ctx, asked)?;
+    let (head, session) = locking_session(ctx, request)?;
     let is_candidate = target == LockTarget::Candidate;
     if let Some(lock) = head.lock(target) {
         let message = if lock.session == session {

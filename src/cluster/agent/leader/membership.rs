@@ -45,100 +45,102 @@ struct StartedMember {
 impl LeaderRole {
     /// Decides a request that does not depend on the data.
     #[expect(clippy::too_many_lines, reason = "one short arm for each request")]
-    pub(super) fn evaluate_control(&mut self, ctx: &mut AgentContext, asked: LeaderRequest) {
-        let RequestContent::Control(body) = &asked.content else {
+    pub(super) fn evaluate_control(&mut self, ctx: &mut AgentContext, request: LeaderRequest) {
+        let RequestContent::Control(body) = &request.content else {
             unreachable!("the caller has matched the content")
         };
-        let request = asked.head.clone();
+        let header = request.head.clone();
         let keys = ctx.head.state().and_then(|it| it.host_keys.as_ref());
         let body = match (**body).clone() {
             Control::NodeUp { boot, name, address, participants, schema_id, key, newest_level } => {
                 let arrival =
                     StartedMember { boot, name, address, participants, key, newest_level };
-                return self.evaluate_node_up(ctx, &asked, schema_id, arrival);
+                return self.evaluate_node_up(ctx, &request, schema_id, arrival);
             }
-            Control::Partial(step) => return self.evaluate_partial(ctx, &asked, step),
+            Control::Partial(step) => return self.evaluate_partial(ctx, &request, step),
             Control::SessionIds { lowest } => {
-                let TxId { incarnation, boot, .. } = request.txid;
+                let TxId { incarnation, boot, .. } = header.txid;
                 Body::SessionIds { incarnation, boot, lowest }
             }
             Control::Init { cluster_identity, address } => {
                 if let Err(error) = may_init(ctx, &cluster_identity.name, &address) {
-                    return self.abort(ctx, request.txid, vec![error]);
+                    return self.abort(ctx, header.txid, vec![error]);
                 }
-                Body::Init { request, cluster_identity, address }
+                Body::Init { request: header, cluster_identity, address }
             }
             Control::Token(_) | Control::LearnerToken(_)
                 if ctx.state.cluster_identity.is_none() =>
             {
-                return self.abort(ctx, request.txid, vec![fault::not_founded()]);
+                return self.abort(ctx, header.txid, vec![fault::not_founded()]);
             }
             Control::HostKeys(it) if keys == Some(&it) => {
-                return self.unchanged(ctx, request.txid);
+                return self.unchanged(ctx, header.txid);
             }
-            Control::HostKeys(keys) => Body::HostKeys { request, keys },
-            Control::Logins(change) if !ctx.head.has_room_for(&change, request.at) => {
-                return self.abort(ctx, request.txid, vec![fault::too_many_ended_logins()]);
+            Control::HostKeys(keys) => Body::HostKeys { request: header, keys },
+            Control::Logins(change) if !ctx.head.has_room_for(&change, header.at) => {
+                return self.abort(ctx, header.txid, vec![fault::too_many_ended_logins()]);
             }
-            Control::Logins(change) => Body::Logins { request, change },
+            Control::Logins(change) => Body::Logins { request: header, change },
             Control::Validators(change) => {
                 if let ValidatorChange::Release { name, may_release_required } = &change
                     && let Err(error) =
                         ctx.check_release(ctx.head.deciding(), name, *may_release_required)
                 {
-                    return self.abort(ctx, request.txid, vec![error]);
+                    return self.abort(ctx, header.txid, vec![error]);
                 }
-                Body::Validators { request, change }
+                Body::Validators { request: header, change }
             }
-            Control::Token(token) => Body::Token { request, token },
-            Control::LearnerToken(token) => Body::LearnerToken { request, token },
-            Control::Invite(_, invitee) if !self.has_place(ctx, request.txid, &invitee) => {
+            Control::Token(token) => Body::Token { request: header, token },
+            Control::LearnerToken(token) => Body::LearnerToken { request: header, token },
+            Control::Invite(_, invitee) if !self.has_place(ctx, header.txid, &invitee) => {
                 return;
             }
             Control::Invite(token, it) if ctx.head.would_be_voter(&it) => {
-                Body::Token { request, token }
+                Body::Token { request: header, token }
             }
-            Control::Invite(token, _) => Body::LearnerToken { request, token },
+            Control::Invite(token, _) => Body::LearnerToken { request: header, token },
             Control::Site(site, left_addresses) if ctx.head.knows(&site, &left_addresses) => {
-                return self.unchanged(ctx, request.txid);
+                return self.unchanged(ctx, header.txid);
             }
             Control::Site(site, left_addresses) => {
-                Body::Site { request, site: site.into(), left_addresses }
+                Body::Site { request: header, site: site.into(), left_addresses }
             }
             Control::Policy(policy) => {
                 if ctx.head.state().is_some_and(|head| head.policy == policy) {
-                    return self.unchanged(ctx, request.txid);
+                    return self.unchanged(ctx, header.txid);
                 }
-                Body::Policy { request, policy }
+                Body::Policy { request: header, policy }
             }
             Control::FinishUpgrade => match next_level(ctx) {
-                Ok(Some(level)) => {
-                    Body::Level { request, level, candidate: candidate_at_raise(ctx, level) }
-                }
-                Ok(None) => return self.force_switch(ctx, request.txid, OnLoss::Refuse),
-                Err(error) => return self.abort(ctx, request.txid, vec![error]),
+                Ok(Some(level)) => Body::Level {
+                    request: header,
+                    level,
+                    candidate: candidate_at_raise(ctx, level),
+                },
+                Ok(None) => return self.force_switch(ctx, header.txid, OnLoss::Refuse),
+                Err(error) => return self.abort(ctx, header.txid, vec![error]),
             },
             Control::SwitchModels(on_loss) => {
-                return self.force_switch(ctx, request.txid, on_loss);
+                return self.force_switch(ctx, header.txid, on_loss);
             }
-            Control::Layout(change) => match layout_change(ctx, &asked, change) {
-                Ok(Some(change)) => Body::Layout { request, change },
-                Ok(None) => return self.unchanged(ctx, request.txid),
-                Err(error) => return self.abort(ctx, request.txid, vec![error]),
+            Control::Layout(change) => match layout_change(ctx, &request, change) {
+                Ok(Some(change)) => Body::Layout { request: header, change },
+                Ok(None) => return self.unchanged(ctx, header.txid),
+                Err(error) => return self.abort(ctx, header.txid, vec![error]),
             },
-            Control::Switch(switch) => match ctx.head.changes(request.txid, switch) {
-                Ok(true) => Body::Switch { request, switch },
-                Ok(false) => return self.unchanged(ctx, request.txid),
-                Err(error) => return self.abort(ctx, request.txid, vec![error]),
+            Control::Switch(switch) => match ctx.head.changes(header.txid, switch) {
+                Ok(true) => Body::Switch { request: header, switch },
+                Ok(false) => return self.unchanged(ctx, header.txid),
+                Err(error) => return self.abort(ctx, header.txid, vec![error]),
             },
             Control::Role { member, stays_learner } => {
-                return self.evaluate_role(ctx, &asked, member, stays_learner);
+                return self.evaluate_role(ctx, &request, member, stays_learner);
             }
-            Control::Join(applicant) => return self.evaluate_join(ctx, &asked, applicant),
-            Control::Remove(member) => return self.evaluate_remove(ctx, &asked, member),
-            Control::Transfer(to) => return self.evaluate_transfer(ctx, &asked, to),
+            Control::Join(applicant) => return self.evaluate_join(ctx, &request, applicant),
+            Control::Remove(member) => return self.evaluate_remove(ctx, &request, member),
+            Control::Transfer(to) => return self.evaluate_transfer(ctx, &request, to),
         };
-        self.propose_control(ctx, &asked, body);
+        self.propose_control(ctx, &request, body);
     }
 
     fn force_switch(&mut self, ctx: &mut AgentContext, txid: TxId, on_loss: OnLoss) {
@@ -149,29 +151,29 @@ impl LeaderRole {
         }
     }
 
-    fn propose_control(&mut self, ctx: &mut AgentContext, asked: &LeaderRequest, body: Body) {
-        let asks_ids = asked.content.asks_session_ids();
+    fn propose_control(&mut self, ctx: &mut AgentContext, request: &LeaderRequest, body: Body) {
+        let is_id_request = request.content.is_session_id_request();
         match propose(ctx, body) {
             // Forget the request now, because its entry does not contain its id. A repeated request
             // only assigns one more block of session-ids.
-            Ok(_) if asks_ids => self.decisions.forget(asked.txid()),
+            Ok(_) if is_id_request => self.decisions.forget(request.txid()),
             Ok(_) => {}
-            Err(NotProposed::NoLeader) => self.decisions.forget(asked.txid()),
-            Err(NotProposed::Void) => self.unchanged(ctx, asked.txid()),
+            Err(NotProposed::NoLeader) => self.decisions.forget(request.txid()),
+            Err(NotProposed::Void) => self.unchanged(ctx, request.txid()),
             // Only the node itself waits for the session-ids, and it asks again.
-            Err(_) if asks_ids => self.decisions.forget(asked.txid()),
-            Err(error) => self.abort(ctx, asked.txid(), vec![fault::not_proposed(&error)]),
+            Err(_) if is_id_request => self.decisions.forget(request.txid()),
+            Err(error) => self.abort(ctx, request.txid(), vec![fault::not_proposed(&error)]),
         }
     }
 
     fn evaluate_node_up(
         &mut self,
         ctx: &mut AgentContext,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
         schema_id: Digest,
         arrival: StartedMember,
     ) {
-        let txid = asked.txid();
+        let txid = request.txid();
         let head = ctx.head.deciding();
         let seat = ctx.node.conf_state().contains(txid.incarnation);
         let removed =
@@ -233,43 +235,43 @@ impl LeaderRole {
     fn evaluate_join(
         &mut self,
         ctx: &mut AgentContext,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
         applicant: Applicant,
     ) {
         if let Some(earlier) = ctx.head.joined_without_start(&applicant) {
             // The origin sends the request again until the earlier member is removed.
             ctx.notices.push(Notice::JoinRepeated(earlier));
-            return self.decisions.forget(asked.txid());
+            return self.decisions.forget(request.txid());
         }
         let may_join = ctx.head.may_join(ctx.now, &applicant);
         let may_join = may_join.and_then(|()| check_free_slot(ctx));
         if let Err(error) = may_join.and_then(|()| adopt_initial_layout(ctx)) {
-            return self.abort(ctx, asked.txid(), vec![error]);
+            return self.abort(ctx, request.txid(), vec![error]);
         }
         let Applicant { token, name, address, key, .. } = applicant;
         let head = ctx.head.deciding();
         let incarnation = Incarnation(head.next_incarnation);
         let change = Seat::Joined { incarnation, name, address, token, key };
-        self.propose_seat(ctx, asked, RoleChange::Learner(incarnation), change);
+        self.propose_seat(ctx, request, RoleChange::Learner(incarnation), change);
     }
 
     fn evaluate_remove(
         &mut self,
         ctx: &mut AgentContext,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
         member: Incarnation,
     ) {
-        let txid = asked.txid();
+        let txid = request.txid();
         if !ctx.head.has_member(member) {
             // An origin that is behind may have taken the name of a present member for an earlier
             // one. So ok could be wrong.
-            return match asked.session() {
+            return match request.session() {
                 Some(_) => self.abort(ctx, txid, vec![fault::member_gone()]),
                 None => self.unchanged(ctx, txid),
             };
         }
         let change = Seat::Removed { incarnation: member };
-        self.propose_demotion(ctx, asked, RoleChange::Removed(member), change);
+        self.propose_demotion(ctx, request, RoleChange::Removed(member), change);
     }
 
     /// Sets the role of a member. For Raft, it is a learner in both cases. If it may have a vote
@@ -277,18 +279,18 @@ impl LeaderRole {
     fn evaluate_role(
         &mut self,
         ctx: &mut AgentContext,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
         member: Incarnation,
         stays_learner: bool,
     ) {
         match ctx.head.state().and_then(|head| head.member(member)) {
-            None => self.abort(ctx, asked.txid(), vec![fault::member_gone()]),
+            None => self.abort(ctx, request.txid(), vec![fault::member_gone()]),
             Some(known) if known.role.stays_learner == stays_learner => {
-                self.unchanged(ctx, asked.txid())
+                self.unchanged(ctx, request.txid())
             }
             Some(_) => {
                 let change = Seat::Role { incarnation: member, stays_learner };
-                self.propose_demotion(ctx, asked, RoleChange::Learner(member), change);
+                self.propose_demotion(ctx, request, RoleChange::Learner(member), change);
             }
         }
     }
@@ -297,14 +299,14 @@ impl LeaderRole {
     fn propose_demotion(
         &mut self,
         ctx: &mut AgentContext,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
         role: RoleChange,
         change: Seat,
     ) {
-        let (txid, member) = (asked.txid(), role.member());
+        let (txid, member) = (request.txid(), role.member());
         // Without a session, this is the removal of a quarantined member. That member does not vote
         // any more, so no majority depends on it.
-        if asked.session().is_some()
+        if request.session().is_some()
             && let Some(error) = majority_lost_without(ctx, member)
         {
             return self.abort(ctx, txid, vec![error]);
@@ -325,16 +327,16 @@ impl LeaderRole {
             }
             return self.decisions.forget(txid);
         }
-        self.propose_seat(ctx, asked, role, change);
+        self.propose_seat(ctx, request, role, change);
     }
 
     fn evaluate_transfer(
         &mut self,
         ctx: &mut AgentContext,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
         to: Incarnation,
     ) {
-        let txid = asked.txid();
+        let txid = request.txid();
         if to == ctx.parameters.incarnation {
             return self.unchanged(ctx, txid);
         }
@@ -377,19 +379,19 @@ impl LeaderRole {
     fn propose_seat(
         &mut self,
         ctx: &mut AgentContext,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
         seat: RoleChange,
         change: Seat,
     ) {
-        let body = Body::Seat { request: asked.head.clone(), change };
+        let body = Body::Seat { request: request.head.clone(), change };
         let change = |context| MembershipChange::Simple { role: seat, context };
         match propose_membership(ctx, change, body) {
             Ok(_) => {}
             Err(error @ (NotProposed::NoLeader | NotProposed::Refused(_))) => {
                 logging::debug!(%error, "change of members must wait");
-                self.decisions.forget(asked.txid());
+                self.decisions.forget(request.txid());
             }
-            Err(error) => self.abort(ctx, asked.txid(), vec![fault::not_proposed(&error)]),
+            Err(error) => self.abort(ctx, request.txid(), vec![fault::not_proposed(&error)]),
         }
     }
 }

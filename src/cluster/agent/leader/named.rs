@@ -27,14 +27,14 @@ pub(super) enum ByName {
 }
 
 /// Looks up a change by its name among all committed and proposed changes.
-pub(super) fn look_up(ctx: &AgentContext, asked: &LeaderRequest) -> ByName {
-    let (Some(head), Some(named)) = (ctx.head.state(), &asked.head.transaction) else {
+pub(super) fn look_up(ctx: &AgentContext, request: &LeaderRequest) -> ByName {
+    let (Some(head), Some(named)) = (ctx.head.state(), &request.head.transaction) else {
         return ByName::New;
     };
-    if asked.test_only {
+    if request.test_only {
         return ByName::New;
     }
-    if let Some(known) = head.names.find(&asked.head.user, &named.name) {
+    if let Some(known) = head.names.find(&request.head.user, &named.name) {
         if known.request != named.request {
             return ByName::Refused(fault::name_used(&named.name));
         }
@@ -42,17 +42,17 @@ pub(super) fn look_up(ctx: &AgentContext, asked: &LeaderRequest) -> ByName {
             return ByName::Refused(fault::rolled_back(&named.name));
         };
         let pending = head.confirmed.as_ref();
-        return match pending.filter(|pending| may_end(pending, revision, asked.session())) {
+        return match pending.filter(|pending| may_end(pending, revision, request.session())) {
             Some(_) => ByName::Refused(fault::not_yours(
                 &NotYours::Pending,
                 pending_commit(head).as_ref(),
-                asked.session(),
+                request.session(),
             )),
             None => ByName::TookPlace,
         };
     }
     let time = ctx.head.log_time(ctx.now);
-    let Age { ms, on_way_ms, .. } = asked.age_at(ctx.now.monotonic);
+    let Age { ms, on_way_ms, .. } = request.age_at(ctx.now.monotonic);
     let is_new = head.names.knows_since(time, ms.saturating_add(on_way_ms));
     if is_new || !ctx.rules.hold(Rule::AgeOfNames) {
         ByName::New
@@ -66,8 +66,8 @@ pub(super) fn look_up(ctx: &AgentContext, asked: &LeaderRequest) -> ByName {
 /// Returns whether a change is a part of the pending confirmed commit, and the end of another
 /// session than the asking one would roll that commit back. The asking session could not confirm
 /// it.
-fn may_end(pending: &ConfirmedCommit, known: Revision, asking: Option<SessionKey>) -> bool {
+fn may_end(pending: &ConfirmedCommit, known: Revision, requester: Option<SessionKey>) -> bool {
     known > pending.base_revision
         && pending.ends_with(pending.owner)
-        && asking != Some(pending.owner)
+        && requester != Some(pending.owner)
 }

@@ -83,17 +83,17 @@ pub(super) fn whole_is_free(head: &State, except: Option<SessionKey>) -> Result<
 pub(super) fn check_change(
     schema: &Schema,
     head: &State,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
     change: &Evaluated,
 ) -> Result<(), RequestError> {
-    if head.partial_locks.node_count() == 0 || asked.head.author.passes_locks() {
+    if head.partial_locks.node_count() == 0 || request.head.author.passes_locks() {
         return Ok(());
     }
     let check = |paths: &[KeyPath], member: Option<&str>| {
         let [before, after] =
             [&change.views.running, &change.result].map(|it| it.view(member.unwrap_or_default()));
         let counts = |holder: SessionKey| {
-            Some(holder) != asked.session()
+            Some(holder) != request.session()
                 && member.is_none_or(|name| head.name_of(holder.incarnation) == name)
         };
         let Some((node, grant)) = head.partial_locks.violated(paths, [&before, &after], counts)

@@ -28,39 +28,39 @@ pub(in crate::agent) enum WaitingRequest {
 }
 
 impl WaitingRequest {
-    pub(super) fn asked(&self) -> &LeaderRequest {
+    pub(super) fn request(&self) -> &LeaderRequest {
         match self {
-            Self::New(asked) => asked,
-            Self::Evaluated(attempt, _) => &attempt.asked,
+            Self::New(request) => request,
+            Self::Evaluated(attempt, _) => &attempt.request,
         }
     }
 }
 
 impl LeaderRole {
     /// Evaluates a request now, or queues it if the queue is closed.
-    pub(super) fn submit(&mut self, ctx: &mut AgentContext, asked: LeaderRequest) {
+    pub(super) fn submit(&mut self, ctx: &mut AgentContext, request: LeaderRequest) {
         if !self.validations.is_closed() && self.decisions.waiting.is_empty() {
-            return self.begin(ctx, asked);
+            return self.begin(ctx, request);
         }
 
         if self.queue_length() >= TX_QUEUE_MAX {
-            return self.abort(ctx, asked.txid(), vec![fault::queue_full()]);
+            return self.abort(ctx, request.txid(), vec![fault::queue_full()]);
         }
-        self.decisions.waiting.push_back(WaitingRequest::New(asked));
+        self.decisions.waiting.push_back(WaitingRequest::New(request));
     }
 
     /// Begins a request whose turn has come. A lock waits for all votes.
-    pub(super) fn begin(&mut self, ctx: &mut AgentContext, asked: LeaderRequest) {
-        match &asked.content {
+    pub(super) fn begin(&mut self, ctx: &mut AgentContext, request: LeaderRequest) {
+        match &request.content {
             RequestContent::Lock(_) if !self.validations.is_idle() => {
                 self.block(
                     ctx,
-                    BlockedRequest { attempt: Attempt::first(asked), validators: None },
+                    BlockedRequest { attempt: Attempt::first(request), validators: None },
                 );
             }
-            RequestContent::Lock(target) => self.evaluate_lock(ctx, &asked, *target),
-            RequestContent::Unlock(target) => self.evaluate_unlock(ctx, &asked, *target),
-            RequestContent::Change(_) => self.evaluate(ctx, Attempt::first(asked)),
+            RequestContent::Lock(target) => self.evaluate_lock(ctx, &request, *target),
+            RequestContent::Unlock(target) => self.evaluate_unlock(ctx, &request, *target),
+            RequestContent::Change(_) => self.evaluate(ctx, Attempt::first(request)),
             RequestContent::SessionEnd(_)
             | RequestContent::Shared(_)
             | RequestContent::Control(_)
@@ -77,21 +77,21 @@ impl LeaderRole {
         evaluated: Arc<Evaluated>,
         step: Option<ConfirmedStep>,
     ) {
-        let asked = &attempt.asked;
-        if !has_space_for(ctx, asked, &evaluated, step.as_ref()) {
+        let request = &attempt.request;
+        if !has_space_for(ctx, request, &evaluated, step.as_ref()) {
             // A new snapshot can free space, because it does not contain what was deleted since the
             // last one.
             let is_newer = ctx.facts.snapshot_index < ctx.applied;
             ctx.effects.snapshot_wanted |= is_newer && !ctx.room.is_full();
-            return self.abort(ctx, asked.txid(), vec![fault::storage_full()]);
+            return self.abort(ctx, request.txid(), vec![fault::storage_full()]);
         }
 
-        if let Err(error) = check_partial_locks(ctx, asked, &evaluated) {
-            return self.abort(ctx, asked.txid(), vec![error]);
+        if let Err(error) = check_partial_locks(ctx, request, &evaluated) {
+            return self.abort(ctx, request.txid(), vec![error]);
         }
 
         let head = ctx.head.deciding();
-        let undoes = asked.content.change().is_some_and(RequestedChange::undoes);
+        let undoes = request.content.change().is_some_and(RequestedChange::undoes);
         let concerned = if undoes || evaluated.is_unchecked {
             Vec::new()
         } else {
@@ -103,14 +103,14 @@ impl LeaderRole {
         {
             let reason = "it is starting, and the policy requires every participant";
             let error = fault::refused(&member.name, &participant.name, reason);
-            return self.abort(ctx, asked.txid(), vec![error]);
+            return self.abort(ctx, request.txid(), vec![error]);
         }
 
         // The vote shows whether the registered ones are present. It would be in vain without the others.
         let is_registered = |copy: &ValidatorCopy<'_>| {
             concerned.iter().any(|concern| concern.participant.name == copy.name)
         };
-        let missing = missing_validators(ctx, asked, &evaluated, is_registered);
+        let missing = missing_validators(ctx, request, &evaluated, is_registered);
         if !missing.is_empty() {
             attempt.earlier = attempt.is_costly().then_some(evaluated);
             return self.await_validators(ctx, attempt, missing);
@@ -119,12 +119,12 @@ impl LeaderRole {
         let validators: ValidatorSet = concerned.iter().filter_map(Concern::validator).collect();
         if !evaluated.violations.is_empty() && !validators.iter().any(|it| it.may_amend(&evaluated))
         {
-            self.abort(ctx, asked.txid(), evaluated.violations.clone());
+            self.abort(ctx, request.txid(), evaluated.violations.clone());
         } else if validators.is_empty() {
-            self.decide_change(ctx, attempt.asked, evaluated, (step, &Participation::default()));
+            self.decide_change(ctx, attempt.request, evaluated, (step, &Participation::default()));
         } else {
-            if asked.test_only {
-                self.decisions.reserve_read_index(asked.txid());
+            if request.test_only {
+                self.decisions.reserve_read_index(request.txid());
             }
             match self.validations.open_or_block(ctx, attempt, evaluated, Arc::new(validators)) {
                 Placement::Opened(end) => self.finish_validation(ctx, end),
@@ -136,7 +136,7 @@ impl LeaderRole {
     fn block(&mut self, ctx: &mut AgentContext, request: BlockedRequest) {
         let attempt = &request.attempt;
         if !attempt.has_waited && self.queue_length() >= TX_QUEUE_MAX {
-            return self.abort(ctx, attempt.asked.txid(), vec![fault::queue_full()]);
+            return self.abort(ctx, attempt.request.txid(), vec![fault::queue_full()]);
         }
         self.validations.push_blocked(request);
     }
@@ -151,13 +151,13 @@ impl LeaderRole {
             } else if blocked.validators.is_some() {
                 self.evaluate(ctx, Attempt { has_waited: true, ..blocked.attempt });
             } else {
-                self.begin(ctx, blocked.attempt.asked);
+                self.begin(ctx, blocked.attempt.request);
             }
         }
 
         while !self.validations.is_closed() {
             match self.decisions.waiting.pop_front() {
-                Some(WaitingRequest::New(asked)) => self.begin(ctx, asked),
+                Some(WaitingRequest::New(request)) => self.begin(ctx, request),
                 Some(WaitingRequest::Evaluated(attempt, outcome)) => {
                     self.take_outcome(ctx, attempt, outcome);
                 }
@@ -168,7 +168,7 @@ impl LeaderRole {
 
     /// Drops the undecided changes of a session that has ended.
     pub(in crate::agent) fn drop_undecided(&mut self, ctx: &mut AgentContext, session: SessionKey) {
-        let is_its = |asked: &LeaderRequest| asked.session() == Some(session);
+        let is_its = |request: &LeaderRequest| request.session() == Some(session);
         let over = || fault::operation_failed("the session is over");
         for number in self.validations.slots_of(session).into_iter().rev() {
             let end = self.validations.fail_slot(ctx, number, vec![over()]);
@@ -177,14 +177,14 @@ impl LeaderRole {
 
         let mut dropped = self.stop_changes_of(ctx, session);
         dropped.extend(self.decisions.absences.drop_changes_of(session));
-        let mut goes = |asked: &LeaderRequest| {
-            let goes = is_its(asked);
-            dropped.extend(goes.then(|| asked.txid()));
+        let mut goes = |request: &LeaderRequest| {
+            let goes = is_its(request);
+            dropped.extend(goes.then(|| request.txid()));
             goes
         };
         self.validations.drop_blocked(&mut goes);
-        self.decisions.waiting.retain(|waiting| !goes(waiting.asked()));
-        self.decisions.confirmations.retain(|asked| !goes(asked));
+        self.decisions.waiting.retain(|waiting| !goes(waiting.request()));
+        self.decisions.confirmations.retain(|request| !goes(request));
         for txid in dropped {
             self.abort(ctx, txid, vec![over()]);
         }

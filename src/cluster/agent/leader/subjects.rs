@@ -36,7 +36,7 @@ pub(super) fn undone(ctx: &AgentContext) -> Option<Arc<Evaluated>> {
 
 pub(super) fn subject(
     ctx: &AgentContext,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
     change: &Arc<RequestedChange>,
     earlier: Option<Arc<Evaluated>>,
 ) -> Result<Subject, RequestError> {
@@ -49,7 +49,7 @@ pub(super) fn subject(
             false => format!("revision {revision} is not kept any more"),
         };
         let kept = head.recall(*revision).ok_or_else(|| fault::invalid_value(message()))?;
-        restored = Some((kept, member_for(ctx, head, asked, Rule::RollbackOfOwn).to_owned()));
+        restored = Some((kept, member_for(ctx, head, request, Rule::RollbackOfOwn).to_owned()));
     }
     Ok(Subject::Change { change: Arc::clone(change), restored, earlier })
 }
@@ -58,25 +58,25 @@ pub(super) fn subject(
 /// possible any more.
 pub(super) fn evaluation_of(
     ctx: &AgentContext,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
     earlier: Option<Arc<Evaluated>>,
 ) -> Option<Evaluation> {
-    let RequestContent::Change(change) = &asked.content else { return None };
+    let RequestContent::Change(change) = &request.content else { return None };
     Some(Evaluation {
         is_amendable: false,
-        ..evaluation_on_head(ctx, asked, subject(ctx, asked, change, earlier).ok()?)?
+        ..evaluation_on_head(ctx, request, subject(ctx, request, change, earlier).ok()?)?
     })
 }
 
 /// Returns the input for evaluating a change on the head, or `None` if this node does not lead.
 pub(super) fn evaluation_on_head(
     ctx: &AgentContext,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
     subject: Subject,
 ) -> Option<Evaluation> {
     let head = to_decide_on(ctx)?;
-    let views = Views::of(head, member_for(ctx, head, asked, Rule::ViewOfOrigin));
-    let requester = asked.session().and_then(|_| ctx.rights.requester(&asked.identity));
+    let views = Views::of(head, member_for(ctx, head, request, Rule::ViewOfOrigin));
+    let requester = request.session().and_then(|_| ctx.rights.requester(&request.identity));
     let is_amendable = head
         .members
         .iter()
@@ -85,7 +85,7 @@ pub(super) fn evaluation_on_head(
         || ctx.validator_copies(head).any(|copy| copy.terms.amends);
     Some(Evaluation {
         requester,
-        author: Author::of(&ctx.schema, head, asked),
+        author: Author::of(&ctx.schema, head, request),
         is_amendable,
         ..ctx.evaluation_on(head.revision, views, subject)
     })
@@ -95,19 +95,19 @@ pub(super) fn evaluation_on_head(
 fn member_for<'a>(
     ctx: &'a AgentContext,
     head: &'a State,
-    asked: &'a LeaderRequest,
+    request: &'a LeaderRequest,
     rule: Rule,
 ) -> &'a str {
-    if ctx.rules.hold(rule) { asked.member(head) } else { &ctx.parameters.name }
+    if ctx.rules.hold(rule) { request.member(head) } else { &ctx.parameters.name }
 }
 
 /// Returns the view that a request is for as it was at a revision, if that revision is in memory.
 pub(super) fn view_at(
     ctx: &AgentContext,
     revision: Revision,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
     rule: Rule,
 ) -> Option<Tree> {
     let head = ctx.head.state().unwrap_or(&ctx.state);
-    Some(head.running_at(revision)?.view(member_for(ctx, head, asked, rule)))
+    Some(head.running_at(revision)?.view(member_for(ctx, head, request, rule)))
 }

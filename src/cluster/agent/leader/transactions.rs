@@ -51,21 +51,21 @@ impl LeaderRole {
     /// evaluation would delay other requests for too long, it runs on a thread of its own (PROTOCOL
     /// L11).
     pub(super) fn evaluate(&mut self, ctx: &mut AgentContext, mut attempt: Attempt) {
-        let txid = attempt.asked.txid();
-        let RequestContent::Change(change) = &attempt.asked.content else {
+        let txid = attempt.request.txid();
+        let RequestContent::Change(change) = &attempt.request.content else {
             unreachable!("only changes are evaluated")
         };
         let change = Arc::clone(change);
         if matches!(*change, RequestedChange::Candidate { .. }) && !judge_confirmed(ctx) {
-            return self.decisions.confirmations.push_back(attempt.asked);
+            return self.decisions.confirmations.push_back(attempt.request);
         }
-        match look_up(ctx, &attempt.asked) {
+        match look_up(ctx, &attempt.request) {
             ByName::New => {}
             ByName::TookPlace => return self.unchanged(ctx, txid),
             ByName::Refused(error) => return self.abort(ctx, txid, vec![error]),
             ByName::Late => return self.decisions.forget(txid),
         }
-        let step = match check_change(ctx, &attempt.asked, &change) {
+        let step = match check_change(ctx, &attempt.request, &change) {
             Ok(step) => step,
             Err(errors) => return self.abort(ctx, txid, errors),
         };
@@ -75,29 +75,29 @@ impl LeaderRole {
             };
             return self.place_change(ctx, attempt, undone, step);
         }
-        let test_only = attempt.asked.test_only;
+        let test_only = attempt.request.test_only;
         if let Some(earlier) = attempt.earlier.take_if(|known| stands(ctx, test_only, known)) {
             return self.place_change(ctx, attempt, earlier, step);
         }
         if let Some((stacked, below)) = self.validations.evaluate_on_newest_stack(ctx, &attempt) {
             ctx.core.rights.keep(
-                &attempt.asked.identity,
+                &attempt.request.identity,
                 stacked.rights.as_ref(),
                 ctx.core.parameters.memory.rights(),
             );
             return self.validations.stack(ctx, attempt, stacked, below);
         }
-        let subject = match subject(ctx, &attempt.asked, &change, attempt.earlier.clone()) {
+        let subject = match subject(ctx, &attempt.request, &change, attempt.earlier.clone()) {
             Ok(subject) => subject,
             Err(error) => return self.abort(ctx, txid, vec![error]),
         };
-        let Some(evaluation) = evaluation_on_head(ctx, &attempt.asked, subject) else {
+        let Some(evaluation) = evaluation_on_head(ctx, &attempt.request, subject) else {
             unreachable!("a change is allowed only on a head")
         };
         match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
             Ok(Outcome::Change(evaluated)) => {
                 ctx.core.rights.keep(
-                    &attempt.asked.identity,
+                    &attempt.request.identity,
                     evaluated.rights.as_ref(),
                     ctx.core.parameters.memory.rights(),
                 );
@@ -120,17 +120,17 @@ impl LeaderRole {
 
     /// Proposes an entry that needs no evaluation of data. Refuses the request if the log does not
     /// accept the entry.
-    pub(super) fn propose_asked(
+    pub(super) fn propose_or_abort(
         &mut self,
         ctx: &mut AgentContext,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
         body: Body,
     ) {
         match propose(ctx, body) {
             Ok(_) => {}
-            Err(NotProposed::NoLeader) => self.decisions.forget(asked.txid()),
+            Err(NotProposed::NoLeader) => self.decisions.forget(request.txid()),
             Err(error) => {
-                let txid = asked.txid();
+                let txid = request.txid();
                 logging::warn!(%error, %txid, "could not propose a request, so it was refused");
                 self.abort(ctx, txid, vec![fault::not_proposed(&error)]);
             }
@@ -140,25 +140,25 @@ impl LeaderRole {
     pub(super) fn evaluate_session_end(
         &mut self,
         ctx: &mut AgentContext,
-        asked: LeaderRequest,
+        request: LeaderRequest,
         session: SessionKey,
     ) {
         let known = ctx.head.state().and_then(|head| head.member(session.incarnation));
         if known.is_none_or(|member| member.boot.counter != session.boot) {
-            return self.session_is_over(ctx, &asked, session);
+            return self.session_is_over(ctx, &request, session);
         }
-        let LeaderRequest { ref head, .. } = asked;
+        let LeaderRequest { ref head, .. } = request;
         let body = Body::SessionEnd { request: head.clone(), session };
         match propose(ctx, body) {
             Ok(_) => {}
-            Err(NotProposed::Void) => self.session_is_over(ctx, &asked, session),
+            Err(NotProposed::Void) => self.session_is_over(ctx, &request, session),
             Err(error) => {
                 logging::warn!(
                     %error,
                     session = session.id.0,
                     "could not propose the end of a session yet, trying again later"
                 );
-                self.decisions.forget(asked.txid());
+                self.decisions.forget(request.txid());
             }
         }
     }
@@ -168,13 +168,13 @@ impl LeaderRole {
     fn session_is_over(
         &mut self,
         ctx: &mut AgentContext,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
         session: SessionKey,
     ) {
-        if asked.session().is_some() {
-            self.abort(ctx, asked.txid(), vec![fault::no_session(session.id)]);
+        if request.session().is_some() {
+            self.abort(ctx, request.txid(), vec![fault::no_session(session.id)]);
         } else {
-            self.unchanged(ctx, asked.txid());
+            self.unchanged(ctx, request.txid());
         }
     }
 
@@ -183,24 +183,24 @@ impl LeaderRole {
     pub(super) fn decide_change(
         &mut self,
         ctx: &mut AgentContext,
-        asked: LeaderRequest,
+        request: LeaderRequest,
         evaluated: Arc<Evaluated>,
         (step, participation): (Option<ConfirmedStep>, &Participation),
     ) -> bool {
-        let txid = asked.txid();
-        if asked.test_only {
+        let txid = request.txid();
+        if request.test_only {
             self.unchanged(ctx, txid);
             return false;
         }
-        match decide(ctx, &asked, evaluated, step, Some(participation)) {
+        match decide(ctx, &request, evaluated, step, Some(participation)) {
             Decided::Proposed => {
                 ctx.notices.push(Notice::Proposed(txid));
                 return true;
             }
-            Decided::Unchanged if asked.empties_candidate => self.propose_discard(ctx, &asked),
+            Decided::Unchanged if request.empties_candidate => self.propose_discard(ctx, &request),
             Decided::Unchanged => self.unchanged(ctx, txid),
             Decided::Refused(error) => self.abort(ctx, txid, vec![error]),
-            Decided::HeadMoved => self.begin(ctx, asked),
+            Decided::HeadMoved => self.begin(ctx, request),
             Decided::Lost => self.decisions.forget(txid),
         }
         false
@@ -211,7 +211,7 @@ impl LeaderRole {
 /// applications that have taken part in its vote, if it could be refused.
 pub(super) fn decide(
     ctx: &mut AgentContext,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
     evaluated: Arc<Evaluated>,
     step: Option<ConfirmedStep>,
     participation: Option<&Participation>,
@@ -222,14 +222,14 @@ pub(super) fn decide(
         return Decided::HeadMoved;
     }
     // A lock may have been granted during the vote.
-    if let Err(error) = check_partial_locks(ctx, asked, &evaluated) {
+    if let Err(error) = check_partial_locks(ctx, request, &evaluated) {
         return Decided::Refused(error);
     }
     let is_first = head.revision == Revision(0)
-        && matches!(asked.content.change(), Some(RequestedChange::Initial(_)));
+        && matches!(request.content.change(), Some(RequestedChange::Initial(_)));
     // Even an empty first configuration ends the wait for one.
     let is_unchanged = evaluated.difference.is_empty() && !is_first;
-    if is_unchanged && let Err(error) = check_unchanged(ctx, head, asked) {
+    if is_unchanged && let Err(error) = check_unchanged(ctx, head, request) {
         return Decided::Refused(error);
     }
     // A reader must neither block others by a confirmed commit, nor fill the history.
@@ -240,16 +240,16 @@ pub(super) fn decide(
     }
     // A named change is logged even if it changes nothing, because its name must be known when
     // it is sent again. The data may have changed by then.
-    let is_named = asked.head.transaction.is_some() && !is_reader;
-    let discards_unsaved = asked.empties_candidate && asked.session().is_none();
+    let is_named = request.head.transaction.is_some() && !is_reader;
+    let discards_unsaved = request.empties_candidate && request.session().is_none();
     if is_unchanged && step.is_none() && !is_named && !discards_unsaved {
         return Decided::Unchanged;
     }
 
     // Applications are never asked about the first configuration.
     let comment =
-        marked_comment(ctx, (head, asked), &evaluated, participation.filter(|_| !is_first));
-    let origin = SmolStr::new(head.name_of(asked.txid().incarnation));
+        marked_comment(ctx, (head, request), &evaluated, participation.filter(|_| !is_first));
+    let origin = SmolStr::new(head.name_of(request.txid().incarnation));
     let has_layout = head.running.layout().is_some();
     // Avoid a copy if nothing else needs the result any more: it is large if the change is
     // large.
@@ -257,19 +257,19 @@ pub(super) fn decide(
         Arc::unwrap_or_clone(evaluated);
     let member = has_layout.then_some(views.member);
     let decision = Decision {
-        request: asked.head.clone(),
+        request: request.head.clone(),
         base,
         base_digest: difference.base_digest,
         result_digest: difference.result_digest,
         schema_id: ctx.schema.schema_id,
-        held: asked.held.clone(),
+        held: request.held.clone(),
         confirmed: step,
         time: ctx.head.log_time(ctx.now),
         view: member.clone().filter(|member| *member != origin),
         origin,
         comment,
         diff: difference.bytes.into(),
-        empties_candidate: asked.empties_candidate,
+        empties_candidate: request.empties_candidate,
     };
     let bytes = decision.diff.len();
     let body = Body::Decision(Box::new(decision));
@@ -289,7 +289,7 @@ pub(super) fn decide(
         Err(error) => {
             logging::warn!(
                 %error,
-                txid = %asked.txid(),
+                txid = %request.txid(),
                 "could not propose a change, so it was refused"
             );
             Decided::Refused(fault::not_proposed(&error))
@@ -300,16 +300,16 @@ pub(super) fn decide(
 /// Returns the comment of a decision, which also names the validators that have not voted (PROTOCOL L19).
 fn marked_comment(
     ctx: &AgentContext,
-    (head, asked): (&State, &LeaderRequest),
+    (head, request): (&State, &LeaderRequest),
     evaluated: &Evaluated,
     participation: Option<&Participation>,
 ) -> Option<String> {
     // Nobody can refuse the end of a confirmed commit.
-    let is_undone = asked.content.change().is_some_and(RequestedChange::undoes);
-    let participation = participation.filter(|_| !is_undone && asked.session().is_some());
+    let is_undone = request.content.change().is_some_and(RequestedChange::undoes);
+    let participation = participation.filter(|_| !is_undone && request.session().is_some());
 
     let changed = &evaluated.difference.paths;
     let unchecked =
         participation.map(|participation| unchecked_validators(ctx, head, changed, participation));
-    with_unchecked(asked.comment.as_deref(), &unchecked.unwrap_or_default())
+    with_unchecked(request.comment.as_deref(), &unchecked.unwrap_or_default())
 }

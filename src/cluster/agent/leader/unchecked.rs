@@ -22,14 +22,14 @@ pub(super) type MissingValidators = BTreeMap<String, u64>;
 /// Returns the known validators that must see a change, except those for which `has_seen` is true.
 pub(super) fn missing_validators(
     ctx: &AgentContext,
-    asked: &LeaderRequest,
+    request: &LeaderRequest,
     evaluated: &Evaluated,
     has_seen: impl Fn(&ValidatorCopy<'_>) -> bool,
 ) -> MissingValidators {
     // The agent's own changes have no session: startup, provisional edits, and their like.
-    let is_free = asked.session().is_none()
+    let is_free = request.session().is_none()
         || evaluated.is_unchecked
-        || asked
+        || request
             .content
             .change()
             .is_some_and(|change| change.undoes() || matches!(change, RequestedChange::Initial(_)));
@@ -38,7 +38,7 @@ pub(super) fn missing_validators(
     }
 
     let head = ctx.head.deciding();
-    let exemption = asked.conditions.exemption.as_ref();
+    let exemption = request.conditions.exemption.as_ref();
     ctx.validator_copies(head)
         .filter(|copy| !has_seen(copy))
         .filter(|copy| !exemption.is_some_and(|exemption| exemption.covers(copy.name)))
@@ -61,7 +61,7 @@ pub(super) fn unchecked_validators<'a>(
         return names;
     }
 
-    let (schema, devices, asked) = (&*ctx.schema, &ctx.peers.devices, &participation.validated);
+    let (schema, devices, validated) = (&*ctx.schema, &ctx.peers.devices, &participation.validated);
     let skipped = ctx.validator_copies(head).filter(|copy| !participation.has_seen(copy));
     names.extend(skipped.filter(|it| is_concerned_copy(schema, it, changed)).map(|it| it.name));
 
@@ -70,7 +70,7 @@ pub(super) fn unchecked_validators<'a>(
         let is_reached = ctx.peers.reaches(ctx, *incarnation);
         if is_reached {
             let is_missed = |it: &&ApplicationReport| {
-                !asked.contains(&it.name)
+                !validated.contains(&it.name)
                     && it.checks.iter().any(|path| touches(schema, path, changed))
             };
             names.extend(devices.of(*incarnation).filter(is_missed).map(|it| &*it.name));
@@ -81,7 +81,7 @@ pub(super) fn unchecked_validators<'a>(
             true => ctx.is_released(head, *incarnation, &it.name),
             false => !is_reached,
         };
-        let missed = participants.iter().filter(|it| !asked.contains(&it.name)).filter(counts);
+        let missed = participants.iter().filter(|it| !validated.contains(&it.name)).filter(counts);
         names.extend(missed.filter(|it| is_concerned(schema, it, changed)).map(|it| &*it.name));
     }
     names

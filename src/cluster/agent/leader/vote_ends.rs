@@ -43,7 +43,7 @@ impl LeaderRole {
     }
 
     /// Begins the votes again that wait for a member whose connection is new or lost.
-    pub(in crate::agent) fn ask_again_without(
+    pub(in crate::agent) fn restart_validations_for(
         &mut self,
         ctx: &mut AgentContext,
         member: Incarnation,
@@ -73,7 +73,7 @@ impl LeaderRole {
 
         while let Some(member) = self.validations.end_reconnect(ctx) {
             if !ctx.peers.connected().contains(&member) {
-                self.ask_again_without(ctx, member);
+                self.restart_validations_for(ctx, member);
             }
         }
 
@@ -110,9 +110,9 @@ impl LeaderRole {
         let (evaluated, participation) = self.validations.change_in(number);
         self.decisions.absences.end(&participation.validated);
 
-        let asked = self.validations.request_in(number);
+        let request = self.validations.request_in(number);
         let missing =
-            missing_validators(ctx, asked, evaluated, |copy| has_seen(participation, copy));
+            missing_validators(ctx, request, evaluated, |copy| has_seen(participation, copy));
         if missing.is_empty() {
             return false;
         }
@@ -132,15 +132,16 @@ impl LeaderRole {
 
         // A leader that was quarantined during the vote has no head.
         let Some(head) = to_decide_on(ctx) else { return };
-        let asked = self.validations.request_in(number);
-        let admitted = asked.content.change().map(|change| admit(head, asked, change, ctx.rules));
-        let admitted = admitted.filter(|_| check_conditions(ctx, head, asked).is_ok());
+        let request = self.validations.request_in(number);
+        let admitted =
+            request.content.change().map(|change| admit(head, request, change, ctx.rules));
+        let admitted = admitted.filter(|_| check_conditions(ctx, head, request).is_ok());
         // If the request is not allowed any more, its new evaluation finds the answer.
-        let (Some(Ok(step)), ByName::New) = (admitted, look_up(ctx, asked)) else {
+        let (Some(Ok(step)), ByName::New) = (admitted, look_up(ctx, request)) else {
             return self.validations.restart_slot(ctx, number);
         };
 
-        if head.revision != self.validations.base_in(number) && !asked.test_only {
+        if head.revision != self.validations.base_in(number) && !request.test_only {
             let end = self.validations.merge_slot(ctx, number);
             return self.finish_validation(ctx, end);
         }
@@ -150,7 +151,8 @@ impl LeaderRole {
         }
 
         let agreed = self.validations.take_agreed(number);
-        if self.decide_change(ctx, agreed.asked, agreed.evaluated, (step, &agreed.participation)) {
+        if self.decide_change(ctx, agreed.request, agreed.evaluated, (step, &agreed.participation))
+        {
             self.validations.was_proposed(agreed.slot);
         } else {
             self.validations.was_dropped(ctx, agreed.slot);

@@ -202,7 +202,7 @@ impl Applications {
 
     /// Records the answer to a call, if it was a call to an application. `awaited` is this call if
     /// a question still waits for it.
-    pub(super) fn answered(&mut self, now: Now, call: CallId, awaited: Option<CallId>) {
+    pub(super) fn record_answer(&mut self, now: Now, call: CallId, awaited: Option<CallId>) {
         let Some(it) = self.attached.values_mut().find(|it| it.calls.contains(&call)) else {
             return;
         };

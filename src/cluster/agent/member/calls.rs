@@ -8,13 +8,13 @@ use crate::agent::fault::{AWAY, ON_TRIAL, release_advice};
 use crate::agent::member::MemberRole;
 use crate::agent::member::applications::{Attendance, is_in_log};
 use crate::agent::member::participants::{
-    Answering, AskingStage, CallKind, OpenCall, Pace, Participants, SlotId,
+    Answering, CallKind, OpenCall, Pace, Participants, SlotId, ValidationStage,
 };
 use crate::agent::member::questions::send_verdict;
 use crate::agent::notice::Notice;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, VALIDATOR_QUICK_MS};
-use crate::replication::message::{DetailedRefusal, PrepareAsk, Verdict};
+use crate::replication::message::{DetailedRefusal, PrepareKind, Verdict};
 use crate::rules::Rule;
 use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, Proposed};
 use quorate_model::base::ids::Revision;
@@ -24,7 +24,7 @@ use std::collections::VecDeque;
 impl Participants {
     /// Returns the calls for a question, in their order.
     fn calls_for(&self, answering: &Answering) -> VecDeque<(CallKind, u32)> {
-        let ask = answering.request.ask;
+        let prepare_kind = answering.request.kind;
         let mut calls = Vec::new();
         for &validator in &answering.validators {
             let application = self.applications.attached.get(&validator).map(|it| &it.registration);
@@ -33,11 +33,14 @@ impl Participants {
             let Some((priority, validates, prepares)) = application.or_else(linked) else {
                 continue;
             };
-            let is_rewrite = matches!(ask, PrepareAsk::Rewrite { .. });
+            let is_rewrite = matches!(prepare_kind, PrepareKind::Rewrite { .. });
             let kinds = [
-                (CallKind::Rewrite, ask == PrepareAsk::Rewrite { participant: validator }),
+                (
+                    CallKind::Rewrite,
+                    prepare_kind == PrepareKind::Rewrite { participant: validator },
+                ),
                 (CallKind::Validate, validates && !is_rewrite),
-                (CallKind::Prepare, prepares && ask == PrepareAsk::Prepare),
+                (CallKind::Prepare, prepares && prepare_kind == PrepareKind::Prepare),
             ];
             let wanted = kinds.into_iter().filter(|(_, is_wanted)| *is_wanted);
             calls.extend(wanted.map(|(kind, _)| (kind, priority, validator)));
@@ -49,14 +52,14 @@ impl Participants {
     /// Returns whether the next call for a question, or its answer if no call is left, must wait
     /// for the question below it.
     fn waits_for_below(&self, answering: &Answering) -> bool {
-        let below = self.below(answering).filter(|below| below.progress != AskingStage::Agreed);
+        let below = self.below(answering).filter(|below| below.progress != ValidationStage::Agreed);
         let Some(below) = below else { return false };
-        answering.to_ask.front().is_none_or(|call| {
+        answering.queued_calls.front().is_none_or(|call| {
             // Calls for later changes must not delay the first change beyond the leader's timeout.
             let application = self.applications.attached.get(&call.1);
             let is_slow =
                 |presence, is_quick: bool| presence == Attendance::Validating && !is_quick;
-            below.to_ask.contains(call)
+            below.queued_calls.contains(call)
                 || application.is_some_and(|it| is_slow(it.presence, it.is_quick))
                 || self.linked(call.1).is_some()
                     && !self.paces.get(&call.1).is_some_and(|it| it.is_quick)
@@ -74,10 +77,11 @@ impl Participants {
 
 impl MemberRole {
     /// Makes all calls that are due, and answers the questions for which none is left.
-    pub(in crate::agent) fn go_on_asking(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn advance_validations(&mut self, ctx: &mut AgentContext) {
         self.admit_newcomers(ctx);
         let all = self.participants.answering.iter();
-        let idle = all.filter(|(_, it)| it.progress != AskingStage::Agreed && it.asked.is_none());
+        let idle =
+            all.filter(|(_, it)| it.progress != ValidationStage::Agreed && it.open_call.is_none());
         let idle: Vec<SlotId> = idle.map(|(slot, _)| *slot).collect();
         let count = self.participants.answering.len();
         for slot in idle {
@@ -85,7 +89,7 @@ impl MemberRole {
         }
         if self.participants.answering.len() < count {
             // A voter may have waited for the end of these questions.
-            self.go_on_asking(ctx);
+            self.advance_validations(ctx);
         }
     }
 
@@ -93,10 +97,10 @@ impl MemberRole {
     fn take_step(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
         let participants = &self.participants;
         let Some(answering) = participants.answering.get(&slot) else { return false };
-        if answering.progress == AskingStage::NotBegun {
+        if answering.progress == ValidationStage::NotBegun {
             return self.may_begin(ctx, answering)
                 && !self.awaits_activation(ctx, slot)
-                && self.begin_asking(ctx, slot);
+                && self.begin_calls(ctx, slot);
         }
         if participants.waits_for_below(answering) {
             return false;
@@ -104,15 +108,15 @@ impl MemberRole {
         let Some(answering) = self.participants.answering.get_mut(&slot) else {
             unreachable!("the question was just read")
         };
-        if let Some((kind, validator)) = answering.to_ask.pop_front() {
+        if let Some((kind, validator)) = answering.queued_calls.pop_front() {
             return !self.call_validator(ctx, slot, kind, validator)
                 && !self.refuse_for_missing(ctx, slot);
         }
-        answering.progress = AskingStage::Agreed;
+        answering.progress = ValidationStage::Agreed;
         answering.until = ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS);
         let (leader, request) = (answering.leader, answering.request.id());
         let verdict = answering.agreement(ctx);
-        if request.ask != PrepareAsk::Prepare {
+        if request.kind != PrepareKind::Prepare {
             self.participants.answering.remove(&slot);
         }
         send_verdict(ctx, leader, request, verdict);
@@ -133,7 +137,9 @@ impl MemberRole {
                 participants.linked(*validator).is_some_and(|it| !participants.has_started(it.id))
             }
         };
-        participants.below(answering).is_none_or(|below| below.progress != AskingStage::NotBegun)
+        participants
+            .below(answering)
+            .is_none_or(|below| below.progress != ValidationStage::NotBegun)
             && !answering.validators.iter().any(comes)
     }
 
@@ -146,11 +152,11 @@ impl MemberRole {
     }
 
     /// Returns false if the change is refused at once.
-    fn begin_asking(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
+    fn begin_calls(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
         let participants = &mut self.participants;
         let calls = participants.answering.get(&slot).map(|it| participants.calls_for(it));
         if let Some((answering, calls)) = participants.answering.get_mut(&slot).zip(calls) {
-            (answering.progress, answering.to_ask) = (AskingStage::Asking, calls);
+            (answering.progress, answering.queued_calls) = (ValidationStage::Calling, calls);
             let applications = &participants.applications;
             answering.required_validators.present =
                 applications.present_among(&answering.validators);
@@ -250,7 +256,7 @@ impl MemberRole {
                 Hook::Prepare { id, change }
             }
         };
-        answering.asked = Some(OpenCall { id, validator, made_at: ctx.now.monotonic });
+        answering.open_call = Some(OpenCall { id, validator, made_at: ctx.now.monotonic });
         ctx.effects.hooks.push(HookCall { participant, call });
         true
     }
@@ -263,13 +269,13 @@ impl MemberRole {
         answer: HookAnswer,
     ) {
         let participants = &mut self.participants;
-        let asked = participants.answering.iter_mut().find_map(|(slot, answering)| {
-            let open = answering.asked.take_if(|open| open.id == call)?;
+        let answered = participants.answering.iter_mut().find_map(|(slot, answering)| {
+            let open = answering.open_call.take_if(|open| open.id == call)?;
             answering.until = ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS);
             Some((*slot, open))
         });
-        participants.applications.answered(ctx.now, call, asked.map(|_| call));
-        if let Some((slot, open @ OpenCall { validator, .. })) = asked {
+        participants.applications.record_answer(ctx.now, call, answered.map(|_| call));
+        if let Some((slot, open @ OpenCall { validator, .. })) = answered {
             participants.note_pace(ctx.now, open);
             if participants.failures.late_linked.remove(&validator) {
                 ctx.notices.push(Notice::LinkedRecovered);
@@ -297,7 +303,7 @@ impl MemberRole {
             }
             verdict.into_iter().for_each(|verdict| self.finish_validation(ctx, slot, verdict));
         }
-        self.go_on_asking(ctx);
+        self.advance_validations(ctx);
     }
 
     /// Handles timeouts. A participant that does not answer in time has refused. If calls for other
@@ -314,9 +320,9 @@ impl MemberRole {
             let mut all = participants.answering.iter();
             let Some((&slot, due)) = all.find(|(_, it)| is_due(participants.deadline_of(it)))
             else {
-                return self.go_on_asking(ctx);
+                return self.advance_validations(ctx);
             };
-            match due.asked {
+            match due.open_call {
                 Some(call @ OpenCall { validator, .. })
                     if is_due(participants.deadline_of_call(call)) =>
                 {
@@ -337,7 +343,7 @@ impl MemberRole {
     /// Refuses the changes that wait for an answer of this voter, in its name, unless it is released.
     pub(super) fn refuse_for(&mut self, ctx: &mut AgentContext, validator: u32, reason: &str) {
         if ctx.is_released_here(self.participants.name_of(validator)) {
-            return self.ask_again_without_released(ctx, validator);
+            return self.retry_without_released(ctx, validator);
         }
 
         let (name, mut reason) =
@@ -346,7 +352,7 @@ impl MemberRole {
             reason += &release_advice(&name);
         }
 
-        let waits = |it: &Answering| it.asked.is_some_and(|call| call.validator == validator);
+        let waits = |it: &Answering| it.open_call.is_some_and(|call| call.validator == validator);
         while let Some((&slot, _)) = self.participants.answering.iter().find(|(_, it)| waits(it)) {
             let verdict = Verdict::No { participant: name.clone(), reason: reason.clone() };
             self.finish_validation(ctx, slot, verdict);

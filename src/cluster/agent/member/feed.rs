@@ -85,9 +85,9 @@ fn confirm_event(before: &State, after: &State, body: &Body) -> Option<ConfirmEv
         (None, None, _) | (Some(_), Some(_), _) => return None,
     };
     let request = body.request().filter(|_| step.is_some());
-    let asking = request.and_then(|request| Some((request.user.clone(), request.session()?.id)));
+    let requester = request.and_then(|request| Some((request.user.clone(), request.session()?.id)));
     let owner = || (pending.holder.clone().unwrap_or_default().0, pending.owner.id);
-    let session = (confirm_event != "timeout").then(|| asking.unwrap_or_else(owner));
+    let session = (confirm_event != "timeout").then(|| requester.unwrap_or_else(owner));
     let (username, session_id) = session.unzip();
     let timeout = after.confirmed.as_ref().map(|pending| pending.timeout_s);
     Some(ConfirmEvent { confirm_event, username, session_id, timeout })

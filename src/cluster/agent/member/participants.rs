@@ -12,7 +12,7 @@ use crate::agent::question::{
 };
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
-use crate::replication::message::{PrepareAsk, Verdict};
+use crate::replication::message::{PrepareKind, Verdict};
 use crate::replication::state::{FIRST_PIPELINED, RegisteredParticipant};
 use crate::replication::turnout::RequiredValidators;
 use crate::rules::Rule;
@@ -86,10 +86,10 @@ pub(super) struct Answering {
     pub(super) request: ValidationRequest,
     /// The numbers of the participants that the change concerns.
     pub(super) validators: Vec<u32>,
-    pub(super) progress: AskingStage,
+    pub(super) progress: ValidationStage,
     pub(super) required_validators: RequiredValidators,
-    pub(super) to_ask: VecDeque<(CallKind, u32)>,
-    pub(super) asked: Option<OpenCall>,
+    pub(super) queued_calls: VecDeque<(CallKind, u32)>,
+    pub(super) open_call: Option<OpenCall>,
     /// The calls of `Prepare`, including an unanswered one.
     pub(super) prepared: Vec<(ParticipantId, CallId)>,
     /// The time at which the change is released if nothing happens.
@@ -100,7 +100,7 @@ impl Answering {
     /// Returns the answer after all participants have agreed.
     pub(super) fn agreement(&self, ctx: &AgentContext) -> Verdict {
         // An earlier leader would count the turnout as that of the vote.
-        let is_rewrite = matches!(self.request.ask, PrepareAsk::Rewrite { .. });
+        let is_rewrite = matches!(self.request.kind, PrepareKind::Rewrite { .. });
         if is_rewrite && !ctx.knows_validators(&ctx.state)
             || self.required_validators == RequiredValidators::default()
         {
@@ -112,10 +112,10 @@ impl Answering {
 
 /// How far the participants have come with a question.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum AskingStage {
+pub(super) enum ValidationStage {
     /// A voter is about to take part, and the question waits for it.
     NotBegun,
-    Asking,
+    Calling,
     Agreed,
 }
 
@@ -165,13 +165,13 @@ impl Participants {
     /// Returns when a question times out. A stacked one lasts as long as the one below it.
     pub(super) fn deadline_of(&self, answering: &Answering) -> Option<Timestamp> {
         let due = answering.request.due;
-        if answering.progress != AskingStage::Agreed {
-            let of_call = answering.asked.and_then(|call| self.deadline_of_call(call));
+        if answering.progress != ValidationStage::Agreed {
+            let of_call = answering.open_call.and_then(|call| self.deadline_of_call(call));
             return Some(of_call.map_or(due, |until| until.min(due)));
         }
         // The lease lasts at least as long as the leader may wait for other members.
         let lease = answering.until.max(due.plus_ms(PREPARE_TIMEOUT_MS));
-        match answering.asked {
+        match answering.open_call {
             Some(call) => self.deadline_of_call(call),
             None => self.below(answering).is_none().then_some(lease),
         }
@@ -233,13 +233,13 @@ impl Participants {
     /// Returns whether an undecided vote that concerns this voter has begun.
     pub(super) fn has_begun_with(&self, validator: u32) -> bool {
         let mut all = self.answering.values();
-        all.any(|it| it.progress != AskingStage::NotBegun && it.validators.contains(&validator))
+        all.any(|it| it.progress != ValidationStage::NotBegun && it.validators.contains(&validator))
     }
 
     /// Lets votes go on without the answers of this voter.
     pub(super) fn forget_calls_to(&mut self, validator: u32) {
         for answering in self.answering.values_mut() {
-            answering.asked.take_if(|call| call.validator == validator);
+            answering.open_call.take_if(|call| call.validator == validator);
         }
     }
 
@@ -278,7 +278,7 @@ impl Participants {
     fn validation_for(&self, txid: Option<TxId>, after: &Tree) -> Option<SlotId> {
         let is_it = |it: &Answering| {
             Some(it.request.scope.txid) == txid
-                && it.request.ask == PrepareAsk::Prepare
+                && it.request.kind == PrepareKind::Prepare
                 && self.below(it).is_none()
                 && self.look_alike(&it.validators, &it.request.after, after)
         };
@@ -288,7 +288,7 @@ impl Participants {
     /// Returns the unanswered call of `Validate` to an application or into a pipeline. If its change is
     /// released, the voter must be spared this call, which would delay the next vote.
     fn open_validation(&self, answering: &Answering) -> Option<(ParticipantId, CallId)> {
-        let call = answering.asked?;
+        let call = answering.open_call?;
         let application = self.applications.attached.get(&call.validator).map(|it| it.connection);
         let linked = self.linked(call.validator).filter(|it| it.has_pipeline).map(|it| it.id);
         let is_prepare = answering.prepared.iter().any(|(_, id)| *id == call.id);
@@ -351,7 +351,7 @@ impl MemberRole {
     pub(in crate::agent) fn slot_aborted(&mut self, ctx: &mut AgentContext, term: Term, slot: u64) {
         self.participants.early.retain(|it| it.slot() != (term, slot));
         self.release_validation(ctx, (term, slot));
-        self.go_on_asking(ctx);
+        self.advance_validations(ctx);
     }
 
     /// Releases a question and those that are stacked on it, newest first. Returns them in this
@@ -486,11 +486,11 @@ impl MemberRole {
         if let Some(next) = above.and_then(|above| participants.answering.get_mut(&above)) {
             next.until = ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS);
         }
-        if let Some(above) = above.filter(|_| decided.progress != AskingStage::Agreed) {
+        if let Some(above) = above.filter(|_| decided.progress != ValidationStage::Agreed) {
             self.withdraw(ctx, above);
         }
         for (participant, of) in decided.prepared {
-            let is_open = decided.asked.is_some_and(|call| call.id == of);
+            let is_open = decided.open_call.is_some_and(|call| call.id == of);
             let call = if is_open { Hook::Abort { of } } else { Hook::Decided { of } };
             if participant >= ParticipantId::FIRST_CONNECTION {
                 ctx.effects.hooks.push(HookCall { participant, call });

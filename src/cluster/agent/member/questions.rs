@@ -3,12 +3,12 @@
 
 use crate::agent::effects::ToPeer;
 use crate::agent::member::MemberRole;
-use crate::agent::member::participants::{Answering, AskingStage};
+use crate::agent::member::participants::{Answering, ValidationStage};
 use crate::agent::question::{ReceivedValidation, ValidationId, ValidationRequest};
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, TX_QUEUE_MAX};
 use crate::logging;
-use crate::replication::message::{PeerMessage, Prepare, PrepareAsk, Verdict};
+use crate::replication::message::{PeerMessage, Prepare, PrepareKind, Verdict};
 use crate::replication::turnout::RequiredValidators;
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
@@ -27,7 +27,7 @@ impl MemberRole {
             if ctx.node.lacks_room() {
                 // The base cannot arrive. The leader would go on after its timeout anyway (PROTOCOL M5).
                 let policy = arrived.scope.policy;
-                let verdict = without_asking(policy, arrived.prepare.ask, "its disk is full");
+                let verdict = default_verdict(policy, arrived.prepare.kind, "its disk is full");
                 return send_verdict(ctx, arrived.leader, arrived.id(), verdict);
             }
             let early = &mut self.participants.early;
@@ -38,7 +38,7 @@ impl MemberRole {
         }
         let (leader, id) = (arrived.leader, arrived.id());
         match self.resolve_request(ctx, arrived) {
-            Ok(request) => self.member_asked(ctx, leader, request),
+            Ok(request) => self.begin_validation(ctx, leader, request),
             Err(verdict) => send_verdict(ctx, leader, id, verdict),
         }
     }
@@ -49,7 +49,7 @@ impl MemberRole {
         for arrived in std::mem::take(&mut self.participants.early) {
             self.prepare(ctx, arrived);
         }
-        self.go_on_asking(ctx);
+        self.advance_validations(ctx);
     }
 
     /// Returns whether the data on which the change is made will be known here later.
@@ -71,9 +71,9 @@ impl MemberRole {
         let running = self.base_of(ctx, &arrived).ok_or(Verdict::Stale)?;
         let is_stacked = arrived.below().is_some();
         let ReceivedValidation { prepare, scope, due, result, member, .. } = arrived;
-        let Prepare { term, slot, base, base_digest, diff, user, session, ask, .. } = *prepare;
+        let Prepare { term, slot, base, base_digest, diff, user, session, kind, .. } = *prepare;
         if running.digest(&ctx.schema) != base_digest {
-            return Err(if is_stacked { Verdict::Stale } else { on_other_data(ctx, ask) });
+            return Err(if is_stacked { Verdict::Stale } else { on_other_data(ctx, kind) });
         }
         let result = match result {
             Some(result) => result,
@@ -88,7 +88,7 @@ impl MemberRole {
             Some(_) | None => running.view(ctx.own_name()),
         };
         let after = result.view(ctx.own_name());
-        Ok(ValidationRequest { term, slot, before, after, result, user, session, ask, scope, due })
+        Ok(ValidationRequest { term, slot, before, after, result, user, session, kind, scope, due })
     }
 
     /// Returns the data on which a change is made, unless they are unknown or out of date for its
@@ -119,7 +119,7 @@ impl MemberRole {
 
     /// Begins to ask the participants of this member. They release what they have prepared before,
     /// unless the change is stacked on it.
-    pub(in crate::agent) fn member_asked(
+    pub(in crate::agent) fn begin_validation(
         &mut self,
         ctx: &mut AgentContext,
         leader: Incarnation,
@@ -128,7 +128,7 @@ impl MemberRole {
         let (id, slot) = (request.id(), (request.term, request.slot));
         let answering = &self.participants.answering;
         if let Some(known) = answering.get(&slot).filter(|known| known.request.id() == id) {
-            if known.progress == AskingStage::Agreed {
+            if known.progress == ValidationStage::Agreed {
                 send_verdict(ctx, leader, id, known.agreement(ctx));
             }
             return;
@@ -154,15 +154,15 @@ impl MemberRole {
             leader,
             request,
             validators,
-            progress: AskingStage::NotBegun,
+            progress: ValidationStage::NotBegun,
             required_validators: RequiredValidators::default(),
-            to_ask: VecDeque::new(),
-            asked: None,
+            queued_calls: VecDeque::new(),
+            open_call: None,
             prepared: Vec::new(),
             until: ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS),
         };
         self.participants.answering.insert(slot, answering);
-        self.go_on_asking(ctx);
+        self.advance_validations(ctx);
     }
 }
 
@@ -172,7 +172,7 @@ impl MemberRole {
 /// all members can see whether this member or the leader has the wrong data (PROTOCOL F36). So
 /// this member agrees, to get the change into the log. It refuses if the policy requires the
 /// agreement of every member, or if the change is only validated and never gets into the log.
-fn on_other_data(ctx: &AgentContext, ask: PrepareAsk) -> Verdict {
+fn on_other_data(ctx: &AgentContext, kind: PrepareKind) -> Verdict {
     let reason = "this member has other data than the leader";
     logging::error!(
         revision = ctx.state.revision.0,
@@ -180,7 +180,7 @@ fn on_other_data(ctx: &AgentContext, ask: PrepareAsk) -> Verdict {
         "this member could not ask its participants about a change; the policy of the cluster \
          determines whether it is committed without them"
     );
-    without_asking(ctx.state.policy, ask, reason)
+    default_verdict(ctx.state.policy, kind, reason)
 }
 
 /// Sends the answer of this member to the leader, which may be this member.
@@ -193,14 +193,14 @@ pub(super) fn send_verdict(
     if to == ctx.parameters.incarnation {
         return ctx.own_verdicts.push_back((request, verdict));
     }
-    let ValidationId { term, slot, ask } = request;
-    let message = PeerMessage::Verdict { term, slot, ask, verdict };
+    let ValidationId { term, slot, kind } = request;
+    let message = PeerMessage::Verdict { term, slot, kind, verdict };
     ctx.effects.sends.push(ToPeer { to, message });
 }
 
 /// Returns the answer of a member that cannot ask its participants, for this reason.
-fn without_asking(policy: Policy, ask: PrepareAsk, reason: &str) -> Verdict {
-    if policy == Policy::FullySynchronous || ask == PrepareAsk::Validate {
+fn default_verdict(policy: Policy, kind: PrepareKind, reason: &str) -> Verdict {
+    if policy == Policy::FullySynchronous || kind == PrepareKind::Validate {
         Verdict::No { participant: String::new(), reason: reason.to_owned() }
     } else {
         Verdict::Yes

@@ -54,10 +54,11 @@ impl MemberRole {
 
     /// Lets the leader ask again about the changes at which a released participant has failed. These
     /// changes then skip it.
-    pub(super) fn ask_again_without_released(&mut self, ctx: &mut AgentContext, validator: u32) {
+    pub(super) fn retry_without_released(&mut self, ctx: &mut AgentContext, validator: u32) {
         let name = self.participants.name_of(validator).to_owned();
-        let waits =
-            |answering: &Answering| answering.asked.is_some_and(|call| call.validator == validator);
+        let waits = |answering: &Answering| {
+            answering.open_call.is_some_and(|call| call.validator == validator)
+        };
 
         // It has not seen the changes behind the oldest one.
         let oldest = self.participants.answering.values().find(|answering| waits(answering));

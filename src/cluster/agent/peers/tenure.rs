@@ -27,7 +27,7 @@ pub(in crate::agent) struct Tenures {
     pub(in crate::agent) present: Option<Tenure>,
     count: u64,
     /// A request for a permit can send questions to the voters, so they are spaced out.
-    ask_at: Timestamp,
+    next_request_at: Timestamp,
 }
 
 impl Peers {
@@ -66,10 +66,10 @@ impl Peers {
         }
 
         let awaits_seeds = core.parameters.seeds.are_awaited(&core.state, &core.node.conf_state());
-        if awaits_seeds || self.tenures.present.is_none() && now < self.tenures.ask_at {
+        if awaits_seeds || self.tenures.present.is_none() && now < self.tenures.next_request_at {
             return None;
         }
-        self.tenures.ask_at = now.plus_ms(ATTEND_REPORT_MS);
+        self.tenures.next_request_at = now.plus_ms(ATTEND_REPORT_MS);
 
         match address_permit_ms(core, self, pair) {
             0 => None,

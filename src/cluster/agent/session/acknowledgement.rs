@@ -33,20 +33,20 @@ impl SessionRole {
             && ctx.rules.hold(Rule::MembersBeforeOk);
         let Some(pending) = self.pending.get_mut(&txid) else { return };
         // The owner of a lock may read on any member, and must not see data from before the lock.
-        let is_lock = pending.asked.content.locks();
-        let is_shared = match pending.asked.content {
-            RequestContent::Shared(_) => !pending.asked.test_only,
+        let is_lock = pending.request.content.locks();
+        let is_shared = match pending.request.content {
+            RequestContent::Shared(_) => !pending.request.test_only,
             // The end of its lock discards the candidate.
             RequestContent::Unlock(target) => target == LockTarget::Candidate,
             // The next change can need the release on any member.
-            RequestContent::Control(_) if pending.asked.content.validator_change().is_some() => {
+            RequestContent::Control(_) if pending.request.content.validator_change().is_some() => {
                 pending.reply.is_some()
             }
             RequestContent::SessionEnd(_) => pending.reply.is_some() && ctx.shares_candidate(),
             _ => false,
         };
         let about_logins =
-            pending.asked.content.changes_logins() && ctx.rules.hold(Rule::SignOutEverywhere);
+            pending.request.content.changes_logins() && ctx.rules.hold(Rule::SignOutEverywhere);
         if !waits
             || pending.is_acknowledged
             || !about_data && !is_lock && !is_shared && !about_logins
@@ -98,10 +98,10 @@ impl SessionRole {
             };
             match pending.stage {
                 PendingStage::Applied(..) => self.succeed(ctx, txid),
-                _ if pending.asked.content.switches_models(&ctx.state) => self.succeed(ctx, txid),
+                _ if pending.request.content.switches_models(&ctx.state) => self.succeed(ctx, txid),
                 // A named change may have taken place before.
                 PendingStage::Open | PendingStage::Unchanged(_)
-                    if pending.asked.head.transaction.is_some() => {}
+                    if pending.request.head.transaction.is_some() => {}
                 PendingStage::Open | PendingStage::Unchanged(_) => {
                     self.fail(ctx, txid, vec![error.clone()])
                 }

@@ -111,8 +111,8 @@ impl SessionRole {
         txid: TxId,
         before: &Running,
     ) -> Option<&'static str> {
-        let asked = &self.pending.get(&txid)?.asked;
-        let identity = asked.session().map(|_| &asked.identity)?;
+        let request = &self.pending.get(&txid)?.request;
+        let identity = request.session().map(|_| &request.identity)?;
         let requester = ctx.rights.requester(identity)?;
 
         let steps = Steps::only(ctx.parameters.steps_at_once);

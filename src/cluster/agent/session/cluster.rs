@@ -155,7 +155,7 @@ impl SessionRole {
             ClusterRequest::TakeSnapshot => return take_snapshot(ctx).map(Some),
             ClusterRequest::TakeOver { lost, is_test } => {
                 let operator = (!is_test).then(|| ctx.origin.user(from.session.id));
-                ctx.notices.push(Notice::TakeOverAsked {
+                ctx.notices.push(Notice::TakeoverRequested {
                     reply: from.reply,
                     lost,
                     operator,
@@ -164,11 +164,11 @@ impl SessionRole {
                 return Ok(None);
             }
             ClusterRequest::Rejoin { is_test } => {
-                ctx.notices.push(Notice::RejoinAsked { reply: from.reply, is_test });
+                ctx.notices.push(Notice::RejoinRequested { reply: from.reply, is_test });
                 return Ok(None);
             }
             ClusterRequest::FallBack { revision } => {
-                ctx.notices.push(Notice::FallBackAsked(from, Revision(revision)));
+                ctx.notices.push(Notice::FallBackRequested(from, Revision(revision)));
                 return Ok(None);
             }
             ClusterRequest::Rollback { revision } => {
@@ -209,7 +209,7 @@ impl SessionRole {
     ) -> Result<(), RequestError> {
         let session = self.open.get(&from.session.id);
         let session = session.ok_or_else(|| fault::operation_failed("the session is over"))?;
-        let asks = matches!(request, ClusterRequest::Outcome { .. });
+        let is_query = matches!(request, ClusterRequest::Outcome { .. });
         let rpc = || ctx.schema.rpc(Some(NAMESPACE), request.name()).found();
         if request.needs_console() && !session.client.identity.recovery {
             return Err(fault::needs_console(rpc()));
@@ -224,7 +224,7 @@ impl SessionRole {
         {
             return Err(fault::unfounded());
         }
-        if !ctx.takes_part() && !asks {
+        if !ctx.takes_part() && !is_query {
             return Err(fault::not_ready());
         }
         Ok(())
@@ -277,20 +277,20 @@ impl SessionRole {
     }
 
     /// Returns the answer to a committed request of this node.
-    pub(super) fn answer_of(&mut self, ctx: &AgentContext, asked: &LeaderRequest) -> Answer {
-        if asked.head.author == Author::Agent(Task::InitialConfiguration)
-            && !ctx.state.outcomes.contains_key(&asked.txid())
+    pub(super) fn answer_of(&mut self, ctx: &AgentContext, request: &LeaderRequest) -> Answer {
+        if request.head.author == Author::Agent(Task::InitialConfiguration)
+            && !ctx.state.outcomes.contains_key(&request.txid())
         {
             return Answer::Output(Vec::new());
         }
-        let RequestContent::Control(body) = &asked.content else {
+        let RequestContent::Control(body) = &request.content else {
             return Answer::Ok;
         };
         match &**body {
             Control::Partial(_) => {
                 let mut own =
-                    asked.session().into_iter().flat_map(|it| ctx.state.partial_locks.of(it));
-                let granted = own.find(|(_, lock)| lock.grant.txid == asked.txid());
+                    request.session().into_iter().flat_map(|it| ctx.state.partial_locks.of(it));
+                let granted = own.find(|(_, lock)| lock.grant.txid == request.txid());
                 granted
                     .map_or(Answer::Ok, |(id, _)| Answer::Output(vec![("lock-id", id.to_string())]))
             }

@@ -131,10 +131,10 @@ impl SessionRole {
     /// Requests the removal of a member, unless such a request is already pending.
     pub(in crate::agent) fn order_removal(&mut self, ctx: &mut AgentContext, member: Incarnation) {
         let body = Control::Remove(member);
-        let is_asked = self.has_pending(
-            |content| matches!(content, RequestContent::Control(asked) if **asked == body),
+        let is_pending = self.has_pending(
+            |content| matches!(content, RequestContent::Control(pending) if **pending == body),
         );
-        if !is_asked {
+        if !is_pending {
             self.order_control(ctx, body);
         }
     }

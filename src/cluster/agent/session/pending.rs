@@ -32,9 +32,9 @@ pub(in crate::agent) struct Pending {
     /// True if the request commits the candidate. The candidate is busy until the request is
     /// finished.
     pub(in crate::agent) candidate: bool,
-    pub(in crate::agent) asked: LeaderRequest,
+    pub(in crate::agent) request: LeaderRequest,
     pub(super) source: Option<RequestSource>,
-    /// For a commit of a candidate: whether it confirms another one. This outlasts the content of `asked`.
+    /// For a commit of a candidate: whether it confirms another one. This outlasts the content of `request`.
     pub(super) confirms: Option<bool>,
     /// The term of the leader to which the request was last sent, or 0 if it was never sent.
     pub(super) term: Term,
@@ -101,7 +101,7 @@ impl SessionRole {
             }
             None => comment,
         };
-        let asked = LeaderRequest {
+        let request = LeaderRequest {
             head,
             identity,
             held,
@@ -116,8 +116,8 @@ impl SessionRole {
         let pending = Pending {
             reply,
             candidate,
-            confirms: asked.content.confirms(),
-            asked,
+            confirms: request.content.confirms(),
+            request,
             source: open.map(|open| open.source.clone()),
             term: Term(0),
             given: ctx.now.monotonic,
@@ -146,7 +146,7 @@ impl SessionRole {
         ctx: &mut AgentContext,
         is_done: impl Fn(&RequestContent) -> bool,
     ) {
-        self.pending.retain(|_, pending| !is_done(&pending.asked.content));
+        self.pending.retain(|_, pending| !is_done(&pending.request.content));
         self.note_oldest_pending(ctx);
     }
 
@@ -161,7 +161,7 @@ impl SessionRole {
         if ctx.peers.alone
             && let Some(pending) = self.pending.get_mut(&txid)
         {
-            pending.asked.content = RequestContent::Logged;
+            pending.request.content = RequestContent::Logged;
         }
     }
 
@@ -203,9 +203,9 @@ impl SessionRole {
                     continue;
                 }
             };
-            let changes = !pending.asked.test_only && pending.asked.content.change().is_some();
-            if !pending.asked.test_only && pending.candidate {
-                let is_named = pending.asked.head.transaction.is_some();
+            let changes = !pending.request.test_only && pending.request.content.change().is_some();
+            if !pending.request.test_only && pending.candidate {
+                let is_named = pending.request.head.transaction.is_some();
                 self.candidate_unchanged(ctx, is_named);
             }
             self.committed(ctx, txid, index, changes);
@@ -213,29 +213,29 @@ impl SessionRole {
     }
 
     /// Returns whether a session has asked to change the data that a provisional change can have.
-    fn changes_own_data(&self, ctx: &AgentContext, asked: &LeaderRequest) -> bool {
-        let Some(session) = asked.session().filter(|_| !asked.test_only) else { return false };
-        ctx.state.running.layout().is_none() && asked.content.change().is_some()
-            || self.scope_of(session).is_local && asked.member(&ctx.state) == ctx.own_name()
+    fn changes_own_data(&self, ctx: &AgentContext, request: &LeaderRequest) -> bool {
+        let Some(session) = request.session().filter(|_| !request.test_only) else { return false };
+        ctx.state.running.layout().is_none() && request.content.change().is_some()
+            || self.scope_of(session).is_local && request.member(&ctx.state) == ctx.own_name()
     }
 
     /// Finishes a request with ok.
     pub(super) fn succeed(&mut self, ctx: &mut AgentContext, txid: TxId) {
         let Some(pending) = self.take_pending(ctx, txid) else { return };
-        if pending.asked.head.author.is_provisional() {
+        if pending.request.head.author.is_provisional() {
             ctx.notices.push(Notice::ProvisionalDecided(Ok(())));
         }
         if let (RequestContent::Shared(SharedRequest::Unlock), Some(session)) =
-            (&pending.asked.content, pending.asked.session())
+            (&pending.request.content, pending.request.session())
         {
             ctx.losses.ended_locks.remove(&session);
         }
-        if self.changes_own_data(ctx, &pending.asked) {
+        if self.changes_own_data(ctx, &pending.request) {
             ctx.notices.push(Notice::OwnDataChanged);
         }
         if let Some(reply) = pending.reply {
             let answer = transaction_answer(ctx, &pending)
-                .unwrap_or_else(|| self.answer_of(ctx, &pending.asked));
+                .unwrap_or_else(|| self.answer_of(ctx, &pending.request));
             ctx.answer(reply, answer);
         }
         if pending.candidate {
@@ -248,7 +248,7 @@ impl SessionRole {
         let Some(pending) = self.take_pending(ctx, txid) else { return };
         ctx.facts.failed = ctx.facts.failed.saturating_add(1);
         ctx.view_is_stale = true;
-        if let RequestContent::Control(body) = &pending.asked.content {
+        if let RequestContent::Control(body) = &pending.request.content {
             if let Control::Token(token)
             | Control::LearnerToken(token)
             | Control::Invite(token, _) = &**body
@@ -257,18 +257,18 @@ impl SessionRole {
             }
             self.leaving.take_if(|_| **body == Control::Remove(txid.incarnation));
         }
-        if pending.asked.head.author.is_provisional() {
+        if pending.request.head.author.is_provisional() {
             return ctx.notices.push(Notice::ProvisionalDecided(Err(errors)));
         }
         if let (Some(RequestedChange::Initial(edit)), None) =
-            (pending.asked.content.change(), pending.reply)
+            (pending.request.content.change(), pending.reply)
         {
             let initial = tree_of(&ctx.schema, Seed::default(), edit).unwrap_or_default();
             let why = ctx.first_error(&errors, &[&initial]);
             return ctx.give_up(format!("the initial configuration was refused: {why}"));
         }
         if let (Some(RequestedChange::Replace(startup, _)), None) =
-            (pending.asked.content.change(), pending.reply)
+            (pending.request.content.change(), pending.reply)
         {
             return logging::error!(
                 error = ctx.first_error(&errors, &[startup]),
@@ -301,7 +301,7 @@ impl SessionRole {
     /// no longer take effect (PROTOCOL A3, A4).
     pub(super) fn end_pending_of(&mut self, ctx: &mut AgentContext, session: SessionKey) {
         let is_its = |pending: &Pending| {
-            pending.asked.session() == Some(session) && pending.stage == PendingStage::Open
+            pending.request.session() == Some(session) && pending.stage == PendingStage::Open
         };
         let over: Vec<TxId> = self
             .pending
@@ -313,7 +313,7 @@ impl SessionRole {
             // The end of a session voids its later changes and locks, but no other requests.
             let closed = self.pending.get(&txid).is_some_and(|pending| {
                 matches!(
-                    pending.asked.content,
+                    pending.request.content,
                     RequestContent::Change(_)
                         | RequestContent::Lock(_)
                         | RequestContent::Unlock(_)
@@ -337,13 +337,13 @@ impl SessionRole {
     /// Returns whether the session has a request without an outcome.
     pub(in crate::agent) fn has_open_request(&self, session: SessionKey) -> bool {
         self.pending.values().any(|pending| {
-            pending.asked.session() == Some(session) && pending.stage == PendingStage::Open
+            pending.request.session() == Some(session) && pending.stage == PendingStage::Open
         })
     }
 
     /// Returns whether a request to end this session is pending.
     pub(in crate::agent) fn is_ending(&self, session: SessionKey) -> bool {
-        let ends = |pending: &Pending| match &pending.asked.content {
+        let ends = |pending: &Pending| match &pending.request.content {
             RequestContent::SessionEnd(ended) => *ended == session,
             RequestContent::Change(_)
             | RequestContent::Lock(_)
@@ -358,7 +358,7 @@ impl SessionRole {
     /// Returns a request for the leader on this node, unless it has its outcome.
     pub(in crate::agent) fn open_request(&self, txid: TxId) -> Option<LeaderRequest> {
         let pending = self.pending.get(&txid)?;
-        (pending.stage == PendingStage::Open).then(|| pending.asked.clone())
+        (pending.stage == PendingStage::Open).then(|| pending.request.clone())
     }
 }
 

@@ -134,14 +134,14 @@ impl SessionRole {
 /// Returns the answer to a successful change of a session, if there is more to say than ok.
 pub(super) fn transaction_answer(
     ctx: &AgentContext,
-    Pending { asked, confirms, .. }: &Pending,
+    Pending { request, confirms, .. }: &Pending,
 ) -> Option<Answer> {
-    asked.session().filter(|_| !matches!(asked.content, RequestContent::Control(_)))?;
+    request.session().filter(|_| !matches!(request.content, RequestContent::Control(_)))?;
     let (revision, confirms) =
-        (ctx.state.outcomes.get(&asked.txid()).copied(), *confirms == Some(true));
+        (ctx.state.outcomes.get(&request.txid()).copied(), *confirms == Some(true));
 
     let mut lines = ctx.state.history.iter().rev().take_while(|it| Some(it.revision) >= revision);
-    let line = revision.and_then(|_| lines.find(|line| line.txid == Some(asked.txid())));
+    let line = revision.and_then(|_| lines.find(|line| line.txid == Some(request.txid())));
     let unchecked_by =
         history_marks::unchecked(line.and_then(|it| it.comment.as_deref())).map(str::to_owned);
     (revision.is_some() || confirms).then_some(Answer::Committed {

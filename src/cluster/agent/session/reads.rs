@@ -40,10 +40,10 @@ impl SessionRole {
     }
 
     /// Asks for the read index that waiting reads need.
-    pub(in crate::agent) fn ask_for_reads(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn request_read_index(&mut self, ctx: &mut AgentContext) {
         let Some(query) = self.reads.new.due_query(ctx.now.monotonic) else { return };
-        if ctx.ask_read_index(ReadIndexPurpose::Reads, query) {
-            self.reads.new.asked(ctx.now.monotonic, query);
+        if ctx.request_read_index(ReadIndexPurpose::Reads, query) {
+            self.reads.new.record_sent(ctx.now.monotonic, query);
         } else {
             self.reads.new.leader_changed();
         }
@@ -104,7 +104,7 @@ impl SessionRole {
 
     /// Makes this node ask for the read indexes again, because a new leader does not know the
     /// earlier questions.
-    pub(in crate::agent) fn ask_reads_again(&mut self) {
+    pub(in crate::agent) fn reset_read_index_requests(&mut self) {
         self.reads.new.leader_changed();
     }
 }

@@ -136,7 +136,7 @@ impl SessionRole {
         }
         let is_alone = ctx.leaderless_since.is_some() && !ctx.is_diverged;
         if is_repair && is_alone && !test_only && member.is_none_or(|name| name == ctx.own_name()) {
-            ctx.notices.push(Notice::RepairAsked(from, Box::new(edit)));
+            ctx.notices.push(Notice::ProvisionalEditRequested(from, Box::new(edit)));
             return Ok(());
         }
         self.order_change(ctx, from, RequestedChange::Edit(edit.into()), test_only);

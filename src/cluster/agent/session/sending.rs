@@ -37,7 +37,7 @@ impl SessionRole {
             return;
         }
 
-        if !is_up && !pending.asked.content.announces_boot() {
+        if !is_up && !pending.request.content.announces_boot() {
             // The leader does not know this boot yet, or its participants.
             return;
         }
@@ -45,8 +45,8 @@ impl SessionRole {
         let is_new = pending.term == Term(0);
         // Another node may be wrong about the disks, so it asks the leader.
         let is_stuck = leads && ctx.peers.stuck_since.is_some();
-        let needs_room = (is_stuck || ctx.node.lacks_room()) && pending.asked.needs_room()
-            || is_stuck && pending.asked.is_command();
+        let needs_room = (is_stuck || ctx.node.lacks_room()) && pending.request.needs_room()
+            || is_stuck && pending.request.is_command();
         if is_new && needs_room {
             return self.fail(ctx, txid, vec![fault::storage_full()]);
         }
@@ -57,21 +57,21 @@ impl SessionRole {
             return ctx.notices.push(Notice::Requested(txid));
         }
 
-        let asked = pending.asked.clone();
+        let request = pending.request.clone();
         let Some(to) = leader else { unreachable!("another node leads") };
         let on_way = OnWay {
             to,
             to_term: term,
-            age: age_for_leader(ctx, &asked),
+            age: age_for_leader(ctx, &request),
             is_new,
             capacity: ctx.peers.settings.capacity_of(to),
         };
-        let tree = &ctx.state.running.view(asked.member(&ctx.state));
+        let tree = &ctx.state.running.view(request.member(&ctx.state));
         let here = LocalRunning { revision: ctx.state.revision, tree };
         let steps = Steps::only(ctx.parameters.steps_at_once);
-        match asked.to_wire(on_way, &ctx.schema, here, &steps) {
+        match request.to_wire(on_way, &ctx.schema, here, &steps) {
             Ok(message) => self.send_to_leader(ctx, txid, on_way, message),
-            Err(Stopped) => prepare_beside(ctx, on_way, asked),
+            Err(Stopped) => prepare_beside(ctx, on_way, request),
         }
     }
 
@@ -115,8 +115,8 @@ impl SessionRole {
             }
             ForLeader::Request(request) => {
                 pending.term = on_way.to_term;
-                let conditions = &pending.asked.conditions;
-                let message = match pending.asked.view.clone() {
+                let conditions = &pending.request.conditions;
+                let message = match pending.request.view.clone() {
                     view if conditions.exemption.is_some()
                         && ctx.state.level >= KNOWN_VALIDATORS =>
                     {
@@ -131,7 +131,7 @@ impl SessionRole {
                 };
                 ctx.effects.sends.push(ToPeer { to: on_way.to, message });
             }
-            ForLeader::Errors(errors) if is_new || pending.asked.test_only => {
+            ForLeader::Errors(errors) if is_new || pending.request.test_only => {
                 self.fail(ctx, txid, errors)
             }
             ForLeader::Errors(_) | ForLeader::Nothing => {}
@@ -162,7 +162,7 @@ impl SessionRole {
         let full_since = ctx.node.lacks_room().then_some(Timestamp::default());
         let full_since = full_since.or(ctx.peers.stuck_since);
         let alone_since = ctx.leaderless_since.or(full_since);
-        let is_named = |pending: &Pending| pending.asked.head.transaction.is_some();
+        let is_named = |pending: &Pending| pending.request.head.transaction.is_some();
         let waited = |pending: &Pending| {
             alone_since
                 .is_some_and(|since| now.ms_since(since.max(pending.since)) >= NO_LEADER_WAIT_MS)
@@ -204,7 +204,7 @@ impl SessionRole {
                     // Set the time even if there is no leader, so that the next attempt does not
                     // follow at once.
                     pending.given = now;
-                    if pending.asked.may_be_long() {
+                    if pending.request.may_be_long() {
                         pending.resend_ms = pending.resend_ms.saturating_mul(2).min(RESEND_MAX_MS);
                     }
                     self.give(ctx, txid);
@@ -226,7 +226,7 @@ impl SessionRole {
             // In a cluster of one, a request that is in the log cannot get lost. A request that the
             // leader has postponed is sent again.
             PendingStage::Open
-                if alone && matches!(pending.asked.content, RequestContent::Logged) =>
+                if alone && matches!(pending.request.content, RequestContent::Logged) =>
             {
                 None
             }
@@ -240,16 +240,16 @@ impl SessionRole {
 }
 
 /// Gives a long request of this node the form for the leader, unless that is being done.
-fn prepare_beside(ctx: &mut AgentContext, on_way: OnWay, asked: LeaderRequest) {
-    let txid = asked.txid();
+fn prepare_beside(ctx: &mut AgentContext, on_way: OnWay, request: LeaderRequest) {
+    let txid = request.txid();
     let is_same = |purpose: &EvaluationPurpose| matches!(purpose, EvaluationPurpose::ToLeader { txid: known, .. } if *known == txid);
     if ctx.evaluations.purposes().any(is_same) {
         return;
     }
 
     logging::debug!(%txid, "encoding a change for the leader on a separate thread");
-    let views = Views::of(&ctx.state, asked.member(&ctx.state));
-    let subject = Subject::ToLeader(Box::new(asked), on_way);
+    let views = Views::of(&ctx.state, request.member(&ctx.state));
+    let subject = Subject::ToLeader(Box::new(request), on_way);
     let evaluation = ctx.evaluation_on(ctx.state.revision, views, subject);
     ctx.evaluate_beside(EvaluationPurpose::ToLeader { txid, on_way }, evaluation);
 }
@@ -257,7 +257,7 @@ fn prepare_beside(ctx: &mut AgentContext, on_way: OnWay, asked: LeaderRequest) {
 /// Returns the age of a request in the form for the leader of this term. `at` is the latest
 /// time of the leader's clock that this member has received. The leader adds the time since
 /// then.
-fn age_for_leader(ctx: &AgentContext, asked: &LeaderRequest) -> Age {
+fn age_for_leader(ctx: &AgentContext, request: &LeaderRequest) -> Age {
     let at = ctx.peers.heard_in(ctx.node.term()).unwrap_or_default();
-    Age { at, ..asked.age_at(ctx.now.monotonic) }
+    Age { at, ..request.age_at(ctx.now.monotonic) }
 }

@@ -283,7 +283,7 @@ impl SessionRole {
 
     /// Handles a new block of session-ids from the log for this boot.
     pub(in crate::agent) fn has_session_ids(&mut self, ctx: &mut AgentContext) {
-        self.forget_pending(ctx, RequestContent::asks_session_ids);
+        self.forget_pending(ctx, RequestContent::is_session_id_request);
         self.take_session_ids(ctx);
     }
 

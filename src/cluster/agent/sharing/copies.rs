@@ -36,7 +36,7 @@ pub(super) struct CopyStore {
 /// versions instead of filling a queue.
 #[derive(Debug)]
 struct WantedCopy {
-    asked: Incarnation,
+    holder: Incarnation,
     until: Timestamp,
     /// The newest version that is known, and a member that holds it.
     newest: (Serial, Incarnation),
@@ -178,7 +178,7 @@ impl CopyStore {
             wanted.newest = wanted.newest.max(newest);
         } else if self.lacks(ctx, &name, serial) && ctx.connected.contains(&holder) {
             let until = ctx.now.plus_ms(COPY_WANTED_MS);
-            self.wanted.insert(name.clone(), WantedCopy { asked: holder, until, newest });
+            self.wanted.insert(name.clone(), WantedCopy { holder, until, newest });
             ctx.send(holder, SharedMessage::Wants(name));
         }
     }
@@ -218,7 +218,7 @@ impl CopyStore {
     }
 
     pub(super) fn link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
-        self.wanted.retain(|_, it| it.asked != member);
+        self.wanted.retain(|_, it| it.holder != member);
         self.confirmations.forget(member);
         self.audience.forget(member);
         self.tell(ctx);

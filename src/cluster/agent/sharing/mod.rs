@@ -62,9 +62,9 @@ pub enum ShareRequest {
     Report(Vec<ReportedAlarm>),
     /// The member with this name is to carry out a request. The answer is `Replied` or `Errors`.
     Relay(SmolStr, RelayedRequest),
-    /// The answer is `Asked`, as soon as another member has a request for this one.
+    /// The answer is `Relayed`, as soon as another member has a request for this one.
     NextRequest,
-    /// The reply to a request from `Asked`. The answer is `Ok`.
+    /// The reply to a request from `Relayed`. The answer is `Ok`.
     Reply(Asker, RelayedReply),
     /// This is the whole replicated state of the application with this name. The answer is `Pushed` or `Errors`.
     Push(SmolStr, #[serde(with = "serde_bytes")] Vec<u8>),
@@ -85,7 +85,7 @@ pub enum ShareRequest {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ShareAnswer {
     Replied { bytes: Vec<u8>, is_error: bool },
-    Asked(Asker, Box<RelayedRequest>),
+    Relayed(Asker, Box<RelayedRequest>),
     Pushed(Serial),
     Orphan(CopyName, Serial, Arc<Vec<u8>>),
 }
@@ -193,7 +193,9 @@ impl Sharing {
                 ctx.answer(reply, Answer::Ok);
             }
             ShareRequest::Retried => ctx.answer(reply, Answer::Ok),
-            ShareRequest::Relay(member, request) => self.relay.ask(ctx, reply, &member, request),
+            ShareRequest::Relay(member, request) => {
+                self.relay.send_request(ctx, reply, &member, request)
+            }
             ShareRequest::Push(name, bytes) => self.copies.push(ctx, reply, name, bytes),
             ShareRequest::Confirm(name, serial) => self.copies.confirm(ctx, reply, name, serial),
             ShareRequest::FindOrphan { member, application } => {
@@ -218,7 +220,9 @@ impl Sharing {
                 self.reports.heard(ctx, from, serial, it);
                 self.reports.heard_applications(ctx, from, serial, applications);
             }
-            SharedMessage::Request(serial, it) => self.relay.asked(ctx, Asker(from, serial), it),
+            SharedMessage::Request(serial, it) => {
+                self.relay.on_request(ctx, Asker(from, serial), it)
+            }
             SharedMessage::Reply(serial, it) => self.relay.replied(ctx, from, serial, it),
             SharedMessage::Holds(all) => self.copies.heard_holds(ctx, from, all),
             SharedMessage::Wants(name) => self.copies.heard_wants(ctx, from, name),

@@ -37,7 +37,7 @@ struct OpenRelay {
 
 impl Relay {
     /// Sends a request to the member with this name.
-    pub(super) fn ask(
+    pub(super) fn send_request(
         &mut self,
         ctx: &mut ShareContext<'_>,
         reply: ReplyTo,
@@ -96,7 +96,12 @@ impl Relay {
     }
 
     /// Handles a request of another member.
-    pub(super) fn asked(&mut self, ctx: &mut ShareContext<'_>, asker: Asker, it: RelayedRequest) {
+    pub(super) fn on_request(
+        &mut self,
+        ctx: &mut ShareContext<'_>,
+        asker: Asker,
+        it: RelayedRequest,
+    ) {
         let Asker(from, serial) = asker;
         let newest = self.newest.entry(from).or_default();
         if serial <= *newest && ctx.rules.hold(Rule::RelayedOnce) {
@@ -116,7 +121,7 @@ impl Relay {
     pub(super) fn take_next(&mut self, ctx: &mut ShareContext<'_>, reply: ReplyTo) {
         match self.arrived.pop_front() {
             Some((asker, it)) => {
-                ctx.answer(reply, Answer::Shared(ShareAnswer::Asked(asker, Box::new(it))));
+                ctx.answer(reply, Answer::Shared(ShareAnswer::Relayed(asker, Box::new(it))));
             }
             None => self.taker = Some(reply),
         }
@@ -161,9 +166,9 @@ mod tests {
     use super::{Asker, Incarnation, RELAY_MS, RELAYS_MAX, Relay, RelayedReply, RelayedRequest};
     use super::{ReplyTo, Serial, SharedMessage};
 
-    fn ask(relay: &mut Relay, bench: &mut Bench, name: &str, is_read: bool) {
+    fn send_request(relay: &mut Relay, bench: &mut Bench, name: &str, is_read: bool) {
         let request = RelayedRequest { is_read, ..RelayedRequest::default() };
-        relay.ask(&mut bench.ctx(), ReplyTo(1), name, request);
+        relay.send_request(&mut bench.ctx(), ReplyTo(1), name, request);
     }
 
     fn serial(number: usize) -> Serial {
@@ -173,12 +178,14 @@ mod tests {
     #[test]
     fn a_request_that_is_refused_is_not_sent() {
         let (mut bench, mut relay) = (Bench::new(), Relay::default());
-        (0..RELAYS_MAX).for_each(|_| ask(&mut relay, &mut bench, "n2", false));
+        (0..RELAYS_MAX).for_each(|_| send_request(&mut relay, &mut bench, "n2", false));
         assert_eq!(bench.sent().len(), RELAYS_MAX);
         bench.connected.remove(&Incarnation(3));
-        ["n2", "n3", "n4"].into_iter().for_each(|name| ask(&mut relay, &mut bench, name, false));
+        ["n2", "n3", "n4"]
+            .into_iter()
+            .for_each(|name| send_request(&mut relay, &mut bench, name, false));
         bench.state.members.clear();
-        ask(&mut relay, &mut bench, "n2", false);
+        send_request(&mut relay, &mut bench, "n2", false);
         assert_eq!(
             bench.answers(),
             ["queue-full", "member-unreachable", "InvalidValue", "not-ready"]
@@ -190,7 +197,7 @@ mod tests {
     fn an_operation_without_a_reply_has_an_unknown_outcome_and_is_not_repeated() {
         let (mut bench, mut relay) = (Bench::new(), Relay::default());
         for (name, is_read) in [("n2", false), ("n2", true), ("n3", false)] {
-            ask(&mut relay, &mut bench, name, is_read);
+            send_request(&mut relay, &mut bench, name, is_read);
         }
         assert_eq!(bench.sent().len(), 3);
         relay.link_changed(&mut bench.ctx(), Incarnation(2));
@@ -210,7 +217,7 @@ mod tests {
         relay.take_next(&mut bench.ctx(), ReplyTo(1));
         for number in [1, 1].into_iter().chain(1..=RELAYS_MAX + 2) {
             let asker = Asker(Incarnation(2), serial(number));
-            relay.asked(&mut bench.ctx(), asker, RelayedRequest::default());
+            relay.on_request(&mut bench.ctx(), asker, RelayedRequest::default());
         }
         assert_eq!(bench.answers(), ["shared"]);
         let busy = SharedMessage::Reply(serial(RELAYS_MAX + 2), RelayedReply::Busy);

@@ -45,8 +45,8 @@ impl Agent {
         } else if self.ctx.switchover.plan.awaits_dry_runs() {
             order_dry_runs(&mut self.ctx);
         } else if !self.ctx.switchover.plan.holds_requests() {
-            for asked in std::mem::take(&mut self.ctx.switchover.held) {
-                self.leader.lead(&mut self.ctx, asked);
+            for request in std::mem::take(&mut self.ctx.switchover.held) {
+                self.leader.lead(&mut self.ctx, request);
                 self.pass_on();
             }
         }

@@ -240,7 +240,7 @@ impl World {
     }
 
     #[track_caller]
-    fn ask(&mut self, session: SessionKey, request: Request) -> Answer {
+    fn send_request(&mut self, session: SessionKey, request: Request) -> Answer {
         let reply = self.begin(session, request);
         self.answers.remove(&reply).expect("an answer")
     }
@@ -260,12 +260,12 @@ impl World {
 
     #[track_caller]
     fn ok(&mut self, session: SessionKey, request: Request) {
-        assert_eq!(self.ask(session, request), Answer::Ok);
+        assert_eq!(self.send_request(session, request), Answer::Ok);
     }
 
     #[track_caller]
     fn error(&mut self, session: SessionKey, request: Request) -> (ErrorTag, Vec<ErrorInfo>) {
-        let answer = self.ask(session, request);
+        let answer = self.send_request(session, request);
         let Answer::Errors(errors) = answer else { panic!("not an error: {answer:?}") };
         (errors[0].tag, errors[0].info.clone())
     }

@@ -39,7 +39,9 @@ fn disjoint_changes_are_rebased_and_overlapping_ones_conflict() {
     world.stage(session, "a", "again");
     let edit = world.set(Datastore::Running, "a", Some("theirs"));
     world.ok(session, edit);
-    let Answer::Errors(errors) = world.ask(session, commit(None)) else { panic!("no errors") };
+    let Answer::Errors(errors) = world.send_request(session, commit(None)) else {
+        panic!("no errors")
+    };
     assert_eq!(errors.len(), 1);
     assert_eq!(errors[0].app_tag.as_deref(), Some("quorate:conflict"));
     assert!(errors[0].path.is_some());

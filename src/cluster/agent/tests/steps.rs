@@ -26,14 +26,14 @@ impl Agent {
         Peers::peer_refused(&mut self.ctx.core, peer, why);
     }
 
-    pub(super) fn member_asked(
+    pub(super) fn member_validation_requested(
         &mut self,
         now: Now,
         leader: Incarnation,
         request: ValidationRequest,
     ) {
         self.ctx.now = now;
-        self.member.member_asked(&mut self.ctx, leader, request);
+        self.member.begin_validation(&mut self.ctx, leader, request);
     }
 
     pub(super) fn propose(&mut self, body: Body) -> Result<LogIndex, NotProposed> {

@@ -124,7 +124,11 @@ impl World {
             let secret = u128::from(self.chance.next()).to_le_bytes();
             let address = format!("node-{n}:1");
             let invitee = Invitee { name: name.to_owned(), address, is_seed: true };
-            self.ask_for_node(member, name.to_owned(), SessionEvent::Invite(secret, invitee, None));
+            self.forward_for_node(
+                member,
+                name.to_owned(),
+                SessionEvent::Invite(secret, invitee, None),
+            );
             self.run_until(self.time + JOIN_STEP_US)?;
 
             self.join_with(member, name.to_owned(), secret);

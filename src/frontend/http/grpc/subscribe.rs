@@ -280,7 +280,7 @@ fn no_longer_permitted() -> Status {
 fn pace_of(streaming: &Streaming) -> Pace {
     let period_ms = streaming.period_ms;
     if streaming.is_on_change {
-        Pace::OnChange { asks_every_ms: Some(period_ms) }
+        Pace::OnChange { poll_every_ms: Some(period_ms) }
     } else {
         Pace::Periodic { period_ms, anchor: None }
     }

@@ -20,10 +20,10 @@ pub(super) fn alarms(state: &ClusterState, applications: &[ApplicationState]) ->
     // Changes pass a member that is cut off, or whose disk is full.
     let is_full = state.members.iter().any(|it| is_this_node(state, it) && it.disk_full);
     let is_out = matches!(state.phase, NodePhase::Joining | NodePhase::Diverged);
-    let is_asked = state.leader.is_some() && !is_full && !is_out;
+    let member_validates = state.leader.is_some() && !is_full && !is_out;
     let is_needed = |it: &ApplicationState| {
         let is_released = state.own_validator(&it.name).is_some_and(|copy| copy.is_released);
-        is_asked && !is_released && !state.excused_applications.contains(&it.name)
+        member_validates && !is_released && !state.excused_applications.contains(&it.name)
     };
 
     // Without a leader, no application can begin to vote. Nor is a switchover a fault.
@@ -57,8 +57,12 @@ fn awaited(name: &str) -> NodeAlarm {
     Minor.alarm(APPLICATION_AWAITED, name, cause, "Meanwhile, use a member on which it runs.")
 }
 
-/// Reports an application that takes no part. `is_asked` states whether changes need the vote of its member.
-fn away(state: &ClusterState, application: &ApplicationState, is_asked: bool) -> Option<NodeAlarm> {
+/// Reports an application that takes no part. `member_validates` states whether changes need the vote of its member.
+fn away(
+    state: &ClusterState,
+    application: &ApplicationState,
+    member_validates: bool,
+) -> Option<NodeAlarm> {
     let ApplicationState { name, is_required, presence, revisions_behind, .. } = application;
     let since = application.since.date_and_time();
     let start = format!("Start it. {SEE}");
@@ -67,8 +71,8 @@ fn away(state: &ClusterState, application: &ApplicationState, is_asked: bool) ->
         let cause = format!("The required application {name} keeps restarting.");
         let remedy =
             format!("Find the cause in its log. The alarm ends when it has run for 30 s. {SEE}");
-        let remedy = with_release(state, name, remedy, is_asked);
-        let blocks_changes = is_asked && *presence != ApplicationPresence::Present;
+        let remedy = with_release(state, name, remedy, member_validates);
+        let blocks_changes = member_validates && *presence != ApplicationPresence::Present;
         return Some(NodeAlarm {
             blocks_changes,
             ..Major.alarm(APPLICATION_MISSING, name, cause, remedy)
@@ -102,11 +106,11 @@ fn away(state: &ClusterState, application: &ApplicationState, is_asked: bool) ->
         | (ApplicationPresence::Standby, _) => return None,
     };
     let consequence =
-        if is_asked { " Changes of its paths are refused until it works." } else { "" };
+        if member_validates { " Changes of its paths are refused until it works." } else { "" };
     let cause = format!("The required application {name} {away} since {since}.{consequence}");
-    let remedy = with_release(state, name, remedy, is_asked);
+    let remedy = with_release(state, name, remedy, member_validates);
     Some(NodeAlarm {
-        blocks_changes: is_asked,
+        blocks_changes: member_validates,
         ..Major.alarm(APPLICATION_MISSING, name, cause, remedy)
     })
 }
@@ -134,7 +138,7 @@ fn bypass(state: &ClusterState, application: &ApplicationState) -> &'static str 
 fn on_trial(
     state: &ClusterState,
     application: &ApplicationState,
-    is_asked: bool,
+    member_validates: bool,
 ) -> Option<NodeAlarm> {
     let ApplicationState { name, is_required, presence, trial, .. } = application;
     let replaced = trial.as_ref().filter(|_| *presence != ApplicationPresence::Absent)?;
@@ -154,7 +158,7 @@ fn on_trial(
     let remedy = "Finish the update, or go back to the earlier firmware.".to_owned();
     let remedy = with_release(state, name, remedy, is_needed);
     Some(NodeAlarm {
-        blocks_changes: *is_required && is_asked,
+        blocks_changes: *is_required && member_validates,
         ..Minor.alarm("application-on-trial", name, cause, remedy)
     })
 }

@@ -20,7 +20,7 @@ pub(super) struct ModelError {
     /// Takes the faulty statement out, so that the next error can be found.
     pub(super) removal: Option<TextRepair>,
     /// The module that was being loaded.
-    pub(super) asked: Option<String>,
+    pub(super) requested: Option<String>,
     /// The messages of all errors of libyang.
     pub(super) messages: Vec<String>,
 }
@@ -31,7 +31,7 @@ impl From<CompileError> for Box<ModelError> {
             error,
             tolerated: None,
             removal: None,
-            asked: None,
+            requested: None,
             messages: Vec::new(),
         })
     }
@@ -43,19 +43,23 @@ impl ModelError {
     /// For a syntax error, libyang gives the line in the text that it read last. For a semantic error, it
     /// gives a schema path, which begins with the module. If a module cannot be found, the first error says
     /// only that loading it failed. A later error names the module whose parsing failed because of this.
-    pub(super) fn of(errors: &[LibyangError], sources: &Sources, asked: Option<&str>) -> Box<Self> {
+    pub(super) fn of(
+        errors: &[LibyangError],
+        sources: &Sources,
+        requested: Option<&str>,
+    ) -> Box<Self> {
         let unrepaired = |error| {
             Box::new(Self {
                 error,
                 tolerated: None,
                 removal: None,
-                asked: asked.map(str::to_owned),
+                requested: requested.map(str::to_owned),
                 messages: errors.iter().map(|failure| failure.message.clone()).collect(),
             })
         };
         let (None, Some(first)) = (sources.unreadable(), errors.first()) else {
             let reason = || {
-                asked
+                requested
                     .and_then(|name| sources.missing(name))
                     .unwrap_or("libyang reported no reason".to_owned())
             };
@@ -92,10 +96,10 @@ impl ModelError {
             path.map_or_else(|| message.to_owned(), |path| format!("{message} (at {path})"));
         let cause = path
             .and_then(|it| index.cause_at(it, message))
-            .or_else(|| index.cause_in(module.or(asked), message));
+            .or_else(|| index.cause_in(module.or(requested), message));
         let file = || {
             module
-                .or(asked)
+                .or(requested)
                 .and_then(|name| sources.latest(name))
                 .or(sources.served.last())
                 .map(|it| it.origin.clone())

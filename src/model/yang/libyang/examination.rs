@@ -34,22 +34,27 @@ pub struct Examination {
 pub fn examine(mut options: CompileOptions) -> Result<Examination, Vec<CompileError>> {
     let (mut sources, mut errors, mut bytes) = (Sources::new(&options), Vec::new(), 0);
     for _ in 0..ROUNDS_MAX {
-        let ModelError { error, removal, asked, .. } = match modules::load(&options, &mut sources)
-            .map(|it| super::convert(it, &sources, &options))
-        {
-            Ok(Ok((mut schema, more))) if errors.is_empty() && more.is_empty() => {
-                let index = StatementIndex::new(&sources);
-                let [growing, misspelt] =
-                    [growing_constraints(&schema), misspelt_constraints(&schema)]
-                        .map(|it| located(&schema, &index, it));
-                schema.warnings.extend(misspelt);
-                return Ok(Examination { growing, ignored: ignored(&sources, &options), schema });
-            }
-            Ok(Ok((_, more))) => return Err([errors, more].concat()),
-            Ok(Err(error)) => return Err([errors, vec![error]].concat()),
-            Err(failure) => *failure,
-        };
-        let module = asked
+        let ModelError { error, removal, requested, .. } =
+            match modules::load(&options, &mut sources)
+                .map(|it| super::convert(it, &sources, &options))
+            {
+                Ok(Ok((mut schema, more))) if errors.is_empty() && more.is_empty() => {
+                    let index = StatementIndex::new(&sources);
+                    let [growing, misspelt] =
+                        [growing_constraints(&schema), misspelt_constraints(&schema)]
+                            .map(|it| located(&schema, &index, it));
+                    schema.warnings.extend(misspelt);
+                    return Ok(Examination {
+                        growing,
+                        ignored: ignored(&sources, &options),
+                        schema,
+                    });
+                }
+                Ok(Ok((_, more))) => return Err([errors, more].concat()),
+                Ok(Err(error)) => return Err([errors, vec![error]].concat()),
+                Err(failure) => *failure,
+            };
+        let module = requested
             .or(error.module.clone())
             .filter(|name| modules::modules_to_implement(&options).contains_key(&**name));
         if !errors.iter().any(|it: &CompileError| {
@@ -84,7 +89,7 @@ pub fn unusable_modules(mut options: CompileOptions) -> Vec<(String, CompileErro
 
     while unusable.len() < ROUNDS_MAX
         && let Err(error) = modules::load(&options, &mut sources)
-        && let Some(name) = error.asked.or(error.error.module.clone())
+        && let Some(name) = error.requested.or(error.error.module.clone())
         && modules::modules_to_implement(&options).contains_key(&*name)
     {
         options.features.retain(|it| it.0 != name);

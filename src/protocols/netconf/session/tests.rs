@@ -36,8 +36,8 @@ fn reply(inner: &str) -> String {
 /// The actions of a shell with an agent that answers every request with ok.
 #[derive(Debug, Default, PartialEq)]
 struct Done {
-    asked: Vec<Request>,
-    asked_of_cluster: Vec<ClusterRequest>,
+    requests: Vec<Request>,
+    cluster_requests: Vec<ClusterRequest>,
     sent: String,
     closed: Option<Closing>,
 }
@@ -50,12 +50,12 @@ fn run(session: &mut Session, done: &mut Done) {
             step @ (SessionStep::Call(_) | SessionStep::Subscribe(_) | SessionStep::Prepare(_)) => {
                 panic!("the test models have no such operation: {step:?}")
             }
-            SessionStep::Ask { request, .. } => {
-                done.asked.push(request);
+            SessionStep::Request { request, .. } => {
+                done.requests.push(request);
                 sent.extend(session.answered(Ok(())));
             }
-            SessionStep::AskCluster { request, .. } => {
-                done.asked_of_cluster.push(request);
+            SessionStep::ClusterRequest { request, .. } => {
+                done.cluster_requests.push(request);
                 sent.extend(session.output(&[("token", "a<b".to_owned())]));
             }
             SessionStep::Parse(message) => session.parsed(message.parse(&Default::default())),
@@ -96,13 +96,13 @@ fn talk(pushes: &[&[u8]]) -> Done {
 #[test]
 fn the_framing_depends_on_the_hello_of_the_client() {
     let lock = rpc("<lock><target><running/></target></lock>");
-    let asked =
+    let requests =
         vec![Request::Lock { target: quorate_model::management::request::Datastore::Running }];
     for (wire, sent) in [
         (format!("{HELLO_1_0}{lock}]]>]]>"), format!("{}]]>]]>", reply("<ok/>"))),
         (format!("{HELLO_1_1}{}\n", chunked(&lock)), chunked(&reply("<ok/>"))),
     ] {
-        let expected = Done { asked: asked.clone(), sent, ..Done::default() };
+        let expected = Done { requests: requests.clone(), sent, ..Done::default() };
         assert_eq!(talk(&[wire.as_bytes()]), expected);
         // The result is the same wherever the input is split.
         for at in 0..wire.len() {
@@ -124,7 +124,7 @@ fn the_client_may_send_its_hello_first() {
     assert!(session.hello_done());
     let mut done = Done::default();
     run(&mut session, &mut done);
-    assert_eq!(done.asked, [Request::CloseSession]);
+    assert_eq!(done.requests, [Request::CloseSession]);
     assert_eq!(done.sent, chunked(&reply("<ok/>")));
     assert_eq!(done.closed, Some(Closing::CloseSession));
 }
@@ -137,7 +137,7 @@ fn requests_are_passed_on_one_after_the_other() {
     session.received(format!("{HELLO_1_1}{}{}", chunked(&lock), chunked(&close)).as_bytes());
     assert!(matches!(
         session.next_step(),
-        SessionStep::Ask { request: Request::DiscardChanges, .. }
+        SessionStep::Request { request: Request::DiscardChanges, .. }
     ));
     assert!(
         matches!(session.next_step(), SessionStep::Wait),
@@ -146,7 +146,10 @@ fn requests_are_passed_on_one_after_the_other() {
     let error = RequestError::new(ErrorType::Protocol, ErrorTag::InUse, "not now");
     let sent = String::from_utf8(session.answered(Err(vec![error]))).unwrap();
     assert!(sent.contains("<error-tag>in-use</error-tag>"), "{sent}");
-    assert!(matches!(session.next_step(), SessionStep::Ask { request: Request::CloseSession, .. }));
+    assert!(matches!(
+        session.next_step(),
+        SessionStep::Request { request: Request::CloseSession, .. }
+    ));
     session.answered(Ok(()));
     assert!(matches!(session.next_step(), SessionStep::Close(Closing::CloseSession)));
     assert!(!session.wants_input());
@@ -167,7 +170,7 @@ fn reading_stops_at_the_limit_of_requests_in_flight() {
     session.received(one.repeat(10).as_bytes());
     let mut done = Done::default();
     run(&mut session, &mut done);
-    assert_eq!(done.asked.len(), REQUESTS_IN_FLIGHT_MAX + 10);
+    assert_eq!(done.requests.len(), REQUESTS_IN_FLIGHT_MAX + 10);
     assert!(session.wants_input());
     // A large waiting message stops reading too.
     let large = rpc(&format!("<!--{}-->", "x".repeat(READ_AHEAD_BYTES)));
@@ -224,11 +227,11 @@ fn malformed_messages_get_an_error_with_base_1_1_and_end_the_session_with_base_1
     let done = talk(&[wire.as_bytes()]);
     assert!(done.sent.contains("<error-tag>malformed-message</error-tag>"), "{}", done.sent);
     assert!(done.sent.contains("message-id=\"7\""), "{}", done.sent);
-    assert_eq!(done.asked, [Request::DiscardChanges]);
+    assert_eq!(done.requests, [Request::DiscardChanges]);
     assert_eq!(done.closed, None);
     let wire = format!("{HELLO_1_0}{message}]]>]]>{}]]>]]>", rpc("<discard-changes/>"));
     let done = talk(&[wire.as_bytes()]);
-    assert_eq!((done.sent.as_str(), done.asked.len()), ("", 0));
+    assert_eq!((done.sent.as_str(), done.requests.len()), ("", 0));
     assert!(matches!(done.closed, Some(Closing::Malformed(_))));
 }
 
@@ -236,7 +239,7 @@ fn malformed_messages_get_an_error_with_base_1_1_and_end_the_session_with_base_1
 fn a_framing_error_closes_the_session_after_earlier_requests_are_answered() {
     let wire = format!("{HELLO_1_1}{}\n#0\n", chunked(&rpc("<discard-changes/>")));
     let done = talk(&[wire.as_bytes()]);
-    assert_eq!(done.asked, [Request::DiscardChanges]);
+    assert_eq!(done.requests, [Request::DiscardChanges]);
     assert_eq!(done.sent, chunked(&reply("<ok/>")));
     assert!(matches!(done.closed, Some(Closing::Framing(FramingError::Invalid(_)))));
 }
@@ -353,7 +356,7 @@ fn output_is_in_the_namespace_of_its_module() {
     let token = rpc("<create-join-token xmlns=\"urn:quorate:cluster\"/>");
     let done = talk(&[format!("{HELLO_1_0}{token}]]>]]>").as_bytes()]);
     assert_eq!(
-        done.asked_of_cluster,
+        done.cluster_requests,
         [ClusterRequest::Token { valid_for_s: 600, is_learner: false }]
     );
     let output = reply("<token xmlns=\"urn:quorate:cluster\">a&lt;b</token>");
@@ -367,7 +370,7 @@ fn a_transaction_id_is_passed_on_and_repeated_in_the_reply() {
     let message = "<rpc message-id=\"7\" q:transaction-id=\"a b\" xmlns:q=\"urn:quorate:cluster\" \
          xmlns=\"urn:ietf:params:xml:ns:netconf:base:1.0\"><discard-changes/></rpc>";
     session.received(format!("{HELLO_1_0}{message}]]>]]>").as_bytes());
-    let SessionStep::Ask { transaction, .. } = session.next_step() else {
+    let SessionStep::Request { transaction, .. } = session.next_step() else {
         panic!("the agent gets no request")
     };
     assert_eq!(transaction.map(|known| known.name).as_deref(), Some("a b"));
@@ -408,7 +411,7 @@ fn a_message_is_refused_for_lack_of_memory_and_the_session_continues() {
         (HELLO_1_0, start.to_owned(), format!("{end}]]>]]>{next}]]>]]>")),
     ] {
         let done = refused_between(hello, &message, &rest);
-        assert_eq!(done.asked, [Request::DiscardChanges]);
+        assert_eq!(done.requests, [Request::DiscardChanges]);
         assert_eq!(done.closed, None);
         let expected = ["message-id=\"7\"", "too-big", "</rpc-reply>", "message-id=\"7\"", "<ok/>"];
         let mut rest = done.sent.as_str();

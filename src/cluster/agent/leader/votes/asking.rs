@@ -21,7 +21,7 @@ use crate::limits::{
 };
 use crate::logging;
 use crate::replication::message::{
-    DetailedRefusal, PeerMessage, Prepare, PrepareAsk, ValidationScope, Verdict,
+    DetailedRefusal, PeerMessage, Prepare, PrepareKind, ValidationScope, Verdict,
 };
 use crate::replication::turnout::without_stand_in;
 use crate::rules::Rule;
@@ -45,10 +45,10 @@ impl Slot {
             evaluated,
             validators,
             below,
-            stage: SlotStage::Rewrite { asked: ValidatorSet::new(), waits_for: None },
+            stage: SlotStage::Rewrite { contacted: ValidatorSet::new(), waits_for: None },
             amendments: Vec::new(),
             is_busy: false,
-            asked: BTreeSet::new(),
+            contacted: BTreeSet::new(),
             turnouts: BTreeMap::new(),
             participation: Participation::default(),
         }
@@ -71,7 +71,7 @@ impl Validations {
         let may_rewrite = slot.validators.iter().any(|validator| validator.rewrites);
         self.open.insert(number, slot);
         if may_rewrite {
-            return self.ask_next_rewriter(ctx, number);
+            return self.request_next_amendment(ctx, number);
         }
 
         self.request_verdicts(ctx, number);
@@ -88,14 +88,14 @@ impl Validations {
         let slot = self.open.get(&number).filter(|slot| !slot.is_busy)?;
         let changed = &slot.evaluated.difference.paths;
         match &slot.stage {
-            SlotStage::Rewrite { waits_for: Some((asked, _)), .. } => {
+            SlotStage::Rewrite { waits_for: Some((awaited, _)), .. } => {
                 // If the participant is starting again, its member does not answer. Then begin the
                 // vote again (PROTOCOL F13).
-                if !self.validators(ctx, changed).contains(asked) {
+                if !self.validators(ctx, changed).contains(awaited) {
                     self.restart_slot(ctx, number);
                 }
             }
-            SlotStage::Rewrite { .. } => return self.ask_next_rewriter(ctx, number),
+            SlotStage::Rewrite { .. } => return self.request_next_amendment(ctx, number),
             SlotStage::Verdicts { missing, .. } => {
                 if self.have_validators_changed(ctx, changed, &slot.validators, missing) {
                     self.restart_slot(ctx, number);
@@ -126,7 +126,11 @@ impl Validations {
     }
 
     /// Asks the next participant that may amend the change. If none is left, begins the vote.
-    fn ask_next_rewriter(&mut self, ctx: &mut AgentContext, number: u64) -> Option<ValidationEnd> {
+    fn request_next_amendment(
+        &mut self,
+        ctx: &mut AgentContext,
+        number: u64,
+    ) -> Option<ValidationEnd> {
         let slot = self.slot(number);
         // An amendment can concern further voters. Their open votes must give way.
         let validators = Arc::new(self.validators(ctx, &slot.evaluated.difference.paths));
@@ -137,11 +141,13 @@ impl Validations {
 
         let slot = self.slot_mut(number);
         slot.validators = validators;
-        let SlotStage::Rewrite { asked, waits_for } = &mut slot.stage else {
+        let SlotStage::Rewrite { contacted, waits_for } = &mut slot.stage else {
             unreachable!("amendments come before the vote")
         };
-        let Some(&next) =
-            slot.validators.iter().find(|it| it.may_amend(&slot.evaluated) && !asked.contains(it))
+        let Some(&next) = slot
+            .validators
+            .iter()
+            .find(|it| it.may_amend(&slot.evaluated) && !contacted.contains(it))
         else {
             if !slot.evaluated.violations.is_empty() {
                 return Some(ValidationEnd::Invalid(number));
@@ -154,10 +160,10 @@ impl Validations {
         };
         let timeout_ms =
             ctx.head.validation_timeout_ms(next.member).saturating_add(PREPARE_TIMEOUT_MS);
-        asked.insert(next);
+        contacted.insert(next);
         *waits_for = Some((next, ctx.now.monotonic.plus_ms(timeout_ms)));
-        let ask = PrepareAsk::Rewrite { participant: next.participant };
-        self.ask_member(ctx, number, next.member, ask);
+        let kind = PrepareKind::Rewrite { participant: next.participant };
+        self.send_request(ctx, number, next.member, kind);
         None
     }
 
@@ -172,24 +178,24 @@ impl Validations {
         let all_ms = validation_ms.unwrap_or(0).saturating_mul(u64::try_from(height).unwrap_or(1));
         let until = ctx.now.monotonic.plus_ms(all_ms.saturating_add(PREPARE_TIMEOUT_MS));
         slot.stage = SlotStage::Verdicts { missing: members.clone(), until };
-        let is_test = slot.attempt.asked.test_only;
-        let ask = if is_test { PrepareAsk::Validate } else { PrepareAsk::Prepare };
+        let is_test = slot.attempt.request.test_only;
+        let kind = if is_test { PrepareKind::Validate } else { PrepareKind::Prepare };
         for member in members {
-            self.ask_member(ctx, number, member, ask);
+            self.send_request(ctx, number, member, kind);
         }
     }
 
     /// Sends a question to one member, which may be this one.
-    fn ask_member(
+    fn send_request(
         &mut self,
         ctx: &mut AgentContext,
         number: u64,
         to: Incarnation,
-        ask: PrepareAsk,
+        kind: PrepareKind,
     ) {
         let slot = self.slot_mut(number);
-        slot.asked.insert(to);
-        let (asked, evaluated) = (&slot.attempt.asked, &slot.evaluated);
+        slot.contacted.insert(to);
+        let (request, evaluated) = (&slot.attempt.request, &slot.evaluated);
         let is_own = to == ctx.parameters.incarnation;
         let prepare = Box::new(Prepare {
             term: ctx.node.term(),
@@ -198,14 +204,14 @@ impl Validations {
             base_digest: evaluated.difference.base_digest,
             result_digest: evaluated.difference.result_digest,
             diff: if is_own { Vec::new() } else { evaluated.difference.bytes.clone() },
-            user: asked.head.user.to_string(),
-            session: asked.session().map(|session| session.id),
-            ask,
+            user: request.head.user.to_string(),
+            session: request.session().map(|session| session.id),
+            kind,
         });
         let validators = slot.validators.iter().filter(|validator| validator.member == to);
         let wait_ms = slot.deadline().map_or(0, |until| until.ms_since(ctx.now.monotonic));
         let scope = ValidationScope {
-            txid: asked.txid(),
+            txid: request.txid(),
             validators: validators.map(|validator| validator.participant).collect(),
             below: slot.below,
             within_ms: wait_ms.saturating_sub(VALIDATION_MARGIN_MS),
@@ -217,7 +223,7 @@ impl Validations {
                 ReceivedValidation::new(ctx.now, to, prepare, scope),
             );
             let validation = Box::new(ReceivedValidation { result, ..arrived });
-            return ctx.notices.push(Notice::Asked(validation));
+            return ctx.notices.push(Notice::ValidationRequested(validation));
         }
 
         let message = if evaluated.result.layout().is_some() {
@@ -233,26 +239,26 @@ impl Validations {
         &mut self,
         ctx: &mut AgentContext,
         member: Incarnation,
-        ValidationId { term, slot: number, ask }: ValidationId,
+        ValidationId { term, slot: number, kind }: ValidationId,
         verdict: Verdict,
     ) -> bool {
         let leads = ctx.leading_term() == Some(term);
         let slot = self.open.get_mut(&number);
         let Some(slot) = slot.filter(|_| leads) else { return false };
-        let expected = match (&mut slot.stage, ask) {
-            (SlotStage::Rewrite { waits_for, .. }, PrepareAsk::Rewrite { participant }) => {
+        let expected = match (&mut slot.stage, kind) {
+            (SlotStage::Rewrite { waits_for, .. }, PrepareKind::Rewrite { participant }) => {
                 let is_it = |of: &Validator| (of.member, of.participant) == (member, participant);
                 waits_for.take_if(|(of, _)| is_it(of)).is_some()
             }
             // A member can withdraw its agreement.
-            (SlotStage::Verdicts { missing, .. }, PrepareAsk::Validate | PrepareAsk::Prepare) => {
+            (SlotStage::Verdicts { missing, .. }, PrepareKind::Validate | PrepareKind::Prepare) => {
                 missing.remove(&member) || verdict == Verdict::Stale
             }
             (SlotStage::Rewrite { .. } | SlotStage::Verdicts { .. } | SlotStage::Refused(_), _) => {
                 false
             }
         };
-        if let PrepareAsk::Rewrite { participant } = ask
+        if let PrepareKind::Rewrite { participant } = kind
             && expected
         {
             slot.participation.amended.extend(amender(ctx, (member, participant), &verdict));
@@ -260,7 +266,7 @@ impl Validations {
 
         match verdict {
             _ if !expected => return false,
-            Verdict::YesWith(_) if matches!(ask, PrepareAsk::Rewrite { .. }) => {}
+            Verdict::YesWith(_) if matches!(kind, PrepareKind::Rewrite { .. }) => {}
             Verdict::Yes if slot.deadline().is_some() || slot.below.is_some() => return false,
             Verdict::Yes => {}
             Verdict::YesWith(required) => {
@@ -270,7 +276,7 @@ impl Validations {
                     return false;
                 }
             }
-            Verdict::Amend(edit) if matches!(ask, PrepareAsk::Rewrite { .. }) => {
+            Verdict::Amend(edit) if matches!(kind, PrepareKind::Rewrite { .. }) => {
                 self.amend(ctx, number, member, edit);
             }
             Verdict::Amend(_) => self.refuse_slot(ctx, number, member, "it amended a vote".into()),
@@ -303,7 +309,7 @@ impl Validations {
         let evaluated = Arc::clone(&slot.evaluated);
         let subject = Subject::Amendment {
             after: evaluated.after.clone(),
-            change: slot.attempt.asked.content.clone(),
+            change: slot.attempt.request.content.clone(),
             amendments: slot.amendments.clone(),
         };
         let evaluation = Evaluation {
@@ -433,8 +439,8 @@ impl Validations {
         self.restart_above(ctx, number);
         let slot = self.slot_mut(number);
         slot.stage = SlotStage::Refused(Box::new(error));
-        let asked = std::mem::take(&mut slot.asked);
-        self.release(ctx, number, &asked);
+        let contacted = std::mem::take(&mut slot.contacted);
+        self.release(ctx, number, &contacted);
     }
 }
 

@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 /// A change to which the voters have agreed.
 pub(in crate::agent::leader) struct AgreedChange {
-    pub(in crate::agent::leader) asked: LeaderRequest,
+    pub(in crate::agent::leader) request: LeaderRequest,
     pub(in crate::agent::leader) evaluated: Arc<Evaluated>,
     pub(in crate::agent::leader) participation: Participation,
     pub(in crate::agent::leader) slot: ClosedSlot,
@@ -39,7 +39,7 @@ pub(in crate::agent::leader) struct ClosedSlot {
     /// The slot that was stacked on it.
     above: Option<u64>,
     /// The members that have prepared the change.
-    asked: BTreeSet<Incarnation>,
+    contacted: BTreeSet<Incarnation>,
 }
 
 impl Validations {
@@ -53,7 +53,7 @@ impl Validations {
         // A new evaluation would not contain the amendments.
         let may_merge = slot.amendments.is_empty() && self.exclusive != Some(number);
         let earlier = Some(Arc::clone(&slot.evaluated));
-        let evaluation = evaluation_of(ctx, &slot.attempt.asked, earlier);
+        let evaluation = evaluation_of(ctx, &slot.attempt.request, earlier);
         let Some(evaluation) = evaluation.filter(|_| may_merge) else {
             self.was_overtaken(ctx, number);
             return None;
@@ -121,10 +121,10 @@ impl Validations {
         let above = self.above(number).next();
         let slot = self.take(number);
         AgreedChange {
-            asked: slot.attempt.asked,
+            request: slot.attempt.request,
             evaluated: slot.evaluated,
             participation: slot.participation,
-            slot: ClosedSlot { number, above, asked: slot.asked },
+            slot: ClosedSlot { number, above, contacted: slot.contacted },
         }
     }
 
@@ -145,7 +145,7 @@ impl Validations {
         if let Some(above) = closed.above.filter(|above| self.open.contains_key(above)) {
             self.restart_slot(ctx, above);
         }
-        self.release(ctx, closed.number, &closed.asked);
+        self.release(ctx, closed.number, &closed.contacted);
     }
 
     /// Tells the members to release a change that they have prepared, because the vote has ended
@@ -154,11 +154,11 @@ impl Validations {
         &mut self,
         ctx: &mut AgentContext,
         slot: u64,
-        asked: &BTreeSet<Incarnation>,
+        members: &BTreeSet<Incarnation>,
     ) {
         self.stop_evaluations(ctx, |purpose| purpose.slot() == Some(slot));
         let term = ctx.node.term();
-        for member in asked {
+        for member in members {
             if *member == ctx.parameters.incarnation {
                 ctx.notices.push(Notice::SlotAborted { term, slot });
             } else {
@@ -183,7 +183,7 @@ impl Validations {
 
     fn put_back(&mut self, ctx: &mut AgentContext, number: u64) {
         let slot = self.take(number);
-        self.release(ctx, number, &slot.asked);
+        self.release(ctx, number, &slot.contacted);
         let blocked = BlockedRequest { attempt: slot.attempt, validators: Some(slot.validators) };
         self.blocked.push_front(blocked);
     }
@@ -195,7 +195,7 @@ impl Validations {
         number: u64,
         errors: Vec<RequestError>,
     ) -> ValidationEnd {
-        ValidationEnd::Failed { txid: self.give_up_slot(ctx, number).asked.txid(), errors }
+        ValidationEnd::Failed { txid: self.give_up_slot(ctx, number).request.txid(), errors }
     }
 
     /// Ends a vote without a decision, and returns its change.
@@ -206,7 +206,7 @@ impl Validations {
     ) -> Attempt {
         self.restart_above(ctx, number);
         let slot = self.take(number);
-        self.release(ctx, number, &slot.asked);
+        self.release(ctx, number, &slot.contacted);
         slot.attempt
     }
 

@@ -71,7 +71,7 @@ struct Slot {
     /// True while an amendment, or the merge with the head, is being evaluated.
     is_busy: bool,
     /// The members that were asked. They must be told if the vote ends without a decision.
-    asked: BTreeSet<Incarnation>,
+    contacted: BTreeSet<Incarnation>,
     /// The required applications of the members that have agreed.
     turnouts: BTreeMap<Incarnation, RequiredValidators>,
     participation: Participation,
@@ -100,7 +100,7 @@ impl Participation {
 enum SlotStage {
     /// Participants may amend the change, one after the other. `asked` are those that were asked.
     /// `waits_for` is the one that has not answered yet, with its deadline.
-    Rewrite { asked: ValidatorSet, waits_for: Option<(Validator, Timestamp)> },
+    Rewrite { contacted: ValidatorSet, waits_for: Option<(Validator, Timestamp)> },
     /// The voters vote, until the deadline `until`. `missing` are the members that have not
     /// answered.
     Verdicts { missing: BTreeSet<Incarnation>, until: Timestamp },
@@ -219,7 +219,7 @@ impl Validations {
 
     /// Returns the slots with changes of this session, oldest first.
     pub(super) fn slots_of(&self, session: SessionKey) -> Vec<u64> {
-        self.numbers(|slot| slot.attempt.asked.session() == Some(session))
+        self.numbers(|slot| slot.attempt.request.session() == Some(session))
     }
 
     /// Returns the oldest slot whose members have not answered in time.
@@ -231,7 +231,7 @@ impl Validations {
 
     /// Returns the request in an open slot.
     pub(super) fn request_in(&self, number: u64) -> &LeaderRequest {
-        &self.slot(number).attempt.asked
+        &self.slot(number).attempt.request
     }
 
     /// Returns the change in an open slot, and the applications that have seen it.
@@ -277,7 +277,7 @@ impl Validations {
 
     /// Removes the blocked requests for which `goes` returns true.
     pub(super) fn drop_blocked(&mut self, mut goes: impl FnMut(&LeaderRequest) -> bool) {
-        self.blocked.retain(|blocked| !goes(&blocked.attempt.asked));
+        self.blocked.retain(|blocked| !goes(&blocked.attempt.request));
     }
 
     /// Starts an evaluation of the leader. If it is a last attempt, no other change is decided until

@@ -52,7 +52,7 @@ impl Validations {
                 let slot = Slot::new(attempt, evaluated, validators, None);
                 return Placement::Opened(self.open_slot(ctx, slot));
             }
-            Place::On(below) => match self.evaluate_on_slot(ctx, &attempt.asked, below) {
+            Place::On(below) => match self.evaluate_on_slot(ctx, &attempt.request, below) {
                 Some(stacked) => {
                     self.stack(ctx, attempt, stacked, below);
                     return Placement::Opened(None);
@@ -81,8 +81,8 @@ impl Validations {
             return None;
         }
 
-        let stacked = self.evaluate_on_slot(ctx, &attempt.asked, number)?;
-        has_space_for(ctx, &attempt.asked, &stacked, None).then_some((stacked, number))
+        let stacked = self.evaluate_on_slot(ctx, &attempt.request, number)?;
+        has_space_for(ctx, &attempt.request, &stacked, None).then_some((stacked, number))
     }
 
     /// Begins the vote on a change that was evaluated on the result of the slot `below`.
@@ -120,8 +120,8 @@ impl Validations {
                 && attempt.may_stack
                 && attempt.overtaken < VALIDATIONS_OVERTAKEN_MAX
                 && !attempt.is_costly()
-                && !attempt.asked.test_only
-                && !top.attempt.asked.test_only
+                && !attempt.request.test_only
+                && !top.attempt.request.test_only
                 && matches!(top.stage, SlotStage::Verdicts { .. })
                 && *top.validators == *validators;
         if may_stack && self.has_room_on(ctx, top) { Place::On(*number) } else { Place::Blocked }
@@ -141,12 +141,12 @@ impl Validations {
     fn evaluate_on_slot(
         &self,
         ctx: &AgentContext,
-        asked: &LeaderRequest,
+        request: &LeaderRequest,
         below: u64,
     ) -> Option<Arc<Evaluated>> {
         let below = self.slot(below);
         let (below, validators) = (&below.evaluated, &below.validators);
-        let mut evaluation = evaluation_of(ctx, asked, None)?;
+        let mut evaluation = evaluation_of(ctx, request, None)?;
         evaluation.base = Revision(below.base.0.saturating_add(1));
         evaluation.views.running = below.result.clone();
         evaluation.before = evaluation.views.view();

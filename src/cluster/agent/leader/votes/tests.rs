@@ -14,7 +14,7 @@ use crate::agent::surroundings::AgentContext;
 use crate::agent::tests::set;
 use crate::level::NEWEST;
 use crate::replication::entry::{Author, Task};
-use crate::replication::message::{PeerMessage, PrepareAsk, Verdict};
+use crate::replication::message::{PeerMessage, PrepareKind, Verdict};
 use crate::replication::state::{FIRST_APPLICATION, Member, RegisteredParticipant};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::policy::Policy;
@@ -57,11 +57,11 @@ impl Bench {
     /// Begins the vote on a new value of a leaf. Returns false if the change must wait.
     fn open(&mut self, leaf: &str) -> bool {
         let ctx = &mut self.ctx;
-        let (asked, evaluated) = evaluate(ctx, leaf);
+        let (request, evaluated) = evaluate(ctx, leaf);
         let validators = self.validations.validators(ctx, &evaluated.difference.paths);
         match self.validations.open_or_block(
             ctx,
-            Attempt::first(asked),
+            Attempt::first(request),
             evaluated,
             validators.into(),
         ) {
@@ -78,7 +78,7 @@ impl Bench {
 
     /// Counts an answer, and returns the votes that end by it.
     fn answer(&mut self, member: u64, slot: u64, verdict: Verdict) -> Vec<ValidationEnd> {
-        let id = ValidationId { term: self.ctx.node.term(), slot, ask: PrepareAsk::Prepare };
+        let id = ValidationId { term: self.ctx.node.term(), slot, kind: PrepareKind::Prepare };
         self.validations.record_verdict(&mut self.ctx, Incarnation(member), id, verdict);
         self.ends()
     }
@@ -115,7 +115,7 @@ fn evaluate(ctx: &mut AgentContext, leaf: &str) -> (LeaderRequest, Arc<Evaluated
     let mut request = set(&ctx.schema, Datastore::Running, leaf, Some(&value));
     let content =
         RequestContent::of(RequestedChange::Edit(request.edit_mut().unwrap().clone().into()));
-    let asked = LeaderRequest {
+    let leader_request = LeaderRequest {
         head,
         content,
         identity: Default::default(),
@@ -128,9 +128,9 @@ fn evaluate(ctx: &mut AgentContext, leaf: &str) -> (LeaderRequest, Arc<Evaluated
         empties_candidate: false,
     };
 
-    let outcome = evaluation_of(ctx, &asked, None).unwrap().run(&Steps::only(u64::MAX));
+    let outcome = evaluation_of(ctx, &leader_request, None).unwrap().run(&Steps::only(u64::MAX));
     let Ok(Outcome::Change(evaluated)) = outcome else { panic!("the change is not valid") };
-    (asked, evaluated)
+    (leader_request, evaluated)
 }
 
 fn member_with_validator(id: u64, leaf: &str) -> Member {
@@ -224,7 +224,8 @@ fn a_refusal_restarts_the_votes_on_top_of_it_newest_first() {
     check_refused(&bench.answer(2, 1, no()), "no such port");
     assert_eq!(bench.sent(), ["n2 abort 3", "n2 abort 2", "n2 abort 1"]);
     let blocked = bench.validations.take_blocked();
-    let order: Vec<u64> = blocked.iter().map(|request| request.attempt.asked.txid().seq).collect();
+    let order: Vec<u64> =
+        blocked.iter().map(|request| request.attempt.request.txid().seq).collect();
     assert_eq!(order, [3, 4]);
 }
 

@@ -68,8 +68,8 @@ impl AddressExpiry {
     }
 
     fn answer_of(&self, voter: Incarnation, term: Term) -> Option<Timestamp> {
-        let (asked_in, expiry) = *self.answers.get(&voter)?;
-        (asked_in == term).then_some(expiry)
+        let (query_term, expiry) = *self.answers.get(&voter)?;
+        (query_term == term).then_some(expiry)
     }
 }
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::agent::question::ValidationRequest;
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use crate::replication::message::ValidationScope;
-use crate::replication::message::{PrepareAsk, Verdict};
+use crate::replication::message::{PrepareKind, Verdict};
 use quorate_model::base::ids::TxId;
 use quorate_model::management::request::ConfigSource;
 
@@ -97,11 +97,11 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
         after: change.after,
         user: String::new(),
         session: None,
-        ask: PrepareAsk::Prepare,
+        kind: PrepareKind::Prepare,
     };
     let gets_verdict = |cluster: &mut Cluster| {
         let (now, node) = (cluster.now(), cluster.nodes.get_mut(&follower).unwrap());
-        node.agent.member_asked(now, Incarnation(leader), request.clone());
+        node.agent.member_validation_requested(now, Incarnation(leader), request.clone());
         cluster.carry_out(follower);
         let is_yes = |sent: ToPeer| {
             matches!(sent.message, PeerMessage::Verdict { verdict: Verdict::Yes, .. })

@@ -184,7 +184,7 @@ impl Repairer<'_> {
         };
 
         let is_it = |(module, feature): &mut (String, String)| {
-            feature == name && error.asked.as_ref().is_none_or(|asked| asked == module)
+            feature == name && error.requested.as_ref().is_none_or(|requested| requested == module)
         };
         let removed = Vec::from_iter(self.options.features.extract_if(.., is_it));
         for (module, feature) in &removed {
@@ -199,7 +199,7 @@ impl Repairer<'_> {
         let mut served = self.sources.served.iter();
         let text = served.find(|text| Some(&text.origin) == error.error.file.as_ref());
         let of_file = text.map(|text| self.links.owner(&text.name));
-        let Some(blamed) = error.asked.as_deref().or(of_file).or(error.error.module.as_deref())
+        let Some(blamed) = error.requested.as_deref().or(of_file).or(error.error.module.as_deref())
         else {
             return false;
         };

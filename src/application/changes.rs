@@ -242,7 +242,7 @@ impl PartWriter<'_> {
                 ItemKind::Modified => ("modified", None),
                 ItemKind::Moved => ("moved", None),
             };
-            self.place(item.path, item.previous);
+            self.write_previous(item.path, item.previous);
             self.end_item(item.path, op, [item.old, item.new, default]);
             Ok(())
         };
@@ -333,7 +333,7 @@ impl PartWriter<'_> {
     }
 
     /// Writes the member `previous` of the entry at `path`.
-    fn place(&mut self, path: &InstancePath, previous: Option<PreviousEntry>) {
+    fn write_previous(&mut self, path: &InstancePath, previous: Option<PreviousEntry>) {
         let Some(PreviousEntry(selector)) = previous else { return };
         self.text.extend_from_slice(b",\"previous\":");
         let mut path = path.clone();
@@ -481,7 +481,7 @@ impl<'a> EntryWriter<'a, '_, '_> {
         if !self.parts.begin(self.subscription, self.pass, &self.path)? {
             return Ok(());
         }
-        self.parts.place(&self.path, previous);
+        self.parts.write_previous(&self.path, previous);
         let (schema, out) = (self.parts.request.schema, &mut self.parts.text);
         let is_lost = |whole: &WholeAdditions| whole.lost.include(schema, &self.path);
         if self.pass == Pass::Others && self.parts.request.whole.is_some_and(is_lost) {

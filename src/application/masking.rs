@@ -23,7 +23,7 @@ pub(crate) enum Sender {
 
 /// The node to which data belong.
 #[derive(Clone, Copy)]
-enum Place {
+enum DataOwner {
     Root,
     Node(NodeId),
     Unknown,
@@ -33,7 +33,7 @@ enum Place {
 pub(crate) struct Masking<'a> {
     schema: &'a Schema,
     /// The latest requests, with the place of the data in their responses.
-    requests: VecDeque<(RequestId, Place)>,
+    requests: VecDeque<(RequestId, DataOwner)>,
 }
 
 /// The connection, the sender and the id of a request.
@@ -50,65 +50,67 @@ impl<'a> Masking<'a> {
         let id = message.get("id").filter(|id| id.is_number() || id.is_string());
         let method = message.get("method").and_then(Value::as_str);
 
-        let place = if let Some((id, method)) = id.zip(method) {
+        let owner = if let Some((id, method)) = id.zip(method) {
             let path = message.pointer("/params/path").filter(|_| method != "get");
-            let place = path.map_or(Place::Root, |path| self.place_of(path));
+            let owner = path.map_or(DataOwner::Root, |path| self.owner_of(path));
             self.requests.truncate(TRACE_REQUESTS_MAX);
-            self.requests.push_front(((connection, from, id.clone()), place));
-            place
+            self.requests.push_front(((connection, from, id.clone()), owner));
+            owner
         } else {
             let asker = if from == Sender::Agent { Sender::Application } else { Sender::Agent };
             let id = id.or(message.pointer("/params/response")).cloned().unwrap_or_default();
             let request = (connection, asker, id);
-            self.requests.iter().find(|it| it.0 == request).map_or(Place::Unknown, |it| it.1)
+            self.requests.iter().find(|it| it.0 == request).map_or(DataOwner::Unknown, |it| it.1)
         };
 
         // The parameters of `attach` have no data.
         if method != Some("attach") {
-            self.parameters(&mut message, place);
+            self.parameters(&mut message, owner);
         }
         Some(message)
     }
 
     /// The parser of JSON limits the depth of this recursion.
-    fn parameters(&self, value: &mut Value, outer: Place) {
+    fn parameters(&self, value: &mut Value, outer: DataOwner) {
         if let Value::Array(elements) = value {
             return elements.iter_mut().for_each(|element| self.parameters(element, outer));
         }
         let Value::Object(members) = value else { return };
-        let place = members.get("path").map_or(outer, |path| self.place_of(path));
+        let owner = members.get("path").map_or(outer, |path| self.owner_of(path));
         let is_error = members.contains_key("code");
 
         for (name, member) in members {
             match name.as_str() {
                 "password" => *member = MASK.into(),
-                "keys" => self.keys(member, place),
-                "path" | "point" | "previous" | "xpath" if self.has_secret_keys(place) => {
+                "keys" => self.keys(member, owner),
+                "path" | "point" | "previous" | "xpath" if self.has_secret_keys(owner) => {
                     *member = member.as_str().map(without_predicates).into();
                 }
-                name if DATA_MEMBERS.contains(&name) && !is_error => self.data(member, place),
-                _ => self.parameters(member, place),
+                name if DATA_MEMBERS.contains(&name) && !is_error => self.data(member, owner),
+                _ => self.parameters(member, owner),
             }
         }
     }
 
-    fn data(&self, value: &mut Value, place: Place) {
-        let node = match place {
-            Place::Root => None,
-            Place::Node(node) if !self.schema.is_secret(node, Secrecy::Diagnostics) => Some(node),
-            Place::Node(_) | Place::Unknown => return *value = MASK.into(),
+    fn data(&self, value: &mut Value, owner: DataOwner) {
+        let node = match owner {
+            DataOwner::Root => None,
+            DataOwner::Node(node) if !self.schema.is_secret(node, Secrecy::Diagnostics) => {
+                Some(node)
+            }
+            DataOwner::Node(_) | DataOwner::Unknown => return *value = MASK.into(),
         };
 
         match value {
-            Value::Array(elements) => elements.iter_mut().for_each(|it| self.data(it, place)),
-            Value::Object(members) => self.members(members, node, place),
+            Value::Array(elements) => elements.iter_mut().for_each(|it| self.data(it, owner)),
+            Value::Object(members) => self.members(members, node, owner),
             // A string can have the XML of a whole subtree.
             Value::String(_) if self.contains_secrets(node) => *value = MASK.into(),
             _ => {}
         }
     }
 
-    fn members(&self, members: &mut Map<String, Value>, node: Option<NodeId>, place: Place) {
+    fn members(&self, members: &mut Map<String, Value>, node: Option<NodeId>, owner: DataOwner) {
         let children = [self.children(node), self.schema.operations(node)].concat();
         for (name, member) in members {
             let local = name.rsplit(':').next().unwrap_or(name);
@@ -120,26 +122,26 @@ impl<'a> Masking<'a> {
             match name.as_str() {
                 _ if !namesakes.is_empty() => {
                     for child in if exact.is_empty() { namesakes } else { exact } {
-                        self.data(member, Place::Node(child));
+                        self.data(member, DataOwner::Node(child));
                     }
                 }
                 // These two are a row of a provider inside of lists.
-                "keys" => self.keys(member, place),
-                "value" => self.data(member, place),
+                "keys" => self.keys(member, owner),
+                "value" => self.data(member, owner),
                 _ if name.starts_with('@') => {}
                 _ => *member = MASK.into(),
             }
         }
     }
 
-    fn keys(&self, keys: &mut Value, place: Place) {
-        if self.has_secret_keys(place) {
+    fn keys(&self, keys: &mut Value, owner: DataOwner) {
+        if self.has_secret_keys(owner) {
             *keys = MASK.into();
         }
     }
 
-    fn has_secret_keys(&self, place: Place) -> bool {
-        let Place::Node(node) = place else { return true };
+    fn has_secret_keys(&self, owner: DataOwner) -> bool {
+        let DataOwner::Node(node) = owner else { return true };
         let lists = self.schema.ancestors(node).chain([node]);
         let leaf_list = self.schema.node(node).elements().map(|_| &node);
         let mut keys = lists.flat_map(|list| self.schema.keys(list)).chain(leaf_list);
@@ -159,12 +161,12 @@ impl<'a> Masking<'a> {
         [self.schema.children(node), output].concat()
     }
 
-    fn place_of(&self, path: &Value) -> Place {
+    fn owner_of(&self, path: &Value) -> DataOwner {
         let path = without_predicates(path.as_str().unwrap_or_default());
         match KeyedPath::parse(self.schema, &path) {
-            Ok(Some(found)) => Place::Node(found.node),
-            _ if path == "/" => Place::Root,
-            _ => Place::Unknown,
+            Ok(Some(found)) => DataOwner::Node(found.node),
+            _ if path == "/" => DataOwner::Root,
+            _ => DataOwner::Unknown,
         }
     }
 }

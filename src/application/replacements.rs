@@ -25,7 +25,7 @@ struct LoneNode<'a> {
     id: NodeId,
     name: &'a str,
     /// The nearest ancestor that both schemas have, with its number in the offered one.
-    place: Option<NodeId>,
+    ancestor: Option<NodeId>,
     shape: Option<Shape>,
 }
 
@@ -45,13 +45,13 @@ impl<'a> Comparison<'a> {
         let mut found = Self { served, offered, removed, added, changed: Replacements::new() };
 
         let mut pending = vec![roots];
-        while let Some([old_parent, place]) = pending.pop() {
+        while let Some([old_parent, ancestor]) = pending.pop() {
             let mut earlier = map_of(
                 readable_children(served, old_parent).map(|id| (served.member_name(id), id)),
             );
-            for new in readable_children(offered, place) {
+            for new in readable_children(offered, ancestor) {
                 let Some(old) = earlier.remove(&offered.member_name(new)) else {
-                    found.added.extend(LoneNode::all_from(offered, new, place));
+                    found.added.extend(LoneNode::all_from(offered, new, ancestor));
                     continue;
                 };
 
@@ -63,7 +63,7 @@ impl<'a> Comparison<'a> {
             }
 
             for old in earlier.into_values() {
-                found.removed.extend(LoneNode::all_from(served, old, place));
+                found.removed.extend(LoneNode::all_from(served, old, ancestor));
             }
         }
         found
@@ -108,21 +108,23 @@ impl<'a> Comparison<'a> {
     fn replacements(self) -> Replacements {
         let Self { served, offered, removed, added, mut changed } = self;
         let new_names = BTreeSet::from_iter(added.iter().map(|it| it.name));
-        let new_places = BTreeSet::from_iter(added.iter().map(|it| it.place));
-        let is_orphan =
-            |it: &&LoneNode<'_>| !new_names.contains(it.name) && !new_places.contains(&it.place);
+        let new_ancestors = BTreeSet::from_iter(added.iter().map(|it| it.ancestor));
+        let is_orphan = |it: &&LoneNode<'_>| {
+            !new_names.contains(it.name) && !new_ancestors.contains(&it.ancestor)
+        };
 
         let by_name = map_of(removed.iter().map(|it| (it.name, it.id)));
-        let by_place = map_of(removed.iter().map(|it| (it.place, it.id)));
-        let by_place_and_shape = map_of(removed.iter().map(|it| ((it.place, &it.shape), it.id)));
+        let by_ancestor = map_of(removed.iter().map(|it| (it.ancestor, it.id)));
+        let by_ancestor_and_shape =
+            map_of(removed.iter().map(|it| ((it.ancestor, &it.shape), it.id)));
         let orphans_by_shape =
             map_of(removed.iter().filter(is_orphan).map(|it| (&it.shape, it.id)));
 
         for new in &added {
             let old = by_name
                 .get(new.name)
-                .or_else(|| by_place_and_shape.get(&(new.place, &new.shape)))
-                .or_else(|| by_place.get(&new.place))
+                .or_else(|| by_ancestor_and_shape.get(&(new.ancestor, &new.shape)))
+                .or_else(|| by_ancestor.get(&new.ancestor))
                 .or_else(|| orphans_by_shape.get(&new.shape));
             if let Some(old) = old {
                 let (successor, predecessor) =
@@ -136,13 +138,13 @@ impl<'a> Comparison<'a> {
 
 impl<'a> LoneNode<'a> {
     /// Returns those at and below `top`. The keys of a list stand for its entries.
-    fn all_from(schema: &'a Schema, top: NodeId, place: Option<NodeId>) -> Vec<Self> {
+    fn all_from(schema: &'a Schema, top: NodeId, ancestor: Option<NodeId>) -> Vec<Self> {
         let mut all = Vec::new();
         let mut pending = vec![top];
         while let Some(id) = pending.pop() {
             let node = schema.node(id);
             if !node.is_non_presence_container() && node.list().is_none() {
-                all.push(Self { id, name: &node.name, place, shape: shape_of(schema, id) });
+                all.push(Self { id, name: &node.name, ancestor, shape: shape_of(schema, id) });
             }
             pending.extend(readable_children(schema, Some(id)));
         }

@@ -52,13 +52,13 @@ impl CompareArguments {
         }
 
         let mut text = String::new();
-        for (place, found) in findings {
+        for (location, found) in findings {
             for finding in found {
                 let (verdict, what) = match finding {
                     Finding::Breaks(what) => ("breaks", what),
                     Finding::MayBreak(what) => ("may break", what),
                 };
-                text += &format!("{verdict}: {place}: {}\n", printable(&super::one_line(&what)));
+                text += &format!("{verdict}: {location}: {}\n", printable(&super::one_line(&what)));
             }
         }
         // The status says that there are findings, also if nobody reads all of them.

@@ -147,10 +147,10 @@ impl LogOutput {
         Ok(())
     }
 
-    /// Writes a line, unless it is a warning or an error from a `place` that has written too many.
+    /// Writes a line, unless it is a warning or an error from a `callsite` that has written too many.
     fn write_limited(
         &mut self,
-        place: Option<Identifier>,
+        callsite: Option<Identifier>,
         line: &[u8],
         is_kept: bool,
     ) -> io::Result<()> {
@@ -159,9 +159,9 @@ impl LogOutput {
             let note = self.note("lines were left out, the last of them follows", count);
             self.write_line(&[note, last].concat())?;
         }
-        let is_problem = place.is_some();
-        let repetition =
-            place.map_or(Repetition::Permitted, |place| self.repeated.count(now, place, line));
+        let is_problem = callsite.is_some();
+        let repetition = callsite
+            .map_or(Repetition::Permitted, |callsite| self.repeated.count(now, callsite, line));
         if is_kept && !matches!(repetition, Repetition::LeftOut) {
             recent_log::keep(line, is_problem);
         }
@@ -204,7 +204,7 @@ struct LineWriter<'a> {
     output: MutexGuard<'a, LogOutput>,
     /// The place in the code, if the line is a warning or an error. Other lines may repeat without
     /// a limit, because an audit needs them.
-    place: Option<Identifier>,
+    callsite: Option<Identifier>,
     /// False for traces and for details, which can contain configuration data.
     is_kept: bool,
 }
@@ -215,21 +215,21 @@ impl<'a> MakeWriter<'a> for SharedOutput {
     fn make_writer(&'a self) -> LineWriter<'a> {
         LineWriter {
             output: self.0.lock().unwrap_or_else(PoisonError::into_inner),
-            place: None,
+            callsite: None,
             is_kept: false,
         }
     }
 
     fn make_writer_for(&'a self, line: &Metadata<'_>) -> LineWriter<'a> {
-        let place = (*line.level() <= Level::WARN).then(|| line.callsite());
+        let callsite = (*line.level() <= Level::WARN).then(|| line.callsite());
         let is_kept = *line.level() <= Level::INFO && line.target() != TRACE;
-        LineWriter { place, is_kept, ..self.make_writer() }
+        LineWriter { callsite, is_kept, ..self.make_writer() }
     }
 }
 
 impl Write for LineWriter<'_> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.output.write_limited(self.place.clone(), line, self.is_kept).map(|()| line.len())
+        self.output.write_limited(self.callsite.clone(), line, self.is_kept).map(|()| line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

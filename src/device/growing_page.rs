@@ -29,7 +29,7 @@ pub(super) struct GrowingPage {
     /// The entry behind which the page begins, while the pieces before it pass.
     pub(super) sought: Option<Key>,
     /// The places of `entries`.
-    places: BTreeSet<EntryCursor>,
+    cursors: BTreeSet<EntryCursor>,
     pub(super) marks: DeviceMarks,
     pub(super) loss: Option<String>,
     bytes: usize,
@@ -48,7 +48,7 @@ impl GrowingPage {
             entries: None,
             len: 0,
             sought: None,
-            places: BTreeSet::new(),
+            cursors: BTreeSet::new(),
             marks: DeviceMarks::default(),
             loss: None,
             bytes: 0,
@@ -98,7 +98,7 @@ impl GrowingPage {
             }
 
             let cursor = extent.cursors.get(key).ok_or(ReadError::Stuck)?;
-            if self.places.contains(cursor) {
+            if self.cursors.contains(cursor) {
                 return Err(ReadError::Stuck);
             }
             if self.len == self.request.limit {
@@ -112,7 +112,7 @@ impl GrowingPage {
                     .map_err(|_repeated| ReadError::Stuck)?;
                 self.len += 1;
                 self.bytes += size(ChildRef::Container(entry)) + cursor.json.len();
-                self.places.insert(cursor.clone());
+                self.cursors.insert(cursor.clone());
                 last = Some((entry, cursor));
             }
         }

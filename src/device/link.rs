@@ -259,8 +259,8 @@ impl PendingRequest {
     /// Waits for the next piece of the response. Nothing is lost if the wait is cancelled.
     pub(crate) async fn next(&mut self) -> ResponsePiece {
         if self.unsent.is_some() {
-            let Ok(place) = self.link.0.outbox.reserve().await else { return ResponsePiece::Gone };
-            place.send(QueuedMessage::Line(self.unsent.take().unwrap_or_default()));
+            let Ok(slot) = self.link.0.outbox.reserve().await else { return ResponsePiece::Gone };
+            slot.send(QueuedMessage::Line(self.unsent.take().unwrap_or_default()));
             self.is_cancellable = true;
         }
         self.pieces.recv().await.unwrap_or(ResponsePiece::Gone)

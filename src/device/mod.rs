@@ -212,12 +212,12 @@ impl Device {
     pub(crate) fn admit_call(&self, user: &str) -> Result<OwnedSemaphorePermit, RequestError> {
         let calls = &mut lock(&self.table).calls;
         // Each permit holds its semaphore, so this forgets the users without an open call.
-        calls.retain(|_, places| Arc::strong_count(places) > 1);
-        let places = calls
+        calls.retain(|_, permits| Arc::strong_count(permits) > 1);
+        let permits = calls
             .entry(user.to_owned())
             .or_insert_with(|| Semaphore::new(OPERATION_CALLS_MAX).into());
 
-        Arc::clone(places).try_acquire_owned().map_err(|_full| {
+        Arc::clone(permits).try_acquire_owned().map_err(|_full| {
             let message =
                 format!("this user has {OPERATION_CALLS_MAX} open operations: try again later");
             RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message)

@@ -41,7 +41,7 @@ impl OpenRequests {
         match WatchedMessage::decode(&message) {
             Some(WatchedMessage::Next(ticket)) => {
                 match self.watched.get(&ticket).and_then(|it| it.try_reserve().ok()) {
-                    Some(place) => place.send(reply_sender),
+                    Some(permit) => permit.send(reply_sender),
                     None => WatchedMessage::Gone.answer(reply_sender).await,
                 }
             }

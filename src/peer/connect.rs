@@ -308,8 +308,8 @@ async fn connect_somewhere(
         return known;
     }
 
-    let place = PeerAddress { address: address.clone(), ..peer.clone() };
-    match connect(shared, &place).await {
+    let fallback = PeerAddress { address: address.clone(), ..peer.clone() };
+    match connect(shared, &fallback).await {
         // The address belongs to another member, or to nobody yet.
         Err(error) if error.is_elsewhere() => known,
         found => found,

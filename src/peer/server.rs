@@ -17,7 +17,7 @@ use super::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, SEED_PROTOCOL, Tls, is_certificat
 use super::transfers::{Receiving, receive_snapshot, send_snapshot};
 use super::{PeerEvent, PeerEventSender, PeerEvents, PeerHandle, SentSnapshots, join};
 use crate::limits::{PEER_BULK_EVENTS_MAX, PEER_PROMPT_EVENTS_MAX, PEER_SNAPSHOTS_MAX};
-use crate::runtime::admission::{AdmissionControl, ConnectionPlace};
+use crate::runtime::admission::{AdmissionControl, ConnectionPermit};
 use crate::runtime::clock;
 use crate::runtime::connection::bind;
 use crate::runtime::handle::AgentHandle;
@@ -215,7 +215,7 @@ async fn accept(shared: &Arc<PeerContext>, listener: Option<TcpListener>, mut sh
             Ok((stream, mut source)) => {
                 // A listener for both families shows IPv4 addresses in the form of IPv6.
                 source.set_ip(source.ip().to_canonical());
-                let Some(place) = shared.admission.enter(Listener::Members, source) else {
+                let Some(permit) = shared.admission.enter(Listener::Members, source) else {
                     continue;
                 };
                 let shared = Arc::clone(shared);
@@ -226,8 +226,8 @@ async fn accept(shared: &Arc<PeerContext>, listener: Option<TcpListener>, mut sh
                     tokio::select! {
                         biased;
                         () = stopping.requested() => {}
-                        () = place.closed() => {}
-                        () = Box::pin(shared.serve_connection(stream, source, &place)) => {}
+                        () = permit.closed() => {}
+                        () = Box::pin(shared.serve_connection(stream, source, &permit)) => {}
                     }
                 });
                 // Let the task of this connection run first. It records whether the other side has
@@ -374,13 +374,13 @@ impl PeerContext {
         &self,
         stream: TcpStream,
         source: SocketAddr,
-        place: &ConnectionPlace,
+        permit: &ConnectionPermit,
     ) {
         set_options(&stream);
         if !matches!(timeout(HANDSHAKE_TIMEOUT, stream.readable()).await, Ok(Ok(()))) {
             return tracing::debug!(%source, "closing a connection that sends no data");
         }
-        place.received_data();
+        permit.received_data();
         let acceptor = TlsAcceptor::from(Arc::clone(&self.tls.server));
         let stream = match timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await {
             Ok(Ok(stream)) => TlsStream::from(stream),
@@ -389,12 +389,12 @@ impl PeerContext {
             }
             Err(_) => return tracing::debug!(%source, "TLS handshake timed out"),
         };
-        place.keys_exchanged();
+        permit.keys_exchanged();
         let protocol = stream.get_ref().1.alpn_protocol();
         let (own, tree_seed, refusals) = (&self.own, self.tree_seed, &self.refusals);
         let request = join::JoinContext { own, tree_seed, source, terms: &self.terms, refusals };
         if protocol == Some(PEER_PROTOCOL) {
-            if let Err(reason) = self.serve_member(stream, place).await {
+            if let Err(reason) = self.serve_member(stream, permit).await {
                 tracing::debug!(%source, %reason, "could not accept the connection of a member");
             }
         } else if protocol == Some(JOIN_PROTOCOL) {
@@ -409,11 +409,11 @@ impl PeerContext {
     async fn serve_member(
         &self,
         mut stream: TlsStream<TcpStream>,
-        place: &ConnectionPlace,
+        permit: &ConnectionPermit,
     ) -> anyhow::Result<()> {
         match read_opening(&mut stream).await? {
             Some(Opening::Greeting(greeting)) => {
-                self.answer_greeting(stream, greeting, place).await
+                self.answer_greeting(stream, greeting, permit).await
             }
             Some(Opening::Meeting(side, Some(fork))) => {
                 Ok(receive_survivor(self, &mut stream, &side, fork).await?)
@@ -426,7 +426,7 @@ impl PeerContext {
         &self,
         mut stream: TlsStream<TcpStream>,
         greeting: Greeting,
-        place: &ConnectionPlace,
+        permit: &ConnectionPermit,
     ) -> anyhow::Result<()> {
         let from = greeting.from;
         if self.has_taken_over(&greeting) {
@@ -435,7 +435,7 @@ impl PeerContext {
         if let Err(mismatch) = self.check(&greeting, &stream) {
             return self.refuse(&mut stream, &greeting, mismatch).await;
         }
-        place.member_authenticated();
+        permit.member_authenticated();
         let key = shown_key(&stream).unwrap_or_default();
         self.addresses.learn(from, &greeting.members, stream.get_ref().0.peer_addr()?);
         self.roster.learn(from, greeting.members.clone());

@@ -63,7 +63,7 @@ struct OpenConnection {
 /// The place of a connection. It is free again when this value is dropped. Drop it only after the
 /// connection is closed.
 #[derive(Debug)]
-pub(crate) struct ConnectionPlace {
+pub(crate) struct ConnectionPermit {
     admission: AdmissionControl,
     id: ConnectionId,
     close: Shutdown,
@@ -72,7 +72,7 @@ pub(crate) struct ConnectionPlace {
 /// A session of an SSH connection. Connections with a session are never closed to make room for
 /// others.
 #[derive(Debug)]
-pub(crate) struct InSession(Arc<ConnectionPlace>);
+pub(crate) struct InSession(Arc<ConnectionPermit>);
 
 /// A share of the memory for data that was received and is not processed yet. It is released when
 /// the account and all its reservations have been dropped.
@@ -103,7 +103,7 @@ pub(crate) struct LimitedService<S> {
 }
 
 /// The place of a session. It is free again when this value is dropped.
-pub(crate) struct SessionPlace {
+pub(crate) struct SessionPermit {
     admission: AdmissionControl,
     user: smol_str::SmolStr,
 }
@@ -155,7 +155,7 @@ impl AdmissionControl {
 
     /// Admits a connection that was accepted, and closes another one if there are too many. Returns
     /// `None` if this connection is refused.
-    pub(crate) fn enter(&self, listener: Listener, source: SocketAddr) -> Option<ConnectionPlace> {
+    pub(crate) fn enter(&self, listener: Listener, source: SocketAddr) -> Option<ConnectionPermit> {
         let (sender, close) = shutdown::channel();
         let mut state = self.lock();
         let (id, closed) = state.connections.enter(clock::now(), listener, source_of(source.ip()));
@@ -163,8 +163,8 @@ impl AdmissionControl {
         state.close(closed);
         let is_refused = closed.is_some_and(|close| close.id == id);
         drop(state);
-        let place = ConnectionPlace { admission: self.clone(), id, close };
-        (!is_refused).then_some(place)
+        let permit = ConnectionPermit { admission: self.clone(), id, close };
+        (!is_refused).then_some(permit)
     }
 
     /// Reserves places for connections from this address, because a member uses it.
@@ -203,7 +203,7 @@ impl AdmissionControl {
     pub(crate) fn begin_session(
         &self,
         peer: &AuthenticatedClient,
-    ) -> Result<SessionPlace, SessionRefusal> {
+    ) -> Result<SessionPermit, SessionRefusal> {
         let priority = match (peer.admin, peer.transport) {
             (true, Transport::Unix | Transport::UnixShell) => Priority::LocalAdministrator,
             (
@@ -219,7 +219,7 @@ impl AdmissionControl {
         let mut state = self.lock();
         let user = peer.identity.user.as_str();
         match state.sessions.begin(user, priority) {
-            Ok(()) => Ok(SessionPlace { admission: self.clone(), user: user.into() }),
+            Ok(()) => Ok(SessionPermit { admission: self.clone(), user: user.into() }),
             Err(reason) => {
                 let reason = reason.to_string();
                 if state.sessions.refused(clock::now()) {
@@ -346,7 +346,7 @@ impl Drop for MemoryReservation {
     }
 }
 
-impl ConnectionPlace {
+impl ConnectionPermit {
     /// Returns a memory account for a channel of this connection.
     pub(crate) fn account(&self, owner: Owner) -> MemoryAccount {
         let account = self.admission.account(owner);
@@ -383,7 +383,7 @@ impl ConnectionPlace {
     }
 }
 
-impl Drop for ConnectionPlace {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let mut state = self.admission.lock();
         state.open.remove(&self.id);
@@ -395,9 +395,9 @@ impl Drop for ConnectionPlace {
 
 impl InSession {
     /// Records that the connection has one more session.
-    pub(crate) fn new(place: &Arc<ConnectionPlace>) -> Self {
-        place.admission.lock().connections.session_begins(place.id);
-        Self(Arc::clone(place))
+    pub(crate) fn new(permit: &Arc<ConnectionPermit>) -> Self {
+        permit.admission.lock().connections.session_begins(permit.id);
+        Self(Arc::clone(permit))
     }
 }
 
@@ -409,7 +409,7 @@ impl Drop for InSession {
     }
 }
 
-impl Drop for SessionPlace {
+impl Drop for SessionPermit {
     fn drop(&mut self) {
         self.admission.lock().sessions.end(&self.user);
     }
@@ -425,7 +425,7 @@ impl<S> LimitedService<S> {
 impl<S: Service> Service for LimitedService<S> {
     async fn serve(&self, connection: Connection) -> Result<EndCause, SessionRefusal> {
         let peer = connection.peer.clone();
-        let _place = self.admission.begin_session(&peer)?;
+        let _permit = self.admission.begin_session(&peer)?;
         self.service.serve(Connection { idle_timeout: self.idle_timeout, ..connection }).await
     }
 

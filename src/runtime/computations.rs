@@ -163,12 +163,12 @@ impl Computations {
         // A session has one request at a time, so the limit of sessions also limits the waiting
         // requests.
         let unlimited = usize::MAX;
-        let history_places = if memory::is_frugal() { 1 } else { MESSAGES_PARSED_MAX };
+        let history_permits = if memory::is_frugal() { 1 } else { MESSAGES_PARSED_MAX };
         Self {
             threads,
             messages: FairQueue::new(MESSAGES_PARSED_MAX, unlimited),
             access: FairQueue::new(filter_threads(), unlimited),
-            history: FairQueue::new(history_places, unlimited),
+            history: FairQueue::new(history_permits, unlimited),
             copies: FairQueue::new(filter_threads(), unlimited),
             medium_filters: FairQueue::new(filter_threads(), unlimited),
             long_filters: FairQueue::new(filter_threads(), FILTERS_WAITING_MAX),

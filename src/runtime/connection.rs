@@ -164,7 +164,7 @@ pub(crate) struct WebConnection {
     pub(crate) is_http2: bool,
     /// The user that the certificate of the client names.
     pub(crate) certified: Option<CertifiedUser>,
-    pub(crate) place: std::sync::Arc<super::admission::ConnectionPlace>,
+    pub(crate) permit: std::sync::Arc<super::admission::ConnectionPermit>,
 }
 
 /// Both directions of a connection.

@@ -33,9 +33,9 @@ pub(crate) struct QueuePermit(Arc<FairQueueInner>);
 pub(crate) struct QueueFull;
 
 impl FairQueue {
-    /// Creates a queue for `places` places. At most `waiting_max` requests of each user can wait.
-    pub(crate) fn new(places: usize, waiting_max: usize) -> Self {
-        let state = Mutex::new(QueueState { free: places, users: VecDeque::new() });
+    /// Creates a queue for `permits` places. At most `waiting_max` requests of each user can wait.
+    pub(crate) fn new(permits: usize, waiting_max: usize) -> Self {
+        let state = Mutex::new(QueueState { free: permits, users: VecDeque::new() });
         Self(Arc::new(FairQueueInner { waiting_max, state }))
     }
 

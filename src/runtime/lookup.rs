@@ -99,7 +99,7 @@ fn begin(name: &str, resolver: Resolver) -> io::Result<watch::Receiver<Option<An
     let mut names = lock(&NAMES);
     let known = names.iter().position(|known| known.name == name);
     let mut known = match known {
-        Some(place) => names.remove(place),
+        Some(index) => names.remove(index),
         None => new_name(&mut names, name)?,
     };
     let answers = known.last_answer.subscribe();

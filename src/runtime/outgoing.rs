@@ -174,10 +174,10 @@ mod tests {
 
     /// Each attempt ends after so many milliseconds, with success or not. Returns the winner and the time.
     async fn check(attempts: &[(u64, bool)]) -> (Option<usize>, u64) {
-        let attempt = |(place, &(ms, succeeds)): (usize, &(u64, bool))| -> Attempt<'_, usize, ()> {
+        let attempt = |(index, &(ms, succeeds)): (usize, &(u64, bool))| -> Attempt<'_, usize, ()> {
             Box::pin(async move {
                 sleep(Duration::from_millis(ms)).await;
-                if succeeds { Ok(place) } else { Err(Failure::Handshake(())) }
+                if succeeds { Ok(index) } else { Err(Failure::Handshake(())) }
             })
         };
 

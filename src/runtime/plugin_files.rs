@@ -9,8 +9,10 @@ const THREADS: &str = "/proc/self/task";
 
 /// Lets libyang look where it finds nothing. This has an effect only before a second thread starts.
 pub(crate) fn ignore_plugin_files() {
-    let has_fixed_place = option_env!("CMAKE").is_some_and(|it| it.ends_with("tools/build/cmake"));
-    if has_fixed_place || !std::fs::read_dir(THREADS).is_ok_and(|threads| threads.count() == 1) {
+    let has_fixed_directory =
+        option_env!("CMAKE").is_some_and(|it| it.ends_with("tools/build/cmake"));
+    if has_fixed_directory || !std::fs::read_dir(THREADS).is_ok_and(|threads| threads.count() == 1)
+    {
         return;
     }
 

@@ -97,7 +97,7 @@ impl Subscribers {
     ) -> Result<(), RequestError> {
         let table = self.table.borrow();
         let own = table.values().filter(|(subscriber, _)| subscriber.session == session);
-        let Ok(places) = own.map(|(_, inbox)| inbox.try_reserve()).collect::<Result<Vec<_>, _>>()
+        let Ok(slots) = own.map(|(_, inbox)| inbox.try_reserve()).collect::<Result<Vec<_>, _>>()
         else {
             let message =
                 format!("session {} has not read {DIRECT_EVENTS_MAX} such events", session.0);
@@ -107,11 +107,11 @@ impl Subscribers {
                 message,
             ));
         };
-        if places.is_empty() {
+        if slots.is_empty() {
             return Err(invalid(format!("session {} has no subscription on this node", session.0)));
         }
 
-        places.into_iter().for_each(|place| place.send(Arc::clone(event)));
+        slots.into_iter().for_each(|slot| slot.send(Arc::clone(event)));
         Ok(())
     }
 }

@@ -370,9 +370,14 @@ impl<'a> Subscription<'a> {
 
     async fn next_events(&mut self) -> Result<Vec<Notice>, SubscriptionFailed> {
         let mut expected = self.reader.next();
-        let direct_place = self.direct.as_ref().map(|direct| direct.number.max(expected));
-        let end =
-            self.replay_end.or(self.end).into_iter().chain(direct_place).min().unwrap_or(u64::MAX);
+        let direct_position = self.direct.as_ref().map(|direct| direct.number.max(expected));
+        let end = self
+            .replay_end
+            .or(self.end)
+            .into_iter()
+            .chain(direct_position)
+            .min()
+            .unwrap_or(u64::MAX);
         let records =
             self.reader.take(end).await.map_err(|EventsLost| SubscriptionFailed::EventsLost)?;
         let rights = self.session.current_rights().await;

@@ -119,9 +119,9 @@ impl Trusted<'_> {
         let service = &self.session.service;
         let event = self.event_of(application, notification).await?;
 
-        let place = service.events.caught_up().await?;
+        let position = service.events.caught_up().await?;
         let event = StreamEvent { time: clock::event_time(), ..event };
-        service.subscribers.send(session, &Arc::new(SharedRecord::unstored(place, event)))
+        service.subscribers.send(session, &Arc::new(SharedRecord::unstored(position, event)))
     }
 
     /// Replaces the targets of an application, if new ones are given. Returns their status.

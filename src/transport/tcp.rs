@@ -37,7 +37,7 @@ pub(crate) struct TcpServer<S> {
 /// A connection whose client is not known yet.
 struct Arrival {
     stream: TcpStream,
-    place: OwnedSemaphorePermit,
+    permit: OwnedSemaphorePermit,
     accounts: Arc<LocalAccounts>,
     local_socket: PathBuf,
 }
@@ -54,10 +54,10 @@ impl<S: Service> TcpServer<S> {
                 accepted = self.listener.accept() => accepted,
             };
             match (accepted, Arc::clone(&waiting).try_acquire_owned()) {
-                (Ok((stream, _)), Ok(place)) => {
+                (Ok((stream, _)), Ok(permit)) => {
                     let (accounts, local_socket) =
                         (Arc::clone(&accounts), self.local_socket.clone());
-                    let arrival = Arrival { stream, place, accounts, local_socket };
+                    let arrival = Arrival { stream, permit, accounts, local_socket };
                     tasks.spawn(serve_one(self.service.clone(), arrival, shutdown.clone()));
                 }
                 (Ok(_closed), Err(_full)) => {}
@@ -88,7 +88,7 @@ async fn serve_one<S: Service>(service: S, arrival: Arrival, mut shutdown: Shutd
 
 impl Arrival {
     async fn admit(self) -> io::Result<Connection> {
-        let Self { stream, place, accounts, local_socket } = self;
+        let Self { stream, permit, accounts, local_socket } = self;
         let (client, identity) = {
             let ends = (stream.peer_addr()?, stream.local_addr()?);
             let find = move || owner_of(ends.0, ends.1).and_then(LocalClient::of_account);
@@ -120,7 +120,7 @@ impl Arrival {
             source_host: None,
             login: accounts.login_of(client).await,
         };
-        drop(place);
+        drop(permit);
         Ok(Connection::new(peer, reader, writer, std::future::pending()))
     }
 }

@@ -75,11 +75,11 @@ pub(crate) fn synchronize(
     }
     let mut renewals = Vec::new();
     for present in stale.iter().filter(|address| address.protocol == Some(OWN)) {
-        let place = (present.link, present.prefix);
-        let lifetime = lifetimes.get(&place).copied();
+        let key = (present.link, present.prefix);
+        let lifetime = lifetimes.get(&key).copied();
         let expires = !present.flags.contains(AddressFlags::Permanent);
-        if missing.contains(&place) && (expires || lifetime.is_some()) {
-            renewals.push((place, addition(place, lifetime, NLM_F_REPLACE)));
+        if missing.contains(&key) && (expires || lifetime.is_some()) {
+            renewals.push((key, addition(key, lifetime, NLM_F_REPLACE)));
         }
     }
 
@@ -117,7 +117,7 @@ pub(crate) fn synchronize(
     };
     let additions = missing
         .iter()
-        .map(|place| (*place, addition(*place, lifetimes.get(place).copied(), NLM_F_EXCL)))
+        .map(|key| (*key, addition(*key, lifetimes.get(key).copied(), NLM_F_EXCL)))
         .chain(renewals);
     let failed = kernel.change(deletions(false).chain(additions).chain(deletions(true)));
     promoted.iter().try_for_each(|file| std::fs::write(file, "0"))?;

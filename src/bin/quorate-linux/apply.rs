@@ -11,7 +11,7 @@ use crate::links::{Link, Links};
 use crate::neighbours::Neighbour;
 use crate::netlink::{Netlink, Packet};
 use crate::routes::{OWN, Route};
-use crate::settings::{Place, Setting, Settings};
+use crate::settings::{Setting, SettingKey, Settings};
 use crate::state::Intended;
 use crate::static_routes::StaticRoutes;
 use crate::system::LeaseSignal;
@@ -145,7 +145,7 @@ impl Applier {
             _ if event.port_number() == self.kernel.port => false,
             RTM_NEWROUTE | RTM_DELROUTE => Route::parse(event.payload()).is_some_and(|route| {
                 [OWN, leases::PROTOCOL].contains(&route.protocol)
-                    || self.routes.has_place_of(&route)
+                    || self.routes.has_key_of(&route)
                     || route.is_on_link()
             }),
             RTM_NEWNEIGH | RTM_DELNEIGH => {
@@ -255,7 +255,7 @@ fn wanted_settings(
     links: &Links,
     configured: &[(&Link, &Interface)],
     leases: &Leases,
-) -> BTreeMap<Place, String> {
+) -> BTreeMap<SettingKey, String> {
     let mut wanted = BTreeMap::new();
     for (link, interface) in configured {
         for (setting, value) in Setting::of(interface) {

@@ -20,14 +20,14 @@ const ALL_FORWARDING: &str = "/proc/sys/net/ipv6/conf/all/forwarding";
 /// The settings that are or were configured.
 pub(crate) struct Settings {
     file: PathBuf,
-    changed: BTreeMap<Place, ChangedValue>,
+    changed: BTreeMap<SettingKey, ChangedValue>,
     /// The values that are applied. They are not set again, so that a later change by hand stays.
-    pub(crate) settled: BTreeMap<Place, String>,
+    pub(crate) settled: BTreeMap<SettingKey, String>,
     _lock: File,
 }
 
 /// A setting with the index of its link, which is 0 for the host name.
-pub(crate) type Place = (u32, Setting);
+pub(crate) type SettingKey = (u32, Setting);
 
 /// A kind of setting. They are applied in this order. The names are part of the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -84,60 +84,57 @@ impl Settings {
         &mut self,
         kernel: &mut Netlink,
         links: &Links,
-        wanted: &BTreeMap<Place, String>,
+        wanted: &BTreeMap<SettingKey, String>,
     ) -> Result<Vec<String>> {
         let host = Link::default();
         let links: BTreeMap<u32, &Link> =
             links.values().chain([&host]).map(|link| (link.index, link)).collect();
         // The kernel resets the MTU of IPv6 with that of the link, and when the link comes up.
         self.settled
-            .retain(|place, value| wanted.get(place) == Some(value) && place.1 != Setting::Ipv6Mtu);
-        let read = |(index, setting): &Place| setting.read(links.get(index)?);
-        let ended = self.changed.iter().filter(|(place, it)| {
-            !wanted.contains_key(place) && read(place).is_some_and(|value| it.own.contains(&value))
+            .retain(|key, value| wanted.get(key) == Some(value) && key.1 != Setting::Ipv6Mtu);
+        let read = |(index, setting): &SettingKey| setting.read(links.get(index)?);
+        let ended = self.changed.iter().filter(|(key, it)| {
+            !wanted.contains_key(key) && read(key).is_some_and(|value| it.own.contains(&value))
         });
-        let mut writes: BTreeMap<Place, String> =
-            ended.map(|(place, it)| (*place, it.earlier.clone())).collect();
-        for (place, value) in wanted {
-            if self.settled.get(place) == Some(value) {
+        let mut writes: BTreeMap<SettingKey, String> =
+            ended.map(|(key, it)| (*key, it.earlier.clone())).collect();
+        for (key, value) in wanted {
+            if self.settled.get(key) == Some(value) {
                 continue;
             }
-            let present = read(place);
+            let present = read(key);
             if present.as_ref() == Some(value)
-                && !(place.1 == Setting::Ipv6Mtu && writes.contains_key(&(place.0, Setting::Mtu)))
+                && !(key.1 == Setting::Ipv6Mtu && writes.contains_key(&(key.0, Setting::Mtu)))
             {
-                self.settled.insert(*place, value.clone());
+                self.settled.insert(*key, value.clone());
                 continue;
             }
             if let Some(present) = present {
                 let earlier =
-                    self.changed.remove(place).map_or_else(|| present.clone(), |it| it.earlier);
-                self.changed
-                    .insert(*place, ChangedValue { earlier, own: [value.clone(), present] });
+                    self.changed.remove(key).map_or_else(|| present.clone(), |it| it.earlier);
+                self.changed.insert(*key, ChangedValue { earlier, own: [value.clone(), present] });
             }
-            writes.insert(*place, value.clone());
+            writes.insert(*key, value.clone());
         }
-        if writes.is_empty() && self.changed.keys().all(|place| wanted.contains_key(place)) {
+        if writes.is_empty() && self.changed.keys().all(|key| wanted.contains_key(key)) {
             return Ok(Vec::new());
         }
         self.store()?;
         let mut errors = Vec::new();
-        for (place @ (index, setting), mut value) in writes {
+        for (key @ (index, setting), mut value) in writes {
             let Some(link) = links.get(&index) else { continue };
-            if setting == Setting::Ipv6Mtu && !wanted.contains_key(&place) {
+            if setting == Setting::Ipv6Mtu && !wanted.contains_key(&key) {
                 // Without a value of its own, it follows the link.
                 value = Link::named(kernel, &link.name)?.map_or(value, |it| it.mtu.to_string());
             }
             match setting.write(kernel, link, &value) {
-                Ok(()) => {
-                    self.settled.extend(wanted.contains_key(&place).then_some((place, value)))
-                }
+                Ok(()) => self.settled.extend(wanted.contains_key(&key).then_some((key, value))),
                 Err(error) => errors.push(
                     format!("{} {}: {error}", link.name, setting.leaf()).trim_start().to_owned(),
                 ),
             }
         }
-        self.changed.retain(|place, _| wanted.contains_key(place));
+        self.changed.retain(|key, _| wanted.contains_key(key));
         self.store().map(|()| errors)
     }
 

@@ -70,7 +70,7 @@ impl StaticRoutes {
     }
 
     /// Returns whether a route of the kernel has the prefix and the metric of a configured one.
-    pub(crate) fn has_place_of(&self, route: &Route) -> bool {
+    pub(crate) fn has_key_of(&self, route: &Route) -> bool {
         self.configured.get(&route.prefix).is_some_and(|own| own.metric == route.metric)
     }
 
@@ -108,7 +108,7 @@ impl StaticRoutes {
             for present in Route::all(kernel, family, OWN)?.iter().filter(|it| it.protocol == OWN) {
                 let (prefix, metric) = (present.prefix, present.metric);
                 let is_configured = self.configured.contains_key(&prefix);
-                if is_configured && !self.has_place_of(present)
+                if is_configured && !self.has_key_of(present)
                     || !is_configured && self.changed.contains_key(&prefix)
                 {
                     self.duplicates.push((prefix, metric));
@@ -187,7 +187,7 @@ impl StaticRoutes {
         let mut rivals = BTreeMap::new();
         for family in [AddressFamily::Inet, AddressFamily::Inet6] {
             for route in Route::all(kernel, family, RouteProtocol::Unspec)? {
-                if route.protocol != OWN && self.has_place_of(&route) {
+                if route.protocol != OWN && self.has_key_of(&route) {
                     rivals.insert(route.prefix, route);
                 }
             }

@@ -126,7 +126,8 @@ impl Daemons {
     fn obstacle(self, system: &System, part: SystemPart) -> Option<String> {
         let lacking = |daemon: &str| {
             let unit = format!("{daemon}.service");
-            let exists = UNIT_DIRECTORIES.iter().any(|place| Path::new(place).join(&unit).exists());
+            let exists =
+                UNIT_DIRECTORIES.iter().any(|directory| Path::new(directory).join(&unit).exists());
             (!exists)
                 .then(|| format!("{} needs a daemon: install the package {daemon}", part.node()))
         };

@@ -208,7 +208,7 @@ impl<'a> WatchedFiles<'a> {
                 .filter(|_| is_final)
                 .and_then(|it| self.data.leave_out(schema, it))
             {
-                Some(place) => warn(&format!("{place}: {failure}")),
+                Some(location) => warn(&format!("{location}: {failure}")),
                 None => return Err(RequestError::Rejected(failure)),
             }
         }

@@ -416,8 +416,8 @@ fn order(rules: Rules) -> [Kind; ORDER.len()] {
 }
 
 fn put_before(order: &mut [Kind], moved: Kind, next: Kind) {
-    let place = |kind| order.iter().position(|other| *other == kind).unwrap_or_default();
-    let (from, to) = (place(moved), place(next));
+    let position = |kind| order.iter().position(|other| *other == kind).unwrap_or_default();
+    let (from, to) = (position(moved), position(next));
     if from < to {
         order.get_mut(from..to).unwrap_or_default().rotate_left(1);
     } else {

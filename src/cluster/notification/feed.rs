@@ -95,7 +95,7 @@ struct ConfigChange<'a> {
     )]
     first_revision: Option<String>,
     #[serde(flatten)]
-    place: &'a LogPlace<'a>,
+    log_entry: &'a LogEntryInfo<'a>,
 }
 
 #[derive(Serialize)]
@@ -107,7 +107,7 @@ enum ChangedBy<'a> {
 
 /// The grouping `log-entry`.
 #[derive(Serialize)]
-struct LogPlace<'a> {
+struct LogEntryInfo<'a> {
     #[serde(rename = "quorate-notifications:revision")]
     revision: String,
     #[serde(rename = "quorate-notifications:transaction")]
@@ -116,13 +116,13 @@ struct LogPlace<'a> {
     origin: Option<&'a str>,
 }
 
-/// The content of another notification, with `LogPlace`.
+/// The content of another notification, with `LogEntryInfo`.
 #[derive(Serialize)]
-struct WithPlace<'a, T> {
+struct WithLogEntry<'a, T> {
     #[serde(flatten)]
     content: T,
     #[serde(flatten)]
-    place: &'a LogPlace<'a>,
+    log_entry: &'a LogEntryInfo<'a>,
 }
 
 const CLUSTER_CHANGE: &str = "/quorate-notifications:cluster-change";
@@ -147,7 +147,7 @@ impl FeedPosition {
         Some(item.events(
             schema,
             entry,
-            &LogPlace { revision, transaction, origin: stated(&line.origin) },
+            &LogEntryInfo { revision, transaction, origin: stated(&line.origin) },
         ))
     }
 }
@@ -169,9 +169,10 @@ impl FeedItem {
     /// in the last entry, so a manager that has received this one from another member does not get it.
     fn jump_from(&self, before: FeedPosition) -> Vec<StreamEvent> {
         let Committed { number, revision, .. } = *self.line;
-        let place = &LogPlace { revision: revision.0.to_string(), transaction: None, origin: None };
+        let log_entry =
+            &LogEntryInfo { revision: revision.0.to_string(), transaction: None, origin: None };
         let first_revision = Some(before.revision.0.saturating_add(1).to_string());
-        let change = ConfigChange { first_revision, ..ConfigChange::new(BY_SERVER, place) };
+        let change = ConfigChange { first_revision, ..ConfigChange::new(BY_SERVER, log_entry) };
         let change =
             (revision > before.revision).then(|| self.event(SHARED_SLOT, CONFIG_CHANGE, &change));
         let first = before.line.saturating_add(1);
@@ -179,11 +180,17 @@ impl FeedItem {
             "this member has no events for the lines {first} to {number} of the commit history"
         );
         let content = serde_json::json!({ "text": text });
-        let skipped = self.event(CLUSTER_SLOT, CLUSTER_CHANGE, &WithPlace { content, place });
+        let skipped =
+            self.event(CLUSTER_SLOT, CLUSTER_CHANGE, &WithLogEntry { content, log_entry });
         change.into_iter().chain([skipped]).collect()
     }
 
-    fn events(&self, schema: &Schema, entry: &FeedEntry, place: &LogPlace<'_>) -> Vec<StreamEvent> {
+    fn events(
+        &self,
+        schema: &Schema,
+        entry: &FeedEntry,
+        log_entry: &LogEntryInfo<'_>,
+    ) -> Vec<StreamEvent> {
         let (line, mut events) = (&*self.line, Vec::new());
         match &entry.data {
             DataChange::None => {}
@@ -191,7 +198,7 @@ impl FeedItem {
                 events.push(self.event(
                     SHARED_SLOT,
                     CONFIG_CHANGE,
-                    &ConfigChange::new(BY_SERVER, place),
+                    &ConfigChange::new(BY_SERVER, log_entry),
                 ));
             }
             DataChange::Edited { before, after, diff, member, former } => {
@@ -202,7 +209,7 @@ impl FeedItem {
                         let change = ConfigChange {
                             edit: edit.unwrap_or_default(),
                             node_local: (slot == LOCAL_SLOT).then_some([()]),
-                            ..ConfigChange::new(self.changed_by(), place)
+                            ..ConfigChange::new(self.changed_by(), log_entry)
                         };
                         events.push(self.event(slot, CONFIG_CHANGE, &change));
                     }
@@ -215,11 +222,15 @@ impl FeedItem {
         }
         if let Some(content) = &entry.confirmed {
             let path = "/ietf-netconf-notifications:netconf-confirmed-commit";
-            events.push(self.event(CONFIRMED_SLOT, path, &WithPlace { content, place }));
+            events.push(self.event(CONFIRMED_SLOT, path, &WithLogEntry { content, log_entry }));
         }
         if entry.changes_cluster {
             let content = serde_json::json!({ "user": stated(&line.user), "text": line.comment });
-            events.push(self.event(CLUSTER_SLOT, CLUSTER_CHANGE, &WithPlace { content, place }));
+            events.push(self.event(
+                CLUSTER_SLOT,
+                CLUSTER_CHANGE,
+                &WithLogEntry { content, log_entry },
+            ));
         }
         events
     }
@@ -245,9 +256,9 @@ impl FeedItem {
 }
 
 impl<'a> ConfigChange<'a> {
-    fn new(changed_by: ChangedBy<'a>, place: &'a LogPlace<'a>) -> Self {
+    fn new(changed_by: ChangedBy<'a>, log_entry: &'a LogEntryInfo<'a>) -> Self {
         let (edit, node_local, first_revision) = Default::default();
-        Self { changed_by, datastore: "running", edit, node_local, first_revision, place }
+        Self { changed_by, datastore: "running", edit, node_local, first_revision, log_entry }
     }
 }
 

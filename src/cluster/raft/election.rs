@@ -27,7 +27,7 @@ impl SplitMix64 {
     }
 
     /// Returns an index into a sequence of this length, or 0 if it is empty.
-    pub(crate) fn place(&mut self, length: usize) -> usize {
+    pub(crate) fn index_below(&mut self, length: usize) -> usize {
         let length = u64::try_from(length).unwrap_or(u64::MAX);
         usize::try_from(self.below(length)).unwrap_or(0)
     }
@@ -107,13 +107,13 @@ impl ElectionTimeouts {
     /// Makes the timeout expire within a fifth of the usual time. The exact time is random, so that
     /// not all nodes start an election at once.
     pub(super) fn hurry<T: Storage>(&mut self, raft: &Raft<T>) {
-        let soon = self.generator.place(self.ticks / 5 + 1);
+        let soon = self.generator.index_below(self.ticks / 5 + 1);
         self.timeout = self.timeout.min(raft.election_elapsed.saturating_add(soon));
     }
 
     /// Draws a timeout of at least `ticks`, and less than twice as many.
     fn draw(&mut self) {
-        self.timeout = self.ticks.saturating_add(self.generator.place(self.ticks));
+        self.timeout = self.ticks.saturating_add(self.generator.index_below(self.ticks));
     }
 }
 

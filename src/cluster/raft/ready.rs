@@ -147,7 +147,7 @@ impl RaftNode {
                 .map(|state| ReadState { index: LogIndex(state.index), context: state.request_ctx })
                 .collect(),
         };
-        self.place_messages(&mut out);
+        self.schedule_messages(&mut out);
         Some(out)
     }
 
@@ -258,7 +258,7 @@ impl RaftNode {
     /// vote are durable. The crate does not ensure this for a single voter that elects itself. If
     /// that voter crashed and forgot its vote, its learners could hear from two different leaders
     /// of one term.
-    fn place_messages(&self, ready: &mut Ready) {
+    fn schedule_messages(&self, ready: &mut Ready) {
         if self.persisted < self.promise {
             ready.persisted_messages.append(&mut ready.messages);
         } else if self.persisted >= ready.number {

@@ -326,7 +326,7 @@ pub(super) struct Chaos {
 impl Chaos {
     pub(super) fn step(&mut self, cluster: &mut TestCluster) {
         let ids = cluster.ids();
-        let id = ids[self.random.place(ids.len())];
+        let id = ids[self.random.index_below(ids.len())];
         match self.random.below(100) {
             0..30 => cluster.node(id).tick(),
             30..35 => {
@@ -358,7 +358,7 @@ impl Chaos {
     }
 
     fn deliver(&mut self, cluster: &mut TestCluster) {
-        let chosen = self.random.place(cluster.network.len());
+        let chosen = self.random.index_below(cluster.network.len());
         let packet = match self.random.below(10) {
             0 => cluster.network.remove(chosen),
             1 => cluster.network.get(chosen).cloned(),

@@ -284,9 +284,9 @@ fn no_damaged_frame_makes_a_node_panic() {
     cluster.settle();
     let mut refused = 0;
     for round in 0..6000 {
-        let mut packet = frames[random.place(frames.len())].clone();
+        let mut packet = frames[random.index_below(frames.len())].clone();
         for _ in 0..=random.below(3) {
-            let position = random.place(packet.message.frame.len());
+            let position = random.index_below(packet.message.frame.len());
             packet.message.frame[position] ^= 1 << random.below(8);
         }
         // Each frame goes to a new node, because a damaged frame may convince a node of something

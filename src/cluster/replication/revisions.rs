@@ -183,8 +183,9 @@ impl EarlierRevisions {
             return Some(Recall::of(past.clone()));
         }
 
-        let place = self.shelved.iter().position(|shelved| shelved.facts.revision == revision)?;
-        let between = self.shelved.iter().rev().take(self.shelved.len() - place);
+        let position =
+            self.shelved.iter().position(|shelved| shelved.facts.revision == revision)?;
+        let between = self.shelved.iter().rev().take(self.shelved.len() - position);
         Some(Recall {
             newer: self.recent.front().map_or(running, |oldest| &oldest.running).clone(),
             ways_back: between.map(|shelved| shelved.way_back.clone()).collect(),
@@ -451,9 +452,9 @@ impl Recall {
     /// shares its memory with that one.
     pub fn shortened_by(&self, later: &Self, running: &Running) -> Self {
         let is_common = |way_back| Some(way_back) == later.ways_back.last();
-        let Some(place) = self.ways_back.iter().position(is_common) else { return self.clone() };
+        let Some(position) = self.ways_back.iter().position(is_common) else { return self.clone() };
 
-        let ways_back = self.ways_back.iter().skip(place + 1).cloned().collect();
+        let ways_back = self.ways_back.iter().skip(position + 1).cloned().collect();
         Self { newer: running.clone(), ways_back }
     }
 

@@ -23,10 +23,10 @@ impl VotingSite {
 
     /// Returns whether a node has the name or the address of a present or a removed voter.
     pub(crate) fn has_vote_for(&self, node: &Invitee, members: &[Member]) -> bool {
-        let is_place = |name: &str, address: &str| name == node.name || address == node.address;
+        let is_same_node = |name: &str, address: &str| name == node.name || address == node.address;
 
-        members.iter().any(|it| !it.role.stays_learner && is_place(&it.name, &it.address))
-            || self.vacancies.iter().any(|(name, address)| is_place(name, address))
+        members.iter().any(|it| !it.role.stays_learner && is_same_node(&it.name, &it.address))
+            || self.vacancies.iter().any(|(name, address)| is_same_node(name, address))
     }
 
     pub(super) fn note_removal(&mut self, member: &Member) {

@@ -50,10 +50,10 @@ impl<T: Clone> Window<T> {
             Arc::make_mut(&mut self.chunks)
                 .push(Arc::new([const { OnceLock::new() }; CHUNK_ITEMS]));
         }
-        let Some(place) = self.chunks.last().and_then(|it| it.get(at % CHUNK_ITEMS)) else {
+        let Some(slot) = self.chunks.last().and_then(|it| it.get(at % CHUNK_ITEMS)) else {
             unreachable!("the last chunk has the next place")
         };
-        match place.set(item) {
+        match slot.set(item) {
             Ok(()) => self.len += 1,
             Err(item) => {
                 self.detach();

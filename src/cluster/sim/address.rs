@@ -83,7 +83,7 @@ impl World {
     }
 
     pub(super) fn disturb(&mut self, holder: usize) -> Result<(), Violation> {
-        let changed = self.chance.place(self.attendants.len());
+        let changed = self.chance.index_below(self.attendants.len());
         self.attendants[changed].lacks_gate = self.chance.below(4) == 0;
 
         let (kind, until) = (self.chance.below(22), self.time + self.chance.below(4_000 * MS));
@@ -124,7 +124,7 @@ impl World {
     /// Pauses both processes of the holder, after one member has lost contact with it. That member
     /// does not know of the last proofs, and may be elected.
     fn freeze_after_cut(&mut self, holder: usize) -> Result<(), Violation> {
-        let other = self.chance.place(self.nodes.len());
+        let other = self.chance.index_below(self.nodes.len());
         if other != holder {
             self.cut(&[(holder, other), (other, holder)], 2_000 * MS, false);
         }

@@ -190,7 +190,7 @@ impl World {
                 let Some(dead) = self.applications(n).connections.remove(&id) else { return };
                 self.say(format_args!("{n}: p{} dies", id.0));
                 self.give(n, NodeInput::Validator(id, ValidatorEvent::Gone));
-                let longest = [5, 50, 500][self.chance.place(3)];
+                let longest = [5, 50, 500][self.chance.index_below(3)];
                 let away = self.chance.below(longest * MS);
                 self.schedule(n, away, ApplicationEvent::Comes(dead.application));
             }

@@ -93,7 +93,7 @@ impl SimClient {
     }
 
     /// Returns the node and the process to which its session is connected.
-    pub(super) fn place(&self) -> (usize, u64) {
+    pub(super) fn endpoint(&self) -> (usize, u64) {
         (self.node, self.life)
     }
 
@@ -151,7 +151,7 @@ impl World {
             return self.act_soon(c, 15 * MS);
         }
 
-        let any = self.chance.place(self.nodes.len());
+        let any = self.chance.index_below(self.nodes.len());
         self.open_at(c, if self.is_watcher(c) { c } else { any });
     }
 
@@ -322,7 +322,7 @@ impl World {
 
     /// Returns the session of a random other client, if it has one.
     fn victim(&mut self, c: usize) -> Option<quorate_model::base::ids::SessionId> {
-        let other = self.chance.place(self.clients.len());
+        let other = self.chance.index_below(self.clients.len());
         self.clients.get(other).filter(|_| other != c)?.session.map(|session| session.id)
     }
 

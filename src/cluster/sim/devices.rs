@@ -59,7 +59,7 @@ impl World {
             return Ok(());
         }
 
-        let [reporter, origin] = [(); 2].map(|()| alive[self.chance.place(alive.len())]);
+        let [reporter, origin] = [(); 2].map(|()| alive[self.chance.index_below(alive.len())]);
         let report = ApplicationReport {
             name: "guard".into(),
             checks: vec!["/".into()],

@@ -150,7 +150,7 @@ impl World {
     ) -> Result<Option<NewLineage>, Violation> {
         let Some(&n) = ours.first() else { return Ok(None) };
         let mistake =
-            (self.chance.below(3) == 0).then(|| members[self.chance.place(members.len())]);
+            (self.chance.below(3) == 0).then(|| members[self.chance.index_below(members.len())]);
         let lost = members.iter().filter(|it| ours.contains(it) == (mistake == Some(**it)));
         let lost = lost.map(|it| self.nodes[*it].name.clone()).collect();
         let is_ours = |member| ours.iter().any(|it| self.nodes[*it].incarnation == member);

@@ -312,7 +312,7 @@ impl World {
     /// Carries out the remaining effects. Returns `None` if the thread waits or the node has
     /// crashed.
     fn go_on(&mut self, n: usize, mut course: Course) -> Result<Option<Follows>, Violation> {
-        let pause_at = self.chance.place(4 * course.left().max(1));
+        let pause_at = self.chance.index_below(4 * course.left().max(1));
         while course.left() > 0 {
             if self.dies_at(n, Boundary::Effects(course.left()))? {
                 return Ok(None);

@@ -115,7 +115,7 @@ impl World {
     }
 
     fn victim_of_fault(&mut self) -> usize {
-        let any = self.chance.place(self.nodes.len());
+        let any = self.chance.index_below(self.nodes.len());
         if !self.faults.hunts_leader || self.chance.below(2) == 0 {
             return any;
         }
@@ -126,7 +126,7 @@ impl World {
     /// point, it crashes after a while.
     pub(super) fn doom(&mut self, n: usize) {
         let at = match self.chance.below(8) {
-            0..=4 => Boundary::Effects(1 + self.chance.place(KINDS)),
+            0..=4 => Boundary::Effects(1 + self.chance.index_below(KINDS)),
             5 | 6 => Boundary::Writing(self.chance.below(5)),
             _ => Boundary::Snapshot(self.chance.below(6)),
         };
@@ -142,7 +142,7 @@ impl World {
         let unsynced = match self.chance.below(4) {
             _ if !power => Unsynced::Kept,
             0 => Unsynced::Lost,
-            1 => Unsynced::Prefix(self.chance.place(600)),
+            1 => Unsynced::Prefix(self.chance.index_below(600)),
             _ => Unsynced::Torn(self.chance.next()),
         };
         Death { unsynced, power, down_us: 10 * MS + self.chance.below(2_500 * MS) }
@@ -175,8 +175,8 @@ impl World {
                 reset = true;
             }
             7 if others.len() > 2 => {
-                let first = self.chance.place(others.len());
-                let near = self.chance.place(others.len() / 2) + 1;
+                let first = self.chance.index_below(others.len());
+                let near = self.chance.index_below(others.len() / 2) + 1;
                 let side = others.iter().cycle().skip(first).take(near).copied();
                 let side: Vec<usize> = side.chain([n]).collect();
                 for far in others.iter().copied().filter(|other| !side.contains(other)) {
@@ -187,7 +187,7 @@ impl World {
             2 => ways.extend(others.iter().map(|other| (n, *other))),
             3 => ways.extend(others.iter().map(|other| (*other, n))),
             _ => {
-                let place = self.chance.place(others.len());
+                let place = self.chance.index_below(others.len());
                 ways.extend(others.get(place).map(|other| (n, *other)));
                 ways.extend(others.get(place).map(|other| (*other, n)));
             }
@@ -221,7 +221,7 @@ impl World {
 
     /// Makes a node unreachable for so long that the others declare it lost (`SESSION_LEASE_S`).
     pub(super) fn outage(&mut self) -> Result<(), Violation> {
-        let n = self.chance.place(self.nodes.len());
+        let n = self.chance.index_below(self.nodes.len());
         let takes = OUTAGE_US + self.chance.below(3_000 * MS);
         if self.chance.below(2) == 0 {
             let death = self.draw_death();

@@ -26,7 +26,7 @@ pub(super) fn check(chance: &mut SplitMix64, count: usize, rules: Rules) -> Resu
     let mut seeds = Vec::from_iter((0..count).map(|_| SimSeed::default()));
     let mut is_founded = false;
     for number in 0..STEPS {
-        let n = chance.place(count);
+        let n = chance.index_below(count);
         if chance.below(40) == 0 {
             let keeps_disk = chance.below(2) == 0;
             let has_data = seeds[n].has_data && keeps_disk;

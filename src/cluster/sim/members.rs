@@ -70,7 +70,7 @@ impl World {
         let wait = if is_first { 0 } else { 300 * MS };
         let wait = wait + self.chance.below(if is_first { 200 * MS } else { 2_000 * MS });
         self.after(wait, WorldEvent::Join);
-        let n = self.chance.place(self.nodes.len());
+        let n = self.chance.index_below(self.nodes.len());
         let seats = self.oracle.history.last_state().members.len();
         if !self.nodes[n].life.as_ref().is_some_and(|life| life.ready)
             || seats >= SEATS_MAX
@@ -136,7 +136,7 @@ impl World {
     /// Returns the name of a random member that may be removed.
     pub(super) fn any_member(&mut self) -> Option<String> {
         let members = &self.oracle.history.last_state().members;
-        let place = self.chance.place(members.len());
+        let place = self.chance.index_below(members.len());
         members
             .get(place)
             .filter(|_| members.len() > SEATS_MIN)
@@ -172,7 +172,7 @@ impl World {
         if self.phase != WorldPhase::Faults || !self.faults.crashes {
             return;
         }
-        let other = self.chance.place(self.nodes.len());
+        let other = self.chance.index_below(self.nodes.len());
         let dice = self.chance.below(4);
         if dice & 1 != 0 {
             self.doom(n);

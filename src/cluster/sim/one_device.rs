@@ -74,7 +74,7 @@ impl World {
                 self.demand(n, session, Request::Lock { target: Datastore::Candidate })?;
             }
             let (spot, value) =
-                (self.model.spot(self.chance.place(SPOTS)), format!("shared-{round}"));
+                (self.model.spot(self.chance.index_below(SPOTS)), format!("shared-{round}"));
             self.oracle
                 .fates
                 .insert(value.clone(), if is_locked { Fate::Never } else { Fate::Maybe });
@@ -163,7 +163,7 @@ impl World {
 
     pub(super) fn any_node(&mut self) -> usize {
         let members = self.members();
-        members[self.chance.place(members.len())]
+        members[self.chance.index_below(members.len())]
     }
 
     pub(super) fn crash_and_return(&mut self, n: usize) -> Result<(), Violation> {

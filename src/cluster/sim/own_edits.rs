@@ -63,8 +63,8 @@ impl World {
         if is_common || self.chance.below(16) == 0 {
             let own = SUBSCRIPTIONS[application];
             let spot = match self.chance.below(3) {
-                0 => self.model.spot(self.chance.place(SPOTS)),
-                _ => own[self.chance.place(own.len())],
+                0 => self.model.spot(self.chance.index_below(SPOTS)),
+                _ => own[self.chance.index_below(own.len())],
             };
             let is_blocking = is_common || self.chance.below(2) == 0;
             self.begin_edit(n, application, spot, is_blocking);

@@ -44,8 +44,10 @@ impl World {
         let managers = (0..MANAGERS).map(|_| self.connect_anywhere()).collect::<Result<_, _>>()?;
         let mut expected = Expected { managers, locks: BTreeMap::new() };
         for step in 0..STEPS {
-            let (at, spot) =
-                (self.chance.place(MANAGERS), self.model.spot(self.chance.place(SPOTS)));
+            let (at, spot) = (
+                self.chance.index_below(MANAGERS),
+                self.model.spot(self.chance.index_below(SPOTS)),
+            );
             let manager = expected.managers[at];
             match self.chance.below(16) {
                 0..5 => self.lock_spot(&mut expected, manager, spot)?,

@@ -71,7 +71,7 @@ impl World {
         let mut spot = || {
             let spots = self.habits.spots;
             // If there are only a few places, use both leafs and list entries.
-            let number = (SPOTS - spots) / 2 + self.chance.place(spots);
+            let number = (SPOTS - spots) / 2 + self.chance.index_below(spots);
             self.model.spot(number)
         };
         let (a, b) = (spot(), spot());
@@ -89,7 +89,7 @@ impl World {
         }
         if self.habits.repeats && self.chance.below(3) == 0 {
             let own: Vec<&Sent> = self.sent.iter().filter(|sent| sent.client == c).collect();
-            if let Some(sent) = own.get(self.chance.place(own.len().max(1))) {
+            if let Some(sent) = own.get(self.chance.index_below(own.len().max(1))) {
                 return vec![Action::Again((*sent).clone()), Read];
             }
         }
@@ -166,9 +166,9 @@ impl World {
         }
         match self.chance.below(9) {
             0..3 => Action::Transfer(None),
-            3..6 => Action::Transfer(Some(self.chance.place(self.nodes.len()))),
+            3..6 => Action::Transfer(Some(self.chance.index_below(self.nodes.len()))),
             6 => Action::FinishUpgrade,
-            _ => Action::Policy(Policy::ALL[self.chance.place(Policy::ALL.len())]),
+            _ => Action::Policy(Policy::ALL[self.chance.index_below(Policy::ALL.len())]),
         }
     }
 }

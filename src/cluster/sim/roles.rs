@@ -27,7 +27,7 @@ impl World {
 
     /// Returns a random request of an operator.
     pub(super) fn change_of_roles(&mut self) -> ClusterRequest {
-        let (n, is_on) = (self.chance.place(self.nodes.len()), self.chance.below(3) == 0);
+        let (n, is_on) = (self.chance.index_below(self.nodes.len()), self.chance.below(3) == 0);
         match self.chance.below(3) {
             0 => ClusterRequest::SetReadOnly { is_on },
             _ => {

@@ -62,7 +62,7 @@ impl World {
         let learners = [self.invite("learner-a", false)?, self.invite("learner-b", false)?];
         ensure("S32", count(self) == voters.len(), || "a node that is no seed votes".to_owned())?;
         self.check_settings()?;
-        let lost = voters[self.chance.place(voters.len())];
+        let lost = voters[self.chance.index_below(voters.len())];
         for n in learners.into_iter().chain([lost]) {
             self.nodes[n].is_gone = true;
             self.kill(n, Death { unsynced: Unsynced::Lost, power: true, down_us: 0 })?;
@@ -94,7 +94,7 @@ impl World {
         let seed = self.invite("east", true)?;
         ensure("S32", count(self) == voters.len(), || "a seed of another site votes".to_owned())?;
 
-        let lost = voters[self.chance.place(voters.len())];
+        let lost = voters[self.chance.index_below(voters.len())];
         for n in [seed, lost] {
             self.nodes[n].is_gone = true;
             self.kill(n, Death { unsynced: Unsynced::Lost, power: true, down_us: 0 })?;

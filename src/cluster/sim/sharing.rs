@@ -100,7 +100,7 @@ impl World {
         }
         self.network.weather.stray = STRAY;
         for round in 0..ROUNDS {
-            let [from, to] = [(); 2].map(|()| members[self.chance.place(members.len())]);
+            let [from, to] = [(); 2].map(|()| members[self.chance.index_below(members.len())]);
             let request = RelayedRequest { message: vec![round], ..RelayedRequest::default() };
             let request = ShareRequest::Relay(self.nodes[to].name.as_str().into(), request);
             self.request_sharing(from, request, Some(Purpose::Relay(vec![round])));

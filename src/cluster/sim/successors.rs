@@ -61,7 +61,7 @@ impl World {
 
         let mut drivers = Vec::new();
         for node in self.members() {
-            let lacks = [0, 1, 1, 2, 3, OUT, OUT][self.chance.place(7)];
+            let lacks = [0, 1, 1, 2, 3, OUT, OUT][self.chance.index_below(7)];
             let idles = self.chance.below(2) == 0;
             drivers.push(Driver { node, lacks, idles, troubled_since: None, reported: None });
         }

@@ -148,7 +148,7 @@ impl World {
         ensure("S33", !loses || self.nodes[n].models.may_lose, || {
             format!("{n} switches and loses data")
         })?;
-        let other = members[self.chance.place(members.len())];
+        let other = members[self.chance.index_below(members.len())];
         if other != n && self.chance.below(2) == 0 {
             self.disconnect(n, other, false);
         }
@@ -213,7 +213,7 @@ impl World {
         if members.len() < 3 {
             return Ok(());
         }
-        let turn = self.chance.place(members.len());
+        let turn = self.chance.index_below(members.len());
         members.rotate_left(turn);
         self.heal()?;
         self.phase = WorldPhase::Healed;

@@ -235,7 +235,8 @@ impl World {
             ];
         }
         let names = state.running.view_names(&state.member_names());
-        let (revision, other) = (state.revision, names[self.chance.place(names.len())].clone());
+        let (revision, other) =
+            (state.revision, names[self.chance.index_below(names.len())].clone());
         let member = (self.chance.below(3) == 0).then(|| other.clone());
         let (scope, value) = (ViewScope { member, is_local: false }, self.next_value(0));
         let on_candidate = |steps: Vec<Action>| {
@@ -252,7 +253,7 @@ impl World {
                 ViewAction::Edit(
                     scope,
                     xml,
-                    Some(self.chance.place(2 * SPOTS)).filter(|it| *it < SPOTS),
+                    Some(self.chance.index_below(2 * SPOTS)).filter(|it| *it < SPOTS),
                 )
             }
             18..26 => {
@@ -289,8 +290,9 @@ impl World {
 
     /// Returns a random edit of one node of `d`.
     fn device_edit(&mut self) -> String {
-        let name = NAMES[self.chance.place(NAMES.len())];
-        let node = ["vrfs", "vrfs", "ifs", "ifs", "uplink", "home", "motd"][self.chance.place(7)];
+        let name = NAMES[self.chance.index_below(NAMES.len())];
+        let node =
+            ["vrfs", "vrfs", "ifs", "ifs", "uplink", "home", "motd"][self.chance.index_below(7)];
         if self.chance.below(4) == 0 {
             remove(node, name)
         } else {

@@ -240,8 +240,8 @@ impl World {
             have_liars: matches!(seed % 16, 3 | 4 | 6 | 10 | 15),
             pace: if outage { 20 } else { 1 },
             spots: if chance.below(2) == 0 { 2 } else { SPOTS },
-            operations: if is_hostile { 25 } else { [0, 2, 10][chance.place(3)] },
-            removals: [0, 0, 40][chance.place(3)],
+            operations: if is_hostile { 25 } else { [0, 2, 10][chance.index_below(3)] },
+            removals: [0, 0, 40][chance.index_below(3)],
             refusals: if is_hostile { 40 } else { 5 },
             // These use their own generator, so that the other values stay the same.
             echoes: SplitMix64::new(!seed).below(4) == 0,
@@ -394,7 +394,7 @@ impl World {
     fn happen(&mut self, event: WorldEvent) -> Result<(), Violation> {
         let reader = match &event {
             WorldEvent::Read { client, .. } | WorldEvent::Show { client, .. } => {
-                Some(self.clients[*client].place())
+                Some(self.clients[*client].endpoint())
             }
             _ => None,
         };
@@ -408,10 +408,10 @@ impl World {
                 return Ok(());
             }
         }
-        self.take_place(event)
+        self.handle_event(event)
     }
 
-    fn take_place(&mut self, event: WorldEvent) -> Result<(), Violation> {
+    fn handle_event(&mut self, event: WorldEvent) -> Result<(), Violation> {
         match event {
             WorldEvent::Turn { node, .. } => self.turn(node),
             WorldEvent::Flushed { node, .. } => self.flushed(node),

@@ -41,7 +41,7 @@ type DrawSalt = fn() -> io::Result<[u8; SALT_BYTES]>;
 
 /// The place of a record. It cannot be decrypted at another one.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum RecordPlace {
+pub(super) enum RecordLocation {
     Identity,
     Log {
         sequence: u64,
@@ -83,11 +83,11 @@ impl Cipher {
     /// Returns a record in the form for the disk. Fails if the system has no random numbers.
     pub(super) fn stored<'a>(
         &self,
-        place: RecordPlace,
+        location: RecordLocation,
         clear: &'a [u8],
     ) -> io::Result<Cow<'a, [u8]>> {
         match &self.key {
-            Some(key) => key.encrypt(place, clear, Vec::new()).map(Cow::Owned),
+            Some(key) => key.encrypt(location, clear, Vec::new()).map(Cow::Owned),
             None => Ok(Cow::Borrowed(clear)),
         }
     }
@@ -95,18 +95,18 @@ impl Cipher {
     /// Reverts `stored`. Returns `None` if the record was changed, or needs another key.
     pub(super) fn clear<'a>(
         &self,
-        place: RecordPlace,
+        location: RecordLocation,
         stored: Cow<'a, [u8]>,
     ) -> Option<Cow<'a, [u8]>> {
-        match self.decrypt(place, &stored) {
+        match self.decrypt(location, &stored) {
             Some(clear) => Some(Cow::Owned(clear)),
             None => self.accepts_clear.then_some(stored),
         }
     }
 
     /// Does the same for a record that is known to be encrypted.
-    pub(super) fn decrypt(&self, place: RecordPlace, stored: &[u8]) -> Option<Vec<u8>> {
-        self.keys().find_map(|key| key.decrypt(place, stored))
+    pub(super) fn decrypt(&self, location: RecordLocation, stored: &[u8]) -> Option<Vec<u8>> {
+        self.keys().find_map(|key| key.decrypt(location, stored))
     }
 }
 
@@ -133,11 +133,11 @@ impl StorageKey {
     /// Begins a record in `out`.
     pub(super) fn encryptor<W: Write>(
         &self,
-        place: RecordPlace,
+        location: RecordLocation,
         mut out: W,
     ) -> io::Result<Encryptor<W>> {
         let salt = (self.draw_salt)()?;
-        let key = self.record_key(place, &salt).ok_or_else(cannot_encrypt)?;
+        let key = self.record_key(location, &salt).ok_or_else(cannot_encrypt)?;
         out.write_all(&salt)?;
         Ok(Encryptor { out, key, pieces: 0, piece: Vec::new() })
     }
@@ -145,19 +145,19 @@ impl StorageKey {
     /// Returns `out` with an encrypted record after its content.
     pub(super) fn encrypt(
         &self,
-        place: RecordPlace,
+        location: RecordLocation,
         clear: &[u8],
         mut out: Vec<u8>,
     ) -> io::Result<Vec<u8>> {
         out.reserve(encrypted_len(clear.len()));
-        let mut encryptor = self.encryptor(place, out)?;
+        let mut encryptor = self.encryptor(location, out)?;
         encryptor.write_all(clear)?;
         encryptor.finish()
     }
 
-    fn decrypt(&self, place: RecordPlace, stored: &[u8]) -> Option<Vec<u8>> {
+    fn decrypt(&self, location: RecordLocation, stored: &[u8]) -> Option<Vec<u8>> {
         let (salt, pieces) = stored.split_first_chunk::<SALT_BYTES>()?;
-        let key = self.record_key(place, salt)?;
+        let key = self.record_key(location, salt)?;
 
         let mut clear = Vec::with_capacity(pieces.len());
         for (piece, number) in pieces.chunks(PIECE_BYTES + TAG_BYTES).zip(0..) {
@@ -174,13 +174,13 @@ impl StorageKey {
         None
     }
 
-    fn record_key(&self, place: RecordPlace, salt: &[u8; SALT_BYTES]) -> Option<LessSafeKey> {
-        let numbers: [u64; 3] = match place {
-            RecordPlace::Identity => [1, 0, 0],
-            RecordPlace::Log { sequence } => [2, sequence, 0],
-            RecordPlace::Snapshot { index, chunk } => [3, index, chunk],
-            RecordPlace::Event { number } => [4, number, 0],
-            RecordPlace::File => [5, 0, 0],
+    fn record_key(&self, location: RecordLocation, salt: &[u8; SALT_BYTES]) -> Option<LessSafeKey> {
+        let numbers: [u64; 3] = match location {
+            RecordLocation::Identity => [1, 0, 0],
+            RecordLocation::Log { sequence } => [2, sequence, 0],
+            RecordLocation::Snapshot { index, chunk } => [3, index, chunk],
+            RecordLocation::Event { number } => [4, number, 0],
+            RecordLocation::File => [5, 0, 0],
         };
         let mut context = hmac::Context::with_key(&self.secret);
         context.update(salt);

@@ -5,7 +5,7 @@
 //! replaces one file after the other, and then removes the other forms. So the directory can be read
 //! after a crash at any point, and the next conversion may have any target.
 
-use super::cipher::{Cipher, RecordPlace, StorageKey};
+use super::cipher::{Cipher, RecordLocation, StorageKey};
 use super::disk::{Disk, DiskError, replace_stored};
 use super::events::{self, rewrite_events};
 use super::identity::{IdentityError, MemberIdentity};
@@ -199,11 +199,13 @@ fn rewrite_segment(disk: &dyn Disk, number: u64) -> Result<(), EncryptionError> 
     let mut id = RecordId { segment: number, sequence: head.first_sequence };
     let mut at = SEGMENT_HEAD_BYTES;
     while let FoundRecord::Record { payload, next } = find(&old, at, id) {
-        let place = RecordPlace::Log { sequence: id.sequence };
-        let clear =
-            disk.cipher().clear(place, payload).ok_or_else(|| corrupt(&file, at, NOT_AUTHENTIC))?;
+        let location = RecordLocation::Log { sequence: id.sequence };
+        let clear = disk
+            .cipher()
+            .clear(location, payload)
+            .ok_or_else(|| corrupt(&file, at, NOT_AUTHENTIC))?;
         let stored =
-            disk.cipher().stored(place, &clear).map_err(DiskError::of_encryption(&file))?;
+            disk.cipher().stored(location, &clear).map_err(DiskError::of_encryption(&file))?;
 
         let mut record = vec![0; HEADER_BYTES];
         record.extend_from_slice(&stored);

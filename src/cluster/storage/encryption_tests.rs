@@ -1,6 +1,6 @@
 //! Tests of encrypted records, and of conversions that are interrupted.
 
-use super::cipher::{PIECE_BYTES, RecordPlace};
+use super::cipher::{PIECE_BYTES, RecordLocation};
 use super::log_tests::{entries, model, open, sample};
 use super::simulated_disk::{SimulatedDisk, Unsynced};
 use super::{
@@ -132,18 +132,18 @@ fn a_long_record_and_a_flush_that_is_repeated_are_encrypted_once() {
 #[test]
 fn a_record_is_only_read_whole_at_its_place_and_with_its_key() {
     let own = cipher(Some(1), None);
-    let place = RecordPlace::Log { sequence: 7 };
+    let location = RecordLocation::Log { sequence: 7 };
     for length in [0, 1, PIECE_BYTES - 1, PIECE_BYTES, 2 * PIECE_BYTES + 1] {
         let clear = vec![3_u8; length];
-        let stored = own.stored(place, &clear).unwrap();
+        let stored = own.stored(location, &clear).unwrap();
         assert_eq!(stored.len(), own.stored_len(length));
-        assert_ne!(stored, own.stored(place, &clear).unwrap());
-        assert_eq!(own.decrypt(place, &stored).unwrap(), clear);
+        assert_ne!(stored, own.stored(location, &clear).unwrap());
+        assert_eq!(own.decrypt(location, &stored).unwrap(), clear);
 
-        assert!(own.decrypt(place, &stored[..stored.len() - 16]).is_none());
-        assert!(own.decrypt(RecordPlace::Log { sequence: 8 }, &stored).is_none());
-        assert!(own.decrypt(RecordPlace::Event { number: 7 }, &stored).is_none());
-        assert!(own.clear(place, clear.as_slice().into()).is_none());
-        assert!(cipher(Some(2), None).decrypt(place, &stored).is_none());
+        assert!(own.decrypt(location, &stored[..stored.len() - 16]).is_none());
+        assert!(own.decrypt(RecordLocation::Log { sequence: 8 }, &stored).is_none());
+        assert!(own.decrypt(RecordLocation::Event { number: 7 }, &stored).is_none());
+        assert!(own.clear(location, clear.as_slice().into()).is_none());
+        assert!(cipher(Some(2), None).decrypt(location, &stored).is_none());
     }
 }

@@ -7,7 +7,7 @@
 //! short, it deletes its oldest records. If it cannot write, the records wait in memory, up to a limit. A reader
 //! sees from the numbers whether records are missing.
 
-use super::cipher::{Cipher, RecordPlace};
+use super::cipher::{Cipher, RecordLocation};
 use super::disk::replace_stored;
 use super::reserve::Reserve;
 use super::{Disk, DiskError, is_zero, take_u32, take_u64, u64_of, usize_of};
@@ -311,7 +311,7 @@ impl EventRecord {
     }
 
     fn encode(&self, cipher: &Cipher, out: &mut Vec<u8>) -> Result<(), DiskError> {
-        let content = cipher.stored(RecordPlace::Event { number: self.number }, &self.content);
+        let content = cipher.stored(RecordLocation::Event { number: self.number }, &self.content);
         let content = content.map_err(DiskError::of_encryption("an event"))?;
         let head = [self.number, self.time.0, self.latest_before.0].map(u64::to_le_bytes);
         let mut checksum = crc32fast::Hasher::new();
@@ -334,7 +334,7 @@ impl EventRecord {
         let number = take_u64(&mut body)?;
         let (time, latest_before) = (take_u64(&mut body)?, take_u64(&mut body)?);
         let (time, latest_before) = (EventTime(time), EventTime(latest_before));
-        let content = cipher.clear(RecordPlace::Event { number }, body.into())?.into_owned();
+        let content = cipher.clear(RecordLocation::Event { number }, body.into())?.into_owned();
         Some((Self { number, time, latest_before, content }, rest))
     }
 }

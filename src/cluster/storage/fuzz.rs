@@ -1,7 +1,7 @@
 //! Fuzzes the recovery of damaged logs. Recovery must return the state after one of the writes to
 //! the log, or an error.
 
-use super::cipher::{RecordPlace, StorageKey};
+use super::cipher::{RecordLocation, StorageKey};
 use super::log_tests::{entries, hard_state, model, open, sample};
 use super::recovery::verify;
 use super::segment::segment_number;
@@ -81,14 +81,14 @@ fn log() {
 fn encrypted() {
     let cipher = Cipher::new(Some(StorageKey::new(b"key", || Ok([1; 16]))), None);
     let record =
-        |length: usize| cipher.stored(RecordPlace::File, &vec![7; length]).unwrap().into_owned();
+        |length: usize| cipher.stored(RecordLocation::File, &vec![7; length]).unwrap().into_owned();
     let records = [0, 1, 300, 65_536].map(record);
     let check = |input: &[u8], _: &mut Chance| {
-        let is_valid = cipher.decrypt(RecordPlace::File, input).is_some();
+        let is_valid = cipher.decrypt(RecordLocation::File, input).is_some();
         assert_eq!(is_valid, records.iter().any(|record| record == input));
 
-        let stored = cipher.stored(RecordPlace::File, input).unwrap();
-        assert_eq!(cipher.decrypt(RecordPlace::File, &stored).unwrap(), input);
+        let stored = cipher.stored(RecordLocation::File, input).unwrap();
+        assert_eq!(cipher.decrypt(RecordLocation::File, &stored).unwrap(), input);
         true
     };
     let corpus = records.to_vec();

@@ -9,7 +9,7 @@
 //! Each start writes the identity. The file is not replaced, because that would need space, and the
 //! disk may be full.
 
-use super::cipher::{Cipher, RecordPlace};
+use super::cipher::{Cipher, RecordLocation};
 use super::disk::{Disk, DiskError};
 use super::recovery::{begin_log, has_data, remove_unfinished};
 use super::reserve::Reserve;
@@ -161,8 +161,9 @@ impl MemberIdentity {
     fn encode(&self, cipher: &Cipher, number: u64) -> Result<Vec<u8>, DiskError> {
         // Postcard only fails for sequences of unknown length, and there are none here.
         let body = postcard::to_vec(&(number, self)).unwrap_or_default();
-        let body =
-            cipher.stored(RecordPlace::Identity, &body).map_err(DiskError::of_encryption(FILE))?;
+        let body = cipher
+            .stored(RecordLocation::Identity, &body)
+            .map_err(DiskError::of_encryption(FILE))?;
         let format = if cipher.key.is_some() { ENCRYPTED_FORMAT } else { FORMAT };
         let mut bytes = MAGIC.to_vec();
         bytes.extend_from_slice(&format.to_le_bytes());
@@ -235,7 +236,7 @@ fn decode(cipher: &Cipher, bytes: &[u8]) -> Result<(u64, MemberIdentity), Identi
     }
     let body = match format {
         ENCRYPTED_FORMAT => {
-            cipher.decrypt(RecordPlace::Identity, body).ok_or(IdentityError::Encrypted)?
+            cipher.decrypt(RecordLocation::Identity, body).ok_or(IdentityError::Encrypted)?
         }
         _ => body.to_vec(),
     };

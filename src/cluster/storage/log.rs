@@ -1,6 +1,6 @@
 //! The append-only log. Each flush makes all pending writes durable with one record and one sync.
 
-use super::cipher::{RecordPlace, encrypted_len};
+use super::cipher::{RecordLocation, encrypted_len};
 use super::codec::{encode, encoded_len_max};
 use super::disk::{Disk, DiskError};
 use super::long_record::{LongRecord, WrittenLongRecord, write_segment};
@@ -255,7 +255,7 @@ impl Log {
         let mut record = Vec::with_capacity(record_len(encrypted_len(payload.len())));
         record.resize(HEADER_BYTES, 0);
 
-        let record = key.encrypt(RecordPlace::Log { sequence: self.sequence }, payload, record);
+        let record = key.encrypt(RecordLocation::Log { sequence: self.sequence }, payload, record);
         let record =
             record.map_err(DiskError::of_encryption("the log")).map_err(LogError::Fatal)?;
         Ok(Some(std::mem::replace(&mut self.buffer, record)))

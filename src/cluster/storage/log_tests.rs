@@ -238,16 +238,16 @@ fn every_prefix_of_the_log_returns_its_complete_records() {
     let files = whole.list().unwrap();
     // The segment and the offset where each record ends.
     let mut ends = Vec::new();
-    let mut place = (0, SEGMENT_HEAD_BYTES);
+    let mut location = (0, SEGMENT_HEAD_BYTES);
     for write in sample() {
         let mut payload = Vec::new();
         super::codec::encode(&write, &mut payload);
         let length = record_len(payload.len());
-        if place.1 + length > 1536 {
-            place = (place.0 + usize::from(!ends.is_empty()), SEGMENT_HEAD_BYTES);
+        if location.1 + length > 1536 {
+            location = (location.0 + usize::from(!ends.is_empty()), SEGMENT_HEAD_BYTES);
         }
-        place.1 += length;
-        ends.push(place);
+        location.1 += length;
+        ends.push(location);
     }
     assert_eq!(ends.last().unwrap().0 + 1, files.len());
     for (number, file) in files.iter().enumerate() {

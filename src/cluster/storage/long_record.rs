@@ -1,7 +1,7 @@
 //! A record that another thread writes, because it is so long. It begins a segment of its own, which
 //! gets its name when it is durable. So a crash leaves all of the record or nothing.
 
-use super::cipher::RecordPlace;
+use super::cipher::RecordLocation;
 use super::codec::{encode_entry_head, encode_head};
 use super::disk::{Disk, DiskError};
 use super::record::{
@@ -84,8 +84,8 @@ impl LongRecord {
     ) -> Result<(), DiskError> {
         let Some(key) = &self.disk.cipher().key else { return self.for_each_piece(take) };
         let failed = DiskError::of_encryption("the log");
-        let place = RecordPlace::Log { sequence: self.head.first_sequence };
-        let mut encryptor = key.encryptor(place, Vec::<u8>::new()).map_err(&failed)?;
+        let location = RecordLocation::Log { sequence: self.head.first_sequence };
+        let mut encryptor = key.encryptor(location, Vec::<u8>::new()).map_err(&failed)?;
 
         let mut offset = PAYLOAD_AT;
         self.for_each_piece(|_, piece| {

@@ -196,8 +196,8 @@ impl Header {
 
 /// Returns whether a valid record with a higher sequence number follows anywhere after `at`.
 fn has_later_record(segment: &[u8], at: usize, expected: RecordId) -> bool {
-    let mut place = at.saturating_add(8);
-    while let Some(rest) = segment.get(place..).filter(|rest| rest.len() >= HEADER_BYTES) {
+    let mut offset = at.saturating_add(8);
+    while let Some(rest) = segment.get(offset..).filter(|rest| rest.len() >= HEADER_BYTES) {
         let later = Header::read(rest).is_some_and(|header| {
             let record = rest.get(..record_len(header.length)).unwrap_or_default();
             header.id.segment == expected.segment
@@ -207,7 +207,7 @@ fn has_later_record(segment: &[u8], at: usize, expected: RecordId) -> bool {
         if later {
             return true;
         }
-        place = place.saturating_add(8);
+        offset = offset.saturating_add(8);
     }
     false
 }

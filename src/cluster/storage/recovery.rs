@@ -1,6 +1,6 @@
 //! Recovery at the start of a member: returns everything that was durable, or an error.
 
-use super::cipher::{Cipher, RecordPlace};
+use super::cipher::{Cipher, RecordLocation};
 use super::codec::decode;
 use super::commit_index::{self, read_commit_index};
 use super::disk::{Disk, DiskError, replace_file};
@@ -276,8 +276,8 @@ impl Scan {
         while until.is_none_or(|until| self.sequence < until) {
             match find(bytes, at, RecordId { segment: number, sequence: self.sequence }) {
                 FoundRecord::Record { payload, next } => {
-                    let place = RecordPlace::Log { sequence: self.sequence };
-                    let Some(payload) = cipher.clear(place, payload) else {
+                    let location = RecordLocation::Log { sequence: self.sequence };
+                    let Some(payload) = cipher.clear(location, payload) else {
                         return corrupt(at, NOT_AUTHENTIC);
                     };
                     if let Err(what) = self.take_record(&payload) {

@@ -3,7 +3,7 @@
 //! A file without this line is read as it is. So an operator can put a host key or a corrected startup
 //! into an encrypted directory. The next start encrypts it.
 
-use super::cipher::{Cipher, RecordPlace};
+use super::cipher::{Cipher, RecordLocation};
 use super::disk::{Disk, DiskError};
 use super::usize_of;
 use quorate_model::base::text::ENCRYPTED_LINE;
@@ -37,7 +37,7 @@ impl Cipher {
     ) -> io::Result<()> {
         let Some(key) = &self.key else { return write(out) };
         out.write_all(ENCRYPTED_LINE)?;
-        let mut encryptor = key.encryptor(RecordPlace::File, out)?;
+        let mut encryptor = key.encryptor(RecordLocation::File, out)?;
         write(&mut encryptor)?;
         encryptor.finish()?.flush()
     }
@@ -49,7 +49,7 @@ impl Cipher {
             Some(_) => "it is encrypted with another key than that of key-file, or damaged",
             None => "it is encrypted, and key-file in [storage] is not set",
         };
-        self.decrypt(RecordPlace::File, record)
+        self.decrypt(RecordLocation::File, record)
             .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, reason))
     }
 }

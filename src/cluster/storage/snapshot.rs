@@ -22,7 +22,7 @@
 //! With a key, the data of each chunk are encrypted. Lengths and checksums are those of the stored
 //! bytes, so `quorate backup` can check its copy without the key.
 
-use super::cipher::{PIECE_BYTES, RecordPlace, encrypted_len};
+use super::cipher::{PIECE_BYTES, RecordLocation, encrypted_len};
 use super::disk::{Disk, DiskError};
 use super::recovery::NOT_AUTHENTIC;
 use super::{take_u32, temporary, u64_of, usize_of};
@@ -119,9 +119,9 @@ impl SnapshotWriter {
 
     fn write_chunks(&mut self, bytes: &[u8]) -> Result<(), SnapshotFileError> {
         for chunk in bytes.chunks(CHUNK_BYTES_MAX) {
-            let place =
-                RecordPlace::Snapshot { index: self.meta.position.index.0, chunk: self.chunks };
-            let stored = self.disk.cipher().stored(place, chunk);
+            let location =
+                RecordLocation::Snapshot { index: self.meta.position.index.0, chunk: self.chunks };
+            let stored = self.disk.cipher().stored(location, chunk);
             let stored = stored.map_err(DiskError::of_encryption("a snapshot"))?;
             let chunk: &[u8] = &stored;
             let mut framed = Vec::with_capacity(CHUNK_HEAD_BYTES.saturating_add(chunk.len()));
@@ -260,10 +260,10 @@ impl ReadPosition {
         if chunk_crc(self.chunks, &chunk) != crc {
             return Err(self.corrupt("the checksum of a chunk does not match"));
         }
-        let place = RecordPlace::Snapshot { index: self.index.0, chunk: self.chunks };
+        let location = RecordLocation::Snapshot { index: self.index.0, chunk: self.chunks };
         self.chunks = self.chunks.saturating_add(1);
         self.bytes = self.bytes.saturating_add(u64_of(chunk.len()));
-        match disk.cipher().clear(place, chunk.into()) {
+        match disk.cipher().clear(location, chunk.into()) {
             Some(clear) => Ok(Some(clear.into_owned())),
             None => Err(self.corrupt(NOT_AUTHENTIC)),
         }

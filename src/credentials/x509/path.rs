@@ -93,7 +93,11 @@ impl<'a> ChainLink<'a> {
     }
 
     /// Checks that the extensions permit the place above `below` in the chain of a client.
-    fn check_place(&self, below: &[&ChainLink<'_>], purpose: ChainPurpose) -> Result<(), Distrust> {
+    fn check_position(
+        &self,
+        below: &[&ChainLink<'_>],
+        purpose: ChainPurpose,
+    ) -> Result<(), Distrust> {
         let is_client = below.is_empty();
         let is_for_server = purpose == ChainPurpose::Server;
         // A certificate for a new key of the same authority does not count.
@@ -183,7 +187,7 @@ pub(super) fn check_extensions(
             let error = "lacks CA:TRUE, so the chain of certificates is not valid";
             return Err(link.refusal(CertificateError::InvalidPurpose, error));
         }
-        link.check_place(below, purpose)?;
+        link.check_position(below, purpose)?;
         constraints::check(link, below)
             .map_err(|why| (CertificateError::ApplicationVerificationFailure, why))?;
     }

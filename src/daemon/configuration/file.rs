@@ -334,18 +334,18 @@ fn program_beside(base: &Path, program: &Path) -> PathBuf {
 }
 
 fn describe(path: &Path, text: &str, error: &toml::de::Error) -> String {
-    let mut place = path.display().to_string();
+    let mut location = path.display().to_string();
     if let Some(before) = error.span().and_then(|span| text.get(..span.start)) {
         let line = before.lines().count().max(1) + usize::from(before.ends_with('\n'));
         let line = if before.is_empty() { 1 } else { line };
-        place.push_str(&format!(":{line}"));
+        location.push_str(&format!(":{line}"));
         let lines: Vec<_> = text.lines().take(line).collect();
         if let Some(key) = key_at(&lines) {
-            place.push_str(&format!(": {key}"));
+            location.push_str(&format!(": {key}"));
         }
     }
     let message: Vec<_> = error.message().lines().map(str::trim).collect();
-    format!("{place}: {}", message.join("; "))
+    format!("{location}: {}", message.join("; "))
 }
 
 /// Returns the key that the last of these lines belongs to, with its table.

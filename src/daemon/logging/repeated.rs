@@ -7,7 +7,7 @@ use quorate_model::base::time::Timestamp;
 pub(super) struct RepeatedLines<Place>(Vec<RepetitionPeriod<Place>>);
 
 struct RepetitionPeriod<Place> {
-    place: Place,
+    callsite: Place,
     since: Timestamp,
     lines: u64,
     /// The last line that was left out.
@@ -36,9 +36,9 @@ impl<Place: PartialEq> RepeatedLines<Place> {
     }
 
     /// Counts a line, and returns whether it may be written.
-    pub(super) fn count(&mut self, now: Timestamp, place: Place, line: &[u8]) -> Repetition {
-        let Some(period) = self.0.iter_mut().find(|period| period.place == place) else {
-            self.0.push(RepetitionPeriod { place, since: now, lines: 1, last: Vec::new() });
+    pub(super) fn count(&mut self, now: Timestamp, callsite: Place, line: &[u8]) -> Repetition {
+        let Some(period) = self.0.iter_mut().find(|period| period.callsite == callsite) else {
+            self.0.push(RepetitionPeriod { callsite, since: now, lines: 1, last: Vec::new() });
             return Repetition::Permitted;
         };
         period.lines = period.lines.saturating_add(1);

@@ -47,7 +47,7 @@ impl Registry {
         process: Option<String>,
     ) -> Result<Enrolment, RequestError> {
         let (attach, mut state) = (Arc::new(attach), lock(&self.state));
-        state.check_place(&attach)?;
+        state.check_registration(&attach)?;
         state.make_room();
         if let Some(Err(error)) = attach.lost.as_ref().map(|it| Losses::of(schema, &attach, it)) {
             tracing::warn!(
@@ -126,7 +126,7 @@ impl Registry {
 }
 
 impl RegistryState {
-    fn check_place(&self, attach: &Attach) -> Result<(), RequestError> {
+    fn check_registration(&self, attach: &Attach) -> Result<(), RequestError> {
         let name = &attach.name;
         if let Some(other) = self.records().find(|it| it.name == *name && !it.is_absent()) {
             let process = other.update(|it| it.process).unwrap_or_else(std::process::id);

@@ -68,7 +68,7 @@ impl ApplicationService {
     }
 
     /// Returns a value that holds a place for a connection of this account, if one is free.
-    fn place_for(&self, identity: &Identity) -> Option<Box<dyn Send + '_>> {
+    fn permit_for(&self, identity: &Identity) -> Option<Box<dyn Send + '_>> {
         if self.rules.trusts(identity) {
             return Some(Box::new(self.trusted.try_acquire().ok()?));
         }
@@ -90,7 +90,7 @@ impl Service for ApplicationService {
         let Connection { peer, process, reader, mut writer, stopped_reading, .. } = connection;
         let (account, last_words) =
             (&*peer.identity.user, Duration::from_millis(APPLICATION_STOP_MS));
-        let Some(_place) = self.place_for(&peer.identity) else {
+        let Some(_permit) = self.permit_for(&peer.identity) else {
             let reason = "too many applications are connected";
             tracing::warn!(account, process, "refused an application: {reason}");
             let farewell = message::farewell(&reason.to_owned().into());

@@ -128,8 +128,8 @@ impl WebClient {
         }
 
         self.admitted.get_or_init(|| {
-            self.place.user_authenticated(&client.identity.user);
-            Mutex::new(Some(InSession::new(&self.place)))
+            self.permit.user_authenticated(&client.identity.user);
+            Mutex::new(Some(InSession::new(&self.permit)))
         });
 
         let source_host = Some(self.source_of(head).ip().to_canonical().to_string());

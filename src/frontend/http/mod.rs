@@ -34,7 +34,7 @@ use crate::limits::{
     DRAIN_TIMEOUT_S, HTTP_CANCELLED_MAX, HTTP_HEAD_BYTES_MAX, HTTP_IDLE_S, HTTP_PATIENCE_S,
     HTTP_REQUESTS_MAX, HTTP_SEND_BUFFER_BYTES,
 };
-use crate::runtime::admission::{AdmissionControl, ConnectionPlace, InSession};
+use crate::runtime::admission::{AdmissionControl, ConnectionPermit, InSession};
 use crate::runtime::connection::{WebConnection, WebService};
 use crate::runtime::login::CertifiedUser;
 use crate::runtime::{clock, lock};
@@ -75,7 +75,7 @@ struct WebClient {
     source: SocketAddr,
     /// The user that the certificate of the client names.
     certified: Option<CertifiedUser>,
-    place: Arc<ConnectionPlace>,
+    permit: Arc<ConnectionPermit>,
     /// Set at the first login. From then on, connections without a login cannot displace this one,
     /// until it is idle.
     admitted: OnceLock<Mutex<Option<InSession>>>,
@@ -100,7 +100,7 @@ pub(crate) fn web_service(
 
 async fn serve(server: WebServer, connection: WebConnection) {
     let WebServer { service, logins, subscriptions, admission } = server;
-    let WebConnection { stream, source, is_http2, certified, place } = connection;
+    let WebConnection { stream, source, is_http2, certified, permit } = connection;
     let sessions = Arc::new(SessionPool::new(service.clone(), admission));
     let client = Arc::new(WebClient {
         service,
@@ -108,7 +108,7 @@ async fn serve(server: WebServer, connection: WebConnection) {
         subscriptions,
         source,
         certified,
-        place,
+        permit,
         admitted: OnceLock::new(),
         sessions,
         last_request_at: Mutex::default(),

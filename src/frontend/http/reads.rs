@@ -33,7 +33,7 @@ use quorate_protocols::restconf::uri::{DataResource, last_node, whole_list};
 use std::sync::Arc;
 
 /// The parameters that a key or a cursor replaces. An ordered provider has only one order.
-const PLACES_IN_ORDER: [&str; 4] = ["after=", "cursor=", "offset=", "order="];
+const POSITION_PARAMETERS: [&str; 4] = ["after=", "cursor=", "offset=", "order="];
 
 const WRONG_CURSOR: &str =
     "the cursor is not one of this list on this member: begin with the first page";
@@ -383,7 +383,7 @@ impl Exchange<'_> {
             }
             PageStart::Cursor(json) => {
                 let cursor = CursorSeal::of(self.session, list)?.sealed(&json)?;
-                Some(self.link(&format!("cursor={cursor}"), &PLACES_IN_ORDER))
+                Some(self.link(&format!("cursor={cursor}"), &POSITION_PARAMETERS))
             }
         });
         FoundData { next_page, entry_count: count, ..found }
@@ -399,7 +399,7 @@ impl Exchange<'_> {
         match step.split_once('=') {
             // The value is decoded twice: as a parameter, and then key by key.
             Some((_, keys)) => {
-                self.link(&format!("after={}", keys.replace('%', "%25")), &PLACES_IN_ORDER)
+                self.link(&format!("after={}", keys.replace('%', "%25")), &POSITION_PARAMETERS)
             }
             None => self.link(&format!("offset={end}"), &["offset="]),
         }

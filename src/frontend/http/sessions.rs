@@ -76,7 +76,7 @@ impl SessionPool {
     }
 
     fn begin_session(&self, client: AuthenticatedClient) -> Result<PooledSession, HttpError> {
-        let place = self.admission.begin_session(&client).map_err(|SessionRefusal(reason)| {
+        let permit = self.admission.begin_session(&client).map_err(|SessionRefusal(reason)| {
             HttpError::new(ErrorTag::ResourceDenied, reason).with_status(503)
         })?;
         let session = Arc::new(ClientSession::new(&self.service, client));
@@ -92,7 +92,7 @@ impl SessionPool {
 
             // Tell the lease and free the place first, because `end` may have to wait.
             drop(dropped);
-            drop(place);
+            drop(permit);
             watched.end(cause).await;
         }));
 

@@ -25,7 +25,7 @@ use quorate_model::yang::tree::Tree;
 use quorate_model::yang::xpath::RetrievalMode;
 use quorate_protocols::restconf::body::DataBody;
 use quorate_protocols::restconf::commit_options::CommitOptions;
-use quorate_protocols::restconf::edit::{EntryPlace, TargetEdit, is_plain_value};
+use quorate_protocols::restconf::edit::{EntryPosition, TargetEdit, is_plain_value};
 use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::patch::{ParsedPatch, PatchEdits, PatchError, YangPatch};
 use quorate_protocols::restconf::query::Query;
@@ -45,9 +45,9 @@ impl Exchange<'_> {
         resource: DataResource,
         mut query: Query,
     ) -> Result<HttpReply, HttpError> {
-        let place = match self.head.method {
-            Method::POST | Method::PUT => EntryPlace::parse(self.session.schema(), &mut query)?,
-            _ => EntryPlace::default(),
+        let position = match self.head.method {
+            Method::POST | Method::PUT => EntryPosition::parse(self.session.schema(), &mut query)?,
+            _ => EntryPosition::default(),
         };
         let scope = query.scope()?;
         let options = RequestOptions { scope, ..self.options().await? };
@@ -59,7 +59,7 @@ impl Exchange<'_> {
         let reply = if self.body_type()?.is_patch {
             Box::pin(self.yang_patch(head)).await?
         } else {
-            Box::pin(self.plain_edit(head, place)).await?
+            Box::pin(self.plain_edit(head, position)).await?
         };
 
         // A YANG Patch that has failed has a reply too, but no commit to confirm.
@@ -114,7 +114,11 @@ impl Exchange<'_> {
     }
 
     /// Makes the edit that the method stands for.
-    async fn plain_edit(&self, head: EditHead, place: EntryPlace) -> Result<HttpReply, HttpError> {
+    async fn plain_edit(
+        &self,
+        head: EditHead,
+        position: EntryPosition,
+    ) -> Result<HttpReply, HttpError> {
         let operation = match self.head.method {
             Method::POST => EditOperation::Create,
             Method::PUT => EditOperation::Replace,
@@ -123,7 +127,7 @@ impl Exchange<'_> {
         };
         let path = head.resource.path.clone();
         let TargetEdit { target, edit } =
-            self.parse(move |body| TargetEdit::of_method(operation, &path, body, place)).await?;
+            self.parse(move |body| TargetEdit::of_method(operation, &path, body, position)).await?;
 
         let location = match target.0.last() {
             Some(child) if operation == EditOperation::Create => Some(self.location_of(child)),
@@ -254,7 +258,7 @@ impl Exchange<'_> {
 fn startup_source(body: DataBody<'_>, running: Option<Tree>) -> Result<ConfigSource, HttpError> {
     let root = InstancePath::default();
     let TargetEdit { edit, .. } =
-        TargetEdit::of_method(EditOperation::Replace, &root, body, EntryPlace::default())?;
+        TargetEdit::of_method(EditOperation::Replace, &root, body, EntryPosition::default())?;
 
     // A client that sends running back wants to save it, with the parts that it cannot read.
     if let Some(running) = running

@@ -446,7 +446,7 @@ impl<'a> ShellSession<'a> {
         completing: &Completing,
         forbidden: &BTreeSet<NodeId>,
     ) -> Completions {
-        let place = completing.conditional_place(self.schema);
+        let place = completing.conditional_position(self.schema);
         // Without a leader, there are still the words of the models.
         let needs_data = completing.needs_data(self.schema) || place.is_some();
         let shown = if needs_data { self.shown_configuration().await.ok() } else { None };
@@ -479,7 +479,7 @@ impl<'a> ShellSession<'a> {
             ));
         }
         if let Some(unapplied) = &accepted.unapplied {
-            let places = unapplied.places();
+            let places = unapplied.locations();
             self.complain(format!(
                 "warning: these applications have not applied the change: {places}"
             ));

@@ -84,8 +84,8 @@ impl ShellSession<'_> {
                 ShellError::new(format!("this is no valid {}", self.schema.node(leaf).name))
             })?;
 
-            let place = path.child(leaf, Selector::None);
-            input.extend(PathEdit::at(place, EditOperation::Merge, Some(Child::Leaf(value))));
+            let leaf_path = path.child(leaf, Selector::None);
+            input.extend(PathEdit::at(leaf_path, EditOperation::Merge, Some(Child::Leaf(value))));
         }
         Ok(())
     }

@@ -55,8 +55,8 @@ impl Findings {
         Ok(findings)
     }
 
-    fn add(&mut self, place: &str, finding: Finding) {
-        self.0.entry(place.to_owned()).or_default().insert(finding);
+    fn add(&mut self, subject: &str, finding: Finding) {
+        self.0.entry(subject.to_owned()).or_default().insert(finding);
     }
 
     fn modules(&mut self, old: &Schema, new: &Schema) {

@@ -3,7 +3,7 @@
 use super::pool::{HandshakeProgress, Pool};
 use super::{Episode, Source};
 use crate::base::limits::{
-    ADMISSION_KNOWN_SOURCES_MAX, ADMISSION_RESERVED_PLACES, LOGIN_FLOOD_MS, LOGIN_WAIT_MS,
+    ADMISSION_KNOWN_SOURCES_MAX, ADMISSION_RESERVED_SLOTS, LOGIN_FLOOD_MS, LOGIN_WAIT_MS,
     PEER_UNAUTHENTICATED_MAX, SSH_IDLE_MAX, SSH_UNAUTHENTICATED_MAX,
 };
 use crate::base::time::Timestamp;
@@ -96,7 +96,7 @@ impl KnownSources {
     /// Returns how many connections of a source are reserved. These are only closed to make room if
     /// all others are reserved too.
     fn reserved(&self, source: &Source) -> usize {
-        if self.last.contains_key(source) { ADMISSION_RESERVED_PLACES } else { 0 }
+        if self.last.contains_key(source) { ADMISSION_RESERVED_SLOTS } else { 0 }
     }
 }
 
@@ -273,7 +273,7 @@ mod tests {
     use super::{Close, ConnectionId, ConnectionLimits, Connections, Listener};
     use crate::admission::Source;
     use crate::base::limits::{
-        ADMISSION_KNOWN_SOURCES_MAX, ADMISSION_RESERVED_PLACES, PEER_UNAUTHENTICATED_MAX,
+        ADMISSION_KNOWN_SOURCES_MAX, ADMISSION_RESERVED_SLOTS, PEER_UNAUTHENTICATED_MAX,
     };
     use crate::base::time::Timestamp;
 
@@ -400,6 +400,6 @@ mod tests {
             connections.remember(source(number));
         }
         let reserved = |number| connections.known.reserved(&source(number));
-        assert_eq!((reserved(0), reserved(1)), (0, ADMISSION_RESERVED_PLACES));
+        assert_eq!((reserved(0), reserved(1)), (0, ADMISSION_RESERVED_SLOTS));
     }
 }

@@ -100,7 +100,7 @@ pub(crate) const ADMISSION_RESERVED_SESSIONS: usize = 16;
 /// this, the oldest source is forgotten.
 pub(crate) const ADMISSION_KNOWN_SOURCES_MAX: usize = 1024;
 /// Unauthenticated connections of such a source that are never closed to make room for others.
-pub(crate) const ADMISSION_RESERVED_PLACES: usize = 4;
+pub(crate) const ADMISSION_RESERVED_SLOTS: usize = 4;
 /// File descriptors that are reserved for the log, snapshots, YANG modules and connections to
 /// members.
 pub(crate) const RESERVED_FILES: usize = 128;

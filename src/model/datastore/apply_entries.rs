@@ -121,7 +121,7 @@ impl<'a, V: EntryValue> EditRun<'a, V> {
             self.changes.push((key, EntryUpdate::Put(value.stored(self.entries.seed()))));
             return;
         }
-        let place = match insert {
+        let position = match insert {
             None => None,
             Some(Insert::First) => Some(InsertPosition::First),
             Some(Insert::Last) => Some(InsertPosition::Last),
@@ -130,10 +130,10 @@ impl<'a, V: EntryValue> EditRun<'a, V> {
             Some(Insert::Before(anchor)) => Some(InsertPosition::Before(anchor)),
             Some(Insert::After(anchor)) => Some(InsertPosition::After(anchor)),
         };
-        match place {
+        match position {
             None => self.entries.insert(key.clone(), value),
-            Some(place) => {
-                let placed = self.entries.insert_at(key.clone(), value, place);
+            Some(position) => {
+                let placed = self.entries.insert_at(key.clone(), value, position);
                 assert!(placed, "the anchor has been checked");
             }
         }

@@ -148,21 +148,21 @@ impl Candidate {
         let difference = diff_within(&self.tree, allowed, steps)?;
         let nothing = Tree::empty(self.tree.seed);
 
-        for place in Footprint::of_diff(schema, &self.tree, &difference).roots() {
+        for root in Footprint::of_diff(schema, &self.tree, &difference).roots() {
             steps.take(STEPS_PER_ROOT)?;
-            if !self.stated.has(&place) {
+            if !self.stated.has(&root) {
                 continue;
             }
 
             // Edits that have replaced everything have left nothing of the base.
             let source = if let Stated::Everything = self.stated { &nothing } else { &self.base };
-            for part in self.footprint.parts_of(&place) {
+            for part in self.footprint.parts_of(&root) {
                 steps.take(STEPS_PER_ROOT)?;
                 // Without its parent, the part stays deleted.
                 graft(schema, &mut self.tree, source, &part).ok();
             }
             if let Stated::Nodes(stated) = &mut self.stated {
-                graft(schema, stated, &nothing, &place).ok();
+                graft(schema, stated, &nothing, &root).ok();
             }
         }
         Ok(())

@@ -294,7 +294,7 @@ impl NaiveModel<'_> {
                 children: vec![],
             }));
         }
-        let at = self.place(after, edit)?;
+        let at = self.insert_index(after, edit)?;
         let children = self.children(&old_children, start, edit.children())?;
         let text = match &edit.value {
             EditValue::Leaf(_) | EditValue::Any(_) if edit.operation == EditOperation::None => {
@@ -315,7 +315,7 @@ impl NaiveModel<'_> {
     }
 
     /// Returns the index at which the edited element must be inserted, after it has been taken out.
-    fn place(&self, after: &[ModelElement], edit: &EditNode) -> Option<usize> {
+    fn insert_index(&self, after: &[ModelElement], edit: &EditNode) -> Option<usize> {
         let mine = |e: &&ModelElement| e.node == edit.node && e.key.as_ref() == edit.key();
         let without: Vec<&ModelElement> = after.iter().filter(|e| !mine(e)).collect();
         let current = after.iter().position(|e| mine(&e));

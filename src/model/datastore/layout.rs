@@ -75,7 +75,7 @@ impl Layout {
             root.set(&nodes_of(schema, text)?, *class);
         }
         let layout = Self::of(schema, root);
-        layout.check_places(schema).map_err(|error| error.message)?;
+        layout.check_boundaries(schema).map_err(|error| error.message)?;
         Ok(layout)
     }
 
@@ -231,7 +231,7 @@ impl Layout {
     }
 
     fn check(&self, schema: &Schema) -> Result<(), LayoutError> {
-        self.check_places(schema)?;
+        self.check_boundaries(schema)?;
         let class_of = |node: NodeId| self.root.class_of(&schema.path_to(Some(node)));
         let nodes = (0..).map(NodeId).zip(&schema.nodes).filter(|_| !self.paths.is_empty());
         for (id, _) in nodes.filter(|(_, node)| node.config && !node.whens.is_empty()) {
@@ -259,7 +259,7 @@ impl Layout {
         Ok(())
     }
 
-    fn check_places(&self, schema: &Schema) -> Result<(), LayoutError> {
+    fn check_boundaries(&self, schema: &Schema) -> Result<(), LayoutError> {
         for (path, class) in self.root.boundaries() {
             let Some((&last, above)) = path.split_last() else { continue };
             let choice = |node: &NodeId| schema.node(*node).cases.first().map(|it| it.choice);

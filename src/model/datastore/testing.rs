@@ -163,7 +163,7 @@ impl NotationParser<'_> {
         } else {
             inherited
         };
-        let place = self.chars.next_if_eq(&'@').is_some().then(|| Box::new(self.insert(node)));
+        let position = self.chars.next_if_eq(&'@').is_some().then(|| Box::new(self.insert(node)));
         let mut children = self.keys(node, &value, operation);
         if self.chars.next_if_eq(&'{').is_some() {
             let stated = self.nodes(Some(node), operation);
@@ -175,12 +175,12 @@ impl NotationParser<'_> {
             EditValue::Container(inside) => *inside = children.into(),
             EditValue::Entry(entry) => {
                 *entry.children_mut() = children.into();
-                *entry.insert_mut() = place;
+                *entry.insert_mut() = position;
             }
-            EditValue::Item(item) => item.insert = place,
+            EditValue::Item(item) => item.insert = position,
             EditValue::Leaf(_) | EditValue::Absent | EditValue::Any(_) => {
                 assert!(
-                    children.is_empty() && place.is_none(),
+                    children.is_empty() && position.is_none(),
                     "this node has no children and no position"
                 );
             }
@@ -213,11 +213,11 @@ impl NotationParser<'_> {
     }
 
     fn insert(&mut self, node: NodeId) -> Insert {
-        let place = self.word();
-        if place == "first" {
+        let position = self.word();
+        if position == "first" {
             return Insert::First;
         }
-        if place == "last" {
+        if position == "last" {
             return Insert::Last;
         }
         assert_eq!(self.chars.next(), Some('='));
@@ -226,7 +226,7 @@ impl NotationParser<'_> {
             NodeKind::LeafList(_) => self.schema.leaf_list_key(node, &anchor),
             _ => self.schema.list_key(node, &[Text::new(anchor)]),
         };
-        if place == "before" { Insert::Before(key) } else { Insert::After(key) }
+        if position == "before" { Insert::Before(key) } else { Insert::After(key) }
     }
 
     /// Returns the key leafs of a list entry, which a request always contains.

@@ -48,8 +48,8 @@ impl DocumentError {
     }
 
     fn of_data(text: &str, offset: usize, schema: &Schema, error: &DataError) -> Self {
-        let place = error.path.as_ref().map(|path| path_text::print(schema, path) + ": ");
-        Self::at(text, offset, &(place.unwrap_or_default() + &error.message))
+        let location = error.path.as_ref().map(|path| path_text::print(schema, path) + ": ");
+        Self::at(text, offset, &(location.unwrap_or_default() + &error.message))
     }
 }
 

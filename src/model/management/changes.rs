@@ -98,10 +98,10 @@ impl ChangeWalk<'_> {
         let mut following = None;
         let appended = instances.iter().rev().take_while(|it| {
             let is_next = |key| following.replace(key) == key_after(parent, it.node, key);
-            it.effect() == Effect::Created && it.place.and(it.key).is_some_and(is_next)
+            it.effect() == Effect::Created && it.placement.and(it.key).is_some_and(is_next)
         });
         let moved = instances.len() - appended.count();
-        for (at, instance @ &ChangedInstance { node, key, place, .. }) in
+        for (at, instance @ &ChangedInstance { node, key, placement: place, .. }) in
             instances.iter().enumerate()
         {
             growth::take(2 * size_of::<TreeChange>())?;

@@ -17,10 +17,10 @@ pub const CLEAR: &str = "$0$";
 
 /// The leafs and leaf-lists whose values can be passwords.
 #[derive(Debug)]
-pub struct PasswordLeafs(BTreeMap<NodeId, PasswordPlace>);
+pub struct PasswordLeafs(BTreeMap<NodeId, PasswordKind>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum PasswordPlace {
+enum PasswordKind {
     Leaf,
     /// A leaf with `openconfig-hashed-value`, or the password of `logins.users`.
     Unprefixed,
@@ -31,7 +31,7 @@ enum PasswordPlace {
     Key,
 }
 
-impl PasswordPlace {
+impl PasswordKind {
     fn stored_form(self, hash: String) -> Text {
         Text::new(if self == Self::Respelled { respelled(&hash) } else { hash })
     }
@@ -54,11 +54,10 @@ pub type Hash<'a> = dyn Fn(&str) -> Result<String, String> + 'a;
 
 impl PasswordLeafs {
     pub fn of(schema: &Schema) -> Self {
-        let Self(mut places) = Self::prefixed(schema);
-        places.extend(schema.secrets.hashed.iter().map(|leaf| (*leaf, PasswordPlace::Unprefixed)));
-        places
-            .extend(schema.secrets.respelled.iter().map(|leaf| (*leaf, PasswordPlace::Respelled)));
-        Self(places)
+        let Self(mut kinds) = Self::prefixed(schema);
+        kinds.extend(schema.secrets.hashed.iter().map(|leaf| (*leaf, PasswordKind::Unprefixed)));
+        kinds.extend(schema.secrets.respelled.iter().map(|leaf| (*leaf, PasswordKind::Respelled)));
+        Self(kinds)
     }
 
     /// Returns only those of the type `crypt-hash`. Earlier versions have stored clear text in the others.
@@ -66,12 +65,12 @@ impl PasswordLeafs {
         let is_password = |(_, node): &(u32, &SchemaNode)| {
             node.type_id().is_some_and(|id| schema.may_hold_passwords(id))
         };
-        let place = |node: &SchemaNode| {
+        let kind = |node: &SchemaNode| {
             let is_plain = matches!(&node.kind, NodeKind::Leaf(leaf) if leaf.key.is_none());
-            if is_plain { PasswordPlace::Leaf } else { PasswordPlace::Key }
+            if is_plain { PasswordKind::Leaf } else { PasswordKind::Key }
         };
         let leafs = (0..).zip(&schema.nodes).filter(is_password);
-        Self(leafs.map(|(id, node)| (NodeId(id), place(node))).collect())
+        Self(leafs.map(|(id, node)| (NodeId(id), kind(node))).collect())
     }
 
     /// Returns whether a request can contain passwords in clear text. A long request always counts
@@ -110,7 +109,7 @@ impl PasswordLeafs {
                 "a request can contain at most {CLEAR_PASSWORDS_MAX} of them in clear text: send hashes"
             ));
         }
-        if found.iter().any(|password| self.0.get(&password.leaf) == Some(&PasswordPlace::Key)) {
+        if found.iter().any(|password| self.0.get(&password.leaf) == Some(&PasswordKind::Key)) {
             return Err("keys and leaf-lists can only contain hashes".to_owned());
         }
         Ok(found)
@@ -119,8 +118,8 @@ impl PasswordLeafs {
     /// Replaces the passwords by their hashes, which are in the order of `passwords_in`.
     pub fn put_hashes(&self, edit: &mut Edit, hashes: Vec<String>) {
         let found = self.nodes_of(edit).filter_map(|(node, text)| self.clear(node, text));
-        for (hash, (place, text)) in hashes.into_iter().zip(found) {
-            *text = place.stored_form(hash);
+        for (hash, (kind, text)) in hashes.into_iter().zip(found) {
+            *text = kind.stored_form(hash);
         }
     }
 
@@ -129,9 +128,9 @@ impl PasswordLeafs {
     pub fn hash_stored(&self, edit: &mut Edit, hash: &Hash<'_>) -> usize {
         let nodes = self.nodes_of(edit);
         let mut left = 0;
-        for (place, text) in nodes.filter_map(|(node, text)| self.clear(node, text)) {
+        for (kind, text) in nodes.filter_map(|(node, text)| self.clear(node, text)) {
             match hash(without_prefix(text)) {
-                Ok(hashed) if place != PasswordPlace::Key => *text = place.stored_form(hashed),
+                Ok(hashed) if kind != PasswordKind::Key => *text = kind.stored_form(hashed),
                 Ok(_) | Err(_) => left += 1,
             }
         }
@@ -154,7 +153,7 @@ impl PasswordLeafs {
         &self,
         node: NodeId,
         text: Option<&'a mut Text>,
-    ) -> Option<(PasswordPlace, &'a mut Text)> {
+    ) -> Option<(PasswordKind, &'a mut Text)> {
         let text = text.filter(|text| self.is_clear(node, text))?;
         Some((*self.0.get(&node)?, text))
     }
@@ -162,9 +161,9 @@ impl PasswordLeafs {
     /// Returns whether this value of a node is a password that is to be hashed.
     pub fn is_clear(&self, node: NodeId, text: &str) -> bool {
         match self.0.get(&node) {
-            Some(PasswordPlace::Leaf | PasswordPlace::Key) => text.starts_with(CLEAR),
+            Some(PasswordKind::Leaf | PasswordKind::Key) => text.starts_with(CLEAR),
             // An export has hashes in these leafs, and must not change when it is imported.
-            Some(PasswordPlace::Unprefixed | PasswordPlace::Respelled) => {
+            Some(PasswordKind::Unprefixed | PasswordKind::Respelled) => {
                 !text.is_empty() && !is_hash(text)
             }
             None => false,
@@ -313,7 +312,7 @@ impl<'a> Iterator for EditedNodes<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::{CLEAR_PASSWORDS_MAX, PasswordLeafs, PasswordPlace, SHORT_EDIT_NODES};
+    use super::{CLEAR_PASSWORDS_MAX, PasswordKind, PasswordLeafs, SHORT_EDIT_NODES};
     use crate::datastore::edit::EntryPacker;
     use crate::datastore::testing::{edit, schema};
     use crate::management::request::{ConfigSource, Request};
@@ -323,8 +322,8 @@ mod tests {
         let schema = schema();
         let child = |parent, name: &str| schema.child(parent, None, name).found().unwrap();
         let c = child(None, "c");
-        let places = [("x", PasswordPlace::Leaf), ("ul", PasswordPlace::Key)];
-        PasswordLeafs(places.map(|(name, place)| (child(Some(c), name), place)).into())
+        let kinds = [("x", PasswordKind::Leaf), ("ul", PasswordKind::Key)];
+        PasswordLeafs(kinds.map(|(name, kind)| (child(Some(c), name), kind)).into())
     }
 
     fn validate(text: &str) -> Request {
@@ -355,7 +354,7 @@ mod tests {
         let mut request = edit("c{ l[a]{ in{ a='$0$secret' } } l[b]{ v=other } }");
         let entries = request.nodes[0].children_mut().unwrap();
         let leafs = PasswordLeafs(
-            [(entries[0].children()[1].children()[0].node, PasswordPlace::Leaf)].into(),
+            [(entries[0].children()[1].children()[0].node, PasswordKind::Leaf)].into(),
         );
         EntryPacker::new(&schema).pack(entries);
         assert!(entries.iter().all(|it| it.is_packed()));

@@ -96,8 +96,8 @@ pub fn in_sequence(
     let mut all = EditDrafts::default();
     for node in nodes {
         let node: &EditNode = node.borrow();
-        let place = (node.node, node.key().cloned());
-        let is_repeated = all.by_node.contains_key(&place) || all.finished.contains_key(&place);
+        let slot = (node.node, node.key().cloned());
+        let is_repeated = all.by_node.contains_key(&slot) || all.finished.contains_key(&slot);
         let mut next = EditDrafts::default();
         next.add_node(schema, node, (is_new && is_repeated).then_some(inherited));
         all.combine(schema, next, Base::Datastore)?;
@@ -318,8 +318,8 @@ impl EditDrafts {
     }
 
     fn has_drafts_of(&self, node: NodeId) -> bool {
-        let open = self.by_node.range((node, None)..).next().map(|(place, _)| place.0);
-        let finished = self.finished.range((node, None)..).next().map(|(place, _)| place.0);
+        let open = self.by_node.range((node, None)..).next().map(|(slot, _)| slot.0);
+        let finished = self.finished.range((node, None)..).next().map(|(slot, _)| slot.0);
         open == Some(node) || finished == Some(node)
     }
 
@@ -334,18 +334,18 @@ impl EditDrafts {
         }
     }
 
-    /// Gives the finished entry at `place` a draft again. A place without a key means the whole list.
-    fn reopen(&mut self, schema: &Schema, place: &(NodeId, Option<Key>)) {
-        let following = self.finished.range(place..).map(|(other, _)| other);
+    /// Gives the finished entry at `slot` a draft again. A place without a key means the whole list.
+    fn reopen(&mut self, schema: &Schema, slot: &(NodeId, Option<Key>)) {
+        let following = self.finished.range(slot..).map(|(other, _)| other);
         let concerned: Vec<_> = following
-            .take_while(|other| *other == place || (place.1.is_none() && other.0 == place.0))
+            .take_while(|other| *other == slot || (slot.1.is_none() && other.0 == slot.0))
             .cloned()
             .collect();
 
-        for place in concerned {
-            let Some((position, entry)) = self.finished.remove(&place) else { continue };
+        for slot in concerned {
+            let Some((position, entry)) = self.finished.remove(&slot) else { continue };
             self.add_node(schema, &entry.into_inner(), None);
-            self.by_node.entry(place).and_modify(|draft| draft.position = position);
+            self.by_node.entry(slot).and_modify(|draft| draft.position = position);
         }
     }
 
@@ -402,47 +402,46 @@ impl EditDrafts {
     fn combine(&mut self, schema: &Schema, mut later: Self, base: Base) -> Result<(), DataError> {
         self.combine_lists(schema, &mut later, base);
 
-        for (place, mut new) in later.in_order() {
+        for (slot, mut new) in later.in_order() {
             growth::take(MEMORY_OF_NODE)?;
-            self.reopen(schema, &place);
+            self.reopen(schema, &slot);
 
             let states_data = new.states_data();
             let mut had_entries = false;
-            if removes(new.operation) && place.1.is_none() {
-                let following = self.by_node.range(&place..).map(|(other, _)| other);
-                let of_node = following.take_while(|(node, _)| *node == place.0);
+            if removes(new.operation) && slot.1.is_none() {
+                let following = self.by_node.range(&slot..).map(|(other, _)| other);
+                let of_node = following.take_while(|(node, _)| *node == slot.0);
                 let entries: Vec<_> = of_node.filter(|(_, key)| key.is_some()).cloned().collect();
                 had_entries = !entries.is_empty();
                 entries.iter().for_each(|entry| drop(self.by_node.remove(entry)));
             }
             let is_cleared =
-                self.by_node.get(&(place.0, None)).is_some_and(|d| removes(d.operation));
-            match self.by_node.get_mut(&place) {
+                self.by_node.get(&(slot.0, None)).is_some_and(|d| removes(d.operation));
+            match self.by_node.get_mut(&slot) {
                 Some(old) if !removes(old.operation) => {
-                    let is_point = self.points.get(&place).is_some_and(|at| *at > old.position);
+                    let is_point = self.points.get(&slot).is_some_and(|at| *at > old.position);
                     if old.combine(schema, new, base)? {
                         if is_point {
                             let message = "an entry that was edited and then was a point cannot \
                                            be moved or deleted in the same request";
                             return Err(invalid(message.into()));
                         }
-                        let moved = self.by_node.remove(&place);
+                        let moved = self.by_node.remove(&slot);
                         let kept =
                             moved.filter(|d| base == Base::Datastore || !removes(d.operation));
-                        kept.into_iter()
-                            .for_each(|draft| self.put(place.0, place.1.clone(), draft));
+                        kept.into_iter().for_each(|draft| self.put(slot.0, slot.1.clone(), draft));
                     }
                 }
                 None if base == Base::Datastore && !is_cleared => {
                     if had_entries {
                         new.operation = EditOperation::Remove;
                     }
-                    self.put_first(schema, place.0, place.1, new);
+                    self.put_first(schema, slot.0, slot.1, new);
                 }
                 deleted if states_data => {
                     new.was_deleted = deleted.is_some();
                     new.replace();
-                    self.put(place.0, place.1, new);
+                    self.put(slot.0, slot.1, new);
                 }
                 Some(_) | None if new.deletes() && !had_entries => {
                     let message = "the node does not exist after the earlier edits";
@@ -466,10 +465,10 @@ impl EditDrafts {
             placed.push(((node, position), entry));
         }
         for ((node, key), draft) in self.by_node {
-            let place = (node, draft.position);
-            placed.push((place, Compact::Plain(Box::new(draft.finish(schema, key)))));
+            let slot = (node, draft.position);
+            placed.push((slot, Compact::Plain(Box::new(draft.finish(schema, key)))));
         }
-        placed.sort_unstable_by_key(|(place, _)| *place);
+        placed.sort_unstable_by_key(|(slot, _)| *slot);
 
         let mut nodes = Vec::with_capacity(placed.len());
         for (_, edit) in placed {

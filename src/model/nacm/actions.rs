@@ -1,6 +1,6 @@
 //! The rights to invoke actions (RFC 8341, 3.1.3 and 3.4.5), and to read the state of the device.
 
-use super::place::RulePlace;
+use super::place::RuleCursor;
 use super::rights::Rights;
 use super::rule::{Access, AccessRule};
 use crate::yang::path::{InstancePath, Selector};
@@ -48,7 +48,7 @@ impl Rights {
     /// to read this instance and all its ancestors.
     pub fn may_invoke(&self, instance: &InstancePath, action: NodeId) -> bool {
         let schema = &*self.schema;
-        if RulePlace::in_readable(self, instance).is_none() {
+        if RuleCursor::in_readable(self, instance).is_none() {
             return false;
         }
         let mut keys = Vec::new();
@@ -74,9 +74,9 @@ impl Rights {
     }
 
     fn may_invoke_somewhere(&self, action: NodeId) -> bool {
-        let (place, above) = (RulePlace::top(self), || self.schema.ancestors(action));
-        let has_entry_rules = above().any(|list| place.has_entry_rules(list));
-        if !has_entry_rules && above().any(|node| place.hides(node)) {
+        let (cursor, above) = (RuleCursor::top(self), || self.schema.ancestors(action));
+        let has_entry_rules = above().any(|list| cursor.has_entry_rules(list));
+        if !has_entry_rules && above().any(|node| cursor.hides(node)) {
             return false;
         }
 
@@ -100,14 +100,14 @@ impl Rights {
     /// Returns whether the user may read the instances of `node` with everything in them, if that is
     /// the same for all these data.
     pub fn may_read_all_of(&self, node: NodeId) -> Option<bool> {
-        let (place, above) = (RulePlace::top(self), || self.schema.ancestors(node));
-        if above().any(|list| place.has_entry_rules(list)) {
+        let (cursor, above) = (RuleCursor::top(self), || self.schema.ancestors(node));
+        if above().any(|list| cursor.has_entry_rules(list)) {
             return None;
         }
-        if above().any(|node| place.hides(node)) {
+        if above().any(|node| cursor.hides(node)) {
             Some(false)
         } else {
-            place.whole(Access::Read, node)
+            cursor.whole(Access::Read, node)
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The deletion of data that the user may delete, but not read. RFC 8341 permits that.
 
-use super::place::RulePlace;
+use super::place::RuleCursor;
 use super::rights::Rights;
 use super::rule::Access;
 use crate::base::steps::{Steps, Stopped};
@@ -11,7 +11,7 @@ use crate::yang::tree::{Tree, diff_within};
 /// A walk through the rules. The recursion of its methods is as deep as the schema.
 struct HiddenSearch<'a> {
     schema: &'a Schema,
-    place: RulePlace<'a>,
+    cursor: RuleCursor<'a>,
     steps: &'a Steps<'a>,
 }
 
@@ -21,7 +21,8 @@ impl Rights {
     /// # Errors
     /// `steps` are used up.
     pub fn deletes_hidden(&self, sides: [&Tree; 2], steps: &Steps<'_>) -> Result<bool, Stopped> {
-        let mut search = HiddenSearch { schema: &self.schema, place: RulePlace::top(self), steps };
+        let mut search =
+            HiddenSearch { schema: &self.schema, cursor: RuleCursor::top(self), steps };
         let diff = diff_within(sides[0], sides[1], steps)?;
 
         search.has_lost(ChangedContent::of(sides, &diff), false)
@@ -31,7 +32,7 @@ impl Rights {
 impl HiddenSearch<'_> {
     /// `is_hidden` states whether a rule hides an ancestor with everything in it.
     fn may_hide(&self, node: NodeId, is_hidden: bool) -> bool {
-        is_hidden || self.place.whole(Access::Read, node) != Some(true)
+        is_hidden || self.cursor.whole(Access::Read, node) != Some(true)
     }
 
     fn has_lost(&mut self, content: ChangedContent<'_>, is_hidden: bool) -> Result<bool, Stopped> {
@@ -48,13 +49,14 @@ impl HiddenSearch<'_> {
                     continue;
                 }
 
-                let outside = self.place.enter_selected(node, &instance.step(self.schema).selector);
-                let is_hidden = is_hidden || self.place.hides(node);
+                let outside =
+                    self.cursor.enter_selected(node, &instance.step(self.schema).selector);
+                let is_hidden = is_hidden || self.cursor.hides(node);
                 let is_lost = effect == Effect::Deleted
                     && !is_implied
-                    && (is_hidden || !self.place.may(Access::Read, node));
+                    && (is_hidden || !self.cursor.may(Access::Read, node));
                 let is_found = is_lost || self.has_lost(instance.content, is_hidden)?;
-                self.place.leave(outside);
+                self.cursor.leave(outside);
 
                 if is_found {
                     return Ok(true);

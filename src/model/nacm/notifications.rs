@@ -1,6 +1,6 @@
 //! The right to receive notifications (RFC 8341, 3.4.6).
 
-use super::place::RulePlace;
+use super::place::RuleCursor;
 use super::rights::Rights;
 use super::rule::{Access, Permission, Ruling};
 use crate::yang::path::InstancePath;
@@ -20,11 +20,11 @@ impl Rights {
         node: NodeId,
     ) -> Option<impl Fn(NodeId) -> bool> {
         let (schema, facts) = (&*self.schema, self.schema.node(node));
-        let place = RulePlace::in_readable(self, instance)?;
+        let cursor = RuleCursor::in_readable(self, instance)?;
         let keys = [None, Some(facts.module)]
             .map(|module| ["*", &facts.name].map(|name| (module, Text::new(name))));
         let named = keys.iter().flatten().filter_map(|key| self.notifications.get(key)).min();
-        let as_data = place.ruling(Access::Read, node);
+        let as_data = cursor.ruling(Access::Read, node);
         let is_permitted = self.read_default && facts.nacm != NacmExtension::DefaultDenyAll;
         let otherwise = match instance.0.is_empty() {
             true if is_permitted => Ruling::last(Permission::Permitted),
@@ -33,7 +33,7 @@ impl Rights {
         };
         let ruling = named.map_or(otherwise, |named| otherwise.min(*named));
         let hides = move |inner: NodeId| {
-            let (own, facts) = (place.ruling(Access::Read, inner), schema.node(inner));
+            let (own, facts) = (cursor.ruling(Access::Read, inner), schema.node(inner));
             let is_protected = facts.nacm == NacmExtension::DefaultDenyAll
                 || schema.is_secret(inner, Secrecy::Read);
             !own.permits() && (is_protected || own != as_data)

@@ -1,6 +1,6 @@
 //! The accesses that the rules can permit at a path, so that a form offers no control in vain.
 
-use super::place::RulePlace;
+use super::place::RuleCursor;
 use super::rights::Rights;
 use super::rule::Access;
 use crate::yang::path::{InstancePath, Selector};
@@ -39,30 +39,33 @@ impl Rights {
             return if self.are_read_only() { all.read_only() } else { all };
         };
 
-        let mut place = RulePlace::top(self);
+        let mut cursor = RuleCursor::top(self);
         let mut is_hidden = false;
         for step in ancestors {
-            place.enter_selected(step.node, &step.selector);
-            is_hidden |= place.hides(step.node);
+            cursor.enter_selected(step.node, &step.selector);
+            is_hidden |= cursor.hides(step.node);
         }
 
         let node = last.node;
         let is_entry = last.selector != Selector::None;
-        let by_entry = !is_entry && place.has_entry_rules(node);
-        place.enter_selected(node, &last.selector);
+        let by_entry = !is_entry && cursor.has_entry_rules(node);
+        cursor.enter_selected(node, &last.selector);
 
         let somewhere = |access| {
-            let whole =
-                if is_entry { place.whole_entry(access, node) } else { place.whole(access, node) };
+            let whole = if is_entry {
+                cursor.whole_entry(access, node)
+            } else {
+                cursor.whole(access, node)
+            };
             whole != Some(false)
         };
-        let may = |access| if by_entry { somewhere(access) } else { place.may(access, node) };
+        let may = |access| if by_entry { somewhere(access) } else { cursor.may(access, node) };
         let has_content = self.schema.type_of(node).is_none();
-        let shows_content = has_content && !place.hides(node) && somewhere(Access::Read);
+        let shows_content = has_content && !cursor.hides(node) && somewhere(Access::Read);
 
         Permissions {
             read: !is_hidden
-                && (may(Access::Read) && (by_entry || !place.hides(node)) || shows_content),
+                && (may(Access::Read) && (by_entry || !cursor.hides(node)) || shows_content),
             create: may(Access::Create),
             update: may(Access::Update),
             delete: may(Access::Delete),

@@ -8,7 +8,7 @@ use crate::yang::tree::{ContainerRef, Text};
 use crate::yang::visibility::Visibility;
 
 /// A place in a walk through data: the list entries that were entered, and the rules that name them.
-pub(super) struct RulePlace<'r> {
+pub(super) struct RuleCursor<'r> {
     rights: &'r Rights,
     /// The key leafs of these entries, with their values. A leaf-list is its own key.
     keys: Vec<(NodeId, Text)>,
@@ -33,19 +33,19 @@ pub(super) fn key_values<'a>(
     schema.keys(list).iter().filter_map(move |key| entry.leaf(*key))
 }
 
-impl<'r> RulePlace<'r> {
+impl<'r> RuleCursor<'r> {
     pub(super) fn top(rights: &'r Rights) -> Self {
         Self { rights, keys: Vec::new(), rules: Vec::new(), values: Vec::new() }
     }
 
     /// Returns the place in an instance, if the user may read it and all its ancestors.
     pub(super) fn in_readable(rights: &'r Rights, instance: &InstancePath) -> Option<Self> {
-        let mut place = Self::top(rights);
+        let mut cursor = Self::top(rights);
         let is_readable = instance.0.iter().all(|step| {
-            place.enter_selected(step.node, &step.selector);
-            !place.hides(step.node) && place.may(Access::Read, step.node)
+            cursor.enter_selected(step.node, &step.selector);
+            !cursor.hides(step.node) && cursor.may(Access::Read, step.node)
         });
-        is_readable.then_some(place)
+        is_readable.then_some(cursor)
     }
 
     /// Enters the entry of a list or leaf-list with these key values.
@@ -149,15 +149,15 @@ impl Rights {
     /// Returns the number of steps of a path up to the last node that may be read. The path ends before
     /// keys that may not be read, because the permitted nodes in their entry may not exist.
     pub fn readable_steps(&self, path: &InstancePath) -> usize {
-        let (mut place, mut readable) = (RulePlace::top(self), 0);
+        let (mut cursor, mut readable) = (RuleCursor::top(self), 0);
         for (count, step) in (1..).zip(&path.0) {
-            place.enter_selected(step.node, &step.selector);
-            let is_named = |node: &NodeId| place.may(Access::Read, *node);
+            cursor.enter_selected(step.node, &step.selector);
+            let is_named = |node: &NodeId| cursor.may(Access::Read, *node);
             let keys = self.schema.keys(step.node);
-            if place.hides(step.node) || !(keys.is_empty() || keys.iter().any(is_named)) {
+            if cursor.hides(step.node) || !(keys.is_empty() || keys.iter().any(is_named)) {
                 break;
             }
-            if place.may(Access::Read, step.node) {
+            if cursor.may(Access::Read, step.node) {
                 readable = count;
             }
         }
@@ -178,14 +178,14 @@ impl Visibility for Rights {
         node: NodeId,
         value: Option<&str>,
     ) -> bool {
-        let mut place = RulePlace::top(self);
+        let mut cursor = RuleCursor::top(self);
         for (list, entry) in entries {
-            place.enter(*list, key_values(&self.schema, *list, *entry));
+            cursor.enter(*list, key_values(&self.schema, *list, *entry));
         }
-        place.enter(node, value);
+        cursor.enter(node, value);
         // A container may be the ancestor of permitted nodes.
         let is_container = self.schema.node(node).is_non_presence_container();
         let mut way = [node].into_iter().chain(self.schema.ancestors(node));
-        (is_container || place.may(Access::Read, node)) && !way.any(|node| place.hides(node))
+        (is_container || cursor.may(Access::Read, node)) && !way.any(|node| cursor.hides(node))
     }
 }

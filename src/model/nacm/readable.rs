@@ -1,7 +1,7 @@
 //! The part of a tree that a class of users may read (RFC 8341, 3.2.4). It is built once, and then
 //! follows the changes of the tree. Subtrees that may be read completely are shared.
 
-use super::place::{RulePlace, key_values};
+use super::place::{RuleCursor, key_values};
 use super::rights::Rights;
 use super::rule::Access;
 use crate::base::steps::{Steps, Stopped};
@@ -67,9 +67,9 @@ impl Readable {
         earlier: Option<&Self>,
         steps: &Steps<'_>,
     ) -> Result<Self, Stopped> {
-        let (schema, seed, place) = (&*rights.schema, source.seed, RulePlace::top(rights));
+        let (schema, seed, cursor) = (&*rights.schema, source.seed, RuleCursor::top(rights));
         let bytes = earlier.map_or(0, |earlier| earlier.bytes);
-        let mut pruner = Pruner { schema, seed, place, steps, bytes };
+        let mut pruner = Pruner { schema, seed, cursor, steps, bytes };
         let root = match earlier {
             Some(earlier) if earlier.source.root.same(&source.root) => return Ok(earlier.clone()),
             Some(earlier) => {
@@ -108,7 +108,7 @@ type Since<'a, V, D> = Option<(Option<V>, &'a D)>;
 struct Pruner<'a> {
     schema: &'a Schema,
     seed: Seed,
-    place: RulePlace<'a>,
+    cursor: RuleCursor<'a>,
     steps: &'a Steps<'a>,
     bytes: usize,
 }
@@ -141,7 +141,7 @@ impl Pruner<'_> {
         for (node, child) in data.iter() {
             self.steps.take(1)?;
             if let ChildRef::Leaf(text) = child {
-                if self.place.may(Access::Read, node) {
+                if self.cursor.may(Access::Read, node) {
                     self.bytes += text.len();
                     content.put_leaf(node, text);
                 }
@@ -159,12 +159,12 @@ impl Pruner<'_> {
         data: ChildRef<'_>,
         since: Since<'_, ContainerRef<'_>, NodeChange>,
     ) -> Result<Option<Child>, Stopped> {
-        if let Some(is_readable) = self.place.whole(Access::Read, node) {
+        if let Some(is_readable) = self.cursor.whole(Access::Read, node) {
             return Ok(is_readable.then(|| data.to_owned()));
         }
         Ok(match data {
             ChildRef::Leaf(_) | ChildRef::Any(_) => {
-                self.place.may(Access::Read, node).then(|| data.to_owned())
+                self.cursor.may(Access::Read, node).then(|| data.to_owned())
             }
             ChildRef::Container(data) => {
                 let since = match since {
@@ -200,9 +200,9 @@ impl Pruner<'_> {
     }
 
     fn value(&mut self, leaf_list: NodeId, value: &str) -> Option<Text> {
-        let outside = self.place.enter(leaf_list, [value]);
-        let is_readable = self.place.may(Access::Read, leaf_list);
-        self.place.leave(outside);
+        let outside = self.cursor.enter(leaf_list, [value]);
+        let is_readable = self.cursor.may(Access::Read, leaf_list);
+        self.cursor.leave(outside);
         is_readable.then(|| value.into())
     }
 
@@ -212,12 +212,12 @@ impl Pruner<'_> {
         data: ContainerRef<'_>,
         since: Since<'_, ContainerRef<'_>, Diff>,
     ) -> Result<Option<Container>, Stopped> {
-        let outside = self.place.enter(list, key_values(self.schema, list, data));
-        let entry = match self.place.whole_entry(Access::Read, list) {
+        let outside = self.cursor.enter(list, key_values(self.schema, list, data));
+        let entry = match self.cursor.whole_entry(Access::Read, list) {
             Some(is_readable) => Ok(is_readable.then(|| data.to_owned())),
             None => self.instance(list, data, since),
         };
-        self.place.leave(outside);
+        self.cursor.leave(outside);
         entry
     }
 
@@ -229,11 +229,11 @@ impl Pruner<'_> {
         data: ContainerRef<'_>,
         since: Since<'_, ContainerRef<'_>, Diff>,
     ) -> Result<Option<Container>, Stopped> {
-        if self.place.hides(node) {
+        if self.cursor.hides(node) {
             return Ok(None);
         }
         let (mut content, keys) = (self.content(data, since)?, self.schema.keys(node));
-        let is_readable = |node: NodeId| self.place.may(Access::Read, node);
+        let is_readable = |node: NodeId| self.cursor.may(Access::Read, node);
         let is_shown = is_readable(node) && !self.schema.node(node).is_non_presence_container()
             || content.iter().any(|(child, _)| !keys.contains(&child) || is_readable(child));
         if !is_shown {

@@ -322,13 +322,13 @@ fn in_final_order<'e>(entries: &[&'e EditNode]) -> Option<Vec<(&'e Key, &'e Edit
     let mut by_key = BTreeMap::new();
     for entry in entries {
         let key = entry.key()?;
-        let place = match entry.insert() {
+        let position = match entry.insert() {
             None | Some(Insert::Last) => InsertPosition::Last,
             Some(Insert::First) => InsertPosition::First,
             Some(Insert::Before(anchor)) => InsertPosition::Before(anchor),
             Some(Insert::After(anchor)) => InsertPosition::After(anchor),
         };
-        list.insert_at(key.clone(), Text::default(), place).then_some(())?;
+        list.insert_at(key.clone(), Text::default(), position).then_some(())?;
         by_key.insert(key, (key, *entry));
     }
 

@@ -3,7 +3,7 @@
 //! `check_change` compares the data before and after it. But the answer to an edit would then reveal
 //! whether hidden data exist, or have the value in the edit. So `check_edit` comes first.
 
-use super::place::{RulePlace, key_values};
+use super::place::{RuleCursor, key_values};
 use super::rights::Rights;
 use super::rule::Access;
 use crate::base::steps::{Steps, Stopped};
@@ -107,7 +107,7 @@ impl From<Stopped> for WriteStop {
 /// A walk through a change. The recursion is as deep as the schema.
 struct WriteCheck<'a> {
     schema: &'a Schema,
-    place: RulePlace<'a>,
+    cursor: RuleCursor<'a>,
     /// The current node. After an error, this is the denied node.
     path: InstancePath,
     steps: &'a Steps<'a>,
@@ -117,23 +117,23 @@ impl<'a> WriteCheck<'a> {
     fn new(rights: &'a Rights, steps: &'a Steps<'a>) -> Self {
         Self {
             schema: &rights.schema,
-            place: RulePlace::top(rights),
+            cursor: RuleCursor::top(rights),
             path: InstancePath::default(),
             steps,
         }
     }
 
     fn may_write_all(&self, node: NodeId) -> bool {
-        Access::WRITES.iter().all(|access| self.place.whole(*access, node) == Some(true))
+        Access::WRITES.iter().all(|access| self.cursor.whole(*access, node) == Some(true))
     }
 
     /// Returns the same for the instance that was entered.
     fn may_write_instance(&self, node: NodeId) -> bool {
-        Access::WRITES.iter().all(|access| self.place.whole_entry(*access, node) == Some(true))
+        Access::WRITES.iter().all(|access| self.cursor.whole_entry(*access, node) == Some(true))
     }
 
     fn need(&self, access: Access, node: NodeId) -> Result<(), WriteStop> {
-        if self.place.may(access, node) { Ok(()) } else { Err(WriteStop::Denied) }
+        if self.cursor.may(access, node) { Ok(()) } else { Err(WriteStop::Denied) }
     }
 
     /// Runs a check at an instance of a child.
@@ -144,11 +144,11 @@ impl<'a> WriteCheck<'a> {
         check: impl FnOnce(&mut Self) -> Result<T, WriteStop>,
     ) -> Result<T, WriteStop> {
         self.steps.take(4)?;
-        let outside = self.place.enter_selected(node, &selector);
+        let outside = self.cursor.enter_selected(node, &selector);
         self.path.0.push(InstanceStep { node, selector });
         let result = check(self)?;
         self.path.0.pop();
-        self.place.leave(outside);
+        self.cursor.leave(outside);
         Ok(result)
     }
 
@@ -192,12 +192,12 @@ impl<'a> WriteCheck<'a> {
             None => Some(Selector::Value(parent.leaf_list(list)?.get(key)?.into())),
         });
         let may_be_hidden = selector.is_none()
-            && self.place.has_entry_rules(list)
-            && self.place.whole(Access::Read, list) != Some(true);
-        let outside = self.place.enter_selected(list, &selector.unwrap_or(Selector::None));
+            && self.cursor.has_entry_rules(list)
+            && self.cursor.whole(Access::Read, list) != Some(true);
+        let outside = self.cursor.enter_selected(list, &selector.unwrap_or(Selector::None));
         let is_readable =
-            !is_hidden && !self.place.hides(list) && self.place.may(Access::Read, list);
-        self.place.leave(outside);
+            !is_hidden && !self.cursor.hides(list) && self.cursor.may(Access::Read, list);
+        self.cursor.leave(outside);
         (may_be_hidden || !is_readable) && !named.contains(&(list, key))
     }
 
@@ -215,18 +215,19 @@ impl<'a> WriteCheck<'a> {
             Some(key) => parent.list(node)?.get(key),
             None => parent.container(node),
         });
-        let is_unknown = is_hidden || self.place.hides(node) || !self.place.may(Access::Read, node);
+        let is_unknown =
+            is_hidden || self.cursor.hides(node) || !self.cursor.may(Access::Read, node);
         let is_implied = self.schema.node(node).is_non_presence_container();
         // An entry that only `read-default` denies is as unknown as a missing one, unless it is shown
         // for its content.
         let is_hidden = is_hidden
-            || self.place.hides(node)
+            || self.cursor.hides(node)
             || is_unknown
                 && !is_implied
                 && !data.map_or(Ok(false), |data| self.shows_instance(node, data))?;
         let edit = edit.opened();
         let is_last = edit.children().iter().all(|child| self.schema.node(child.node).is_key());
-        let never = |access: Access| self.place.whole_entry(access, node) == Some(false);
+        let never = |access: Access| self.cursor.whole_entry(access, node) == Some(false);
         let has_value = matches!(edit.value, EditValue::Leaf(_) | EditValue::Any(_));
         let is_update = has_value && parent.is_some_and(|parent| parent.get(node).is_some());
         let needed = match edit.operation {
@@ -235,7 +236,7 @@ impl<'a> WriteCheck<'a> {
                 (is_unknown && never(Access::Delete)).then_some(Access::Delete)
             }
             EditOperation::Create if is_implied && is_last => {
-                let has_hidden = is_hidden || self.place.whole(Access::Read, node) != Some(true);
+                let has_hidden = is_hidden || self.cursor.whole(Access::Read, node) != Some(true);
                 has_hidden.then_some(Access::Create)
             }
             _ if is_implied => (is_unknown && is_last && Access::WRITES.into_iter().all(never))
@@ -266,20 +267,20 @@ impl<'a> WriteCheck<'a> {
 
     /// Returns whether a read shows this container or list entry.
     fn shows_instance(&mut self, node: NodeId, data: ContainerRef<'_>) -> Result<bool, WriteStop> {
-        if self.place.hides(node) {
+        if self.cursor.hides(node) {
             return Ok(false);
         }
         let is_implied = self.schema.node(node).is_non_presence_container();
-        Ok(!is_implied && self.place.may(Access::Read, node)
+        Ok(!is_implied && self.cursor.may(Access::Read, node)
             || any(data.iter(), |(child, data)| self.shows(child, data))?)
     }
 
     /// Returns whether a read shows any instance of a child.
     fn shows(&mut self, node: NodeId, data: ChildRef<'_>) -> Result<bool, WriteStop> {
-        if let Some(shows_all) = self.place.whole(Access::Read, node) {
+        if let Some(shows_all) = self.cursor.whole(Access::Read, node) {
             return Ok(shows_all);
         }
-        let may_read = |this: &mut Self| Ok(this.place.may(Access::Read, node));
+        let may_read = |this: &mut Self| Ok(this.cursor.may(Access::Read, node));
         match data {
             ChildRef::Leaf(_) | ChildRef::Any(_) => may_read(self),
             ChildRef::Container(data) => self.shows_instance(node, data),
@@ -391,7 +392,7 @@ impl<'a> WriteCheck<'a> {
         new: EntriesRef<'_, V>,
         selector: impl Fn(V::Ref<'_>) -> Selector,
     ) -> Result<(), WriteStop> {
-        if self.place.whole(Access::Update, list) == Some(true) {
+        if self.cursor.whole(Access::Update, list) == Some(true) {
             return Ok(());
         }
         let mut fixed =
@@ -399,7 +400,7 @@ impl<'a> WriteCheck<'a> {
                 let mut keys = Vec::new();
                 for (key, entry) in of.iter().filter(|(key, _)| other.get(key).is_some()) {
                     if !self.at(list, selector(entry), |this| {
-                        Ok(this.place.may(Access::Update, list))
+                        Ok(this.cursor.may(Access::Update, list))
                     })? {
                         keys.push(key.clone());
                     }
@@ -421,7 +422,7 @@ impl<'a> WriteCheck<'a> {
         node: NodeId,
         data: ChildRef<'_>,
     ) -> Result<(), WriteStop> {
-        if self.place.whole(access, node) == Some(true) {
+        if self.cursor.whole(access, node) == Some(true) {
             return Ok(());
         }
         match data {

@@ -30,7 +30,7 @@ pub struct ChangedInstance<'a> {
     pub(crate) values: [Option<&'a str>; 2],
     pub content: ChangedContent<'a>,
     /// The place of a new or moved entry, if the user orders its list and the list existed before.
-    pub(crate) place: Option<&'a Placed>,
+    pub(crate) placement: Option<&'a Placed>,
     /// The key of the entry before it, if the user orders its list and the list is new.
     follows: Option<Option<&'a Key>>,
 }
@@ -75,7 +75,7 @@ impl<'a> ChangedContent<'a> {
     }
 
     /// Returns the instances of a child. Entries come in the order of their keys, and then those with
-    /// a `place` in their new order. A list that only one side has keeps its own order.
+    /// a `placement` in their new order. A list that only one side has keeps its own order.
     pub fn instances(self, node: NodeId, unchanged: Unchanged) -> Found<'a, ChangedInstance<'a>> {
         let change = self.diff.and_then(|diff| change_at(&diff.changes, &node));
         let children @ [old, new] = self.sides.map(|side| side?.get(node));
@@ -100,11 +100,11 @@ impl<'a> ChangedContent<'a> {
             Some(ChildRef::List(_)) => {
                 let change = if let Some(NodeChange::List(it)) = change { Some(it) } else { None };
                 let found = entries(self.sides.map(|side| side?.list(node)), change, unchanged);
-                Box::new(found.map(move |ChangedEntry { key, sides, diff, place, follows }| {
+                Box::new(found.map(move |ChangedEntry { key, sides, diff, placement, follows }| {
                     ChangedInstance {
                         key: Some(key),
                         content: Self { sides, diff },
-                        place,
+                        placement,
                         follows,
                         ..bare
                     }
@@ -115,9 +115,15 @@ impl<'a> ChangedContent<'a> {
                     if let Some(NodeChange::LeafList(it)) = change { Some(it) } else { None };
                 let found =
                     entries(self.sides.map(|side| side?.leaf_list(node)), change, unchanged);
-                Box::new(found.map(move |ChangedEntry { key, sides, place, follows, .. }| {
-                    ChangedInstance { key: Some(key), values: sides, place, follows, ..bare }
-                }))
+                Box::new(found.map(
+                    move |ChangedEntry { key, sides, placement, follows, .. }| ChangedInstance {
+                        key: Some(key),
+                        values: sides,
+                        placement,
+                        follows,
+                        ..bare
+                    },
+                ))
             }
         }
     }
@@ -131,14 +137,14 @@ impl ChangedInstance<'_> {
             key: None,
             values: [None; 2],
             content: ChangedContent::default(),
-            place: None,
+            placement: None,
             follows: None,
         }
     }
 
     /// Returns the entry before a new or moved one in `parent`, if the user orders the list.
     pub fn previous(&self, schema: &Schema, parent: ChangedContent<'_>) -> Option<PreviousEntry> {
-        let Some(key) = self.place.map(|it| it.after.as_ref()).or(self.follows)? else {
+        let Some(key) = self.placement.map(|it| it.after.as_ref()).or(self.follows)? else {
             return Some(PreviousEntry(None));
         };
         let selector = match parent.sides[1]?.get(self.node)? {
@@ -155,7 +161,7 @@ impl ChangedInstance<'_> {
             ([None, _], [None, _]) => Effect::Created,
             ([_, None], [_, None]) => Effect::Deleted,
             ([old, new], _) if old != new => Effect::Modified,
-            _ if self.place.is_some() => Effect::Moved,
+            _ if self.placement.is_some() => Effect::Moved,
             _ => Effect::Kept,
         }
     }
@@ -177,7 +183,7 @@ struct ChangedEntry<'a, V: TreeValue, D> {
     sides: [Option<V::Ref<'a>>; 2],
     diff: Option<&'a D>,
     follows: Option<Option<&'a Key>>,
-    place: Option<&'a Placed>,
+    placement: Option<&'a Placed>,
 }
 
 fn entries<'a, V: TreeValue, D>(
@@ -191,7 +197,7 @@ fn entries<'a, V: TreeValue, D>(
             key,
             sides: lists.map(|list| list.map(|_| entry)),
             diff: None,
-            place: None,
+            placement: None,
             follows: is_placed.then(|| last.replace(key)),
         }));
     }
@@ -204,10 +210,10 @@ fn entries<'a, V: TreeValue, D>(
         let all: BTreeSet<&Key> = keys.chain(new.iter().map(|(key, _)| key)).collect();
         keys = Box::new(all.into_iter());
     }
-    let later: BTreeSet<&Key> = placed.iter().map(|place| &place.key).collect();
+    let later: BTreeSet<&Key> = placed.iter().map(|placement| &placement.key).collect();
     let in_place = keys.filter(move |key| !later.contains(key)).map(|key| (key, None));
-    Box::new(in_place.chain(placed.iter().map(|place| (&place.key, Some(place)))).map(
-        move |(key, place)| {
+    Box::new(in_place.chain(placed.iter().map(|placement| (&placement.key, Some(placement)))).map(
+        move |(key, placement)| {
             let diff = match change_at(changes, key) {
                 Some(EntryChange::Changed(diff)) => Some(diff),
                 _ => None,
@@ -216,7 +222,7 @@ fn entries<'a, V: TreeValue, D>(
                 key,
                 sides: lists.map(|list| list?.get(key)),
                 diff,
-                place,
+                placement,
                 follows: None,
             }
         },

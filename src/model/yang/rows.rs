@@ -158,9 +158,9 @@ pub(super) fn push_key(keys: &mut Vec<u8>, key: &Key) {
 }
 
 /// Returns the encoded keys of a path.
-pub(super) fn keys_of(place: &KeyPath) -> Vec<u8> {
+pub(super) fn keys_of(path: &KeyPath) -> Vec<u8> {
     let mut keys = Vec::new();
-    place.0.iter().filter_map(|(_, key)| key.as_ref()).for_each(|key| push_key(&mut keys, key));
+    path.0.iter().filter_map(|(_, key)| key.as_ref()).for_each(|key| push_key(&mut keys, key));
     keys
 }
 
@@ -186,7 +186,7 @@ pub(super) fn key_after(keys: &[u8], scope: &[u8]) -> Option<Key> {
 }
 
 /// Returns the path towards `node`, as far as there are keys for its lists.
-pub(super) fn place(schema: &Schema, node: Option<NodeId>, mut keys: &[u8]) -> KeyPath {
+pub(super) fn path_from_keys(schema: &Schema, node: Option<NodeId>, mut keys: &[u8]) -> KeyPath {
     let step = |id: NodeId| {
         if schema.node(id).elements().is_none() {
             return Some((id, None));

@@ -149,8 +149,8 @@ async fn a_frozen_transfer_makes_way_when_either_end_returns_at_another_address(
 
         let again = LocalMember { boot: Boot { counter: 2, nonce: 7 }, ..own(returning) };
         let again = Member::start(&authority, again).await;
-        let place = if returning == 1 { &mut first } else { &mut second };
-        std::mem::replace(place, again).end().await;
+        let replaced = if returning == 1 { &mut first } else { &mut second };
+        std::mem::replace(replaced, again).end().await;
         let list = members(vec![first.at(""), second.here()]);
         second.handle.set_peers(list.clone());
         first.handle.set_peers(list);

@@ -22,7 +22,7 @@ pub struct TxidWishes {
 
 /// The meaning of an open element for the ids on it and in it.
 #[derive(Clone, Copy)]
-enum Place {
+enum ElementRole {
     /// `<rpc>`, or a parameter that has no data.
     Protocol,
     Operation,
@@ -49,15 +49,16 @@ pub(super) fn wishes(message: &[u8], schema: &Schema) -> Result<TxidWishes, RpcP
             Event::Eof => return Ok(found),
         }
         open.truncate(reader.depth().saturating_sub(1));
-        let place = match (open.last(), reader.name()) {
-            (Some(Place::Protocol), name) if open.len() == 1 => {
+        let role = match (open.last(), reader.name()) {
+            (Some(ElementRole::Protocol), name) if open.len() == 1 => {
                 is_read = name.starts_with("get");
-                Place::Operation
+                ElementRole::Operation
             }
-            (Some(Place::Operation), "config" | "filter" | "subtree-filter" | "xpath-filter") => {
-                Place::Versioned(None)
-            }
-            (Some(Place::Operation), name)
+            (
+                Some(ElementRole::Operation),
+                "config" | "filter" | "subtree-filter" | "xpath-filter",
+            ) => ElementRole::Versioned(None),
+            (Some(ElementRole::Operation), name)
                 if name == WITH_ETAG.0 && reader.namespace() == Some(NAMESPACE) =>
             {
                 reader.content()?;
@@ -67,17 +68,19 @@ pub(super) fn wishes(message: &[u8], schema: &Schema) -> Result<TxidWishes, RpcP
                     .ok_or_else(|| invalid_value("with-etag must be true or false"))?;
                 continue;
             }
-            (None | Some(Place::Protocol | Place::Operation), _) => Place::Protocol,
-            (Some(&Place::Versioned(parent)), _) => container(&reader, schema, parent)
-                .map_or(Place::Below(parent), |it| Place::Versioned(Some(it))),
+            (None | Some(ElementRole::Protocol | ElementRole::Operation), _) => {
+                ElementRole::Protocol
+            }
+            (Some(&ElementRole::Versioned(parent)), _) => container(&reader, schema, parent)
+                .map_or(ElementRole::Below(parent), |it| ElementRole::Versioned(Some(it))),
             (Some(&below), _) => below,
         };
-        open.push(place);
-        let node = match place {
-            Place::Operation => None,
-            Place::Versioned(node) => node,
-            Place::Below(node) if !is_read => node,
-            Place::Below(_) | Place::Protocol => continue,
+        open.push(role);
+        let node = match role {
+            ElementRole::Operation => None,
+            ElementRole::Versioned(node) => node,
+            ElementRole::Below(node) if !is_read => node,
+            ElementRole::Below(_) | ElementRole::Protocol => continue,
         };
         if let Some(text) =
             reader.attributes().find(|it| (it.namespace, it.name) == (Some(ETAG_NAMESPACE), "etag"))

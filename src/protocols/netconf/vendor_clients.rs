@@ -42,10 +42,10 @@ impl RpcInput<'_, '_> {
         }
 
         let operations = schema.names.rpcs.iter().filter(|rpc| is_of_agent(schema, **rpc));
-        let places = operations.flat_map(|rpc| schema.children(Some(*rpc)).iter().chain([rpc]));
-        let places = places.filter(|place| *schema.node(**place).name == *parent);
+        let nodes = operations.flat_map(|rpc| schema.children(Some(*rpc)).iter().chain([rpc]));
+        let nodes = nodes.filter(|node| *schema.node(**node).name == *parent);
         let mut namesakes =
-            places.flat_map(|place| schema.children_named(Some(*place), self.reader.name()));
+            nodes.flat_map(|node| schema.children_named(Some(*node), self.reader.name()));
         namesakes.any(|node| {
             !is_of_agent(schema, *node)
                 && Some(&*schema.module_of(*node).namespace) == self.reader.namespace()

@@ -26,7 +26,7 @@ pub struct PushEdit {
     pub(super) operation: ChangeType,
     pub(super) target: InstancePath,
     /// The new position of an entry that is inserted or moved.
-    pub(super) place: Option<PreviousEntry>,
+    pub(super) position: Option<PreviousEntry>,
 }
 
 /// The operation of an edit: the type `change-type` of RFC 8641.
@@ -137,8 +137,12 @@ struct EditWalk<'a> {
 }
 
 impl EditWalk<'_> {
-    fn add(&mut self, operation: ChangeType, place: Option<PreviousEntry>) -> Result<(), Stopped> {
-        self.found.push(PushEdit { operation, target: self.path.clone(), place });
+    fn add(
+        &mut self,
+        operation: ChangeType,
+        position: Option<PreviousEntry>,
+    ) -> Result<(), Stopped> {
+        self.found.push(PushEdit { operation, target: self.path.clone(), position });
         self.steps.take(STEPS_PER_EDIT)
     }
 
@@ -163,18 +167,18 @@ impl EditWalk<'_> {
             nodes.into_iter().flat_map(|node| content.instances(node, Unchanged::Skipped));
         for instance in instances {
             let node = schema.node(instance.node);
-            let place = if node.config { instance.previous(schema, content) } else { None };
+            let position = if node.config { instance.previous(schema, content) } else { None };
 
             self.path.0.push(instance.step(schema));
             match instance.effect() {
                 _ if node.is_non_presence_container() => self.add_content(instance.content)?,
-                Effect::Created if place.is_some() => self.add(ChangeType::Insert, place)?,
+                Effect::Created if position.is_some() => self.add(ChangeType::Insert, position)?,
                 Effect::Created => self.add(ChangeType::Create, None)?,
                 Effect::Deleted => self.add(ChangeType::Delete, None)?,
                 Effect::Modified => self.add(ChangeType::Replace, None)?,
                 Effect::Moved | Effect::Kept => {
-                    if place.is_some() {
-                        self.add(ChangeType::Move, place)?;
+                    if position.is_some() {
+                        self.add(ChangeType::Move, position)?;
                     }
                     self.add_content(instance.content)?;
                 }

@@ -25,7 +25,7 @@ impl TargetEdit {
         operation: EditOperation,
         path: &InstancePath,
         body: DataBody<'_>,
-        place: EntryPlace,
+        position: EntryPosition,
     ) -> Result<Self, HttpError> {
         if body.text.is_empty() && !removes(operation) {
             return Err(HttpError::invalid("this method needs a body"));
@@ -48,9 +48,9 @@ impl TargetEdit {
             let (target, value) = body.instance(path, None)?;
             let creation =
                 PathEdit { parent: path.clone(), target, operation, value, insert: None };
-            Self::of_path_edit(schema, creation, place)?
+            Self::of_path_edit(schema, creation, position)?
         } else {
-            Self::at(operation, path, body, place)?
+            Self::at(operation, path, body, position)?
         };
 
         // Unlike PUT, POST and PATCH do not create the resource in their URI.
@@ -65,26 +65,26 @@ impl TargetEdit {
         operation: EditOperation,
         path: &InstancePath,
         body: DataBody<'_>,
-        place: EntryPlace,
+        position: EntryPosition,
     ) -> Result<Self, HttpError> {
         check_instance(body.schema, path)?;
         let Some(mut edit) = PathEdit::at(path.clone(), operation, None) else {
-            return Self::of_datastore(operation, body, &place);
+            return Self::of_datastore(operation, body, &position);
         };
 
         if !removes(operation) {
             let (_, value) = body.instance(&edit.parent, Some(&edit.target))?;
             edit.value = value;
         }
-        Self::of_path_edit(body.schema, edit, place)
+        Self::of_path_edit(body.schema, edit, position)
     }
 
     fn of_datastore(
         operation: EditOperation,
         body: DataBody<'_>,
-        place: &EntryPlace,
+        position: &EntryPosition,
     ) -> Result<Self, HttpError> {
-        if place.is_given() {
+        if position.is_given() {
             return Err(not_ordered());
         }
 
@@ -100,7 +100,7 @@ impl TargetEdit {
     pub(super) fn of_path_edit(
         schema: &Schema,
         mut edit: PathEdit,
-        place: EntryPlace,
+        position: EntryPosition,
     ) -> Result<Self, HttpError> {
         let node = schema.node(edit.target.node);
         if node.is_key() || !node.config {
@@ -110,7 +110,7 @@ impl TargetEdit {
         let target = edit.parent.child(edit.target.node, edit.target.selector.clone());
         check_instance(schema, &target)?;
 
-        edit.insert = place.into_insert(schema, &edit)?;
+        edit.insert = position.into_insert(schema, &edit)?;
         let edit = without_unset(combined(schema, vec![edit])?);
         Ok(Self { target, edit })
     }
@@ -124,13 +124,13 @@ impl TargetEdit {
 
 /// The place of an entry in a list that the user orders (RFC 8040, 4.8.5 and 4.8.6).
 #[derive(Default)]
-pub struct EntryPlace {
+pub struct EntryPosition {
     /// The keyword as the client wrote it. It is checked when the list is known.
     pub(super) insert: Option<String>,
     pub(super) point: Option<InstancePath>,
 }
 
-impl EntryPlace {
+impl EntryPosition {
     /// Takes `insert` and `point`.
     pub fn parse(schema: &Schema, query: &mut Query) -> Result<Self, HttpError> {
         let point = match query.text("point") {

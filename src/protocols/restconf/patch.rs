@@ -1,7 +1,7 @@
 //! YANG Patch (RFC 8072).
 
 use super::body::{DataBody, is_at_element};
-use super::edit::{EntryPlace, TargetEdit, check_instance};
+use super::edit::{EntryPosition, TargetEdit, check_instance};
 use super::fault::HttpError;
 use super::media::Encoding;
 use super::uri::path_below;
@@ -381,10 +381,10 @@ impl WrittenEdit {
         let point = self.point.as_deref().map(resolve).transpose()?;
 
         let operation = self.operation.as_deref().and_then(PatchOperation::parse);
-        let mut place = EntryPlace { insert: self.place, point };
+        let mut position = EntryPosition { insert: self.place, point };
         if matches!(operation, Some(Insert | Move)) {
-            place.insert.get_or_insert_with(|| "last".to_owned());
-        } else if place.insert.is_some() {
+            position.insert.get_or_insert_with(|| "last".to_owned());
+        } else if position.insert.is_some() {
             return Err(HttpError::invalid("only insert and move have a place"));
         }
 
@@ -394,7 +394,7 @@ impl WrittenEdit {
             (Some(Replace), Some(_)) => EditOperation::Replace,
             (Some(Delete), None) => EditOperation::Delete,
             (Some(Remove), None) => EditOperation::Remove,
-            (Some(Move), None) => return move_edits(schema, &target, place),
+            (Some(Move), None) => return move_edits(schema, &target, position),
             _ => {
                 return Err(HttpError::invalid(
                     "the operation is create, insert, merge or replace with a value, \
@@ -404,7 +404,7 @@ impl WrittenEdit {
         };
 
         let value = DataBody { text: self.value.as_deref().unwrap_or_default(), ..body };
-        let mut edit = TargetEdit::at(operation, &target, value, place)?;
+        let mut edit = TargetEdit::at(operation, &target, value, position)?;
 
         // The resource must exist. If it is the target itself, it keeps the operation of the edit.
         let levels_above_target = target.0.len() - 1;
@@ -417,7 +417,7 @@ impl WrittenEdit {
 fn move_edits(
     schema: &Schema,
     target: &InstancePath,
-    place: EntryPlace,
+    position: EntryPosition,
 ) -> Result<Vec<TargetEdit>, HttpError> {
     // The entry of a leaf-list has no content to lose, so it is deleted and added again.
     let is_value = target.0.last().is_some_and(|step| schema.type_of(step.node).is_some());
@@ -425,10 +425,10 @@ fn move_edits(
 
     let mut edits = Vec::new();
     if let Some(check) = PathEdit::at(target.clone(), check_operation, None) {
-        edits.push(TargetEdit::of_path_edit(schema, check, EntryPlace::default())?);
+        edits.push(TargetEdit::of_path_edit(schema, check, EntryPosition::default())?);
     }
     if let Some(insertion) = creation(schema, target.clone(), EditOperation::Merge) {
-        edits.push(TargetEdit::of_path_edit(schema, insertion, place)?);
+        edits.push(TargetEdit::of_path_edit(schema, insertion, position)?);
     }
     Ok(edits)
 }

@@ -36,10 +36,10 @@ fn lines_of(change: TreeChange, schema: &Arc<Schema>, format: DataFormat) -> Lin
         ChangeKind::Data { new, .. } => Box::new(lines(command("set"), new)),
         ChangeKind::Moved { entry, after } => {
             let list = name(schema, node);
-            let place =
+            let position =
                 after.map_or("first".to_owned(), |after| text(after).replacen(&*list, "after", 1));
             let prefix = if has_braces { "!  ".to_owned() } else { command("insert") };
-            Box::new(once(format!("{prefix}{} {place}", text(entry))))
+            Box::new(once(format!("{prefix}{} {position}", text(entry))))
         }
     }
 }

@@ -24,7 +24,7 @@ use std::collections::BTreeSet;
 pub struct Completing {
     expected: Vec<NextWord>,
     /// The parent of the nodes that can follow, and the edits of the line so far.
-    place: Option<(InstancePath, Vec<PathEdit>)>,
+    position: Option<(InstancePath, Vec<PathEdit>)>,
     /// The beginning of the last word, and the byte of the line at which it begins.
     typed: String,
     pub start: usize,
@@ -67,7 +67,7 @@ impl Completing {
         expected.append(&mut parser.expected);
         match error.or(result.err()) {
             Some(error) if expected.is_empty() => Err(error),
-            Some(_) | None => Ok(Self { expected, place: parser.place, typed, start }),
+            Some(_) | None => Ok(Self { expected, position: parser.position, typed, start }),
         }
     }
 
@@ -85,15 +85,15 @@ impl Completing {
 
     /// Returns the parent of the configuration nodes that can follow, if any of them has a `when`, with the
     /// edits of the line so far.
-    pub fn conditional_place(&self, schema: &Schema) -> Option<(&InstancePath, &[PathEdit])> {
-        let (parent, edits) = self.place.as_ref()?;
+    pub fn conditional_position(&self, schema: &Schema) -> Option<(&InstancePath, &[PathEdit])> {
+        let (parent, edits) = self.position.as_ref()?;
         let wanted = NextWord::Children(last_node(parent), Reach::Configuration);
         let has_whens = schema.children(last_node(parent)).iter().any(|id| has_when(schema, *id));
         (has_whens && self.expected.contains(&wanted)).then_some((parent, edits))
     }
 
     /// Returns the words that begin with the typed text. `root` has the data that the user may read. Of the
-    /// `excluded` children of `conditional_place`, and of obsolete nodes, only those with data are offered.
+    /// `excluded` children of `conditional_position`, and of obsolete nodes, only those with data are offered.
     pub fn completions(
         &self,
         schema: &Schema,
@@ -102,7 +102,7 @@ impl Completing {
         forbidden: &BTreeSet<NodeId>,
     ) -> Completions {
         let content =
-            self.place.as_ref().and_then(|(parent, _)| content_at(schema, root, &parent.0));
+            self.position.as_ref().and_then(|(parent, _)| content_at(schema, root, &parent.0));
         let is_offered = |id: &NodeId| {
             !excluded.contains(id) && !schema.node(*id).is_obsolete
                 || content.is_some_and(|it| it.get(*id).is_some())

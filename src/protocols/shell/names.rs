@@ -143,10 +143,10 @@ pub fn shell_error(schema: &Schema, errors: &[RequestError]) -> ShellError {
     let describe = |RequestError { path, message, app_tag, .. }: &RequestError| {
         let path = path.as_ref().map(|path| path_text(schema, path)).filter(|it| !it.is_empty());
         let tag = app_tag.as_ref().filter(|tag| !tag.starts_with("quorate:"));
-        let place = path.map(|path| path + ": ").unwrap_or_default();
+        let location = path.map(|path| path + ": ").unwrap_or_default();
         let message =
             message.replace("<kill-session> ends", "`request kill-session session-id ID` ends");
-        format!("{place}{message}{}", tag.map(|tag| format!(" [{tag}]")).unwrap_or_default())
+        format!("{location}{message}{}", tag.map(|tag| format!(" [{tag}]")).unwrap_or_default())
     };
     ShellError { at: None, messages: errors.iter().map(describe).collect() }
 }

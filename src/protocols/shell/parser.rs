@@ -49,7 +49,7 @@ pub(super) struct WordParser<'a> {
     end: usize,
     pub(super) expected: Vec<NextWord>,
     /// The place of the last name that was expected in a path, and the edits of the line before it.
-    pub(super) place: Option<(InstancePath, Vec<PathEdit>)>,
+    pub(super) position: Option<(InstancePath, Vec<PathEdit>)>,
     /// The bytes of the line that have passwords or keys.
     pub(super) secrets: Vec<Range<usize>>,
 }
@@ -57,7 +57,7 @@ pub(super) struct WordParser<'a> {
 impl<'a> WordParser<'a> {
     pub(super) fn new(schema: &'a Schema, words: &'a [Word]) -> Self {
         let end = words.last().map_or(0, |last| last.end);
-        Self { schema, words, end, expected: Vec::new(), place: None, secrets: Vec::new() }
+        Self { schema, words, end, expected: Vec::new(), position: None, secrets: Vec::new() }
     }
 
     /// Returns the words that have not been taken.
@@ -291,7 +291,7 @@ impl<'a> WordParser<'a> {
         if !self.leads_on(path) {
             return Ok(false);
         }
-        self.note_place(path, &[]);
+        self.record_position(path, &[]);
         let Some(node) = self.node(last_node(path), reach)? else { return Ok(false) };
         let selector = self.selector(path, node)?;
         path.0.push(InstanceStep { node, selector });
@@ -299,9 +299,9 @@ impl<'a> WordParser<'a> {
     }
 
     /// Notes the place for completion, if the words have run out.
-    fn note_place(&mut self, parent: &InstancePath, edits: &[PathEdit]) {
-        if self.words.is_empty() && self.place.is_none() {
-            self.place = Some((parent.clone(), edits.to_vec()));
+    fn record_position(&mut self, parent: &InstancePath, edits: &[PathEdit]) {
+        if self.words.is_empty() && self.position.is_none() {
+            self.position = Some((parent.clone(), edits.to_vec()));
         }
     }
 
@@ -316,7 +316,7 @@ impl<'a> WordParser<'a> {
         while leads_on {
             // Conditions can be evaluated only in one entry.
             if !has_wildcard {
-                self.note_place(&path, &[]);
+                self.record_position(&path, &[]);
             }
             let Some(node) = self.node(last_node(&path), reach)? else { break };
 
@@ -371,7 +371,7 @@ impl<'a> WordParser<'a> {
         let (mut parent, mut edits) = (level.clone(), Vec::new());
         let (mut ends_with_value, mut follows_password) = (false, false);
         loop {
-            self.note_place(&parent, &edits);
+            self.record_position(&parent, &edits);
             let node = match self.assigned_node(level, &mut parent, reach, &mut edits) {
                 Ok(Some(node)) => node,
                 Ok(None) => break,

@@ -54,9 +54,9 @@ async fn a_filter_ends_when_it_has_taken_too_long_by_the_clock() {
     assert_eq!(answer.err(), Some(FilterError::Clock(limit)));
     // All places must be free again. Otherwise, this would wait forever.
     for queue in [&computations.medium_filters, &computations.long_filters] {
-        let mut places = Vec::new();
+        let mut permits = Vec::new();
         for _ in 0..filter_threads() {
-            places.push(queue.enter(&"b".into()).await.unwrap());
+            permits.push(queue.enter(&"b".into()).await.unwrap());
         }
     }
 }
@@ -67,13 +67,13 @@ async fn until_stopped(
     begun: oneshot::Sender<()>,
     stopped: oneshot::Sender<()>,
 ) {
-    let place = FairQueue::new(1, 0).enter(&"a".into()).await.unwrap();
+    let permit = FairQueue::new(1, 0).enter(&"a".into()).await.unwrap();
     let compute = |steps: &Steps<'_>| {
         begun.send(()).unwrap();
         while steps.take(1).is_ok() {}
         stopped.send(()).unwrap();
     };
-    computations.run(place, Duration::MAX, compute).await;
+    computations.run(permit, Duration::MAX, compute).await;
 }
 
 #[tokio::test]
@@ -89,8 +89,8 @@ async fn a_computation_stops_when_its_session_has_ended() {
 #[tokio::test]
 async fn a_panic_in_a_computation_ends_its_session() {
     let session = tokio::spawn(async {
-        let place = FairQueue::new(1, 0).enter(&"a".into()).await.unwrap();
-        computations(Duration::ZERO).run(place, Duration::MAX, |_| panic!("on purpose")).await
+        let permit = FairQueue::new(1, 0).enter(&"a".into()).await.unwrap();
+        computations(Duration::ZERO).run(permit, Duration::MAX, |_| panic!("on purpose")).await
     });
     assert!(session.await.unwrap_err().is_panic());
 }

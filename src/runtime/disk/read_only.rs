@@ -107,7 +107,7 @@ impl Disk for ReadOnlyDisk {
 
     fn size(&self, file: &str) -> Result<u64, DiskError> {
         let length = match self.backup {
-            Some(_) => self.find(file).map(|(_, place)| place.end.saturating_sub(place.start)),
+            Some(_) => self.find(file).map(|(_, range)| range.end.saturating_sub(range.start)),
             None => std::fs::metadata(self.directory.join(file)).map(|metadata| metadata.len()),
         };
         length.map_err(|error| DiskError::of("reading the size", file, error))
@@ -120,9 +120,9 @@ impl Disk for ReadOnlyDisk {
     fn read(&self, file: &str, offset: u64, length: usize) -> Result<Vec<u8>, DiskError> {
         pace::rest();
         let read = || {
-            let (opened, place) = self.find(file)?;
-            let start = place.start.saturating_add(offset);
-            if usize::try_from(place.end.saturating_sub(start)).is_ok_and(|left| left < length) {
+            let (opened, range) = self.find(file)?;
+            let start = range.start.saturating_add(offset);
+            if usize::try_from(range.end.saturating_sub(start)).is_ok_and(|left| left < length) {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
             let mut bytes = vec![0; length];

@@ -47,7 +47,7 @@ impl FileShelf {
 
     fn write(&self, mut bytes: Vec<u8>) -> io::Result<ShelfRecord> {
         let length = bytes.len() + CHACHA20_POLY1305.tag_len();
-        let (file, offset) = self.place_for(u64::try_from(length).map_err(io::Error::other)?)?;
+        let (file, offset) = self.allocate(u64::try_from(length).map_err(io::Error::other)?)?;
 
         let sealed = file.key.seal_in_place_append_tag(nonce(offset), Aad::empty(), &mut bytes);
         sealed.map_err(|error| io::Error::other(error.to_string()))?;
@@ -56,7 +56,7 @@ impl FileShelf {
     }
 
     /// Returns a place that was never used, because its offset is also its nonce.
-    fn place_for(&self, length: u64) -> io::Result<(Arc<ShelfFile>, u64)> {
+    fn allocate(&self, length: u64) -> io::Result<(Arc<ShelfFile>, u64)> {
         let mut newest = lock(&self.newest);
         let (file, offset) = match newest.0.upgrade() {
             Some(file) if newest.1 < self.file_bytes => (file, newest.1),

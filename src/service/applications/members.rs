@@ -58,14 +58,14 @@ struct MemberQueries {
     /// The last `applied_through`, and whether it has covered the revision of its own question.
     last: Mutex<(Revision, bool)>,
     /// With these, the questions cannot use up the requests that members relay.
-    places: Semaphore,
+    permits: Semaphore,
 }
 
 impl MemberQueries {
     fn new() -> Arc<Self> {
-        let (last, places) =
+        let (last, permits) =
             (Mutex::new((Revision(0), true)), Semaphore::new(OUTCOME_REQUESTS_MAX));
-        Arc::new(Self { turn: tokio::sync::Mutex::default(), last, places })
+        Arc::new(Self { turn: tokio::sync::Mutex::default(), last, permits })
     }
 
     fn has_answer_to(&self, query: &ApplicationsQuery) -> bool {
@@ -170,7 +170,7 @@ impl SessionService {
             return Ok(Standing::default());
         }
 
-        let _place = queries.places.acquire().await;
+        let _permit = queries.permits.acquire().await;
         if queries.has_answer_to(query) {
             return Ok(Standing::default());
         }
@@ -190,7 +190,7 @@ impl SessionService {
         query: &ApplicationsQuery,
     ) -> Result<Standing, RequestError> {
         let queries = self.queries_to(member);
-        let _place = queries.places.acquire().await;
+        let _permit = queries.permits.acquire().await;
         self.query_applications(member, query).await
     }
 

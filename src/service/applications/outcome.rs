@@ -64,13 +64,13 @@ impl Unapplied {
     }
 
     /// Returns the applications with their members, for people.
-    pub(crate) fn places(&self) -> String {
+    pub(crate) fn locations(&self) -> String {
         if self.own_member.is_none() {
             return self.applications();
         }
-        let places =
+        let locations =
             self.laggards.iter().map(|(member, it)| format!("{} on {member}", it.application));
-        places.collect::<Vec<_>>().join(", ")
+        locations.collect::<Vec<_>>().join(", ")
     }
 
     /// Returns their own words, if they have given any.
@@ -93,7 +93,7 @@ impl Unapplied {
             _ => self.reason(),
         };
         let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
-        format!("not applied by {}{reason}", self.places())
+        format!("not applied by {}{reason}", self.locations())
     }
 
     /// Returns the header fields of RESTCONF and gNMI.
@@ -392,8 +392,8 @@ fn silent(application: String) -> Laggard {
 }
 
 fn unknown(application: &str, member: Option<&str>) -> RequestError {
-    let place = member.map(|member| format!(" on {}", printable(member))).unwrap_or_default();
-    invalid(format!("there is no application {}{place}", printable(application)))
+    let location = member.map(|member| format!(" on {}", printable(member))).unwrap_or_default();
+    invalid(format!("there is no application {}{location}", printable(application)))
 }
 
 #[cfg(test)]

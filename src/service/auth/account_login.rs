@@ -91,7 +91,7 @@ impl Accounts {
         defined_in: Option<DefinedIn>,
         proof: LoginProof,
     ) -> AuthenticatedClient {
-        let known = defined_in.clone().and_then(|place| self.client(user, place));
+        let known = defined_in.clone().and_then(|source_of_user| self.client(user, source_of_user));
         let admin = known.as_ref().is_some_and(|client| client.admin);
         let identity = match known {
             Some(client) => client.identity,
@@ -191,7 +191,9 @@ impl LoginCheck for AccountLogin {
             }
             match &self.defined_in {
                 None => LoginState::Valid,
-                Some(place) if self.fits_account(place, own_hash).await => LoginState::Valid,
+                Some(source_of_user) if self.fits_account(source_of_user, own_hash).await => {
+                    LoginState::Valid
+                }
                 Some(DefinedIn::Running) => LoginState::EndedByCommit,
                 Some(DefinedIn::File | DefinedIn::Application(_)) => LoginState::Ended,
             }
@@ -226,16 +228,16 @@ impl AccountLogin {
     }
 
     /// Returns whether the account still exists, with the same groups, and accepts the proof.
-    async fn fits_account(&self, place: &DefinedIn, own_hash: Option<&str>) -> bool {
+    async fn fits_account(&self, source_of_user: &DefinedIn, own_hash: Option<&str>) -> bool {
         let user = &self.identity.user;
-        let present = self.accounts.client(user, place.clone());
+        let present = self.accounts.client(user, source_of_user.clone());
         if present.is_none_or(|client| client.identity != self.identity) {
             return false;
         }
 
         let Some(account) = self.accounts.account(user) else {
             // The users of an application need no account here.
-            return matches!(place, DefinedIn::Application(_));
+            return matches!(source_of_user, DefinedIn::Application(_));
         };
 
         match &self.proof {

@@ -106,7 +106,7 @@ impl LocalAccounts {
 
     /// Runs a look-up as soon as few enough others are running.
     async fn in_turn<T>(&self, look_up: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-        let Ok(_place) = self.waiting.try_acquire() else {
+        let Ok(_waiting) = self.waiting.try_acquire() else {
             return Err(io::Error::other("too many connections wait for the name service"));
         };
         let _turn = timeout(PATIENCE, self.running.acquire()).await?.map_err(io::Error::other)?;

@@ -104,12 +104,12 @@ impl<'a> DynamicSubscriptions<'a> {
 
         let session = self.session;
         let terms = parse_terms(session, input, &self.encodings)?;
-        let place = session.subscription_place()?;
-        let id = place.id;
+        let slot = session.subscription_slot()?;
+        let id = slot.id;
 
         let mut out = Outbox::new(session, id, terms.encoding);
         let listed = ListedSubscription::new(id, terms.input.clone(), receiver_name(session));
-        let mut subscription = Box::new(ServedSubscription::start(place, terms, &mut out).await?);
+        let mut subscription = Box::new(ServedSubscription::start(slot, terms, &mut out).await?);
         if let Source::Stream(events) = &mut subscription.source
             && let Some(time) = events.revised_start()
         {
@@ -120,7 +120,7 @@ impl<'a> DynamicSubscriptions<'a> {
             output = output.with("uri", uri);
         }
 
-        subscription.place.list(listed);
+        subscription.slot.list(listed);
 
         // RESTCONF sends nothing before its GET.
         let messages = if self.uri.is_some() { Vec::new() } else { count_sent(&subscription, out) };
@@ -272,7 +272,7 @@ async fn ready(session: &ClientSession, subscription: &mut ServedSubscription<'_
 
 /// Brings the entry in `/subscriptions` up to date, and returns the messages to send.
 fn count_sent(subscription: &ServedSubscription<'_>, out: Outbox<'_>) -> Vec<PushMessage> {
-    subscription.place.update_listing(|listed| {
+    subscription.slot.update_listing(|listed| {
         listed.sent += out.records;
         match &subscription.source {
             Source::Stream(events) => listed.excluded = events.excluded,

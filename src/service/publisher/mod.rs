@@ -22,7 +22,7 @@ use self::configured::ConfiguredTable;
 use self::dispatch::Dispatch;
 use self::group::Groups;
 use self::memory::ReaderMemory;
-use self::places::Places;
+use self::places::SubscriptionSlots;
 use super::SessionService;
 use super::events::EventStream;
 use crate::device::Device;
@@ -36,7 +36,7 @@ use std::task::Poll;
 /// The subscriptions of a node.
 pub(super) struct Publisher {
     device: Device,
-    places: Mutex<Places>,
+    slots: Mutex<SubscriptionSlots>,
     groups: Mutex<Groups>,
     dispatch: Dispatch,
     /// The memory of the selections of all groups.
@@ -49,7 +49,7 @@ impl Publisher {
     pub(super) fn new(device: Device) -> Arc<Self> {
         Arc::new(Self {
             device,
-            places: Mutex::new(Places::new()),
+            slots: Mutex::new(SubscriptionSlots::new()),
             groups: Mutex::default(),
             dispatch: Dispatch::default(),
             selected_bytes: AtomicUsize::new(0),

@@ -23,7 +23,7 @@ use tokio::sync::SetOnce;
 const CONTACT_CHECK_MS: u64 = 500;
 
 /// The subscriptions of all sessions.
-pub(super) struct Places {
+pub(super) struct SubscriptionSlots {
     by_id: BTreeMap<u32, Occupant>,
     /// Invariant: no count is 0.
     count_by_user: BTreeMap<Arc<str>, usize>,
@@ -31,7 +31,7 @@ pub(super) struct Places {
 }
 
 struct Occupant {
-    end: Arc<SetOnce<PlaceEnd>>,
+    end: Arc<SetOnce<EndReason>>,
     /// False if it began while the node was cut off, for example to watch the alarms.
     had_contact: bool,
     /// The entry in `/subscriptions`, once the subscription is established.
@@ -41,17 +41,17 @@ struct Occupant {
 }
 
 /// The place of one subscription. Dropping it makes it free.
-pub(crate) struct Place {
+pub(crate) struct SubscriptionSlot {
     pub(super) id: u32,
     /// Is set when the subscription must end.
-    pub(crate) end: Arc<SetOnce<PlaceEnd>>,
+    pub(crate) end: Arc<SetOnce<EndReason>>,
     user: Arc<str>,
     publisher: Arc<Publisher>,
 }
 
 /// The reason why a subscription must end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PlaceEnd {
+pub(crate) enum EndReason {
     Killed,
     /// The node may be behind its cluster.
     CutOff,
@@ -59,7 +59,7 @@ pub(crate) enum PlaceEnd {
     Unchanging,
 }
 
-impl Places {
+impl SubscriptionSlots {
     pub(super) fn new() -> Self {
         // The ids begin anywhere, so that a request to the wrong member finds no subscription.
         let last_id = random::bytes().map(u32::from_le_bytes).unwrap_or_default();
@@ -117,7 +117,7 @@ impl Places {
     fn cut_off(&self) -> usize {
         let mut count = 0;
         for occupant in self.by_id.values() {
-            if occupant.had_contact && occupant.end.set(PlaceEnd::CutOff).is_ok() {
+            if occupant.had_contact && occupant.end.set(EndReason::CutOff).is_ok() {
                 count += 1;
             }
         }
@@ -127,7 +127,7 @@ impl Places {
 
 impl ClientSession {
     /// Returns a place for a subscription, unless there are too many.
-    pub(crate) fn subscription_place(&self) -> Result<Place, RequestError> {
+    pub(crate) fn subscription_slot(&self) -> Result<SubscriptionSlot, RequestError> {
         let end = Arc::default();
         let occupant = Occupant {
             end: Arc::clone(&end),
@@ -137,12 +137,12 @@ impl ClientSession {
         };
 
         let publisher = Arc::clone(&self.service.publisher);
-        let id = lock(&publisher.places).insert(&self.user, occupant)?;
-        Ok(Place { id, end, user: Arc::clone(&self.user), publisher })
+        let id = lock(&publisher.slots).insert(&self.user, occupant)?;
+        Ok(SubscriptionSlot { id, end, user: Arc::clone(&self.user), publisher })
     }
 }
 
-impl Place {
+impl SubscriptionSlot {
     /// Adds the subscription of another protocol to `/subscriptions`, so that an operator can see
     /// and kill it.
     #[cfg(feature = "gnmi")]
@@ -182,23 +182,23 @@ impl Place {
     }
 
     fn update(&self, change: impl FnOnce(&mut Occupant)) {
-        if let Some(occupant) = lock(&self.publisher.places).by_id.get_mut(&self.id) {
+        if let Some(occupant) = lock(&self.publisher.slots).by_id.get_mut(&self.id) {
             change(occupant);
         }
     }
 }
 
-impl Drop for Place {
+impl Drop for SubscriptionSlot {
     fn drop(&mut self) {
-        lock(&self.publisher.places).remove(&self.user, self.id);
+        lock(&self.publisher.slots).remove(&self.user, self.id);
     }
 }
 
 impl Publisher {
     /// Returns the entries of `/subscriptions`.
     pub(super) fn listed(&self) -> Vec<ListedSubscription> {
-        let places = lock(&self.places);
-        let live = places.by_id.values().filter(|occupant| !occupant.end.initialized());
+        let slots = lock(&self.slots);
+        let live = slots.by_id.values().filter(|occupant| !occupant.end.initialized());
         live.filter_map(|occupant| occupant.listed.clone()).collect()
     }
 
@@ -208,9 +208,9 @@ impl Publisher {
             let message = "this subscription is configured: delete it from /subscriptions";
             return Err(refusal(Reason::NoSuchSubscription, message));
         }
-        if let Some(occupant) = lock(&self.places).by_id.get(&id)
+        if let Some(occupant) = lock(&self.slots).by_id.get(&id)
             && occupant.listed.is_some()
-            && occupant.end.set(PlaceEnd::Killed).is_ok()
+            && occupant.end.set(EndReason::Killed).is_ok()
         {
             return Ok(());
         }
@@ -228,7 +228,7 @@ pub(super) async fn watch_providers(service: &SessionService) {
 
         // There can be thousands of selections, so they are checked without the lock.
         let mut on_change = Vec::new();
-        for occupant in lock(&service.publisher.places).by_id.values() {
+        for occupant in lock(&service.publisher.slots).by_id.values() {
             if let Some(selection) = &occupant.on_change_selection {
                 on_change.push((Arc::clone(selection), Arc::clone(&occupant.end)));
             }
@@ -237,7 +237,7 @@ pub(super) async fn watch_providers(service: &SessionService) {
         for (selection, end) in on_change {
             if selection.is_only_polled(&service.server.schema, &sources) {
                 // It may have ended already.
-                end.set(PlaceEnd::Unchanging).ok();
+                end.set(EndReason::Unchanging).ok();
             }
             tokio::task::consume_budget().await;
         }
@@ -252,7 +252,7 @@ fn has_leader(service: &SessionService) -> bool {
 /// Ends the subscriptions when the node is cut off, because silence would tell their receivers
 /// that nothing changes.
 pub(super) async fn watch_contact(service: &SessionService) {
-    let places = &service.publisher.places;
+    let slots = &service.publisher.slots;
     let mut contact_at = clock::now();
     loop {
         clock::next_multiple(CONTACT_CHECK_MS).await;
@@ -260,10 +260,10 @@ pub(super) async fn watch_contact(service: &SessionService) {
         // Subscribers must see pushed state expire, even if nobody reads it.
         service.device.remove_expired();
 
-        let is_idle = lock(places).by_id.is_empty();
+        let is_idle = lock(slots).by_id.is_empty();
         if is_idle || service.agent.view_with_lease(service.limits.reads.wait).await.is_ok() {
             contact_at = clock::now();
-            lock(places).note_contact();
+            lock(slots).note_contact();
             continue;
         }
 
@@ -279,7 +279,7 @@ pub(super) async fn watch_contact(service: &SessionService) {
             continue;
         }
 
-        let count = lock(places).cut_off();
+        let count = lock(slots).cut_off();
         if count > 0 {
             tracing::warn!(
                 count,

@@ -2,7 +2,7 @@
 
 use super::datastore::DatastoreSubscription;
 use super::outbox::Outbox;
-use super::places::{Place, PlaceEnd};
+use super::places::{EndReason, SubscriptionSlot};
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::revocation::StreamPermit;
@@ -25,7 +25,7 @@ const REPLAY_COMPLETED: &str = "/ietf-subscribed-notifications:replay-completed"
 pub(super) struct ServedSubscription<'a> {
     session: &'a ClientSession,
     pub(super) id: u32,
-    pub(super) place: Place,
+    pub(super) slot: SubscriptionSlot,
     permit: StreamPermit,
     pub(super) terms: Terms,
     /// Invariant: it is of the same kind as the target in `terms`.
@@ -51,18 +51,18 @@ pub(super) enum Progress {
 impl<'a> ServedSubscription<'a> {
     /// Begins the subscription of `out`, and adds its first update there.
     pub(super) async fn start(
-        place: Place,
+        slot: SubscriptionSlot,
         terms: Terms,
         out: &mut Outbox<'a>,
     ) -> Result<Self, RequestError> {
         let source = Source::start(&terms.target, out).await?;
-        place.set_on_change_selection(terms.on_change_selection());
+        slot.set_on_change_selection(terms.on_change_selection());
 
         let permit = out.session.stream_permit(Establish.qualified_name());
         Ok(Self {
             session: out.session,
             id: out.id,
-            place,
+            slot,
             permit,
             terms,
             source,
@@ -72,7 +72,7 @@ impl<'a> ServedSubscription<'a> {
 
     /// Returns whether it was ended from outside. It stays until the receiver is told so.
     pub(super) fn has_ended(&self) -> bool {
-        self.place.end.initialized()
+        self.slot.end.initialized()
     }
 
     pub(super) fn outbox(&self) -> Outbox<'a> {
@@ -101,8 +101,8 @@ impl<'a> ServedSubscription<'a> {
             }
         }
 
-        self.place.update_listing(|listed| listed.terms = terms.input.clone());
-        self.place.set_on_change_selection(terms.on_change_selection());
+        self.slot.update_listing(|listed| listed.terms = terms.input.clone());
+        self.slot.set_on_change_selection(terms.on_change_selection());
         self.terms = terms;
         Ok(())
     }
@@ -138,7 +138,7 @@ impl<'a> ServedSubscription<'a> {
         tokio::select! {
             biased;
             () = source => {}
-            _ = self.place.end.wait() => {}
+            _ = self.slot.end.wait() => {}
             () = self.permit.withdrawn() => {}
         }
     }
@@ -152,7 +152,7 @@ impl<'a> ServedSubscription<'a> {
         // the right.
         let reason = if self.session.keep_up().await.is_err() {
             self.suspension = Reason::NoQuorum;
-            self.source.reason_for(PlaceEnd::CutOff)
+            self.source.reason_for(EndReason::CutOff)
         } else if !self.session.may_go_on(&self.permit).await {
             Reason::NoSuchSubscription
         } else {
@@ -162,8 +162,8 @@ impl<'a> ServedSubscription<'a> {
     }
 
     async fn take_into(&mut self, out: &mut Outbox<'_>) -> Progress {
-        if let Some(end) = self.place.end.get() {
-            self.suspension = if matches!(end, PlaceEnd::CutOff) {
+        if let Some(end) = self.slot.end.get() {
+            self.suspension = if matches!(end, EndReason::CutOff) {
                 Reason::NoQuorum
             } else {
                 Reason::SourceUnavailable
@@ -217,12 +217,12 @@ impl<'a> Source<'a> {
         }
     }
 
-    fn reason_for(&self, end: PlaceEnd) -> Reason {
+    fn reason_for(&self, end: EndReason) -> Reason {
         match (end, self) {
-            (PlaceEnd::Killed, _) => Reason::NoSuchSubscription,
-            (PlaceEnd::Unchanging, _) => Reason::UnchangingSelection,
-            (PlaceEnd::CutOff, Self::Stream(_)) => Reason::StreamUnavailable,
-            (PlaceEnd::CutOff, Self::Data(_)) => Reason::DatastoreNotSubscribable,
+            (EndReason::Killed, _) => Reason::NoSuchSubscription,
+            (EndReason::Unchanging, _) => Reason::UnchangingSelection,
+            (EndReason::CutOff, Self::Stream(_)) => Reason::StreamUnavailable,
+            (EndReason::CutOff, Self::Data(_)) => Reason::DatastoreNotSubscribable,
         }
     }
 }

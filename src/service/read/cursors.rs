@@ -16,7 +16,7 @@ const PADDING_BYTES: usize = 64;
 
 /// The keys for the cursors of one list on this member.
 pub(crate) struct CursorSeal {
-    place: Vec<u8>,
+    associated_data: Vec<u8>,
     nonce_key: hmac::Key,
     key: LessSafeKey,
 }
@@ -25,11 +25,11 @@ impl CursorSeal {
     pub(crate) fn of(session: &ClientSession, list: &InstancePath) -> Option<Self> {
         let service = &session.service;
         let path = path_text::print(session.schema(), list);
-        let place = format!("{}\0{path}\0", service.cluster().node_name).into_bytes();
+        let associated_data = format!("{}\0{path}\0", service.cluster().node_name).into_bytes();
 
         let bytes = hmac::sign(&service.secret("cursor key"), &[]);
         let key = LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, bytes.as_ref()).ok()?);
-        Some(Self { place, nonce_key: service.secret("cursor nonce"), key })
+        Some(Self { associated_data, nonce_key: service.secret("cursor nonce"), key })
     }
 
     /// Returns the text that stands for a cursor. It needs no escapes in a URL.
@@ -38,11 +38,13 @@ impl CursorSeal {
         bytes.resize(json.len().next_multiple_of(PADDING_BYTES), b' ');
 
         // Different texts get different nonces, without any state.
-        let signature = hmac::sign(&self.nonce_key, &[&self.place, &*bytes].concat());
+        let signature = hmac::sign(&self.nonce_key, &[&self.associated_data, &*bytes].concat());
         let nonce: [u8; NONCE_LEN] = *signature.as_ref().first_chunk()?;
 
         let unique = Nonce::assume_unique_for_key(nonce);
-        self.key.seal_in_place_append_tag(unique, Aad::from(&self.place), &mut bytes).ok()?;
+        self.key
+            .seal_in_place_append_tag(unique, Aad::from(&self.associated_data), &mut bytes)
+            .ok()?;
         Some(URL_SAFE_NO_PAD.encode([nonce.as_slice(), &bytes].concat()))
     }
 
@@ -52,7 +54,7 @@ impl CursorSeal {
         let (nonce, sealed) = bytes.split_first_chunk_mut::<NONCE_LEN>()?;
 
         let nonce = Nonce::assume_unique_for_key(*nonce);
-        let json = self.key.open_in_place(nonce, Aad::from(&self.place), sealed);
+        let json = self.key.open_in_place(nonce, Aad::from(&self.associated_data), sealed);
         Some(str::from_utf8(json.ok()?).ok()?.trim_end().to_owned())
     }
 }

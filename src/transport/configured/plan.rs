@@ -57,13 +57,13 @@ pub(super) struct WatchedEndpoint {
 
 /// A container or list entry, or the root.
 #[derive(Clone, Copy)]
-struct Place<'a> {
+struct ConfigNode<'a> {
     schema: &'a Schema,
     node: Option<NodeId>,
     content: ContainerRef<'a>,
 }
 
-impl<'a> Place<'a> {
+impl<'a> ConfigNode<'a> {
     fn id(self, name: &str) -> Option<NodeId> {
         let is_standard = |id: &NodeId| self.schema.module_of(*id).name.starts_with("ietf-");
         self.schema.children_named(self.node, name).iter().copied().find(is_standard)
@@ -110,11 +110,11 @@ impl<'a> Place<'a> {
 }
 
 /// The container `ssh` or `tls` of an endpoint, its protocol, and its usual ports for listening and calling.
-type PlannedEndpoint<'a> = (Place<'a>, Arc<dyn Protocol>, [u16; 2]);
+type PlannedEndpoint<'a> = (ConfigNode<'a>, Arc<dyn Protocol>, [u16; 2]);
 
 /// Makes a plan from running.
 pub(super) struct Planner<'a, S> {
-    root: Place<'a>,
+    root: ConfigNode<'a>,
     seal: Seal,
     ssh: &'a Acceptor<S>,
     tls: &'a TlsContext<S>,
@@ -132,7 +132,7 @@ impl<'a, S: Service> Planner<'a, S> {
         tls: &'a TlsContext<S>,
         earlier: WatchedEndpoints,
     ) -> Plan {
-        let root = Place { schema, node: None, content: running.root.as_ref() };
+        let root = ConfigNode { schema, node: None, content: running.root.as_ref() };
         let mut planner =
             Self { root, seal: Seal::of(running.seed), ssh, tls, plan: Plan::default(), earlier };
         for endpoint in root.entries("netconf-server/listen/endpoints/endpoint") {
@@ -147,7 +147,8 @@ impl<'a, S: Service> Planner<'a, S> {
         for (name, removed) in std::mem::take(&mut planner.earlier) {
             // Clients and handshakes in progress have the other references.
             if Arc::strong_count(&removed.clients) > 1 {
-                let tls = Place { schema, node: removed.node, content: removed.content.as_ref() };
+                let tls =
+                    ConfigNode { schema, node: removed.node, content: removed.content.as_ref() };
                 removed
                     .clients
                     .set_trust(trust_of(root, tls, planner.tls.requires_lists).unwrap_or_default());
@@ -157,11 +158,11 @@ impl<'a, S: Service> Planner<'a, S> {
         planner.plan
     }
 
-    fn note(&mut self, place: Place<'_>, result: Result<(), String>) {
-        self.plan.state.errors.extend(result.err().map(|why| format!("{}: {why}", place.name())));
+    fn note(&mut self, config: ConfigNode<'_>, result: Result<(), String>) {
+        self.plan.state.errors.extend(result.err().map(|why| format!("{}: {why}", config.name())));
     }
 
-    fn add_listeners(&mut self, endpoint: Place<'a>, idle_s: u16) -> Result<(), String> {
+    fn add_listeners(&mut self, endpoint: ConfigNode<'a>, idle_s: u16) -> Result<(), String> {
         let (transport, protocol, [port, _]) = self.protocol_of(None, endpoint, idle_s)?;
         let kind = if endpoint.at("ssh").is_some() { ProtocolKind::Ssh } else { ProtocolKind::Tls };
         for bind in transport.entries("tcp-server-parameters/local-bind") {
@@ -182,7 +183,7 @@ impl<'a, S: Service> Planner<'a, S> {
         Ok(())
     }
 
-    fn add_manager(&mut self, client: Place<'a>) -> Result<(), String> {
+    fn add_manager(&mut self, client: ConfigNode<'a>) -> Result<(), String> {
         if self.plan.calls.len() >= CONFIGURED_ENDPOINTS_MAX {
             return Err(format!("there are more than {CONFIGURED_ENDPOINTS_MAX} clients"));
         }
@@ -242,7 +243,7 @@ impl<'a, S: Service> Planner<'a, S> {
     fn protocol_of(
         &mut self,
         manager: Option<&str>,
-        endpoint: Place<'a>,
+        endpoint: ConfigNode<'a>,
         idle_s: u16,
     ) -> Result<PlannedEndpoint<'a>, String> {
         // Edits refuse such a setting, but stored data can have it. To close the endpoint could lock its users out.
@@ -284,7 +285,7 @@ impl<'a, S: Service> Planner<'a, S> {
     fn watch(
         &mut self,
         name: (Option<String>, String),
-        tls: Place<'_>,
+        tls: ConfigNode<'_>,
         trust: Arc<ClientTrust>,
     ) -> Arc<CertifiedClients> {
         let clients = match self.earlier.remove(&name) {
@@ -303,18 +304,22 @@ impl<'a, S: Service> Planner<'a, S> {
         clients
     }
 
-    fn stored_key(&self, name: Option<&str>) -> Option<Place<'a>> {
+    fn stored_key(&self, name: Option<&str>) -> Option<ConfigNode<'a>> {
         self.root.named("keystore/asymmetric-keys/asymmetric-key", name)
     }
 
-    fn key_in(&self, place: Option<Place<'_>>) -> Result<Vec<u8>, String> {
-        let value = place
+    fn key_in(&self, config: Option<ConfigNode<'_>>) -> Result<Vec<u8>, String> {
+        let value = config
             .and_then(|it| it.leaf("cleartext-private-key"))
             .ok_or("it has no cleartext-private-key")?;
         self.seal.open(value).map_err(|why| format!("cannot use its private key: {why}"))
     }
 
-    fn identity_of(&self, tls: Place<'a>, trust: Arc<ClientTrust>) -> Result<TlsIdentity, String> {
+    fn identity_of(
+        &self,
+        tls: ConfigNode<'a>,
+        trust: Arc<ClientTrust>,
+    ) -> Result<TlsIdentity, String> {
         let own = tls
             .at("tls-server-parameters/server-identity/certificate")
             .ok_or("it has no certificate")?;
@@ -341,8 +346,8 @@ impl<'a, S: Service> Planner<'a, S> {
 }
 
 fn trust_of<'a>(
-    root: Place<'a>,
-    tls: Place<'a>,
+    root: ConfigNode<'a>,
+    tls: ConfigNode<'a>,
     requires_lists: bool,
 ) -> Result<Arc<ClientTrust>, String> {
     let map = tls
@@ -363,7 +368,7 @@ fn trust_of<'a>(
 }
 
 /// Returns the parent of the certificates of `ca-certs` or `ee-certs`.
-fn bag<'a>(root: Place<'a>, tls: Place<'a>, kind: &str) -> Option<Place<'a>> {
+fn bag<'a>(root: ConfigNode<'a>, tls: ConfigNode<'a>, kind: &str) -> Option<ConfigNode<'a>> {
     let choice = tls.at("tls-server-parameters/client-authentication")?.at(kind)?;
     let reference = choice.leaf("central-truststore-reference");
     choice
@@ -371,7 +376,7 @@ fn bag<'a>(root: Place<'a>, tls: Place<'a>, kind: &str) -> Option<Place<'a>> {
         .or_else(|| root.named("truststore/certificate-bags/certificate-bag", reference))
 }
 
-fn map_entry(entry: Place<'_>) -> Result<CertToName, String> {
+fn map_entry(entry: ConfigNode<'_>) -> Result<CertToName, String> {
     let identity = entry.leaf("map-type").unwrap_or_default();
     let name = identity.strip_prefix("ietf-x509-cert-to-name:").unwrap_or(identity);
     Ok(CertToName {

@@ -6,7 +6,7 @@ use crate::credentials::authorized_keys::{AuthorizedKey, KeyUse};
 use crate::device::logins::Credential;
 use crate::limits::{SSH_CHANNELS_MAX, SSH_REFUSED_KEYS_MAX, STRANGER_NAME_CHARS_MAX};
 use crate::policy::logins::LoginState;
-use crate::runtime::admission::{ConnectionPlace, InSession};
+use crate::runtime::admission::{ConnectionPermit, InSession};
 use crate::runtime::audit::{LOST_BY_LIMIT, LoginLine};
 use crate::runtime::clock;
 use crate::runtime::connection::{AuthenticatedClient, Service, ShellRequest};
@@ -53,7 +53,7 @@ pub(super) struct SshConnection<S> {
     client: Option<AuthenticatedClient>,
     /// The last user and key that an application has admitted, so that it is not asked again after the signature.
     admitted_key: Option<(String, String, DefinedIn)>,
-    place: Arc<ConnectionPlace>,
+    permit: Arc<ConnectionPermit>,
     /// Notified when the user has authenticated.
     authenticated: Option<oneshot::Sender<Handle>>,
     /// False if the key of the user forbids a terminal.
@@ -87,9 +87,9 @@ struct RunningSession {
 }
 
 impl RunningSession {
-    fn new(running: &Arc<watch::Sender<usize>>, place: &Arc<ConnectionPlace>) -> Self {
+    fn new(running: &Arc<watch::Sender<usize>>, permit: &Arc<ConnectionPermit>) -> Self {
         running.send_modify(|count| *count += 1);
-        Self { running: Arc::clone(running), _in_session: InSession::new(place) }
+        Self { running: Arc::clone(running), _in_session: InSession::new(permit) }
     }
 }
 
@@ -105,7 +105,7 @@ impl<S: Service> SshConnection<S> {
         shared: Arc<SshContext<S>>,
         tasks: Tasks,
         source: SocketAddr,
-        place: Arc<ConnectionPlace>,
+        permit: Arc<ConnectionPermit>,
         ConnectionSignals { authenticated, running }: ConnectionSignals,
     ) -> Self {
         Self {
@@ -118,7 +118,7 @@ impl<S: Service> SshConnection<S> {
             link: Arc::default(),
             client: None,
             admitted_key: None,
-            place,
+            permit,
             authenticated: Some(authenticated),
             allows_terminal: true,
             waiting: BTreeMap::new(),
@@ -213,7 +213,7 @@ impl<S: Service> SshConnection<S> {
     /// Waits until this member knows the newest users. Otherwise it returns a refusal, and ends the
     /// connection, so that the client shows the reason instead of asking for another password.
     async fn begin_attempt(&self, user: &str, method: &str) -> Option<Auth> {
-        self.place.keys_exchanged();
+        self.permit.keys_exchanged();
         let reason = self.shared.accounts.catch_up().await.err()?.to_string();
 
         self.line(user, method).failed(&reason);
@@ -274,9 +274,9 @@ impl<S: Service> SshConnection<S> {
             (Some(self.source.ip().to_canonical().to_string()), shell(screen));
         let transport = if shell.is_some() { Transport::SshShell } else { Transport::Ssh };
         let peer = AuthenticatedClient { source_host, transport, ..client };
-        let running_session = RunningSession::new(&self.running, &self.place);
+        let running_session = RunningSession::new(&self.running, &self.permit);
         let service = self.shared.service.clone();
-        let memory = self.place.account(peer.owner());
+        let memory = self.permit.account(peer.owner());
         self.tasks.spawn(async move {
             channel::serve(service, peer, channel, memory, shell).await;
             drop(running_session);
@@ -422,7 +422,7 @@ impl<S: Service> Handler for SshConnection<S> {
     }
 
     async fn auth_succeeded(&mut self, session: &mut Session) -> Result<(), russh::Error> {
-        self.place
+        self.permit
             .user_authenticated(self.client.as_ref().map_or("", |client| &client.identity.user));
         if let Some(authenticated) = self.authenticated.take()
             && authenticated.send(session.handle()).is_err()

@@ -25,7 +25,7 @@ use crate::limits::ADDRESS_FAREWELL_MS;
 use crate::limits::{
     FAILED_LOGINS_LOGGED, SESSION_END_TIMEOUT_S, SSH_LOGGED_CHARS_MAX, SSH_REFUSED_KEYS_MAX,
 };
-use crate::runtime::admission::{AdmissionControl, ConnectionPlace};
+use crate::runtime::admission::{AdmissionControl, ConnectionPermit};
 use crate::runtime::clock;
 use crate::runtime::connection::Service;
 use crate::runtime::moving::{AddressUser, MovingAddresses};
@@ -261,7 +261,7 @@ impl<S: Service> Protocol for Acceptor<S> {
         tasks: &Tasks,
         shutdown: &Shutdown,
     ) -> Option<Served> {
-        let place = self.admission.enter(Listener::Ssh, source)?;
+        let permit = self.admission.enter(Listener::Ssh, source)?;
         let accepted = Accepted {
             shared: Arc::clone(&self.shared),
             tasks: tasks.clone(),
@@ -270,7 +270,7 @@ impl<S: Service> Protocol for Acceptor<S> {
             source,
             auth_timeout: self.auth_timeout,
         };
-        Some(Box::pin(accepted.serve(Arc::new(place), shutdown.clone())))
+        Some(Box::pin(accepted.serve(Arc::new(permit), shutdown.clone())))
     }
 }
 
@@ -285,18 +285,18 @@ struct Accepted<S> {
 }
 
 impl<S: Service> Accepted<S> {
-    async fn serve(self, place: Arc<ConnectionPlace>, mut shutdown: Shutdown) {
+    async fn serve(self, permit: Arc<ConnectionPermit>, mut shutdown: Shutdown) {
         let Self { shared, tasks, address, stream, source, auth_timeout } = self;
         let (tell_authenticated, authenticated) = oneshot::channel();
         let running = Arc::new(watch::Sender::new(0));
         let mut sessions = running.subscribe();
         let signals = ConnectionSignals { authenticated: tell_authenticated, running };
         let handler =
-            SshConnection::new(Arc::clone(&shared), tasks, source, Arc::clone(&place), signals);
+            SshConnection::new(Arc::clone(&shared), tasks, source, Arc::clone(&permit), signals);
         let mut connection = Box::pin(shared.run(stream.clone(), source, handler));
         let speaking = async {
             stream.first_input().await;
-            place.received_data();
+            permit.received_data();
             std::future::pending().await
         };
         let authenticated = async {
@@ -308,7 +308,7 @@ impl<S: Service> Accepted<S> {
             result = &mut connection => return report(source, result),
             handle = timeout(auth_timeout, authenticated) => handle,
             () = speaking => return,
-            () = place.closed() => return stream.close(),
+            () = permit.closed() => return stream.close(),
             () = address.moved() => return stream.close(),
             () = shutdown.requested() => return stream.close(),
         };
@@ -322,7 +322,7 @@ impl<S: Service> Accepted<S> {
         stream.set_established();
         tokio::select! {
             result = &mut connection => return report(source, result),
-            () = place.closed() => return stream.close(),
+            () = permit.closed() => return stream.close(),
             () = stream.lingered() => return stream.close(),
             () = address.moved() => {
                 tracing::info!(%source, "closing a connection to a virtual address that moves");

@@ -6,7 +6,7 @@ use super::handshake::{Handshake, TlsIdentity};
 use super::known_time::LastKnownTime;
 use super::{TlsUse, TlsVersion};
 use crate::limits::FAILED_LOGINS_LOGGED;
-use crate::runtime::admission::{AdmissionControl, ConnectionPlace, InSession};
+use crate::runtime::admission::{AdmissionControl, ConnectionPermit, InSession};
 use crate::runtime::audit::LOST_BY_LIMIT;
 use crate::runtime::connection::{
     AuthenticatedClient, Connection, Service, WebConnection, WebService,
@@ -95,20 +95,20 @@ impl<S: Service> Protocol for TlsEndpoint<S> {
         _: &Tasks,
         shutdown: &Shutdown,
     ) -> Option<Served> {
-        let place = Arc::new(self.context.admission.enter(Listener::Ssh, source)?);
+        let permit = Arc::new(self.context.admission.enter(Listener::Ssh, source)?);
         let address = Arc::new(self.context.addresses.enter(stream.local_address().ok()?));
         let (endpoint, mut shutdown) = (self.clone(), shutdown.clone());
         Some(Box::pin(async move {
             let opened = tokio::select! {
-                opened = Box::pin(endpoint.handshake(&stream, source, &place)) => opened,
-                () = place.closed() => return stream.close(),
+                opened = Box::pin(endpoint.handshake(&stream, source, &permit)) => opened,
+                () = permit.closed() => return stream.close(),
                 () = address.moved() => return stream.close(),
                 () = shutdown.requested() => return stream.close(),
             };
             if let Some((tls, user)) = opened {
                 let mut tls = SharedTls(Arc::new(Mutex::new(tls)));
                 let served =
-                    endpoint.serve(tls.clone(), (user, source), &place, Arc::clone(&address));
+                    endpoint.serve(tls.clone(), (user, source), &permit, Arc::clone(&address));
                 Box::pin(served).await;
                 // This sends close_notify (RFC 7589, 4).
                 drop(timeout(LINGER, tls.shutdown()).await);
@@ -123,7 +123,7 @@ impl<S: Service> Protocol for TlsEndpoint<S> {
             };
             tokio::select! {
                 _ = timeout(LINGER, Box::pin(linger)) => {}
-                () = place.closed() => {}
+                () = permit.closed() => {}
             }
             stream.close();
         }))
@@ -135,28 +135,28 @@ impl<S: Service> TlsEndpoint<S> {
         &self,
         tls: SharedTls,
         (certified, source): (Option<CertifiedUser>, SocketAddr),
-        place: &Arc<ConnectionPlace>,
+        permit: &Arc<ConnectionPermit>,
         address: Arc<AddressUser>,
     ) {
         if let Some(web) = &self.context.web {
-            place.keys_exchanged();
+            permit.keys_exchanged();
             let is_http2 = lock(&tls.0).get_ref().1.alpn_protocol() == Some(b"h2");
             let connection = WebConnection {
                 stream: Box::new(tls),
                 source,
                 is_http2,
                 certified,
-                place: Arc::clone(place),
+                permit: Arc::clone(permit),
             };
             tokio::select! {
                 () = web(connection) => {}
-                () = place.closed() => {}
+                () = permit.closed() => {}
                 () = address.moved() => {}
             }
         } else if let Some(certified) = certified {
             let user = certified.user.as_str();
-            place.user_authenticated(user);
-            let _in_session = InSession::new(place);
+            permit.user_authenticated(user);
+            let _in_session = InSession::new(permit);
             let source_host = Some(source.ip().to_canonical().to_string());
             if let Err(reason) = self.context.accounts.catch_up().await {
                 tracing::warn!(%source, user, %reason, "refused a session");
@@ -178,7 +178,7 @@ impl<S: Service> TlsEndpoint<S> {
         &self,
         stream: &Stream,
         source: SocketAddr,
-        place: &ConnectionPlace,
+        permit: &ConnectionPermit,
     ) -> Option<(TlsStream<Stream>, Option<CertifiedUser>)> {
         let (identity, clients) = match self.identity.clone() {
             IdentitySource::Files(files) => {
@@ -205,7 +205,7 @@ impl<S: Service> TlsEndpoint<S> {
         };
         let speaking = async {
             stream.first_input().await;
-            place.received_data();
+            permit.received_data();
             std::future::pending().await
         };
         let accepted = tokio::select! {

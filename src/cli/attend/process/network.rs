@@ -23,7 +23,7 @@ const ARPHRD_ETHER: u16 = 1;
 
 /// The virtual addresses, with their interfaces.
 pub(super) struct AddressedNetwork {
-    places: Vec<AddressPlace>,
+    slots: Vec<AddressSlot>,
     interface: Option<String>,
     /// The netlink socket and the packet socket. There are none without addresses.
     sockets: Option<[OwnedFd; 2]>,
@@ -33,7 +33,7 @@ pub(super) struct AddressedNetwork {
     leftovers_until: Timestamp,
 }
 
-struct AddressPlace {
+struct AddressSlot {
     address: VirtualAddress,
     /// The interface for the address, if there is one with a link.
     found: Option<(String, LinkAddr)>,
@@ -50,7 +50,7 @@ impl AddressedNetwork {
         addresses: &[VirtualAddress],
         interface: Option<String>,
     ) -> io::Result<Self> {
-        let place = |address: &_| AddressPlace {
+        let slot = |address: &_| AddressSlot {
             address: *address,
             found: None,
             set_on: None,
@@ -74,13 +74,13 @@ impl AddressedNetwork {
             tokio::time::sleep(Duration::from_millis(ADDRESS_RENEWAL_MS)).await;
         }
         let (surveyed, refusal, leftovers_until) = Default::default();
-        let places = addresses.iter().map(place).collect();
-        Ok(Self { places, interface, sockets, surveyed, refusal, leftovers_until })
+        let slots = addresses.iter().map(slot).collect();
+        Ok(Self { slots, interface, sockets, surveyed, refusal, leftovers_until })
     }
 
     /// Goes on with other addresses, after the earlier ones were removed.
     pub(super) async fn replace(&mut self, addresses: &[VirtualAddress]) -> io::Result<()> {
-        self.places.clear();
+        self.slots.clear();
         let opened = Self::open(addresses, self.interface.clone()).await?;
         *self = Self { leftovers_until: self.leftovers_until, ..opened };
         Ok(())
@@ -89,17 +89,17 @@ impl AddressedNetwork {
     /// Returns whether all addresses can be set.
     pub(super) fn is_usable(&mut self) -> bool {
         let now = clock::now();
-        if !self.places.is_empty() && now.ms_since(self.surveyed) >= SURVEY_MS {
+        if !self.slots.is_empty() && now.ms_since(self.surveyed) >= SURVEY_MS {
             self.surveyed = now;
             let all: Vec<InterfaceAddress> = getifaddrs().into_iter().flatten().collect();
-            self.places.iter_mut().for_each(|place| place.survey(&all, self.interface.as_deref()));
+            self.slots.iter_mut().for_each(|slot| slot.survey(&all, self.interface.as_deref()));
         }
         !self.refusal.lasts(now)
-            && self.places.iter().all(|place| place.found.is_some() && !place.is_foreign)
+            && self.slots.iter().all(|slot| slot.found.is_some() && !slot.is_foreign)
     }
 
     pub(super) fn are_all_set(&self) -> bool {
-        self.places.iter().all(|place| place.set_on.is_some() && place.found.is_some())
+        self.slots.iter().all(|slot| slot.set_on.is_some() && slot.found.is_some())
     }
 
     pub(super) fn may_have_leftovers(&self) -> bool {
@@ -108,25 +108,25 @@ impl AddressedNetwork {
 
     /// Returns the addresses that are set, as a text for people.
     pub(super) fn describe(&self) -> String {
-        let describe = |place: &AddressPlace| {
-            let (name, _) = place.set_on.and(place.found.as_ref())?;
-            Some(format!("{} on {name}", place.address))
+        let describe = |slot: &AddressSlot| {
+            let (name, _) = slot.set_on.and(slot.found.as_ref())?;
+            Some(format!("{} on {name}", slot.address))
         };
-        self.places.iter().filter_map(describe).collect::<Vec<_>>().join(", ")
+        self.slots.iter().filter_map(describe).collect::<Vec<_>>().join(", ")
     }
 
     /// Returns the addresses without their interfaces, which may differ between members.
     pub(super) fn configured(&self) -> String {
-        let mut addresses = Vec::from_iter(self.places.iter().map(|it| it.address.to_string()));
+        let mut addresses = Vec::from_iter(self.slots.iter().map(|it| it.address.to_string()));
         addresses.sort();
         addresses.join(", ")
     }
 
     pub(super) fn set(&mut self) {
         let Some([netlink, _]) = &self.sockets else { return };
-        for place in &mut self.places {
-            let Some((interface, link)) = &place.found else { continue };
-            let (address, index) = (place.address, u32::try_from(link.ifindex()).unwrap_or(0));
+        for slot in &mut self.slots {
+            let Some((interface, link)) = &slot.found else { continue };
+            let (address, index) = (slot.address, u32::try_from(link.ifindex()).unwrap_or(0));
             if let Err(error) = request(netlink, &address.set_request(index)) {
                 if !self.refusal.lasts(clock::now()) {
                     tracing::error!(%address, interface, %error, "the kernel refuses the address");
@@ -134,8 +134,8 @@ impl AddressedNetwork {
                 self.refusal = self.refusal.failed(clock::now());
                 continue;
             }
-            let is_new = place.set_on != Some(index);
-            match place.set_on.replace(index) {
+            let is_new = slot.set_on != Some(index);
+            match slot.set_on.replace(index) {
                 None => tracing::info!(%address, interface, "address set"),
                 Some(earlier) if earlier == index => {}
                 Some(_) => self.leftovers_until = clock::now().plus_ms(ADDRESS_GONE_MS),
@@ -152,7 +152,7 @@ impl AddressedNetwork {
 
     pub(super) fn announce(&self) {
         let Some([_, packets]) = &self.sockets else { return };
-        for AddressPlace { address, found, set_on, .. } in &self.places {
+        for AddressSlot { address, found, set_on, .. } in &self.slots {
             let Some((interface, link)) = set_on.and(found.as_ref()) else { continue };
             let mac = link.addr().filter(|_| link.hatype() == ARPHRD_ETHER);
             for frame in mac.into_iter().flat_map(|mac| address.announcements(mac)) {
@@ -165,7 +165,7 @@ impl AddressedNetwork {
 
     pub(super) fn remove(&mut self) {
         let Some([netlink, _]) = &self.sockets else { return };
-        for AddressPlace { address, set_on, .. } in &mut self.places {
+        for AddressSlot { address, set_on, .. } in &mut self.slots {
             let Some(index) = set_on.take() else { continue };
             match request(netlink, &address.remove_request(index)) {
                 Ok(()) | Err(Errno::ADDRNOTAVAIL | Errno::NODEV) => {
@@ -180,7 +180,7 @@ impl AddressedNetwork {
     }
 }
 
-impl AddressPlace {
+impl AddressSlot {
     /// Finds the interface with this name, or else the one with a neighbour of the address.
     fn survey(&mut self, all: &[InterfaceAddress], named: Option<&str>) {
         let is_foreign =

@@ -11,7 +11,7 @@ use crate::agent::leader::learners::remove_silent;
 use crate::agent::leader::level_raise::raise_stored_level;
 use crate::agent::leader::pair::check_free_slot;
 use crate::agent::leader::proposals::{propose, propose_membership};
-use crate::agent::leader::silence::Place;
+use crate::agent::leader::silence::NameStatus;
 use crate::agent::notice::Notice;
 use crate::agent::status::pending_commit;
 use crate::agent::surroundings::AgentContext;
@@ -92,7 +92,9 @@ impl LeaderRole {
             }
             Control::Token(token) => Body::Token { request: header, token },
             Control::LearnerToken(token) => Body::LearnerToken { request: header, token },
-            Control::Invite(_, invitee) if !self.has_place(ctx, header.txid, &invitee) => {
+            Control::Invite(_, invitee)
+                if !self.check_name_and_address(ctx, header.txid, &invitee) =>
+            {
                 return;
             }
             Control::Invite(token, it) if ctx.head.would_be_voter(&it) => {
@@ -215,16 +217,21 @@ impl LeaderRole {
 
     /// Returns whether the name and the address of the node are free. If a silent member has them, removes it, and
     /// the origin asks again (PROTOCOL G2).
-    fn has_place(&mut self, ctx: &mut AgentContext, txid: TxId, invitee: &Invitee) -> bool {
+    fn check_name_and_address(
+        &mut self,
+        ctx: &mut AgentContext,
+        txid: TxId,
+        invitee: &Invitee,
+    ) -> bool {
         let members = ctx.head.state().map_or(&[][..], |head| &head.members);
         let node = Invitee { is_seed: ctx.head.would_be_voter(invitee), ..invitee.clone() };
-        match self.silence.place_of(ctx.now.monotonic, members, &node) {
-            Place::Free => match check_free_slot(ctx) {
+        match self.silence.name_status(ctx.now.monotonic, members, &node) {
+            NameStatus::Free => match check_free_slot(ctx) {
                 Ok(()) => return true,
                 Err(error) => self.abort(ctx, txid, vec![error]),
             },
-            Place::Taken(why) => self.abort(ctx, txid, vec![fault::operation_failed(why)]),
-            Place::Left(member) => {
+            NameStatus::Taken(why) => self.abort(ctx, txid, vec![fault::operation_failed(why)]),
+            NameStatus::Left(member) => {
                 remove_silent(ctx, member);
                 self.decisions.forget(txid);
             }
@@ -474,10 +481,10 @@ impl Head {
 
     /// Returns whether a node that the secret admits becomes a voter (PROTOCOL G2, G7).
     fn would_be_voter(&self, node: &Invitee) -> bool {
-        let has_place = |head: &State| {
+        let has_vacancy = |head: &State| {
             head.voting_site.as_ref().is_some_and(|site| site.has_vote_for(node, &head.members))
         };
-        node.is_seed || self.state().is_some_and(has_place)
+        node.is_seed || self.state().is_some_and(has_vacancy)
     }
 
     /// Returns whether the state has this result of a flip already.

@@ -16,7 +16,7 @@ pub(super) enum ByName {
     /// The change has no name, or no committed or proposed change has this name.
     New,
     /// The same change has already taken place.
-    TookPlace,
+    AlreadyApplied,
     /// The change is refused: another request took place under its name, the change was rolled back
     /// or may be rolled back at the end of another session, or it is so old that its name may be
     /// forgotten.
@@ -48,7 +48,7 @@ pub(super) fn look_up(ctx: &AgentContext, request: &LeaderRequest) -> ByName {
                 pending_commit(head).as_ref(),
                 request.session(),
             )),
-            None => ByName::TookPlace,
+            None => ByName::AlreadyApplied,
         };
     }
     let time = ctx.head.log_time(ctx.now);

@@ -70,7 +70,7 @@ impl LeaderRole {
 
     /// Lets the participants vote that a change concerns, or decides it if there are none.
     /// `evaluated` is its result on the head.
-    pub(super) fn place_change(
+    pub(super) fn validate_or_propose(
         &mut self,
         ctx: &mut AgentContext,
         mut attempt: Attempt,

@@ -14,7 +14,7 @@ pub(super) struct Silence(BTreeMap<Incarnation, Timestamp>);
 
 /// The state of the name and the address that a node wants to have.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum NameStatus {
     Free,
     /// This silent member must be removed first.
     Left(Incarnation),
@@ -31,17 +31,22 @@ impl Silence {
         self.0.iter().filter(move |(_, since)| now.ms_since(**since) >= ms).map(|(it, _)| *it)
     }
 
-    pub(super) fn place_of(&self, now: Timestamp, members: &[Member], node: &Invitee) -> Place {
+    pub(super) fn name_status(
+        &self,
+        now: Timestamp,
+        members: &[Member],
+        node: &Invitee,
+    ) -> NameStatus {
         let holder = members.iter().find(|it| it.name == node.name || it.address == node.address);
-        let Some(Member { incarnation, name, role, .. }) = holder else { return Place::Free };
+        let Some(Member { incarnation, name, role, .. }) = holder else { return NameStatus::Free };
         if !self.lasting(now, REPLACE_SILENCE_MS).any(|it| it == *incarnation) {
-            Place::Taken(format!(
+            NameStatus::Taken(format!(
                 "the running member {name} has the name or the address of this node"
             ))
         } else if node.is_seed || role.stays_learner {
-            Place::Left(*incarnation)
+            NameStatus::Left(*incarnation)
         } else {
-            Place::Taken(format!(
+            NameStatus::Taken(format!(
                 "only a seed replaces the voter {name}. To free its place: quorate cluster remove {}",
                 shell_operand(name)
             ))
@@ -56,18 +61,18 @@ mod tests {
     #[test]
     fn only_a_seed_takes_the_place_of_a_voter_and_only_after_unbroken_silence() {
         let (mut silence, voter) = (Silence::default(), Incarnation(2));
-        let place = |silence: &Silence, ms, name: &str, address: &str, is_seed| {
+        let status = |silence: &Silence, ms, name: &str, address: &str, is_seed| {
             let node = Invitee { name: name.to_owned(), address: address.to_owned(), is_seed };
-            silence.place_of(Timestamp(ms), &[Member::joining(voter, "a", "a:1")], &node)
+            silence.name_status(Timestamp(ms), &[Member::joining(voter, "a", "a:1")], &node)
         };
         for (ms, silent) in [(0, Some(voter)), (400, None), (500, Some(voter)), (900, Some(voter))]
         {
             silence.note(Timestamp(ms), silent.into_iter());
         }
-        assert!(matches!(place(&silence, 1499, "a", "b:1", true), Place::Taken(_)));
-        assert!(matches!(place(&silence, 1500, "a", "b:1", false), Place::Taken(_)));
-        assert_eq!(place(&silence, 1500, "a", "b:1", true), Place::Left(voter));
-        assert_eq!(place(&silence, 1500, "b", "a:1", true), Place::Left(voter));
-        assert_eq!(place(&silence, 1500, "b", "b:1", false), Place::Free);
+        assert!(matches!(status(&silence, 1499, "a", "b:1", true), NameStatus::Taken(_)));
+        assert!(matches!(status(&silence, 1500, "a", "b:1", false), NameStatus::Taken(_)));
+        assert_eq!(status(&silence, 1500, "a", "b:1", true), NameStatus::Left(voter));
+        assert_eq!(status(&silence, 1500, "b", "a:1", true), NameStatus::Left(voter));
+        assert_eq!(status(&silence, 1500, "b", "b:1", false), NameStatus::Free);
     }
 }

@@ -61,7 +61,7 @@ impl LeaderRole {
         }
         match look_up(ctx, &attempt.request) {
             ByName::New => {}
-            ByName::TookPlace => return self.unchanged(ctx, txid),
+            ByName::AlreadyApplied => return self.unchanged(ctx, txid),
             ByName::Refused(error) => return self.abort(ctx, txid, vec![error]),
             ByName::Late => return self.decisions.forget(txid),
         }
@@ -73,11 +73,11 @@ impl LeaderRole {
             let Some(undone) = undone(ctx) else {
                 unreachable!("a change is allowed only on a head")
             };
-            return self.place_change(ctx, attempt, undone, step);
+            return self.validate_or_propose(ctx, attempt, undone, step);
         }
         let test_only = attempt.request.test_only;
         if let Some(earlier) = attempt.earlier.take_if(|known| stands(ctx, test_only, known)) {
-            return self.place_change(ctx, attempt, earlier, step);
+            return self.validate_or_propose(ctx, attempt, earlier, step);
         }
         if let Some((stacked, below)) = self.validations.evaluate_on_newest_stack(ctx, &attempt) {
             ctx.core.rights.keep(
@@ -101,7 +101,7 @@ impl LeaderRole {
                     evaluated.rights.as_ref(),
                     ctx.core.parameters.memory.rights(),
                 );
-                self.place_change(ctx, attempt, evaluated, step);
+                self.validate_or_propose(ctx, attempt, evaluated, step);
             }
             Ok(Outcome::Errors(errors)) => self.abort(ctx, txid, errors),
             Ok(

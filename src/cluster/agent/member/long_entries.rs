@@ -71,8 +71,8 @@ impl LongEntries {
 
     /// Removes and returns an entry, if it was read before.
     pub(super) fn take(&mut self, payload: &EntryPayload) -> Option<ReadEntry> {
-        let place = self.read.iter().position(|(read, _)| read.is(payload))?;
-        self.read.remove(place).map(|(_, entry)| entry)
+        let index = self.read.iter().position(|(read, _)| read.is(payload))?;
+        self.read.remove(index).map(|(_, entry)| entry)
     }
 
     /// Drops all entries that were read. After a change of the leader, they may never be applied.

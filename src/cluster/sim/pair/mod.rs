@@ -268,7 +268,7 @@ impl World {
 
     fn any_card(&mut self) -> usize {
         let members = self.members();
-        members[self.chance.place(members.len())]
+        members[self.chance.index_below(members.len())]
     }
 
     fn partner_of(&self, n: usize) -> usize {

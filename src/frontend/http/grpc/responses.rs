@@ -56,16 +56,17 @@ impl ResponseSender {
 
         // The longer a piece is, the emptier the queue must be.
         let free = (bytes.len() * GNMI_WAITING_MAX / UPDATE_PIECE_BYTES).clamp(1, GNMI_WAITING_MAX);
-        let place = match unless_stalled(self.stall_timeout, self.pieces.reserve_many(free)).await {
+        let permit = match unless_stalled(self.stall_timeout, self.pieces.reserve_many(free)).await
+        {
             // The piece takes only one of the places.
-            Some(Ok(mut places)) => places.next(),
+            Some(Ok(mut permits)) => permits.next(),
             Some(Err(_)) | None => None,
         };
-        let Some(place) = place else {
+        let Some(permit) = permit else {
             return Err(Status::resource_exhausted("the client has read nothing for too long"));
         };
 
-        place.send(ResponsePiece { message_len, bytes });
+        permit.send(ResponsePiece { message_len, bytes });
         Ok(())
     }
 

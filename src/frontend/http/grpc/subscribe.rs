@@ -2,7 +2,7 @@
 
 use super::GnmiCall;
 use crate::runtime::lock;
-use crate::service::publisher::places::{Place, PlaceEnd};
+use crate::service::publisher::places::{EndReason, SubscriptionSlot};
 use crate::service::publisher::ready_ones;
 use crate::service::publisher::sample::PermittedSelection;
 use crate::service::publisher::watch::{DataWatch, Pace, SharedUpdate};
@@ -27,7 +27,7 @@ const EVERYTHING: Extent = Extent::Everything { duplicates: 0 };
 struct StreamedPath<'a> {
     query: &'a Arc<Query>,
     streaming: Streaming,
-    place: Place,
+    permit: SubscriptionSlot,
     watch: DataWatch,
     /// The time at which all values were sent last.
     complete_at: Instant,
@@ -207,17 +207,17 @@ impl GnmiCall {
         let mut paths = Vec::new();
         for (query, streaming) in &list.all {
             let selection = self.permit(query).await?;
-            let place = self.session.subscription_place().map_err(|error| self.status(error))?;
+            let permit = self.session.subscription_slot().map_err(|error| self.status(error))?;
             let pace = pace_of(streaming);
             let (watch, first) =
                 self.session.watch(&selection, pace).await.map_err(|error| self.status(error))?;
 
             let user = &self.session.client().identity.user;
             let receiver = format!("{user} over gNMI: {:.200}", query.path());
-            place.list_as(self.session.schema(), receiver);
+            permit.list_as(self.session.schema(), receiver);
 
             let complete_at = Instant::now();
-            paths.push(StreamedPath { query, streaming: *streaming, place, watch, complete_at });
+            paths.push(StreamedPath { query, streaming: *streaming, permit, watch, complete_at });
             if !list.updates_only {
                 self.notify(query, first, EVERYTHING).await?;
             }
@@ -236,12 +236,12 @@ impl GnmiCall {
 
     /// Sends the next update of a path that is ready.
     async fn advance(&self, path: &mut StreamedPath<'_>) -> Result<(), Status> {
-        match path.place.end.get() {
-            None | Some(PlaceEnd::Unchanging) => path.place.count_update(),
-            Some(PlaceEnd::Killed) => {
+        match path.permit.end.get() {
+            None | Some(EndReason::Unchanging) => path.permit.count_update(),
+            Some(EndReason::Killed) => {
                 return Err(Status::cancelled("an operator has killed the subscription"));
             }
-            Some(PlaceEnd::CutOff) => {
+            Some(EndReason::CutOff) => {
                 return Err(Status::unavailable(
                     "this node has no contact with a majority, so its data may be old: \
                      subscribe at another member",
@@ -313,7 +313,7 @@ impl StreamedPath<'_> {
         tokio::select! {
             biased;
             () = self.watch.ready() => {}
-            _ = self.place.end.wait() => {}
+            _ = self.permit.end.wait() => {}
             () = heartbeat => {}
         }
     }

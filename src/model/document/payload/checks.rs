@@ -103,7 +103,7 @@ fn check_case(
 ) -> Result<(), BoxedDataError> {
     let node = payload.schema.node(child.node);
     let differs =
-        |place: &CaseOf| chosen.get(&place.choice).is_some_and(|case| *case != place.case);
+        |case_of: &CaseOf| chosen.get(&case_of.choice).is_some_and(|case| *case != case_of.case);
     if node.cases.iter().any(differs) {
         let kind = DataErrorKind::BadElement { element: node.name.to_string() };
         let path = payload.path().child(child.node, Selector::None);
@@ -111,7 +111,7 @@ fn check_case(
             format!("{} and one of its siblings belong to different cases of a choice", node.name);
         return Err(Box::new(DataError::new(kind, message).at(path)));
     }
-    chosen.extend(node.cases.iter().map(|place| (place.choice, place.case)));
+    chosen.extend(node.cases.iter().map(|case_of| (case_of.choice, case_of.case)));
     Ok(())
 }
 

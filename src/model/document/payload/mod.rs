@@ -169,7 +169,7 @@ struct Frame {
     insert: Option<Box<Insert>>,
     children: Vec<EditNode>,
     /// The places of the children in the text, if parts that do not fit are collected.
-    places: Vec<Range<usize>>,
+    spans: Vec<Range<usize>>,
     /// The index of the last child's schema node among its siblings in the schema.
     last: usize,
     /// The number of children of the last child. The next child reserves memory for the same
@@ -187,8 +187,8 @@ impl Frame {
         operation: EditOperation,
         insert: Option<Box<Insert>>,
     ) -> Self {
-        let (children, places) = (Vec::new(), Vec::new());
-        Self { node, began, operation, insert, children, places, last: 0, width: 0 }
+        let (children, spans) = (Vec::new(), Vec::new());
+        Self { node, began, operation, insert, children, spans, last: 0, width: 0 }
     }
 }
 
@@ -222,8 +222,8 @@ impl Payload<'_, '_> {
                 }
                 done => done?,
             }
-            if self.aside.is_some() && self.top.places.len() < self.top.children.len() {
-                self.top.places.push(from..self.reader.position());
+            if self.aside.is_some() && self.top.spans.len() < self.top.children.len() {
+                self.top.spans.push(from..self.reader.position());
             }
         }
     }
@@ -238,18 +238,18 @@ impl Payload<'_, '_> {
         growth::take(3 * size_of_val(self.top.children.as_slice()))?;
 
         let children = std::mem::take(&mut self.top.children);
-        let places = std::mem::take(&mut self.top.places);
+        let spans = std::mem::take(&mut self.top.spans);
         let mut siblings = checks::KnownSiblings::default();
-        for (child, place) in children.into_iter().zip(places) {
+        for (child, span) in children.into_iter().zip(spans) {
             if checks::is_no_data(self.schema, &child) {
                 continue;
             }
             match siblings.add(self, &child) {
                 Ok(()) => {
                     self.top.children.push(child);
-                    self.top.places.push(place);
+                    self.top.spans.push(span);
                 }
-                Err(error) => self.set_aside(place, *error, None),
+                Err(error) => self.set_aside(span, *error, None),
             }
         }
         Ok(())
@@ -264,7 +264,7 @@ impl Payload<'_, '_> {
         error: BoxedDataError,
     ) -> Result<(), PayloadError> {
         // The child may have been added before its error was found.
-        self.top.children.truncate(self.top.places.len());
+        self.top.children.truncate(self.top.spans.len());
         let name = self.reader.name().to_owned();
         match event {
             Event::Start => {
@@ -287,9 +287,9 @@ impl Payload<'_, '_> {
         Ok(())
     }
 
-    /// Adds a child of the innermost node to the misfits. `place` is its place in the text.
+    /// Adds a child of the innermost node to the misfits. `span` is its place in the text.
     /// `unknown` is its name, if the YANG modules do not define it.
-    fn set_aside(&mut self, place: Range<usize>, error: DataError, unknown: Option<&str>) {
+    fn set_aside(&mut self, span: Range<usize>, error: DataError, unknown: Option<&str>) {
         let (schema, around) = (self.schema, self.top.node);
         let path = error.path.as_ref().map(|path| crate::yang::path_text::print(schema, path));
         let mut path = path.unwrap_or_default();
@@ -301,7 +301,7 @@ impl Payload<'_, '_> {
 
         let namespace = around.map_or("", |id| &schema.module_of(id).namespace);
         if let Some(aside) = &mut self.aside {
-            let xml = String::from_utf8_lossy(aside.text.get(place).unwrap_or_default());
+            let xml = String::from_utf8_lossy(aside.text.get(span).unwrap_or_default());
             let prefixes = self.reader.scope().prefixes();
             let used = prefixes.filter(|(prefix, _)| xml.contains(&format!("{prefix}:")));
 
@@ -351,7 +351,7 @@ impl Payload<'_, '_> {
         let schema = self.schema;
         let node = schema.node(id);
         if !node.config {
-            return Err(self.placed(DataError::state_data(self.reader.name())).into());
+            return Err(self.with_path(DataError::state_data(self.reader.name())).into());
         }
         let attributes = self.attributes(id, node)?;
         match &node.kind {
@@ -518,11 +518,11 @@ impl Payload<'_, '_> {
 
     /// Returns an error for a child of the innermost node. The path is that of the innermost node.
     fn child_error(&self, kind: DataErrorKind, message: String) -> BoxedDataError {
-        self.placed(DataError::new(kind, message))
+        self.with_path(DataError::new(kind, message))
     }
 
     /// Gives an error the path of the innermost node.
-    fn placed(&self, error: DataError) -> BoxedDataError {
+    fn with_path(&self, error: DataError) -> BoxedDataError {
         Box::new(if self.top.node.is_some() { error.at(self.path()) } else { error })
     }
 

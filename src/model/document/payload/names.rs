@@ -55,7 +55,7 @@ impl Payload<'_, '_> {
                     format!("no YANG module has the namespace {namespace}{hint}"),
                 ))
             }
-            Lookup::UnknownElement => Err(self.placed(schema.unknown_node(self.top.node, name))),
+            Lookup::UnknownElement => Err(self.with_path(schema.unknown_node(self.top.node, name))),
         }
     }
 

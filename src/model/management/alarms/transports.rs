@@ -52,7 +52,7 @@ impl TransportState {
         source: TransportSource,
         now: WallTime,
     ) -> impl Iterator<Item = NodeAlarm> {
-        let (resource, place, error, remedy) = match source {
+        let (resource, location, error, remedy) = match source {
             TransportSource::Files(table) => (
                 table,
                 format!("the files of [{table}]"),
@@ -84,7 +84,7 @@ impl TransportState {
             CERTIFICATE_ALARM_DAYS.map(|days| WallTime(now.0.saturating_add(days * DAY_MS)));
         let expires = self.first_end.as_ref().filter(|(end, _)| *end <= minor).map(|(end, subject)| {
             let verb = if *end <= now { "has expired" } else { "expires" };
-            let cause = format!("A certificate in {place} {verb} at {}. After that, new sessions that need it fail.", end.date_and_time());
+            let cause = format!("A certificate in {location} {verb} at {}. After that, new sessions that need it fail.", end.date_and_time());
             let severity = if *end <= major { Major } else { Minor };
             let alarm = severity.alarm("certificate-expires", resource, cause, "Replace it. No restart is needed.");
             NodeAlarm { detail: Some(subject.clone()), ..alarm }
@@ -97,16 +97,16 @@ impl TransportState {
             detail: Some(self.errors.join("; ")),
             ..severity.alarm(id, resource, error, remedy)
         });
-        failed.into_iter().chain(expires).chain(self.list_alarms(resource, &place, now))
+        failed.into_iter().chain(expires).chain(self.list_alarms(resource, &location, now))
     }
 
-    fn list_alarms(&self, resource: &str, place: &str, now: WallTime) -> Vec<NodeAlarm> {
+    fn list_alarms(&self, resource: &str, location: &str, now: WallTime) -> Vec<NodeAlarm> {
         let remedy = "Replace it with a new list of its authority. No restart is needed.";
         let mut alarms = Vec::new();
 
         if !self.list_errors.is_empty() {
             let cause = format!(
-                "A revocation list in {place} is not valid. The clients of its authority are refused."
+                "A revocation list in {location} is not valid. The clients of its authority are refused."
             );
             let alarm = Major.alarm("revocation-list-invalid", resource, cause, remedy);
             let detail = Vec::from_iter(self.list_errors.iter().cloned()).join("; ");
@@ -118,7 +118,7 @@ impl TransportState {
                 false => "It still counts, but later revocations are not known.",
             };
             let cause = format!(
-                "A revocation list in {place} has expired at {}. {effect}",
+                "A revocation list in {location} has expired at {}. {effect}",
                 end.date_and_time()
             );
             let alarm = Major.alarm("revocation-list-expired", resource, cause, remedy);

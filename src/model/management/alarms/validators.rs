@@ -75,17 +75,17 @@ fn members_by_name(
     members
 }
 
-fn place(state: &ClusterState, members: &[&str]) -> String {
+fn on_members(state: &ClusterState, members: &[&str]) -> String {
     if state.members.len() > 1 { format!(" on {}", members.join(", ")) } else { String::new() }
 }
 
 fn missing_alarm(state: &ClusterState, name: &str, members: &[&str]) -> NodeAlarm {
     let cause = format!(
         "The application {name}{} cannot check changes, so those of its paths are refused.",
-        place(state, members)
+        on_members(state, members)
     );
     let is_own = members.contains(&&*state.node_name);
-    let elsewhere = if is_own { String::new() } else { place(state, members) };
+    let elsewhere = if is_own { String::new() } else { on_members(state, members) };
     let remedy = format!(
         "Get it to work. See{elsewhere}: quorate applications\nTo go on without its checks: {}",
         release_command(name)
@@ -96,7 +96,7 @@ fn missing_alarm(state: &ClusterState, name: &str, members: &[&str]) -> NodeAlar
 fn released_alarm(state: &ClusterState, name: &str, members: &[&str]) -> NodeAlarm {
     let cause = format!(
         "The required application {name}{} is released, so its data can change without it.",
-        place(state, members)
+        on_members(state, members)
     );
     let remedy =
         "Get it to work. The alarm ends when it has handled a change, or has run for ten minutes.";

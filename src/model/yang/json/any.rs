@@ -20,7 +20,7 @@ const LEVELS_MAX: usize = 128;
 
 /// The element whose content is written.
 #[derive(Clone, Copy)]
-struct ContentPlace {
+struct ContentParent {
     module: ModuleId,
     /// The schema node, if the content is top-level data of a module of the agent.
     node: Option<NodeId>,
@@ -54,7 +54,7 @@ fn converted(schema: &Schema, node: NodeId, json: &str) -> Result<String, DataEr
         None => {
             let len_max = json.len().saturating_mul(COPY_GROWTH_MAX);
             let (module, is_anyxml) = (schema.node(node).module, is_anyxml(schema, node));
-            let top = ContentPlace { module, node: None, level: 0, is_anyxml };
+            let top = ContentParent { module, node: None, level: 0, is_anyxml };
             content(schema, top, json, len_max, &mut writer)?;
         }
     }
@@ -80,7 +80,7 @@ fn copy_of(document: &[u8]) -> Result<String, XmlError> {
 /// short value could take all memory without `len_max`.
 fn content(
     schema: &Schema,
-    place: ContentPlace,
+    place: ContentParent,
     json: &str,
     len_max: usize,
     writer: &mut Writer<'_>,
@@ -121,7 +121,7 @@ fn content(
                 let node = schema.child_in_module(place.node, &schema.module(module).name, name);
                 let node = node.found().filter(|_| place.level == 0 || place.node.is_some());
                 children.push((
-                    ContentPlace { module, node, level: place.level + 1, ..place },
+                    ContentParent { module, node, level: place.level + 1, ..place },
                     name,
                     value,
                 ));

@@ -6,7 +6,7 @@ use super::outline::TextPatch;
 use super::outline::local_name;
 use super::sources::ServedText;
 use super::sources::Sources;
-use super::statements::{PlacedStatement, StatementIndex};
+use super::statements::{LocatedStatement, StatementIndex};
 use crate::base::text::line_at;
 
 /// The origin of a text, and a patch for it.
@@ -124,13 +124,13 @@ fn cause_in_line<'i, 's>(
     source: &ServedText,
     line: usize,
     message: &str,
-) -> Option<&'i PlacedStatement<'s>> {
+) -> Option<&'i LocatedStatement<'s>> {
     let end: usize = source.text.split_inclusive('\n').take(line).map(str::len).sum();
     let begun =
         || index.all.iter().filter(|it| it.source.origin == source.origin && it.range.start < end);
-    let is_here = |it: &&PlacedStatement<'_>| line_at(&source.text, it.range.end) >= line;
+    let is_here = |it: &&LocatedStatement<'_>| line_at(&source.text, it.range.end) >= line;
     let is_named =
-        |it: &&PlacedStatement<'_>| message.contains(&format!("\"{}\"", local_name(&it.keyword)));
+        |it: &&LocatedStatement<'_>| message.contains(&format!("\"{}\"", local_name(&it.keyword)));
     begun()
         .rev()
         .filter(is_named)
@@ -139,13 +139,13 @@ fn cause_in_line<'i, 's>(
         .or_else(|| index.outwards(begun().next_back()?).find(is_here))
 }
 
-pub(super) fn replaced(statement: &PlacedStatement<'_>, text: &str) -> TextRepair {
+pub(super) fn replaced(statement: &LocatedStatement<'_>, text: &str) -> TextRepair {
     (statement.source.origin.clone(), (statement.range.clone(), text.to_owned()))
 }
 
 pub(super) fn removal<'s>(
     index: &StatementIndex<'s>,
-    cause: &PlacedStatement<'s>,
+    cause: &LocatedStatement<'s>,
 ) -> Option<TextRepair> {
     if let Some(type_) = index.outwards(cause).find(|it| it.keyword == "type") {
         return Some(replaced(type_, "type string;"));
@@ -168,7 +168,7 @@ pub(super) fn removal<'s>(
 /// Returns a warning and a repair for an error that pyang or ConfD do not see.
 fn tolerated<'s>(
     index: &StatementIndex<'s>,
-    cause: &PlacedStatement<'s>,
+    cause: &LocatedStatement<'s>,
     message: &str,
 ) -> Option<(CompileError, TextRepair)> {
     if let Some(action) = index.outwards(cause).find(|it| it.keyword.ends_with(":action")) {
@@ -209,11 +209,11 @@ fn tolerated<'s>(
 /// always say that an error is in one. It also refuses a mount point in the form of a draft.
 fn without_extension<'s>(
     index: &StatementIndex<'s>,
-    cause: Option<&PlacedStatement<'s>>,
+    cause: Option<&LocatedStatement<'s>>,
     module: Option<&str>,
     reason: &str,
 ) -> Option<(CompileError, TextRepair)> {
-    let is_structure = |it: &&PlacedStatement<'_>| {
+    let is_structure = |it: &&LocatedStatement<'_>| {
         [":yang-data", ":structure", ":augment-structure"]
             .iter()
             .any(|name| it.keyword.ends_with(name))

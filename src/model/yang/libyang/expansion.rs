@@ -45,7 +45,7 @@ struct LexicalScope<'a> {
 
 /// A place in the compiled tree.
 #[derive(Default)]
-struct CompiledPlace<'a> {
+struct CompiledPosition<'a> {
     /// `None` at the top, and in a choice or case that was removed.
     node: Option<NodeView<'a>>,
     /// The nearest node that is neither a choice nor a case.
@@ -82,7 +82,7 @@ impl Expansion {
             modules.push(OutlinedModule { view: *view, facts, texts });
         }
         let top = views.iter().flat_map(|it| [it.data(), it.rpcs(), it.notifications()].concat());
-        let top = CompiledPlace::default().with(top.collect());
+        let top = CompiledPosition::default().with(top.collect());
         let mut found = Self::default();
         for owner in modules.iter().filter(|module| module.facts.implemented) {
             let mut expander = Expander { modules: &modules, owner, found: &mut found };
@@ -110,7 +110,7 @@ impl<'a> LexicalScope<'a> {
     }
 }
 
-impl<'a> CompiledPlace<'a> {
+impl<'a> CompiledPosition<'a> {
     /// Returns the same place with other children.
     fn with(&self, children: Vec<NodeView<'a>>) -> Self {
         let named = |it: NodeView<'a>| Some(((it.module()?.address(), it.name()), it));
@@ -128,17 +128,22 @@ impl<'a> CompiledPlace<'a> {
         let node = *self.children.get(&(module.view.address(), name.into()))?;
         let is_data = !matches!(node.kind(), StatementKind::Choice | StatementKind::Case);
         let parent = if is_data { Some(node.address()) } else { self.parent };
-        let place = Self { node: Some(node), parent, children: BTreeMap::new() };
+        let position = Self { node: Some(node), parent, children: BTreeMap::new() };
         if matches!(node.kind(), StatementKind::Rpc | StatementKind::Action) {
-            return Some(place);
+            return Some(position);
         }
-        Some(place.with([node.children(), node.actions(), node.notifications()].concat()))
+        Some(position.with([node.children(), node.actions(), node.notifications()].concat()))
     }
 }
 
 impl<'a> Expander<'a> {
-    /// Follows the substatements of `scope`, whose nodes are children of `place`.
-    fn body(&mut self, scope: &LexicalScope<'_>, place: &CompiledPlace<'_>, passed: &PassedOn) {
+    /// Follows the substatements of `scope`, whose nodes are children of `position`.
+    fn body(
+        &mut self,
+        scope: &LexicalScope<'_>,
+        position: &CompiledPosition<'_>,
+        passed: &PassedOn,
+    ) {
         let around = &*scope.statement.keyword;
         for statement in &scope.statement.children {
             let scope = scope.enter(statement);
@@ -148,7 +153,7 @@ impl<'a> Expander<'a> {
                         statement.children.iter().map(|it| it.argument.to_string()).collect();
                     self.found
                         .selectors
-                        .entry(place.parent)
+                        .entry(position.parent)
                         .or_default()
                         .push(UniqueSelector { path: statement.argument.to_string(), leafs });
                 }
@@ -157,31 +162,36 @@ impl<'a> Expander<'a> {
                 {
                     self.found
                         .help
-                        .extend(place.node.map(|it| (it.address(), statement.argument.clone())))
+                        .extend(position.node.map(|it| (it.address(), statement.argument.clone())))
                 }
-                "uses" => self.uses(&scope, place, &self.added(&scope, passed)),
-                "augment" | "refine" | "deviation" => self.amend(&scope, place),
-                "annotate" if !self.annotate(&scope, place, &statement.argument) => {
+                "uses" => self.uses(&scope, position, &self.added(&scope, passed)),
+                "augment" | "refine" | "deviation" => self.amend(&scope, position),
+                "annotate" if !self.annotate(&scope, position, &statement.argument) => {
                     self.found.unapplied.push(statement.argument.clone())
                 }
                 side @ ("input" | "output") => {
-                    if let Some(inner) = place.child(self.owner, side) {
+                    if let Some(inner) = position.child(self.owner, side) {
                         self.body(&scope, &inner, &self.added(&scope, passed));
                     }
                 }
                 keyword if defines_node(keyword) => {
-                    self.node(&scope, place, self.added(&scope, passed));
+                    self.node(&scope, position, self.added(&scope, passed));
                 }
                 _ => {}
             }
         }
     }
 
-    fn node(&mut self, scope: &LexicalScope<'_>, place: &CompiledPlace<'_>, passed: PassedOn) {
+    fn node(
+        &mut self,
+        scope: &LexicalScope<'_>,
+        position: &CompiledPosition<'_>,
+        passed: PassedOn,
+    ) {
         let OutlineStatement { keyword, argument: name, .. } = scope.statement;
-        let mut inner = place.child(self.owner, name);
+        let mut inner = position.child(self.owner, name);
         // A node directly in a choice has an implicit case with its name (RFC 7950, 7.9.2).
-        if keyword != "case" && place.node.is_some_and(|it| it.kind() == StatementKind::Choice) {
+        if keyword != "case" && position.node.is_some_and(|it| it.kind() == StatementKind::Choice) {
             inner = inner.and_then(|case| case.child(self.owner, name));
         }
         if let Some(inner) = inner {
@@ -191,14 +201,20 @@ impl<'a> Expander<'a> {
             let is_obsolete = passed.is_obsolete && matches!(&**keyword, "choice" | "case");
             self.body(scope, &inner, &PassedOn { is_obsolete, ..PassedOn::default() });
         } else if matches!(&**keyword, "choice" | "case") {
-            let removed = CompiledPlace { parent: place.parent, ..CompiledPlace::default() };
+            let removed =
+                CompiledPosition { parent: position.parent, ..CompiledPosition::default() };
             self.body(scope, &removed, &passed);
         } else {
-            self.found.removed.insert((place.parent, name.as_str().into()), passed.conditions);
+            self.found.removed.insert((position.parent, name.as_str().into()), passed.conditions);
         }
     }
 
-    fn uses(&mut self, scope: &LexicalScope<'_>, place: &CompiledPlace<'_>, passed: &PassedOn) {
+    fn uses(
+        &mut self,
+        scope: &LexicalScope<'_>,
+        position: &CompiledPosition<'_>,
+        passed: &PassedOn,
+    ) {
         let (imported, name) = self.resolve(scope, &scope.statement.argument);
         let around = scope.outwards().filter(|_| imported.is_none());
         let found = around.chain(imported.unwrap_or(scope.module).scopes()).find_map(|outer| {
@@ -206,13 +222,13 @@ impl<'a> Expander<'a> {
         });
         if let Some((outer, grouping)) = found {
             let grouping = outer.enter(grouping);
-            self.body(&grouping, place, &self.added(&grouping, passed));
+            self.body(&grouping, position, &self.added(&grouping, passed));
         }
-        self.body(scope, place, passed);
+        self.body(scope, position, passed);
     }
 
     /// Follows a statement whose argument is a path from `start`.
-    fn amend(&mut self, scope: &LexicalScope<'_>, start: &CompiledPlace<'_>) {
+    fn amend(&mut self, scope: &LexicalScope<'_>, start: &CompiledPosition<'_>) {
         let mut passed = self.added(scope, &PassedOn::default());
         for deviate in scope.statement.all("deviate").filter(|it| it.argument != "delete") {
             passed = self.added(&scope.enter(deviate), &passed);
@@ -221,12 +237,12 @@ impl<'a> Expander<'a> {
         let steps = scope.statement.argument.split('/').map(str::trim);
         let mut steps = steps.filter(|step| !step.is_empty()).peekable();
         while let Some(step) = steps.next() {
-            let place = target.as_ref().unwrap_or(start);
+            let position = target.as_ref().unwrap_or(start);
             let (imported, name) = self.resolve(scope, step);
-            let Some(inner) = place.child(imported.unwrap_or(self.owner), name) else {
+            let Some(inner) = position.child(imported.unwrap_or(self.owner), name) else {
                 if scope.statement.keyword == "refine"
                     && steps.peek().is_none()
-                    && let Some(known) = self.found.removed.get_mut(&(place.parent, name.into()))
+                    && let Some(known) = self.found.removed.get_mut(&(position.parent, name.into()))
                 {
                     known.extend(passed.conditions);
                 }
@@ -251,22 +267,24 @@ impl<'a> Expander<'a> {
     fn annotate(
         &mut self,
         scope: &LexicalScope<'_>,
-        place: &CompiledPlace<'_>,
+        position: &CompiledPosition<'_>,
         path: &str,
     ) -> bool {
         let path = path.trim().trim_start_matches('/');
         if path.is_empty() {
-            self.protect(place, &self.added(scope, &PassedOn::default()));
-            self.body(scope, place, &PassedOn::default());
+            self.protect(position, &self.added(scope, &PassedOn::default()));
+            self.body(scope, position, &PassedOn::default());
             return true;
         }
         let (step, rest) = path.split_once('/').unwrap_or((path, ""));
         let (imported, wanted) = self.resolve(scope, step.trim());
-        if let Some(side) = place.child(self.owner, wanted).filter(|_| place.children.is_empty()) {
+        if let Some(side) =
+            position.child(self.owner, wanted).filter(|_| position.children.is_empty())
+        {
             return self.annotate(scope, &side, rest);
         }
         let mut is_found = false;
-        for ((address, name), node) in &place.children {
+        for ((address, name), node) in &position.children {
             let is_named = wanted == "*"
                 || **name == *wanted && imported.is_none_or(|it| it.view.address() == *address);
             if (is_named || matches!(node.kind(), StatementKind::Choice | StatementKind::Case))
@@ -274,7 +292,7 @@ impl<'a> Expander<'a> {
                     .modules
                     .iter()
                     .find(|it| it.view.address() == *address)
-                    .and_then(|it| place.child(it, name))
+                    .and_then(|it| position.child(it, name))
             {
                 is_found |= self.annotate(scope, &inner, if is_named { rest } else { path });
             }
@@ -282,14 +300,14 @@ impl<'a> Expander<'a> {
         is_found
     }
 
-    fn protect(&mut self, place: &CompiledPlace<'_>, passed: &PassedOn) {
-        let marked = place.node.filter(|_| passed.is_initially_local);
+    fn protect(&mut self, position: &CompiledPosition<'_>, passed: &PassedOn) {
+        let marked = position.node.filter(|_| passed.is_initially_local);
         self.found.initially_local.extend(marked.map(NodeView::address));
         self.found
             .obsolete
-            .extend(place.node.filter(|_| passed.is_obsolete).map(NodeView::address));
+            .extend(position.node.filter(|_| passed.is_obsolete).map(NodeView::address));
 
-        if let Some((node, nacm)) = place.node.zip(passed.nacm) {
+        if let Some((node, nacm)) = position.node.zip(passed.nacm) {
             let known = self.found.protected.entry(node.address()).or_insert(nacm);
             *known = nacm.max(*known);
         }

@@ -12,13 +12,13 @@ use std::ops::Range;
 /// The statements of all texts that libyang has received, except those that were repaired.
 pub(super) struct StatementIndex<'s> {
     /// In the order of the texts.
-    pub(super) all: Vec<PlacedStatement<'s>>,
+    pub(super) all: Vec<LocatedStatement<'s>>,
     /// Positions in `all`, by the argument without white space.
     by_argument: BTreeMap<SmolStr, Vec<usize>>,
 }
 
 /// A statement with its place.
-pub(super) struct PlacedStatement<'s> {
+pub(super) struct LocatedStatement<'s> {
     pub(super) source: &'s ServedText,
     pub(super) keyword: SmolStr,
     pub(super) argument: SmolStr,
@@ -27,7 +27,7 @@ pub(super) struct PlacedStatement<'s> {
     children: Vec<usize>,
 }
 
-impl PlacedStatement<'_> {
+impl LocatedStatement<'_> {
     pub(super) fn note(&self, reason: &str) -> CompileError {
         CompileError::at(&self.source.origin, line_at(&self.source.text, self.range.start), reason)
     }
@@ -40,7 +40,7 @@ fn squeezed(text: &str) -> SmolStr {
 impl<'s> StatementIndex<'s> {
     pub(super) fn new(sources: &'s Sources) -> Self {
         let (mut all, mut by_argument) =
-            (Vec::<PlacedStatement<'s>>::new(), BTreeMap::<_, Vec<_>>::new());
+            (Vec::<LocatedStatement<'s>>::new(), BTreeMap::<_, Vec<_>>::new());
         for source in &sources.served {
             let repairs = sources.repairs.get(&source.origin).map_or(&[][..], Vec::as_slice);
             let mut open =
@@ -58,7 +58,7 @@ impl<'s> StatementIndex<'s> {
                     .for_each(|it| it.children.push(at));
                 by_argument.entry(squeezed(&argument)).or_default().push(at);
                 open.extend(children.into_iter().rev().map(|it| (it, Some(at))));
-                all.push(PlacedStatement {
+                all.push(LocatedStatement {
                     source,
                     keyword,
                     argument,
@@ -75,7 +75,7 @@ impl<'s> StatementIndex<'s> {
     pub(super) fn with(
         &self,
         argument: &str,
-    ) -> impl DoubleEndedIterator<Item = &PlacedStatement<'s>> + use<'_, 's> {
+    ) -> impl DoubleEndedIterator<Item = &LocatedStatement<'s>> + use<'_, 's> {
         self.by_argument
             .get(&squeezed(argument))
             .into_iter()
@@ -86,15 +86,15 @@ impl<'s> StatementIndex<'s> {
     /// Returns the statement and those around it.
     pub(super) fn outwards<'i>(
         &'i self,
-        start: &'i PlacedStatement<'s>,
-    ) -> impl Iterator<Item = &'i PlacedStatement<'s>> {
+        start: &'i LocatedStatement<'s>,
+    ) -> impl Iterator<Item = &'i LocatedStatement<'s>> {
         std::iter::successors(Some(start), |it| self.all.get(it.parent?))
     }
 
     pub(super) fn children<'i>(
         &'i self,
-        parent: &'i PlacedStatement<'s>,
-    ) -> impl Iterator<Item = &'i PlacedStatement<'s>> {
+        parent: &'i LocatedStatement<'s>,
+    ) -> impl Iterator<Item = &'i LocatedStatement<'s>> {
         parent.children.iter().filter_map(|at| self.all.get(*at))
     }
 
@@ -106,18 +106,18 @@ impl<'s> StatementIndex<'s> {
     }
 
     /// Returns the statement with this argument that stands nearest to the node at a schema path.
-    pub(super) fn nearest(&self, argument: &str, path: &str) -> Option<&PlacedStatement<'s>> {
+    pub(super) fn nearest(&self, argument: &str, path: &str) -> Option<&LocatedStatement<'s>> {
         let steps = steps(path);
         self.with(argument).rev().max_by_key(|it| self.agreement(it, path, &steps))
     }
 
     /// Returns the cause of an error at a schema path of libyang, such as `/m:a/{uses='g'}/b`.
-    pub(super) fn cause_at(&self, path: &str, message: &str) -> Option<&PlacedStatement<'s>> {
+    pub(super) fn cause_at(&self, path: &str, message: &str) -> Option<&LocatedStatement<'s>> {
         let steps = steps(path);
         let (keyword, name) = steps.iter().rfind(|(keyword, name)| {
             *keyword != Some("extension") && self.with(name).next().is_some()
         })?;
-        let is_named = |it: &&PlacedStatement<'_>| {
+        let is_named = |it: &&LocatedStatement<'_>| {
             keyword.map_or_else(
                 || defines_node(local_name(&it.keyword)) || it.keyword == "identity",
                 |word| it.keyword == word,
@@ -145,7 +145,7 @@ impl<'s> StatementIndex<'s> {
         &self,
         module: Option<&str>,
         message: &str,
-    ) -> Option<&PlacedStatement<'s>> {
+    ) -> Option<&LocatedStatement<'s>> {
         let owned: Vec<&str> = module
             .into_iter()
             .flat_map(|it| self.with(it))
@@ -165,11 +165,11 @@ impl<'s> StatementIndex<'s> {
     /// Returns how well the place of a statement agrees with a schema path.
     fn agreement(
         &self,
-        statement: &PlacedStatement<'s>,
+        statement: &LocatedStatement<'s>,
         path: &str,
         steps: &[(Option<&str>, &str)],
     ) -> usize {
-        let is_on_path = |it: &&PlacedStatement<'_>| {
+        let is_on_path = |it: &&LocatedStatement<'_>| {
             steps.iter().any(|(_, name)| local_name(name) == local_name(&it.argument))
         };
         2 * self.outwards(statement).filter(is_on_path).count()
@@ -177,7 +177,7 @@ impl<'s> StatementIndex<'s> {
     }
 
     /// Returns the statements in a node except for other nodes, and those in the typedefs that it uses.
-    fn details<'i>(&'i self, node: &'i PlacedStatement<'s>) -> Vec<&'i PlacedStatement<'s>> {
+    fn details<'i>(&'i self, node: &'i LocatedStatement<'s>) -> Vec<&'i LocatedStatement<'s>> {
         const DETAILS_MAX: usize = 10_000;
         let (mut open, mut found) = (vec![node], Vec::new());
         // A `when` of these is reported at the nodes that they bring.
@@ -205,8 +205,8 @@ impl<'s> StatementIndex<'s> {
 }
 
 /// Returns how clearly a message speaks of a statement.
-fn mention(statement: &PlacedStatement<'_>, message: &str) -> usize {
-    let PlacedStatement { keyword, argument, .. } = statement;
+fn mention(statement: &LocatedStatement<'_>, message: &str) -> usize {
+    let LocatedStatement { keyword, argument, .. } = statement;
     let quoted = || message.split(['"', '(', ')']).skip(1).step_by(2).filter(|it| !it.is_empty());
     let is_whole = quoted().any(|it| it == argument || it == keyword && it.contains(':'))
         || argument.len() > 8 && message.contains(&**argument);

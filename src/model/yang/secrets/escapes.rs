@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 /// Returns the places of a value with escapes. Backslashes are skipped, because a text can be quoted twice.
-pub(super) fn escaped_places(value: &str, text: &str) -> Vec<Range<usize>> {
+pub(super) fn escaped_spans(value: &str, text: &str) -> Vec<Range<usize>> {
     let needs_escape = |it: char| !it.is_ascii() || it.is_control() || r#"\'"/"#.contains(it);
     if !value.contains(needs_escape) || !text.contains('\\') {
         return Vec::new();
@@ -18,8 +18,8 @@ pub(super) fn escaped_places(value: &str, text: &str) -> Vec<Range<usize>> {
     };
 
     let starts = text.char_indices().filter(|(_, it)| *it != '\\').map(|(start, _)| start);
-    let places = starts.filter_map(|start| Some(start..end_behind(start)?));
-    places.filter(|place| !place.is_empty()).collect()
+    let spans = starts.filter_map(|start| Some(start..end_behind(start)?));
+    spans.filter(|span| !span.is_empty()).collect()
 }
 
 /// Returns the rest of a text that begins with this character, or with its escape behind the backslash.

@@ -2,7 +2,7 @@
 
 use super::MASK;
 use super::degrees::Secrecy;
-use super::escapes::escaped_places;
+use super::escapes::escaped_spans;
 use crate::base::limits::{KNOWN_SECRETS_BYTES_MAX, REASON_CHARS_MAX, SECRET_BYTES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::{NodeId, Schema};
@@ -154,32 +154,32 @@ impl Schema {
 
 /// Returns whether a text contains a value, or a part that gives it away.
 pub fn is_quoted_in(value: &str, text: &str) -> bool {
-    !places_of(value, text).is_empty()
+    !spans_of(value, text).is_empty()
 }
 
 fn masked<'a>(text: &str, values: impl Iterator<Item = &'a str>) -> String {
-    let mut places = Vec::from_iter(values.flat_map(|value| places_of(value, text)));
-    places.sort_by_key(|place| place.start);
+    let mut spans = Vec::from_iter(values.flat_map(|value| spans_of(value, text)));
+    spans.sort_by_key(|span| span.start);
 
     let mut masked = String::with_capacity(text.len());
     let mut end = 0;
-    for place in places {
-        if let Some(between) = text.get(end..place.start) {
+    for span in spans {
+        if let Some(between) = text.get(end..span.start) {
             masked.extend([between, MASK]);
         }
-        end = end.max(place.end);
+        end = end.max(span.end);
     }
     masked + text.get(end..).unwrap_or_default()
 }
 
-fn places_of(value: &str, text: &str) -> Vec<Range<usize>> {
+fn spans_of(value: &str, text: &str) -> Vec<Range<usize>> {
     let value = value.trim();
     let matches = |part| text.match_indices(part).map(|(at, it): (usize, &str)| at..at + it.len());
     if value.is_empty() {
         return Vec::new();
     }
     if value.len() < DISTINCT_BYTES_MIN {
-        return matches(value).filter(|place| is_whole_word(text, place)).collect();
+        return matches(value).filter(|span| is_whole_word(text, span)).collect();
     }
 
     // Programs escape these characters in many ways, so the parts between them count too.
@@ -187,19 +187,19 @@ fn places_of(value: &str, text: &str) -> Vec<Range<usize>> {
     let is_part = |part: &&str| (DISTINCT_BYTES_MIN..value.len()).contains(&part.len());
     let parts = value.split(is_escaped).filter(is_part);
 
-    let mut places = escaped_places(value, text);
+    let mut spans = escaped_spans(value, text);
     for part in parts.chain([value]) {
         if text.contains(part) {
-            places.extend(matches(part));
+            spans.extend(matches(part));
         }
-        places.extend(cut_beginning(part, text));
+        spans.extend(cut_beginning(part, text));
     }
-    places
+    spans
 }
 
-fn is_whole_word(text: &str, place: &Range<usize>) -> bool {
-    let before = text.get(..place.start).and_then(|it| it.chars().next_back());
-    let behind = text.get(place.end..).and_then(|it| it.chars().next());
+fn is_whole_word(text: &str, span: &Range<usize>) -> bool {
+    let before = text.get(..span.start).and_then(|it| it.chars().next_back());
+    let behind = text.get(span.end..).and_then(|it| it.chars().next());
     !before.into_iter().chain(behind).any(char::is_alphanumeric)
 }
 

@@ -131,7 +131,8 @@ fn put_back(frames: &mut Vec<ApplyFrame<'_>>) -> Result<Option<Container>, Locat
             Some(ApplyFrame::List { mut content, placed, node, .. }),
             Some(ApplyFrame::Container { content: parent, .. }),
         ) => {
-            place(&mut content, placed).map_err(|(error, key)| (error, (node, Some(key))))?;
+            move_entries(&mut content, placed)
+                .map_err(|(error, key)| (error, (node, Some(key))))?;
             if content.is_empty() {
                 parent.remove(node);
             } else {
@@ -226,7 +227,7 @@ fn change_leaf_list(
             items.insert(key.clone(), value.clone());
         }
     }
-    place(&mut items, placed).map_err(|(error, _)| error)?;
+    move_entries(&mut items, placed).map_err(|(error, _)| error)?;
     Ok((!items.is_empty()).then_some(items))
 }
 
@@ -318,7 +319,7 @@ fn change_present<'a, V: EntryValue, D>(
 }
 
 /// Moves created and moved entries to their places.
-fn place<V: EntryValue>(
+fn move_entries<V: EntryValue>(
     list: &mut Entries<V>,
     placed: &[Placed],
 ) -> Result<(), (MismatchKind, Key)> {
@@ -328,8 +329,8 @@ fn place<V: EntryValue>(
             return Err(error(MismatchKind::OtherKind));
         }
         let value = list.get(key).cloned().ok_or_else(|| error(MismatchKind::Missing))?;
-        let place = after.as_ref().map_or(InsertPosition::First, InsertPosition::After);
-        if !list.insert_at(key.clone(), value, place) {
+        let position = after.as_ref().map_or(InsertPosition::First, InsertPosition::After);
+        if !list.insert_at(key.clone(), value, position) {
             return Err(error(MismatchKind::NoAnchor));
         }
     }

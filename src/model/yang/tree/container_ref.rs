@@ -9,10 +9,10 @@ use std::fmt;
 
 /// A borrowed container or list entry. It can lie inside a packed entry, where no `Container` exists.
 #[derive(Clone, Copy)]
-pub struct ContainerRef<'a>(ContainerPlace<'a>);
+pub struct ContainerRef<'a>(ContainerStorage<'a>);
 
 #[derive(Clone, Copy)]
-enum ContainerPlace<'a> {
+enum ContainerStorage<'a> {
     Whole(&'a Container),
     Part(PackedPart<'a>),
 }
@@ -21,20 +21,20 @@ impl Container {
     /// Borrows the content.
     #[inline]
     pub fn as_ref(&self) -> ContainerRef<'_> {
-        ContainerRef(ContainerPlace::Whole(self))
+        ContainerRef(ContainerStorage::Whole(self))
     }
 }
 
 impl<'a> ContainerRef<'a> {
     pub(super) fn of_part(part: PackedPart<'a>) -> Self {
-        Self(ContainerPlace::Part(part))
+        Self(ContainerStorage::Part(part))
     }
 
     /// Returns a container with this content. Only a part of a packed entry is copied for that.
     pub fn to_owned(self) -> Container {
         match self.0 {
-            ContainerPlace::Whole(container) => container.clone(),
-            ContainerPlace::Part(part) => Container::of_part(part),
+            ContainerStorage::Whole(container) => container.clone(),
+            ContainerStorage::Part(part) => Container::of_part(part),
         }
     }
 
@@ -145,7 +145,7 @@ impl<'a> ContainerRef<'a> {
     /// Returns the container, unless this is a part of a packed entry.
     #[inline]
     pub(super) fn whole(self) -> Option<&'a Container> {
-        if let ContainerPlace::Whole(container) = self.0 { Some(container) } else { None }
+        if let ContainerStorage::Whole(container) = self.0 { Some(container) } else { None }
     }
 
     /// Returns the allocation that can keep the digest of this container, if it has one.
@@ -158,11 +158,11 @@ impl<'a> ContainerRef<'a> {
     #[inline]
     pub(super) fn split(self) -> (&'a str, InnerChildren<'a>) {
         let mut part = match self.0 {
-            ContainerPlace::Part(part) => part,
-            ContainerPlace::Whole(Container(ContainerRepr::Leafs(leafs))) => {
+            ContainerStorage::Part(part) => part,
+            ContainerStorage::Whole(Container(ContainerRepr::Leafs(leafs))) => {
                 return (leafs, InnerChildren::Open(&[]));
             }
-            ContainerPlace::Whole(Container(ContainerRepr::Mixed(mixed))) => match &mixed.body {
+            ContainerStorage::Whole(Container(ContainerRepr::Mixed(mixed))) => match &mixed.body {
                 Body::Open(open) => return (&open.leafs, InnerChildren::Open(&open.inner)),
                 Body::Packed(tree) => tree.whole(),
             },

@@ -262,11 +262,11 @@ impl<V: EntryValue> Entries<V> {
         }
     }
 
-    /// Inserts an entry of a user-ordered list at `place`, or moves it there if it exists. Returns
-    /// `false` and changes nothing if the entry that `place` names does not exist or is the entry
+    /// Inserts an entry of a user-ordered list at `position`, or moves it there if it exists. Returns
+    /// `false` and changes nothing if the entry that `position` names does not exist or is the entry
     /// itself, or if the user does not order the entries.
-    pub(crate) fn insert_at(&mut self, key: Key, value: V, place: InsertPosition<'_>) -> bool {
-        let fits = match place {
+    pub(crate) fn insert_at(&mut self, key: Key, value: V, position: InsertPosition<'_>) -> bool {
+        let fits = match position {
             InsertPosition::First | InsertPosition::Last => true,
             InsertPosition::Before(anchor) | InsertPosition::After(anchor) => {
                 *anchor != key && self.anchors.contains(anchor)
@@ -275,7 +275,7 @@ impl<V: EntryValue> Entries<V> {
         if fits && self.order == OrderedBy::User {
             let value = value.stored(self.seed());
             self.anchors.remove(&mut self.pages, &key);
-            self.anchors.insert(&mut self.pages, &place, (key, value));
+            self.anchors.insert(&mut self.pages, &position, (key, value));
             return true;
         }
         false

@@ -13,9 +13,9 @@ use std::fmt;
 const ROWS_PER_SEARCH: usize = 16;
 
 /// Borrowed entries. They can lie inside a packed entry, where no `Entries` exist.
-pub struct EntriesRef<'a, V>(EntriesPlace<'a, V>);
+pub struct EntriesRef<'a, V>(EntriesStorage<'a, V>);
 
-enum EntriesPlace<'a, V> {
+enum EntriesStorage<'a, V> {
     Whole(&'a Entries<V>),
     Part(PackedPart<'a>),
 }
@@ -23,13 +23,13 @@ enum EntriesPlace<'a, V> {
 impl<V> Entries<V> {
     /// Borrows the entries.
     pub fn as_ref(&self) -> EntriesRef<'_, V> {
-        EntriesRef(EntriesPlace::Whole(self))
+        EntriesRef(EntriesStorage::Whole(self))
     }
 }
 
 impl<'a, V: TreeValue> EntriesRef<'a, V> {
     pub(super) fn of_part(part: PackedPart<'a>) -> Self {
-        Self(EntriesPlace::Part(part))
+        Self(EntriesStorage::Part(part))
     }
 
     /// Returns the same entries in pages. Only those inside a packed entry are copied for that.
@@ -48,8 +48,8 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
     /// Returns whether the system or the user orders the entries.
     pub fn order(self) -> OrderedBy {
         match self.0 {
-            EntriesPlace::Whole(entries) => entries.order(),
-            EntriesPlace::Part(mut part) => part.take_order(),
+            EntriesStorage::Whole(entries) => entries.order(),
+            EntriesStorage::Part(mut part) => part.take_order(),
         }
     }
 
@@ -97,8 +97,8 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
     /// Returns all entries in order.
     pub fn iter(self) -> EntryRefs<'a, V> {
         match self.0 {
-            EntriesPlace::Whole(entries) => EntryRefs::Paged(entries.iter()),
-            EntriesPlace::Part(mut part) => {
+            EntriesStorage::Whole(entries) => EntryRefs::Paged(entries.iter()),
+            EntriesStorage::Part(mut part) => {
                 part.take_order();
                 EntryRefs::Packed(part)
             }
@@ -125,21 +125,21 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
     /// differs.
     pub fn known_equal(self, other: EntriesRef<'_, V>) -> bool {
         match (self.0, other.0) {
-            (EntriesPlace::Whole(own), EntriesPlace::Whole(other)) => own.known_equal(other),
-            (EntriesPlace::Part(own), EntriesPlace::Part(other)) => own == other,
+            (EntriesStorage::Whole(own), EntriesStorage::Whole(other)) => own.known_equal(other),
+            (EntriesStorage::Part(own), EntriesStorage::Part(other)) => own == other,
             _ => false,
         }
     }
 
     /// Returns the entries, unless they lie inside a packed entry.
     pub(crate) fn whole(self) -> Option<&'a Entries<V>> {
-        if let EntriesPlace::Whole(entries) = self.0 { Some(entries) } else { None }
+        if let EntriesStorage::Whole(entries) = self.0 { Some(entries) } else { None }
     }
 
     pub(super) fn seed(self) -> Seed {
         match self.0 {
-            EntriesPlace::Whole(entries) => entries.seed(),
-            EntriesPlace::Part(part) => part.seed(),
+            EntriesStorage::Whole(entries) => entries.seed(),
+            EntriesStorage::Part(part) => part.seed(),
         }
     }
 
@@ -216,13 +216,13 @@ impl<V> Clone for EntriesRef<'_, V> {
 
 impl<V> Copy for EntriesRef<'_, V> {}
 
-impl<V> Clone for EntriesPlace<'_, V> {
+impl<V> Clone for EntriesStorage<'_, V> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<V> Copy for EntriesPlace<'_, V> {}
+impl<V> Copy for EntriesStorage<'_, V> {}
 
 impl<V: TreeValue> fmt::Debug for EntriesRef<'_, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

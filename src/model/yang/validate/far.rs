@@ -5,7 +5,7 @@ use super::NodeStep;
 use super::index::Index;
 use super::rules::RuleId;
 use crate::base::steps::{Steps, Stopped};
-use crate::yang::rows::{RowDemand, first_keys, lists_to, place, push_key};
+use crate::yang::rows::{RowDemand, first_keys, lists_to, path_from_keys, push_key};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{ChildRef, Key, Tree};
 use crate::yang::xpath::shared::SharedPart;
@@ -66,7 +66,7 @@ struct TrailWalk<'w> {
     read: &'w FarRead,
     trail: &'w Trail,
     way: Vec<NodeId>,
-    place: &'w [NodeStep],
+    location: &'w [NodeStep],
 }
 
 impl<'a> TrailFollower<'a> {
@@ -86,11 +86,11 @@ impl<'a> TrailFollower<'a> {
     }
 
     /// Finds the readers of the nodes at or below `place`, all of which have changed.
-    pub(super) fn changed(&mut self, read: &FarRead, place: &[NodeStep]) -> Result<(), Stopped> {
+    pub(super) fn changed(&mut self, read: &FarRead, location: &[NodeStep]) -> Result<(), Stopped> {
         if self.is_unused(&read.trail) || self.found.contains(&(read.rule, Vec::new())) {
             return Ok(());
         }
-        self.trees.into_iter().try_for_each(|it| self.walk(it.tree, read, &read.trail, place))
+        self.trees.into_iter().try_for_each(|it| self.walk(it.tree, read, &read.trail, location))
     }
 
     /// Returns whether a leaf by which the trail selects nodes has no instance that outlasts the change.
@@ -112,14 +112,14 @@ impl<'a> TrailFollower<'a> {
         tree: &'a Tree,
         read: &FarRead,
         trail: &Trail,
-        place: &[NodeStep],
+        location: &[NodeStep],
     ) -> Result<(), Stopped> {
         let mut at = Ancestry {
             nodes: vec![(None, ChildRef::Container(tree.root.as_ref()))],
             keys: Vec::new(),
         };
         self.descend(
-            &TrailWalk { read, trail, way: self.schema.path_to(trail.node), place },
+            &TrailWalk { read, trail, way: self.schema.path_to(trail.node), location },
             &mut at,
         )
         .map(drop)
@@ -135,9 +135,12 @@ impl<'a> TrailFollower<'a> {
         // Below the scopes of all guards, each instance has the same readers.
         let is_one_enough = walk.trail.guards.iter().all(|guard| guard.scope < *id);
         let mut is_reached = false;
-        for (key, child) in
-            instances(self.schema, *parent, *id, walk.place.get(depth).and_then(|it| it.1.as_ref()))
-        {
+        for (key, child) in instances(
+            self.schema,
+            *parent,
+            *id,
+            walk.location.get(depth).and_then(|it| it.1.as_ref()),
+        ) {
             key.into_iter().for_each(|key| push_key(&mut at.keys, key));
             at.nodes.push((Some(*id), child));
             is_reached |= self.descend(walk, at)?;
@@ -184,9 +187,12 @@ impl<'a> TrailFollower<'a> {
         for keys in std::iter::successors(first, |_| search.next()).take(read.enough) {
             self.steps.take(1)?;
             match further {
-                Some(source) => {
-                    self.walk(after.tree, read, source, &place(schema, source.node, keys).0)?
-                }
+                Some(source) => self.walk(
+                    after.tree,
+                    read,
+                    source,
+                    &path_from_keys(schema, source.node, keys).0,
+                )?,
                 None => drop(self.found.insert((read.rule, keys.max(scope).to_vec()))),
             }
         }
@@ -247,7 +253,7 @@ impl<'a> TrailFollower<'a> {
         if let Some(known) = self.shared.get(&identity) {
             return Ok(*known);
         }
-        let base = place(self.schema, part.base, keys);
+        let base = path_from_keys(self.schema, part.base, keys);
         let has_changed =
             match self.trees.map(|it| it.evaluator(self.schema, self.steps).shared_at(part, &base))
             {

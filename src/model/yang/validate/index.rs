@@ -136,7 +136,7 @@ impl Index {
         }
         let mut repeated = RepeatedHashes { seed: self.of.seed, bits: vec![0; hashes.len() + 1] };
         for hash in hashes {
-            let (word, bits) = repeated.place(hash);
+            let (word, bits) = repeated.bit_position(hash);
             repeated.bits.get_mut(word).into_iter().for_each(|word| *word |= bits);
         }
         Some(repeated)
@@ -175,11 +175,11 @@ impl RepeatedHashes {
         values: &[Text],
     ) -> bool {
         let hash = unique_hash(self.seed, list, rule, values.iter().map(Text::as_str));
-        let (word, bits) = self.place(hash);
+        let (word, bits) = self.bit_position(hash);
         self.bits.get(word).is_some_and(|word| word & bits == bits)
     }
 
-    fn place(&self, hash: u64) -> (usize, u64) {
+    fn bit_position(&self, hash: u64) -> (usize, u64) {
         let word = usize::try_from(hash >> 32).unwrap_or_default() % self.bits.len();
         (word, 1 << (hash & 63) | 1 << (hash >> 6 & 63))
     }

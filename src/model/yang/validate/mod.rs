@@ -108,14 +108,14 @@ pub fn preview(
     let (mut settled, mut decided) = (after.clone(), BTreeMap::new());
     for set in &ValidationRules::of(schema).whens {
         let data = IndexedTree { tree: &settled, index: None };
-        for (place, _) in
+        for (location, _) in
             violations(schema, set, known, data, &Limit::new(steps, 1))?.under_false_when
         {
-            let is_false = place.0.last().is_some_and(|(node, _)| {
+            let is_false = location.0.last().is_some_and(|(node, _)| {
                 *decided.entry(*node).or_insert_with(|| is_decided(*node))
             });
-            if is_false && before.has(&place) && !is_stated(&place)? {
-                remove(schema, &mut settled.root, &place.0);
+            if is_false && before.has(&location) && !is_stated(&location)? {
+                remove(schema, &mut settled.root, &location.0);
             }
         }
     }
@@ -137,7 +137,8 @@ pub(crate) fn false_whens(
     let mut found = Vec::new();
     for set in &ValidationRules::of(schema).whens {
         let nodes = violations(schema, set, known, data, &Limit::new(steps, 1))?.under_false_when;
-        let errors = nodes.into_iter().map(|(place, path)| (place, false_when_error(schema, path)));
+        let errors =
+            nodes.into_iter().map(|(location, path)| (location, false_when_error(schema, path)));
         found.extend(errors.filter(|(_, error)| !schema.tolerates(error)));
     }
     Ok(found)
@@ -246,18 +247,18 @@ fn without_false_whens(
             violations(schema, set, before, IndexedTree { tree: &settled, index }, limit)?;
         errors.extend(violations.errors);
         let mut has_removed = false;
-        for (place, path) in violations.under_false_when {
+        for (location, path) in violations.under_false_when {
             if refused.len() >= limit.errors {
                 break;
             }
             if schema.mock.is_some() && schema.tolerates(&false_when_error(schema, path.clone())) {
                 continue;
             }
-            if before.tree.has(&place) && !is_stated(&place)? {
-                has_removed |= remove(schema, &mut settled.root, &place.0);
-            } else if !lies_in(&place.0, &refused) {
+            if before.tree.has(&location) && !is_stated(&location)? {
+                has_removed |= remove(schema, &mut settled.root, &location.0);
+            } else if !lies_in(&location.0, &refused) {
                 errors.push(false_when_error(schema, path));
-                refused.insert(place.0);
+                refused.insert(location.0);
             }
         }
         if has_removed {
@@ -284,10 +285,10 @@ impl<'a> Limit<'a> {
     }
 }
 
-/// Returns whether `places` contains the node at `steps` or one of its ancestors.
-fn lies_in(steps: &[NodeStep], places: &BTreeSet<Vec<NodeStep>>) -> bool {
+/// Returns whether `locations` contains the node at `steps` or one of its ancestors.
+fn lies_in(steps: &[NodeStep], locations: &BTreeSet<Vec<NodeStep>>) -> bool {
     let mut above = (0..=steps.len()).filter_map(|depth| steps.get(..depth));
-    above.any(|above| places.contains(above))
+    above.any(|above| locations.contains(above))
 }
 
 /// Checks the rules of `set` where the change can have violated them.

@@ -8,34 +8,34 @@ use crate::yang::tree::{
 };
 
 /// The entries of a user-ordered list in which the place of a removed entry is searched.
-const PLACE_SEARCH_MAX: usize = 1_000;
+const POSITION_SEARCH_MAX: usize = 1_000;
 
 /// Returns the pieces of a removed container without `presence`, or of a whole list, with their
 /// places. Anything else has none.
 pub(super) fn pieces_of(
     schema: &Schema,
-    place: &[NodeStep],
+    location: &[NodeStep],
     part: &Tree,
 ) -> Vec<(Vec<NodeStep>, Tree)> {
-    let Some(((id, None), above)) = place.split_last() else { return Vec::new() };
+    let Some(((id, None), above)) = location.split_last() else { return Vec::new() };
     let seed = part.seed;
     let entry = |key: &Key| above.iter().cloned().chain([(*id, Some(key.clone()))]).collect();
-    let places: Vec<Vec<NodeStep>> = match part.root.get(*id) {
+    let locations: Vec<Vec<NodeStep>> = match part.root.get(*id) {
         Some(ChildRef::Container(inner))
             if matches!(schema.node(*id).kind, NodeKind::Container { presence: false }) =>
         {
-            let child = |(child, _)| place.iter().cloned().chain([(child, None)]).collect();
+            let child = |(child, _)| location.iter().cloned().chain([(child, None)]).collect();
             inner.iter().map(child).collect()
         }
         Some(ChildRef::List(entries)) => entries.iter().map(|(key, _)| entry(key)).collect(),
         Some(ChildRef::LeafList(entries)) => entries.iter().map(|(key, _)| entry(key)).collect(),
         Some(_) | None => Vec::new(),
     };
-    let piece = |place: Vec<NodeStep>| {
-        let root = extract(part.root.as_ref(), place.get(above.len()..)?, seed)?;
-        Some((place, Tree { root, seed }))
+    let piece = |location: Vec<NodeStep>| {
+        let root = extract(part.root.as_ref(), location.get(above.len()..)?, seed)?;
+        Some((location, Tree { root, seed }))
     };
-    places.into_iter().filter_map(piece).collect()
+    locations.into_iter().filter_map(piece).collect()
 }
 
 /// Returns a container whose only child is the node at `steps`, with everything below it. The
@@ -85,22 +85,24 @@ pub(super) fn container_at<'t>(
     })
 }
 
-/// Returns whether `path` is the node or list at `place`, or lies in it.
-pub(super) fn is_inside(path: &[NodeStep], place: &[NodeStep]) -> bool {
-    let Some(((node, None), above)) = place.split_last() else { return path.starts_with(place) };
+/// Returns whether `path` is the node or list at `location`, or lies in it.
+pub(super) fn is_inside(path: &[NodeStep], location: &[NodeStep]) -> bool {
+    let Some(((node, None), above)) = location.split_last() else {
+        return path.starts_with(location);
+    };
     path.starts_with(above) && path.get(above.len()).is_some_and(|(first, _)| first == node)
 }
 
-/// Puts the node at `place` into a container, with the content that it has in `part`. An entry gets
+/// Puts the node at `location` into a container, with the content that it has in `part`. An entry gets
 /// its place between the others from `whole`, which contains all of them. Returns false if the list
 /// entry around the node does not exist, or if the container has other data at this place.
 pub(super) fn put(
     into: &mut Container,
     whole: Option<ContainerRef<'_>>,
-    place: &[NodeStep],
+    location: &[NodeStep],
     part: ContainerRef<'_>,
 ) -> bool {
-    let Some(((node, key), above)) = place.split_last() else { return false };
+    let Some(((node, key), above)) = location.split_last() else { return false };
     let Some(child) = part.get(*node) else { return false };
     let known = container_at(into.as_ref(), above).and_then(|known| known.get(*node));
     let whole = whole.and_then(|whole| container_at(whole, above)?.get(*node));
@@ -124,7 +126,7 @@ pub(super) fn put(
 }
 
 /// Adds an entry to a list. If the user orders the list, the entry comes before those that follow it
-/// in `whole`. Returns `None` if the next `PLACE_SEARCH_MAX` of them are not in the list.
+/// in `whole`. Returns `None` if the next `POSITION_SEARCH_MAX` of them are not in the list.
 fn with_entry<V: TreeValue>(
     known: EntriesRef<'_, V>,
     whole: Option<EntriesRef<'_, V>>,
@@ -134,10 +136,10 @@ fn with_entry<V: TreeValue>(
     let mut entries = known.to_owned();
     if let Some(whole) = whole.filter(|_| known.order() == OrderedBy::User) {
         let mut after = whole.iter_after(key);
-        let mut next = after.by_ref().take(PLACE_SEARCH_MAX);
+        let mut next = after.by_ref().take(POSITION_SEARCH_MAX);
         if let Some((next, _)) = next.find(|(next, _)| known.get(next).is_some()) {
-            let place = InsertPosition::Before(next);
-            return entries.insert_at(key.clone(), V::owned(value), place).then_some(entries);
+            let location = InsertPosition::Before(next);
+            return entries.insert_at(key.clone(), V::owned(value), location).then_some(entries);
         }
         if after.next().is_some() {
             return None;

@@ -34,7 +34,7 @@ pub(super) struct RuleSet {
     rules: Vec<ValidationRule>,
     /// By node; `None` is the root. Contains only nodes with a rule on or below them, and nodes
     /// that a rule reads.
-    places: BTreeMap<Option<NodeId>, NodeRules>,
+    by_node: BTreeMap<Option<NodeId>, NodeRules>,
     /// Rules for which it is unknown which nodes they read. They are checked after every change.
     pub(super) unbounded: Vec<RuleId>,
     pub(super) far: Vec<FarRead>,
@@ -371,12 +371,12 @@ impl RuleSet {
         let (mut set, mut reads) = (Self::default(), 0);
         for (number, rule) in (0..).zip(&rules) {
             let id = RuleId(number);
-            let own = &mut set.places.entry(rule.at).or_default().own;
+            let own = &mut set.by_node.entry(rule.at).or_default().own;
             *own = if own.start == own.end { number..number + 1 } else { own.start..number + 1 };
             let up = rule.at.into_iter().flat_map(|at| schema.ancestors(at).map(Some));
             let up = std::iter::once(rule.at).chain(up).chain([None]);
             for above in up {
-                let subtree = &mut set.places.entry(above).or_default().subtree;
+                let subtree = &mut set.by_node.entry(above).or_default().subtree;
                 let start = if subtree.start == subtree.end { number } else { subtree.start };
                 *subtree = start..number + 1;
             }
@@ -391,7 +391,7 @@ impl RuleSet {
         set.rules = rules;
         set.find_children(schema);
         // A map that grows in ascending order stays half empty.
-        set.places = std::mem::take(&mut set.places).into_iter().collect();
+        set.by_node = std::mem::take(&mut set.by_node).into_iter().collect();
         set
     }
 
@@ -412,7 +412,7 @@ impl RuleSet {
             let far =
                 (lists_to(schema, anchor) < lists_to(schema, rule.at)).then_some(self.far.len());
             let reader = ReadingRule { rule: id, far, depth, affected_by };
-            self.places.entry(Some(read)).or_default().readers.push(reader);
+            self.by_node.entry(Some(read)).or_default().readers.push(reader);
             // The difference of two trees opens a container without `presence`, even if it is new.
             let is_whole = |it: &NodeId| {
                 schema.type_of(*it).is_none() && !schema.node(*it).is_non_presence_container()
@@ -420,7 +420,7 @@ impl RuleSet {
             for above in
                 schema.ancestors(read).chain([read]).filter(|it| anchor < Some(*it) && is_whole(it))
             {
-                let outside = &mut self.places.entry(Some(above)).or_default().outside;
+                let outside = &mut self.by_node.entry(Some(above)).or_default().outside;
                 if outside.last() != Some(&reader) {
                     outside.push(reader);
                 }
@@ -439,17 +439,17 @@ impl RuleSet {
 
     fn find_children(&mut self, schema: &Schema) {
         let mut children_with_rules: Vec<(Option<NodeId>, NodeId)> = Vec::new();
-        for (id, place) in &mut self.places {
-            place.outside.sort_unstable();
-            place.outside.dedup_by_key(|reader| (reader.rule, reader.far));
-            place.outside.shrink_to_fit();
-            place.readers.shrink_to_fit();
-            if let Some(id) = id.filter(|_| !place.subtree.is_empty()) {
+        for (id, node_rules) in &mut self.by_node {
+            node_rules.outside.sort_unstable();
+            node_rules.outside.dedup_by_key(|reader| (reader.rule, reader.far));
+            node_rules.outside.shrink_to_fit();
+            node_rules.readers.shrink_to_fit();
+            if let Some(id) = id.filter(|_| !node_rules.subtree.is_empty()) {
                 children_with_rules.push((schema.node(id).parent, id));
             }
         }
         for (parent, child) in children_with_rules {
-            self.places.entry(parent).or_default().children_with_rules.push(child);
+            self.by_node.entry(parent).or_default().children_with_rules.push(child);
         }
     }
 
@@ -482,27 +482,27 @@ impl RuleSet {
 
     /// Returns the rules on a node.
     pub(super) fn own(&self, id: Option<NodeId>) -> Range<u32> {
-        self.places.get(&id).map_or(0..0, |place| place.own.clone())
+        self.by_node.get(&id).map_or(0..0, |node_rules| node_rules.own.clone())
     }
 
     /// Returns the rules on a node and on everything below it.
     pub(super) fn subtree(&self, id: Option<NodeId>) -> Range<u32> {
-        self.places.get(&id).map_or(0..0, |place| place.subtree.clone())
+        self.by_node.get(&id).map_or(0..0, |node_rules| node_rules.subtree.clone())
     }
 
     /// Returns the children with rules on or below them.
     pub(super) fn children_with_rules(&self, id: Option<NodeId>) -> &[NodeId] {
-        self.places.get(&id).map_or(&[], |place| &place.children_with_rules)
+        self.by_node.get(&id).map_or(&[], |node_rules| &node_rules.children_with_rules)
     }
 
     /// Returns the rules that read a node.
     pub(super) fn readers_of(&self, id: NodeId) -> &[ReadingRule] {
-        self.places.get(&Some(id)).map_or(&[], |place| &place.readers)
+        self.by_node.get(&Some(id)).map_or(&[], |node_rules| &node_rules.readers)
     }
 
     /// Returns the rules that read the node or a node below it, and whose anchor is above the node.
     pub(super) fn readers_outside(&self, id: NodeId) -> &[ReadingRule] {
-        self.places.get(&Some(id)).map_or(&[], |place| &place.outside)
+        self.by_node.get(&Some(id)).map_or(&[], |node_rules| &node_rules.outside)
     }
 }
 

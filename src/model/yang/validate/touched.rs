@@ -6,7 +6,7 @@ use super::far::TrailFollower;
 use super::rules::{AffectedBy, ReadingRule, RuleId, RuleSet};
 use crate::base::growth;
 use crate::base::steps::Stopped;
-use crate::yang::rows::place;
+use crate::yang::rows::path_from_keys;
 use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::{
     Container, ContainerExistence, Diff, EntriesChange, EntryChange, Key, NodeChange,
@@ -94,7 +94,8 @@ impl RuleSet {
         let mut touched = collector.inside(diff);
         collector.stopped?;
         for (rule, keys) in collector.follower.found {
-            touched.add(&place(schema, self.rule(rule).and_then(|it| it.at), &keys).0, rule);
+            touched
+                .add(&path_from_keys(schema, self.rule(rule).and_then(|it| it.at), &keys).0, rule);
         }
         touched.rules.extend(&self.unbounded);
         Ok(touched)

@@ -162,50 +162,55 @@ impl Fitting<'_> {
         let kept = self.kept.len();
         for error in errors {
             self.keep_if_useless(&error);
-            let places = parts_to_remove(self.schema, &self.tree, &error, growth, &self.kept);
-            if places.is_empty() {
+            let locations = parts_to_remove(self.schema, &self.tree, &error, growth, &self.kept);
+            if locations.is_empty() {
                 lacking.push(error);
                 continue;
             }
-            for place in places {
-                parts.entry(place).or_insert_with(|| (error.clone(), is_lack(&error)));
+            for location in locations {
+                parts.entry(location).or_insert_with(|| (error.clone(), is_lack(&error)));
             }
         }
         let is_changed = !parts.is_empty() || self.kept.len() > kept;
         // The parts of a node follow it directly in this order.
         let mut parts = parts.into_iter().peekable();
-        while let Some((place, (reason, lacks))) = parts.next() {
-            if !parts.peek().is_some_and(|(next, _)| next.starts_with(&place)) {
-                self.remove(place, reason, lacks);
+        while let Some((location, (reason, lacks))) = parts.next() {
+            if !parts.peek().is_some_and(|(next, _)| next.starts_with(&location)) {
+                self.remove(location, reason, lacks);
             }
         }
         (is_changed, lacking)
     }
 
     /// Removes a part, unless it was already removed with another one.
-    fn remove(&mut self, place: Vec<NodeStep>, reason: DataError, lacks: bool) {
+    fn remove(&mut self, location: Vec<NodeStep>, reason: DataError, lacks: bool) {
         let seed = self.tree.seed;
-        let Some(part) = extract(self.tree.root.as_ref(), &place, seed) else { return };
-        remove(self.schema, &mut self.tree.root, &place);
+        let Some(part) = extract(self.tree.root.as_ref(), &location, seed) else { return };
+        remove(self.schema, &mut self.tree.root, &location);
         // Nothing is lost if it comes from the initial configuration.
-        if !self.copied.iter().any(|copied| is_inside(&place, copied)) {
+        if !self.copied.iter().any(|copied| is_inside(&location, copied)) {
             let part = Tree { root: part, seed };
-            self.removed.insert(place, RemovedPart { reason, lacks, part });
+            self.removed.insert(location, RemovedPart { reason, lacks, part });
         }
     }
 
     /// Puts a removed node back if the error remains without it: a container without `presence`
     /// always exists, and so does a leaf with a default value.
     fn keep_if_useless(&mut self, error: &DataError) {
-        let place = error_location(self.schema, error);
-        if !matches!(place.last(), Some((_, None))) || is_lack(error) {
+        let location = error_location(self.schema, error);
+        if !matches!(location.last(), Some((_, None))) || is_lack(error) {
             return;
         }
-        if let Some(RemovedPart { part, .. }) = self.removed.get(&place)
-            && put(&mut self.tree.root, Some(self.whole.root.as_ref()), &place, part.root.as_ref())
+        if let Some(RemovedPart { part, .. }) = self.removed.get(&location)
+            && put(
+                &mut self.tree.root,
+                Some(self.whole.root.as_ref()),
+                &location,
+                part.root.as_ref(),
+            )
         {
-            self.removed.remove(&place);
-            self.kept.insert(place);
+            self.removed.remove(&location);
+            self.kept.insert(location);
         }
     }
 
@@ -218,11 +223,11 @@ impl Fitting<'_> {
         let mut left = usize::MAX;
         while self.removed.len() < left {
             left = self.removed.len();
-            let places: Vec<_> = self.removed.keys().cloned().collect();
-            self.put_back(&places, &mut index, least);
+            let locations: Vec<_> = self.removed.keys().cloned().collect();
+            self.put_back(&locations, &mut index, least);
         }
-        for place in self.removed.keys().cloned().collect::<Vec<_>>() {
-            self.put_back_pieces(&place, &mut index, least);
+        for location in self.removed.keys().cloned().collect::<Vec<_>>() {
+            self.put_back_pieces(&location, &mut index, least);
         }
         if !lacking.is_empty() && self.tree != smallest {
             let (nothing, none) = (Tree::empty(self.tree.seed), Index::empty(self.tree.seed));
@@ -238,18 +243,18 @@ impl Fitting<'_> {
 
     /// Puts the parts at these places back if all of them together are valid. Otherwise tries the
     /// first half and the second half. Ends when only `least` steps are left.
-    fn put_back(&mut self, places: &[Vec<NodeStep>], index: &mut Index, least: u64) {
-        let Some(returns) = self.returns.checked_sub(places.len()) else { return };
-        let [first, others @ ..] = places else { return };
+    fn put_back(&mut self, locations: &[Vec<NodeStep>], index: &mut Index, least: u64) {
+        let Some(returns) = self.returns.checked_sub(locations.len()) else { return };
+        let [first, others @ ..] = locations else { return };
         if self.steps.left() < least {
             return;
         }
         self.returns = returns;
         let (removed, whole, mut with) = (&self.removed, &self.whole.root, self.tree.clone());
-        let are_put = places.iter().all(|place| {
-            let removed = removed.get(place);
+        let are_put = locations.iter().all(|location| {
+            let removed = removed.get(location);
             removed.is_some_and(|it| {
-                put(&mut with.root, Some(whole.as_ref()), place, it.part.root.as_ref())
+                put(&mut with.root, Some(whole.as_ref()), location, it.part.root.as_ref())
             })
         });
         if are_put {
@@ -259,19 +264,21 @@ impl Fitting<'_> {
             let settled = settle_within(self.schema, before, &with, &|_| Ok(true), &limit);
             if let Ok(Ok((tree, next))) = settled {
                 (self.tree, *index) = (tree, next);
-                places.iter().for_each(|place| drop(self.removed.remove(place)));
+                locations.iter().for_each(|location| drop(self.removed.remove(location)));
                 return;
             }
         }
         // A part stays together with the parts that were removed from it before.
         let is_separate = |at: &usize| {
-            let place = places.get(*at).map_or(&[][..], Vec::as_slice);
-            let above = (1..place.len()).filter_map(|length| place.get(..length));
+            let location = locations.get(*at).map_or(&[][..], Vec::as_slice);
+            let above = (1..location.len()).filter_map(|length| location.get(..length));
             !above.into_iter().any(|above| self.removed.contains_key(above))
         };
-        let half = places.len() / 2;
-        if let Some(middle) = (half.max(1)..places.len()).chain((1..half).rev()).find(is_separate) {
-            let (first, second) = places.split_at(middle);
+        let half = locations.len() / 2;
+        if let Some(middle) =
+            (half.max(1)..locations.len()).chain((1..half).rev()).find(is_separate)
+        {
+            let (first, second) = locations.split_at(middle);
             self.put_back(first, index, least);
             self.put_back(second, index, least);
         } else if !others.is_empty() {
@@ -285,25 +292,28 @@ impl Fitting<'_> {
     /// Puts the pieces of a removed folder back that are valid without the others: the children of a
     /// container without `presence`, and the entries of a list. An entry stays whole, because it may
     /// mean something else without one of its leafs. Returns whether a piece was put back.
-    fn put_back_pieces(&mut self, place: &[NodeStep], index: &mut Index, least: u64) -> bool {
-        let pieces =
-            self.removed.get(place).map(|removed| pieces_of(self.schema, place, &removed.part));
+    fn put_back_pieces(&mut self, location: &[NodeStep], index: &mut Index, least: u64) -> bool {
+        let pieces = self
+            .removed
+            .get(location)
+            .map(|removed| pieces_of(self.schema, location, &removed.part));
         let Some(pieces) = pieces.filter(|pieces| !pieces.is_empty()) else { return false };
-        let Some(whole) = self.removed.remove(place) else { return false };
-        let places: Vec<Vec<NodeStep>> = pieces.iter().map(|(place, _)| place.clone()).collect();
-        for (place, part) in pieces {
+        let Some(whole) = self.removed.remove(location) else { return false };
+        let locations: Vec<Vec<NodeStep>> =
+            pieces.iter().map(|(location, _)| location.clone()).collect();
+        for (location, part) in pieces {
             let (reason, lacks) = (whole.reason.clone(), whole.lacks);
-            self.removed.insert(place, RemovedPart { reason, lacks, part });
+            self.removed.insert(location, RemovedPart { reason, lacks, part });
         }
-        self.put_back(&places, index, least);
+        self.put_back(&locations, index, least);
         let mut is_put = false;
-        for place in &places {
-            is_put |= !self.removed.contains_key(place);
-            is_put |= self.put_back_pieces(place, index, least);
+        for location in &locations {
+            is_put |= !self.removed.contains_key(location);
+            is_put |= self.put_back_pieces(location, index, least);
         }
         if !is_put {
-            places.iter().for_each(|place| drop(self.removed.remove(place)));
-            self.removed.insert(place.to_vec(), whole);
+            locations.iter().for_each(|location| drop(self.removed.remove(location)));
+            self.removed.insert(location.to_vec(), whole);
         }
         is_put
     }
@@ -357,12 +367,12 @@ impl Fitting<'_> {
         };
         let Some(from) = container_at(self.initial.root.as_ref(), &above) else { return };
         for (id, child) in from.iter().filter(|(id, _)| is_lacking(*id)) {
-            let place: Vec<NodeStep> = above.iter().cloned().chain([(id, None)]).collect();
+            let location: Vec<NodeStep> = above.iter().cloned().chain([(id, None)]).collect();
             if let ChildRef::Container(from) = child
                 && !names_parent
             {
                 // The nodes that the container lacks may be the missing ones.
-                from.iter().for_each(|(id, child)| self.copy(&place, id, child));
+                from.iter().for_each(|(id, child)| self.copy(&location, id, child));
             } else {
                 self.copy(&above, id, child);
             }
@@ -372,9 +382,9 @@ impl Fitting<'_> {
     /// Removes the nodes from the initial configuration that are not needed. `lacking` are the errors
     /// that are left.
     fn take_back_copies(&mut self, index: &Index, lacking: &[DataError]) {
-        for place in std::mem::take(&mut self.copied) {
+        for location in std::mem::take(&mut self.copied) {
             let mut without = self.tree.clone();
-            remove(self.schema, &mut without.root, &place);
+            remove(self.schema, &mut without.root, &location);
             let before =
                 TreeBefore { tree: &DiffBase::new(&self.tree), known: Before::Valid, index };
             let is_needed = match self.check(before, &without) {
@@ -390,11 +400,11 @@ impl Fitting<'_> {
 
     /// Copies a child into the container at `above`, unless it has this child or had it before.
     fn copy(&mut self, above: &[NodeStep], id: NodeId, child: ChildRef<'_>) {
-        let place: Vec<NodeStep> = above.iter().cloned().chain([(id, None)]).collect();
-        let exists = extract(self.tree.root.as_ref(), &place, self.tree.seed).is_some();
-        if !exists && !self.copied.contains(&place) {
+        let location: Vec<NodeStep> = above.iter().cloned().chain([(id, None)]).collect();
+        let exists = extract(self.tree.root.as_ref(), &location, self.tree.seed).is_some();
+        if !exists && !self.copied.contains(&location) {
             insert(&mut self.tree.root, above, id, child.to_owned());
-            self.copied.push(place);
+            self.copied.push(location);
         }
     }
 }
@@ -418,42 +428,43 @@ fn parts_to_remove(
     growth: usize,
     kept: &BTreeSet<Vec<NodeStep>>,
 ) -> Vec<Vec<NodeStep>> {
-    let mut place = error_location(schema, error);
-    let exists = !kept.contains(&place) && extract(tree.root.as_ref(), &place, tree.seed).is_some();
+    let mut location = error_location(schema, error);
+    let exists =
+        !kept.contains(&location) && extract(tree.root.as_ref(), &location, tree.seed).is_some();
     if is_lack(error) || !exists {
         if !exists {
-            place.pop();
+            location.pop();
         }
         // A non-presence container always exists, so its removal does not help, unless it belongs
         // to a case.
-        while place.last().is_some_and(|(id, _)| {
+        while location.last().is_some_and(|(id, _)| {
             let node = schema.node(*id);
             matches!(node.kind, NodeKind::Container { presence: false }) && node.cases.is_empty()
         }) {
-            place.pop();
+            location.pop();
         }
     } else if growth == 0
-        && let Some(more) = more_than_allowed(schema, tree, &place)
+        && let Some(more) = more_than_allowed(schema, tree, &location)
     {
         return more;
     }
     for _ in 0..growth {
-        if matches!(&*place, [] | [(_, None)]) {
+        if matches!(&*location, [] | [(_, None)]) {
             break;
         }
-        widen(&mut place);
+        widen(&mut location);
     }
-    while !place.is_empty() && extract(tree.root.as_ref(), &place, tree.seed).is_none() {
-        widen(&mut place);
+    while !location.is_empty() && extract(tree.root.as_ref(), &location, tree.seed).is_none() {
+        widen(&mut location);
     }
-    if place.is_empty() { Vec::new() } else { vec![place] }
+    if location.is_empty() { Vec::new() } else { vec![location] }
 }
 
 /// Extends an entry to its whole list, and anything else to its parent.
-fn widen(place: &mut Vec<NodeStep>) {
-    match place.last_mut() {
+fn widen(location: &mut Vec<NodeStep>) {
+    match location.last_mut() {
         Some((_, key @ Some(_))) => *key = None,
-        Some((_, None)) | None => drop(place.pop()),
+        Some((_, None)) | None => drop(location.pop()),
     }
 }
 
@@ -462,23 +473,23 @@ fn widen(place: &mut Vec<NodeStep>) {
 fn error_location(schema: &Schema, error: &DataError) -> Vec<NodeStep> {
     if let DataErrorKind::NotUnique { non_unique } = &error.kind {
         let path = non_unique.last();
-        let mut place = path.map_or_else(Vec::new, |path| key_path(schema, path));
+        let mut location = path.map_or_else(Vec::new, |path| key_path(schema, path));
         // The values are leafs of the entry, or of containers in it.
-        while place.last().is_some_and(|(_, key)| key.is_none()) {
-            place.pop();
+        while location.last().is_some_and(|(_, key)| key.is_none()) {
+            location.pop();
         }
-        return place;
+        return location;
     }
-    let mut place = error.path.as_ref().map_or_else(Vec::new, |path| key_path(schema, path));
+    let mut location = error.path.as_ref().map_or_else(Vec::new, |path| key_path(schema, path));
     let is_key = |(id, _): &NodeStep| matches!(&schema.node(*id).kind, NodeKind::Leaf(leaf) if leaf.key.is_some());
-    if is_too_few(error) || place.last().is_some_and(is_key) {
-        place.pop();
+    if is_too_few(error) || location.last().is_some_and(is_key) {
+        location.pop();
     }
-    place
+    location
 }
 
 fn key_path(schema: &Schema, path: &InstancePath) -> Vec<NodeStep> {
-    let place = |step: &crate::yang::path::InstanceStep| {
+    let location = |step: &crate::yang::path::InstanceStep| {
         let key = match &step.selector {
             Selector::Keys(values) => Some(schema.list_key(step.node, values)),
             Selector::Value(value) => Some(schema.leaf_list_key(step.node, value)),
@@ -486,18 +497,18 @@ fn key_path(schema: &Schema, path: &InstancePath) -> Vec<NodeStep> {
         };
         (step.node, key)
     };
-    path.0.iter().map(place).collect()
+    path.0.iter().map(location).collect()
 }
 
 /// Returns the last entries of a list or leaf-list that has too many.
 fn more_than_allowed(
     schema: &Schema,
     tree: &Tree,
-    place: &[NodeStep],
+    location: &[NodeStep],
 ) -> Option<Vec<Vec<NodeStep>>> {
-    let ((id, None), above) = place.split_last()? else { return None };
+    let ((id, None), above) = location.split_last()? else { return None };
     let most = usize::try_from(schema.node(*id).elements()?.max?).ok()?;
-    let whole = extract(tree.root.as_ref(), place, tree.seed)?;
+    let whole = extract(tree.root.as_ref(), location, tree.seed)?;
     let keys: Vec<_> = match whole.get(*id)? {
         ChildRef::List(list) => list.iter().skip(most).map(|(key, _)| key.clone()).collect(),
         ChildRef::LeafList(list) => list.iter().skip(most).map(|(key, _)| key.clone()).collect(),

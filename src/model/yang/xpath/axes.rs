@@ -5,7 +5,7 @@ mod siblings;
 use super::ast::{Axis, LocationStep, NodeTest};
 use super::evaluate::{EvaluationError, EvaluationFrame, Evaluator, VisitOutcome};
 use super::nodes::NodeFacts;
-use super::nodes::{ChildInstance, ChildPlace};
+use super::nodes::{ChildInstance, ChildSlot};
 use super::nodes::{Data, Instance, XpathNode};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{ChildRef, Key};
@@ -252,13 +252,13 @@ impl<'a> Evaluator<'a> {
         match self.resolve(frame, step, facts.schema)? {
             MatchingChildren::One(None) => CONTINUE,
             MatchingChildren::One(Some(id)) => {
-                self.named(frame, ChildPlace { parent: node, data, id }, current, visit)
+                self.named(frame, ChildSlot { parent: node, data, id }, current, visit)
             }
             MatchingChildren::Several(ids) => {
                 for id in ids.iter() {
                     if !self.named(
                         frame,
-                        ChildPlace { parent: node, data, id: *id },
+                        ChildSlot { parent: node, data, id: *id },
                         current,
                         visit,
                     )? {
@@ -306,7 +306,7 @@ impl<'a> Evaluator<'a> {
         &mut self,
         frame: &mut EvaluationFrame,
         parent: XpathNode,
-        ChildInstance { id, place, data }: ChildInstance<'a>,
+        ChildInstance { id, instance: place, data }: ChildInstance<'a>,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
         self.charge(1)?;
@@ -336,7 +336,7 @@ impl<'a> Evaluator<'a> {
         self.emit(
             frame,
             leaf,
-            ChildInstance { id, place: Instance::Only, data: Data::Text(value) },
+            ChildInstance { id, instance: Instance::Only, data: Data::Text(value) },
             visit,
         )
     }
@@ -345,26 +345,29 @@ impl<'a> Evaluator<'a> {
     pub(super) fn instances(
         &mut self,
         frame: &mut EvaluationFrame,
-        ChildPlace { parent, data, id }: ChildPlace<'a>,
+        ChildSlot { parent, data, id }: ChildSlot<'a>,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
         match self.untrimmed(data, id)? {
             Some(ChildRef::Leaf(value)) => self.emit(
                 frame,
                 parent,
-                ChildInstance { id, place: Instance::Only, data: Data::Value(value) },
+                ChildInstance { id, instance: Instance::Only, data: Data::Value(value) },
                 visit,
             ),
             Some(ChildRef::Container(inner)) => self.emit(
                 frame,
                 parent,
-                ChildInstance { id, place: Instance::Only, data: Data::Inner(inner) },
+                ChildInstance { id, instance: Instance::Only, data: Data::Inner(inner) },
                 visit,
             ),
             Some(ChildRef::List(list)) => {
                 for (key, entry) in list.iter() {
-                    let child =
-                        ChildInstance { id, place: Instance::Entry(key), data: Data::Inner(entry) };
+                    let child = ChildInstance {
+                        id,
+                        instance: Instance::Entry(key),
+                        data: Data::Inner(entry),
+                    };
                     if !self.emit(frame, parent, child, visit)? {
                         return Ok(false);
                     }
@@ -373,8 +376,11 @@ impl<'a> Evaluator<'a> {
             }
             Some(ChildRef::LeafList(items)) => {
                 for (key, value) in items.iter() {
-                    let child =
-                        ChildInstance { id, place: Instance::Entry(key), data: Data::Value(value) };
+                    let child = ChildInstance {
+                        id,
+                        instance: Instance::Entry(key),
+                        data: Data::Value(value),
+                    };
                     if !self.emit(frame, parent, child, visit)? {
                         return Ok(false);
                     }
@@ -384,10 +390,10 @@ impl<'a> Evaluator<'a> {
             Some(ChildRef::Any(_)) => self.emit(
                 frame,
                 parent,
-                ChildInstance { id, place: Instance::Only, data: Data::Opaque },
+                ChildInstance { id, instance: Instance::Only, data: Data::Opaque },
                 visit,
             ),
-            None => self.default_instances(frame, ChildPlace { parent, data, id }, visit),
+            None => self.default_instances(frame, ChildSlot { parent, data, id }, visit),
         }
     }
 
@@ -410,7 +416,7 @@ impl<'a> Evaluator<'a> {
         if self.defaults.adds_nothing() {
             for (id, _) in data.iter() {
                 if wanted.takes(self.schema, id)
-                    && !self.instances(frame, ChildPlace { parent: node, data, id }, visit)?
+                    && !self.instances(frame, ChildSlot { parent: node, data, id }, visit)?
                 {
                     return Ok(false);
                 }
@@ -421,7 +427,7 @@ impl<'a> Evaluator<'a> {
         let children = self.schema_children(facts.schema);
         for id in children {
             if wanted.takes(schema, *id)
-                && !self.instances(frame, ChildPlace { parent: node, data, id: *id }, visit)?
+                && !self.instances(frame, ChildSlot { parent: node, data, id: *id }, visit)?
             {
                 return Ok(false);
             }

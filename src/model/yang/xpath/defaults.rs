@@ -4,7 +4,7 @@
 use super::Defaults;
 use super::axes::NodeVisitor;
 use super::evaluate::{EvaluationError, EvaluationFrame, Evaluator, VisitOutcome};
-use super::nodes::{ChildInstance, ChildPlace};
+use super::nodes::{ChildInstance, ChildSlot};
 use super::nodes::{Data, Instance, XpathNode};
 use crate::yang::origin::{NodeProvenance, Standing};
 use crate::yang::schema::{CaseOf, NodeId, NodeKind, OrderedBy, SchemaNode};
@@ -75,7 +75,7 @@ impl<'a> Evaluator<'a> {
     pub(super) fn default_instances(
         &mut self,
         frame: &mut EvaluationFrame,
-        ChildPlace { parent, data, id }: ChildPlace<'a>,
+        ChildSlot { parent, data, id }: ChildSlot<'a>,
         visit: NodeVisitor<'_, 'a>,
     ) -> Result<bool, EvaluationError> {
         let schema = self.schema;
@@ -104,7 +104,7 @@ impl<'a> Evaluator<'a> {
         }
         if node.is_non_presence_container() {
             let inner: ContainerRef<'static> = NOTHING.as_ref();
-            let child = ChildInstance { id, place: Instance::Only, data: Data::Inner(inner) };
+            let child = ChildInstance { id, instance: Instance::Only, data: Data::Inner(inner) };
             return self.default_instance(frame, parent, child, visit);
         }
         for (number, value) in (0..).zip(node.defaults()) {
@@ -113,7 +113,7 @@ impl<'a> Evaluator<'a> {
             if !self.default_instance(
                 frame,
                 parent,
-                ChildInstance { id, place, data: Data::Value(value) },
+                ChildInstance { id, instance: place, data: Data::Value(value) },
                 visit,
             )? {
                 return Ok(false);
@@ -188,7 +188,7 @@ impl<'a> Evaluator<'a> {
             let mut entries: Vec<_> =
                 self.arena.ancestors_or_self(node).filter_map(entry).collect();
             entries.reverse();
-            let is_item = matches!(self.arena.get(node).place, Instance::Default(_));
+            let is_item = matches!(self.arena.get(node).instance, Instance::Default(_));
             visibility.is_visible(&entries, id, self.value(node).filter(|_| is_item))
         })
     }

@@ -6,7 +6,7 @@ use super::defaults::NOTHING;
 use super::evaluate::{
     EvaluationContext, EvaluationError, EvaluationFrame, Evaluator, VisitOutcome,
 };
-use super::nodes::ChildPlace;
+use super::nodes::ChildSlot;
 use super::nodes::{Data, Instance, ROOT, XpathNode};
 use crate::base::limits::XPATH_STEPS_MAX;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
@@ -39,7 +39,7 @@ impl<'a> Evaluator<'a> {
         let Data::Inner(data) = self.arena.get(parent).data else { return Ok(()) };
         self.instances(
             &mut EvaluationFrame::none(),
-            ChildPlace { parent, data, id },
+            ChildSlot { parent, data, id },
             &mut |this, _, node| {
                 let goes_on = each(this, node)?;
                 Ok(VisitOutcome { keep: false, stop: !goes_on })
@@ -79,7 +79,7 @@ impl<'a> Evaluator<'a> {
 
     /// Returns the key of a stored entry.
     pub(crate) fn key(&self, node: XpathNode) -> Option<&'a Key> {
-        let Instance::Entry(key) = self.arena.get(node).place else { return None };
+        let Instance::Entry(key) = self.arena.get(node).instance else { return None };
         Some(key)
     }
 

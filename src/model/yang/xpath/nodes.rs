@@ -20,13 +20,13 @@ pub(super) struct NodeFacts<'a> {
     pub(super) depth: u32,
     /// `None` for the root.
     pub(super) schema: Option<NodeId>,
-    pub(super) place: Instance<'a>,
+    pub(super) instance: Instance<'a>,
     pub(super) data: Data<'a>,
 }
 
 /// The place of the child `id` in `parent`, whose content is `data`.
 #[derive(Clone, Copy)]
-pub(super) struct ChildPlace<'a> {
+pub(super) struct ChildSlot<'a> {
     pub(super) parent: XpathNode,
     pub(super) data: ContainerRef<'a>,
     pub(super) id: NodeId,
@@ -36,7 +36,7 @@ pub(super) struct ChildPlace<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct ChildInstance<'a> {
     pub(super) id: NodeId,
-    pub(super) place: Instance<'a>,
+    pub(super) instance: Instance<'a>,
     pub(super) data: Data<'a>,
 }
 
@@ -73,7 +73,7 @@ impl<'a> Arena<'a> {
     /// Returns an arena that contains only the root.
     pub(super) fn new(root: ContainerRef<'a>) -> Self {
         let (place, data) = (Instance::Only, Data::Inner(root));
-        Self(vec![NodeFacts { parent: ROOT, depth: 0, schema: None, place, data }])
+        Self(vec![NodeFacts { parent: ROOT, depth: 0, schema: None, instance: place, data }])
     }
 
     pub(super) fn get(&self, node: XpathNode) -> &NodeFacts<'a> {
@@ -104,7 +104,7 @@ impl<'a> Arena<'a> {
     ) -> XpathNode {
         let depth = self.get(parent).depth + 1;
         let number = u32::try_from(self.0.len()).unwrap_or(u32::MAX);
-        self.0.push(NodeFacts { parent, depth, schema: Some(schema), place, data });
+        self.0.push(NodeFacts { parent, depth, schema: Some(schema), instance: place, data });
         XpathNode(number)
     }
 
@@ -136,7 +136,7 @@ impl<'a> Arena<'a> {
     pub(super) fn is_same_child(&self, one: XpathNode, other: XpathNode) -> bool {
         let (one, other) = (self.get(one), self.get(other));
         one.schema == other.schema
-            && match (one.place, other.place) {
+            && match (one.instance, other.instance) {
                 (Instance::Entry(one), Instance::Entry(other)) => one == other,
                 (Instance::Default(one), Instance::Default(other)) => one == other,
                 (Instance::Only, Instance::Only) => true,
@@ -171,7 +171,7 @@ impl<'a> Arena<'a> {
 
     /// Compares two nodes whose parents are equal.
     fn compare_siblings(&self, schema: &Schema, x: &NodeFacts<'a>, y: &NodeFacts<'a>) -> Ordering {
-        x.schema.cmp(&y.schema).then_with(|| match (x.place, y.place) {
+        x.schema.cmp(&y.schema).then_with(|| match (x.instance, y.instance) {
             (Instance::Entry(a), Instance::Entry(b)) => self.compare_entries(schema, x, a, b),
             (Instance::Default(a), Instance::Default(b)) => a.cmp(&b),
             // The node that stands for all entries comes before the entries.

@@ -7,7 +7,7 @@ use super::evaluate::{
     EvaluationContext, EvaluationError, EvaluationFrame, Evaluator, VisitOutcome,
 };
 use super::keys::ALTERNATIVES_MAX;
-use super::nodes::{ChildInstance, ChildPlace, Data, Instance, XpathNode};
+use super::nodes::{ChildInstance, ChildSlot, Data, Instance, XpathNode};
 use super::plain::only_child;
 use crate::yang::rows::{RowDemand, key_after, keys_of, lists_to};
 use crate::yang::schema::NodeId;
@@ -24,7 +24,7 @@ impl<'a> Evaluator<'a> {
     pub(super) fn named(
         &mut self,
         frame: &mut EvaluationFrame,
-        place: ChildPlace<'a>,
+        place: ChildSlot<'a>,
         at: PathStep<'a>,
         visit: NodeVisitor<'_, 'a>,
     ) -> Result<bool, EvaluationError> {
@@ -207,7 +207,7 @@ fn entry_count(child: ChildRef<'_>) -> Option<usize> {
 }
 
 /// Returns an entry with the number of those before it.
-fn located<'a>(place: ChildPlace<'a>, key: &Key) -> Option<(usize, ChildInstance<'a>)> {
+fn located<'a>(place: ChildSlot<'a>, key: &Key) -> Option<(usize, ChildInstance<'a>)> {
     let (rank, key, data) = match place.data.get(place.id)? {
         ChildRef::List(list) => {
             list.locate(key).map(|(rank, key, entry)| (rank, key, Data::Inner(entry)))?
@@ -217,5 +217,5 @@ fn located<'a>(place: ChildPlace<'a>, key: &Key) -> Option<(usize, ChildInstance
         }
         ChildRef::Leaf(_) | ChildRef::Container(_) | ChildRef::Any(_) => return None,
     };
-    Some((rank, ChildInstance { id: place.id, place: Instance::Entry(key), data }))
+    Some((rank, ChildInstance { id: place.id, instance: Instance::Entry(key), data }))
 }

@@ -55,7 +55,7 @@ pub fn selected_paths<'a>(
         let elements =
             upwards.take_while(|it| it.depth > 0).filter(|it| !matches!(it.data, Data::Text(_)));
         let key = |it: &NodeFacts<'_>| {
-            if let Instance::Entry(key) = it.place { Some(key.clone()) } else { None }
+            if let Instance::Entry(key) = it.instance { Some(key.clone()) } else { None }
         };
         let mut steps = Vec::from_iter(elements.filter_map(|it| Some((it.schema?, key(it)))));
         steps.reverse();
@@ -187,7 +187,7 @@ impl<'a> SelectionBuilder<'_, 'a> {
     ) -> Result<Option<Child>, EvaluationError> {
         let is_all = |node: &XpathNode| {
             let facts = self.tree.evaluator.arena.get(*node);
-            facts.depth == depth && matches!(facts.place, Instance::Only)
+            facts.depth == depth && matches!(facts.instance, Instance::Only)
         };
         if let Some((_, others)) = nodes.split_first().filter(|(first, _)| is_all(first)) {
             let own = self.tree.select_child(parent, id)?;
@@ -207,7 +207,7 @@ impl<'a> SelectionBuilder<'_, 'a> {
         let Some(ChildRef::List(list)) = self.tree.stored(parent).get(id) else {
             return Ok(self.inner(nodes, depth)?.map(Child::Container));
         };
-        let key = |entry: &NodeFacts<'a>| match entry.place {
+        let key = |entry: &NodeFacts<'a>| match entry.instance {
             Instance::Entry(key) => Some(key),
             Instance::Only | Instance::Default(_) => None,
         };

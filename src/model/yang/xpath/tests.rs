@@ -124,7 +124,7 @@ pub(super) fn show_node(evaluator: &Evaluator<'_>, node: XpathNode) -> String {
         Data::Value(text) | Data::Text(text) => text.to_owned(),
         Data::Inner(_) | Data::Opaque => String::new(),
     };
-    match (facts.data, facts.place) {
+    match (facts.data, facts.instance) {
         (Data::Text(text), _) => format!("{above}/text({text})"),
         (Data::Inner(entry), Instance::Entry(_)) => {
             let keys = evaluator.schema.keys(id).iter();

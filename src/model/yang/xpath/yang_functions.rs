@@ -4,7 +4,7 @@ use super::ast::Expr;
 use super::evaluate::{
     EvaluationContext, EvaluationError, EvaluationFrame, Evaluator, VisitOutcome,
 };
-use super::nodes::ChildPlace;
+use super::nodes::ChildSlot;
 use super::nodes::{Data, ROOT, XpathNode};
 use super::strings::FunctionCall;
 use crate::yang::path::{InstanceStep, Selector};
@@ -202,7 +202,7 @@ impl Evaluator<'_> {
         if data.get(id).is_none() {
             self.default_instances(
                 frame,
-                ChildPlace { parent: node, data, id },
+                ChildSlot { parent: node, data, id },
                 &mut |this, _, child| {
                     let is_other = matches!((selector, this.arena.get(child).data),
                     (Selector::Value(value), Data::Value(other)) if value != other);

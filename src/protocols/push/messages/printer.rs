@@ -161,7 +161,7 @@ impl PushPrinter {
         add_leaf("operation", edit.operation.name());
         add_leaf("target", if target.is_empty() { "/" } else { &target });
 
-        match &edit.place {
+        match &edit.position {
             Some(PreviousEntry(Some(selector))) => {
                 let mut point = edit.target.clone();
                 if let Some(entry) = point.0.last_mut() {

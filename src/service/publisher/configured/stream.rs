@@ -119,8 +119,8 @@ impl<'a> Stream<'a> {
         });
         self.held = Some(std::mem::take(&mut out.messages));
 
-        let place = self.session.subscription_place()?;
-        let mut served = Box::pin(ServedSubscription::start(place, terms, &mut out)).await?;
+        let slot = self.session.subscription_slot()?;
+        let mut served = Box::pin(ServedSubscription::start(slot, terms, &mut out)).await?;
         match &mut served.source {
             Source::Stream(events) => events.omits_shared = self.order.share == Share::OwnData,
             Source::Data(data) => data.patch_bytes_max = self.link.patch_bytes_max(),

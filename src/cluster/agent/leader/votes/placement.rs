@@ -31,7 +31,7 @@ pub(in crate::agent::leader) enum Placement {
 
 /// The place of a change among the open slots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum SlotPosition {
     Free,
     /// On top of the slot with this number.
     On(u64),
@@ -47,19 +47,19 @@ impl Validations {
         evaluated: Arc<Evaluated>,
         validators: Arc<ValidatorSet>,
     ) -> Placement {
-        match self.place_in_turn(ctx, &attempt, &validators) {
-            Place::Free => {
+        match self.fair_position(ctx, &attempt, &validators) {
+            SlotPosition::Free => {
                 let slot = Slot::new(attempt, evaluated, validators, None);
                 return Placement::Opened(self.open_slot(ctx, slot));
             }
-            Place::On(below) => match self.evaluate_on_slot(ctx, &attempt.request, below) {
+            SlotPosition::On(below) => match self.evaluate_on_slot(ctx, &attempt.request, below) {
                 Some(stacked) => {
                     self.stack(ctx, attempt, stacked, below);
                     return Placement::Opened(None);
                 }
                 None => attempt.may_stack = false,
             },
-            Place::Blocked => {}
+            SlotPosition::Blocked => {}
         }
 
         attempt.earlier = attempt.is_costly().then_some(evaluated);
@@ -75,9 +75,11 @@ impl Validations {
         attempt: &Attempt,
     ) -> Option<(Arc<Evaluated>, u64)> {
         let (&number, top) = self.open.last_key_value()?;
-        // With this policy, `place_change` also looks for participants that are starting.
+        // With this policy, `validate_or_propose` also looks for participants that are starting.
         let is_strict = ctx.head.state()?.policy == Policy::FullySynchronous;
-        if is_strict || self.place_in_turn(ctx, attempt, &top.validators) != Place::On(number) {
+        if is_strict
+            || self.fair_position(ctx, attempt, &top.validators) != SlotPosition::On(number)
+        {
             return None;
         }
 
@@ -99,20 +101,25 @@ impl Validations {
     }
 
     /// Returns the place of a change, which must not pass the requests that wait for its voters.
-    fn place_in_turn(
+    fn fair_position(
         &self,
         ctx: &AgentContext,
         attempt: &Attempt,
         validators: &ValidatorSet,
-    ) -> Place {
+    ) -> SlotPosition {
         let is_behind = !attempt.has_waited && self.is_claimed(validators);
-        if is_behind { Place::Blocked } else { self.place_of(ctx, attempt, validators) }
+        if is_behind { SlotPosition::Blocked } else { self.position_for(ctx, attempt, validators) }
     }
 
-    fn place_of(&self, ctx: &AgentContext, attempt: &Attempt, validators: &ValidatorSet) -> Place {
+    fn position_for(
+        &self,
+        ctx: &AgentContext,
+        attempt: &Attempt,
+        validators: &ValidatorSet,
+    ) -> SlotPosition {
         let top = self.open.iter().rev().find(|(_, slot)| !slot.validators.is_disjoint(validators));
         let Some((number, top)) = top.filter(|_| ctx.rules.hold(Rule::VotesInOrder)) else {
-            return Place::Free;
+            return SlotPosition::Free;
         };
         // A linked participant without a pipeline prepares one change at a time, and an amendment can add voters.
         let may_stack =
@@ -124,7 +131,11 @@ impl Validations {
                 && !top.attempt.request.test_only
                 && matches!(top.stage, SlotStage::Verdicts { .. })
                 && *top.validators == *validators;
-        if may_stack && self.has_room_on(ctx, top) { Place::On(*number) } else { Place::Blocked }
+        if may_stack && self.has_room_on(ctx, top) {
+            SlotPosition::On(*number)
+        } else {
+            SlotPosition::Blocked
+        }
     }
 
     /// Returns whether a stack may grow. It may not if other changes were decided since it began,
@@ -169,7 +180,7 @@ impl Validations {
     ) -> bool {
         let is_free = |validators: &Arc<ValidatorSet>| {
             !self.is_claimed(validators)
-                && self.place_of(ctx, attempt, validators) != Place::Blocked
+                && self.position_for(ctx, attempt, validators) != SlotPosition::Blocked
         };
         !self.is_closed() && validators.as_ref().map_or(self.is_idle(), is_free)
     }

@@ -6,7 +6,7 @@ use crate::yang::libyang::CompileError;
 use crate::yang::libyang::errors::{ModelError, removal, replaced};
 use crate::yang::libyang::outline::{OutlineStatement, local_name};
 use crate::yang::libyang::sources::Sources;
-use crate::yang::libyang::statements::{PlacedStatement, StatementIndex};
+use crate::yang::libyang::statements::{LocatedStatement, StatementIndex};
 use std::cell::LazyCell;
 
 pub(super) fn repairs(error: &ModelError, sources: &Sources) -> Vec<NotedRepair> {
@@ -17,7 +17,7 @@ pub(super) fn repairs(error: &ModelError, sources: &Sources) -> Vec<NotedRepair>
     let mut repairs = Vec::new();
     for message in &error.messages {
         let names = Vec::from_iter(message.split('"').skip(1).step_by(2));
-        let change = |statement: &PlacedStatement<'_>, text: &str| {
+        let change = |statement: &LocatedStatement<'_>, text: &str| {
             (statement.note(message), replaced(statement, text))
         };
         let remove = |statement| change(statement, "");
@@ -27,7 +27,7 @@ pub(super) fn repairs(error: &ModelError, sources: &Sources) -> Vec<NotedRepair>
                 if message.contains(" target node ") && message.contains("from module") =>
             {
                 let is_it =
-                    |it: &&PlacedStatement<'_>| matches!(&*it.keyword, "augment" | "deviation");
+                    |it: &&LocatedStatement<'_>| matches!(&*it.keyword, "augment" | "deviation");
                 repairs.extend(
                     index
                         .with(target)
@@ -116,8 +116,8 @@ fn of_imports(
 /// Returns the statements that use the prefix of an import.
 fn uses_of<'i, 's>(
     index: &'i StatementIndex<'s>,
-    import: &'i PlacedStatement<'s>,
-) -> impl Iterator<Item = &'i PlacedStatement<'s>> {
+    import: &'i LocatedStatement<'s>,
+) -> impl Iterator<Item = &'i LocatedStatement<'s>> {
     let prefix = index
         .children(import)
         .find(|it| it.keyword == "prefix")
@@ -130,7 +130,10 @@ fn uses_of<'i, 's>(
     in_text.filter(move |it| has_prefix(&it.keyword) || has_prefix(&it.argument))
 }
 
-fn module_of<'i, 's>(index: &'i StatementIndex<'s>, statement: &'i PlacedStatement<'s>) -> &'i str {
+fn module_of<'i, 's>(
+    index: &'i StatementIndex<'s>,
+    statement: &'i LocatedStatement<'s>,
+) -> &'i str {
     let top = index.outwards(statement).last().unwrap_or(statement);
     &index.children(top).find(|it| it.keyword == "belongs-to").unwrap_or(top).argument
 }
@@ -139,9 +142,9 @@ fn module_of<'i, 's>(index: &'i StatementIndex<'s>, statement: &'i PlacedStateme
 fn nearest_to_error<'i, 's>(
     index: &'i StatementIndex<'s>,
     error: &ModelError,
-    mut statements: impl Iterator<Item = &'i PlacedStatement<'s>>,
-) -> Option<&'i PlacedStatement<'s>> {
-    let is_named = |it: &PlacedStatement<'_>| {
+    mut statements: impl Iterator<Item = &'i LocatedStatement<'s>>,
+) -> Option<&'i LocatedStatement<'s>> {
+    let is_named = |it: &LocatedStatement<'_>| {
         it.keyword == "deviation" && error.error.reason.contains(&format!("'{}'", it.argument))
     };
     statements.find(|statement| index.outwards(statement).any(is_named))

@@ -212,7 +212,7 @@ impl RandomModel {
         let mut places = Vec::new();
         for spec in &top {
             model.find_targets(spec, &mut Vec::new(), &mut Vec::new());
-            find_places(spec, Location::default(), false, &mut places);
+            find_locations(spec, Location::default(), false, &mut places);
         }
         model.top = top;
         model.first_augmented = model.count + 1;
@@ -351,7 +351,7 @@ struct Location {
     lists: Vec<Option<KeyKind>>,
 }
 
-fn find_places(
+fn find_locations(
     spec: &Spec,
     mut location: Location,
     mut in_choice: bool,
@@ -376,6 +376,6 @@ fn find_places(
         places.push(AugmentTarget { location: location.clone(), is_choice, in_choice });
     }
     for child in &spec.children {
-        find_places(child, location.clone(), in_choice, places);
+        find_locations(child, location.clone(), in_choice, places);
     }
 }

@@ -402,7 +402,7 @@ pub(crate) const MOCK_ERRORS_LISTED_MAX: usize = 20;
 pub(crate) const MOCK_REPAIRS_MAX: usize = 1000;
 /// The bytes of state that a mock pushes at once.
 #[cfg(feature = "kit")]
-pub(crate) const MOCK_PIECE_BYTES: usize = 1 << 20;
+pub(crate) const MOCK_CHUNK_BYTES: usize = 1 << 20;
 /// The files below the folder of a mock that it looks at, and the replies in one file.
 #[cfg(feature = "kit")]
 pub(crate) const MOCK_FILES_MAX: usize = 20_000;

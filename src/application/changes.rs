@@ -63,12 +63,12 @@ struct ComparedVersion<'a> {
 }
 
 /// Receives a piece of a long text. An error ends the work.
-pub(crate) type PieceSink<'a> = &'a mut dyn FnMut(Vec<u8>) -> Result<(), Stopped>;
+pub(crate) type ChunkSink<'a> = &'a mut dyn FnMut(Vec<u8>) -> Result<(), Stopped>;
 
 /// Collects the elements of `changes`, and divides them into parts.
 struct PartWriter<'a> {
     request: &'a ChangeRequest<'a>,
-    sink: PieceSink<'a>,
+    sink: ChunkSink<'a>,
     /// The elements of `changes` that no part contains.
     text: Vec<u8>,
     /// The subscription whose element is open in `text`.
@@ -102,7 +102,7 @@ impl ChangeRequest<'_> {
     ///
     /// # Errors
     /// The steps are used up, or `sink` has failed.
-    pub(crate) fn write(&self, steps: &Steps<'_>, sink: PieceSink<'_>) -> Result<Vec<u8>, Stopped> {
+    pub(crate) fn write(&self, steps: &Steps<'_>, sink: ChunkSink<'_>) -> Result<Vec<u8>, Stopped> {
         let difference = diff_within(self.before, self.after, steps)?;
         let change = ComparedVersion { tree: self.before, difference };
         let missed = self.missed_versions(steps)?;

@@ -25,7 +25,7 @@ const UNKNOWN_METHOD: i64 = -32601;
 pub(crate) enum ReceivedMessage {
     Request(ApplicationRequest),
     /// A part of the response to the agent's request with this id, or its end.
-    Response(u64, ResponsePiece),
+    Response(u64, ResponseChunk),
     /// A piece of text about the running `call` with this id.
     Progress(u64, String),
     /// A notification that the agent does not know, or a response to no request of the agent.
@@ -44,7 +44,7 @@ pub(crate) struct ApplicationRequest {
 
 /// A piece of the response to a request of the agent. All but `Part` end the response.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum ResponsePiece {
+pub(crate) enum ResponseChunk {
     /// The parameters of a `part`, as a JSON object.
     Part(String),
     /// The result, as JSON.
@@ -172,14 +172,14 @@ fn parse_message(line: &[u8]) -> Result<ReceivedMessage, String> {
             "id must be a number, or a string of at most {APPLICATION_ID_BYTES_MAX} bytes"
         ));
     }
-    let piece = match (method, result, error) {
+    let chunk = match (method, result, error) {
         (Some(method), None, None) => return with_method(id, method, params),
-        (None, Some(result), None) => ResponsePiece::Done(result.get().to_owned()),
-        (None, None, Some(error)) => ResponsePiece::Failed(error.into()),
+        (None, Some(result), None) => ResponseChunk::Done(result.get().to_owned()),
+        (None, None, Some(error)) => ResponseChunk::Failed(error.into()),
         _ => return Err("a message must have one of method, result and error".to_owned()),
     };
     let id = id.and_then(|id| id.parse().ok());
-    Ok(id.map_or(ReceivedMessage::Ignored, |id| ReceivedMessage::Response(id, piece)))
+    Ok(id.map_or(ReceivedMessage::Ignored, |id| ReceivedMessage::Response(id, chunk)))
 }
 
 fn with_method(id: Option<&str>, method: String, params: &str) -> Result<ReceivedMessage, String> {
@@ -193,7 +193,7 @@ fn with_method(id: Option<&str>, method: String, params: &str) -> Result<Receive
         }
         None if method == "part" => match serde_json::from_str(&params) {
             Ok(PartOf { response: Some(id) }) => {
-                Ok(ReceivedMessage::Response(id, ResponsePiece::Part(params)))
+                Ok(ReceivedMessage::Response(id, ResponseChunk::Part(params)))
             }
             Ok(_) | Err(_) => Err("only a response can be sent in parts".to_owned()),
         },
@@ -334,7 +334,7 @@ fn error_line(id: &str, error: &Value) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use super::{ApplicationError, ApplicationRequest, ReceivedMessage, ResponsePiece, parse};
+    use super::{ApplicationError, ApplicationRequest, ReceivedMessage, ResponseChunk, parse};
     use crate::limits::APPLICATION_ID_BYTES_MAX;
     use quorate_model::base::limits::REASON_CHARS_MAX;
 
@@ -350,9 +350,9 @@ mod tests {
         check(r#""id":"a","method":"get","new":1"#, Some(request));
         check(
             r#""id":7,"result":null"#,
-            Some(ReceivedMessage::Response(7, ResponsePiece::Done("null".into()))),
+            Some(ReceivedMessage::Response(7, ResponseChunk::Done("null".into()))),
         );
-        let part = ResponsePiece::Part(r#"{"response":7}"#.into());
+        let part = ResponseChunk::Part(r#"{"response":7}"#.into());
         check(
             r#""method":"part","params":{"response":7}"#,
             Some(ReceivedMessage::Response(7, part)),
@@ -387,6 +387,6 @@ mod tests {
             named: None,
         };
         let error = format!(r#""id":1,"error":{{"code":1,"message":"a\u0000\n{long}"}}"#);
-        check(&error, Some(ReceivedMessage::Response(1, ResponsePiece::Failed(failure))));
+        check(&error, Some(ReceivedMessage::Response(1, ResponseChunk::Failed(failure))));
     }
 }

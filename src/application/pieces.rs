@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 /// The entries that a provider is asked for.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ListPiece {
+pub(crate) struct ListChunk {
     pub(crate) list: NodeId,
     /// The instance that has the list.
     pub(crate) parent: InstancePath,
@@ -37,7 +37,7 @@ pub(crate) struct EntryCursor {
 /// The entries that a provider has sent for a piece. Invalid ones count too, because they must
 /// neither end the list nor stop the reader.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct PieceExtent {
+pub(crate) struct ChunkExtent {
     pub(crate) count: usize,
     /// The rows with the keys of outer lists, and how many of them were for other instances.
     pub(crate) rows: usize,
@@ -48,7 +48,7 @@ pub(crate) struct PieceExtent {
     pub(crate) cursors: BTreeMap<Key, EntryCursor>,
 }
 
-impl PieceExtent {
+impl ChunkExtent {
     /// Returns whether a library that counts rows may have ended the answer before the wanted entries.
     pub(crate) fn may_be_cut(&self, limit: usize) -> bool {
         self.count < limit && self.other_rows > 0 && self.rows == limit
@@ -65,7 +65,7 @@ impl EntryCursor {
     }
 }
 
-impl ListPiece {
+impl ListChunk {
     /// Returns its members in the parameters of a `read`, each after a comma.
     pub(crate) fn parameters(&self) -> String {
         let mut text = format!(",\"limit\":{}", self.limit);
@@ -82,7 +82,7 @@ impl ListPiece {
     pub(super) fn entries<'a>(
         &self,
         json: &'a str,
-        extent: &mut PieceExtent,
+        extent: &mut ChunkExtent,
     ) -> Result<Vec<&'a RawValue>, DataError> {
         let entries: Vec<&RawValue> =
             if json.starts_with('{') { vec![from_json(json)?] } else { from_json(json)? };

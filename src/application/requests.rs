@@ -206,9 +206,9 @@ pub(crate) fn first_configuration(schema: &Schema, params: &str) -> Result<Edit,
 /// because guesses could be tested fast with it.
 fn digest(edits: &str) -> RequestDigest {
     let mut hash = Sha256::new();
-    for (at, piece) in edits.split(CLEAR).enumerate() {
-        let behind_password = piece.split_once('"').map_or("", |(_, behind)| behind);
-        hash.update(if at == 0 { piece } else { behind_password });
+    for (at, chunk) in edits.split(CLEAR).enumerate() {
+        let behind_password = chunk.split_once('"').map_or("", |(_, behind)| behind);
+        hash.update(if at == 0 { chunk } else { behind_password });
     }
     RequestDigest(hash.finalize().first_chunk().copied().unwrap_or_default())
 }

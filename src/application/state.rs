@@ -3,7 +3,7 @@
 use super::edits::parse_edits;
 use super::message::{invalid, parameters, printable};
 use super::offers::Offers;
-use super::pieces::{ListPiece, PieceExtent};
+use super::pieces::{ChunkExtent, ListChunk};
 use super::state_tree::StateTree;
 use super::xml_data::state_json;
 use quorate_model::datastore::edit::EditOperation;
@@ -42,8 +42,8 @@ pub(crate) struct ProviderAnswer {
     positions: BTreeMap<InstancePath, usize>,
     notes: StateNotes,
     /// `None` if the provider was asked for all entries.
-    piece: Option<ListPiece>,
-    extent: PieceExtent,
+    chunk: Option<ListChunk>,
+    extent: ChunkExtent,
 }
 
 /// The valid part of the answer of a provider.
@@ -53,7 +53,7 @@ pub(crate) struct ProvidedState {
     /// The reason why something is left out.
     pub(crate) loss: Option<String>,
     /// Empty unless the provider was asked for a piece.
-    pub(crate) extent: PieceExtent,
+    pub(crate) extent: ChunkExtent,
 }
 
 /// A provider whose state is missing from a reply.
@@ -69,7 +69,7 @@ pub(crate) struct FailedProvider {
 }
 
 #[derive(Deserialize)]
-struct AnswerPiece<'a> {
+struct AnswerChunk<'a> {
     #[serde(borrow)]
     data: Option<&'a RawValue>,
 }
@@ -85,7 +85,7 @@ struct KeyedValue<'a> {
 
 impl ProviderAnswer {
     /// Returns an answer without data for the provider of `node`.
-    pub(crate) fn new(node: NodeId, keys: PathKeys, seed: Seed, piece: Option<ListPiece>) -> Self {
+    pub(crate) fn new(node: NodeId, keys: PathKeys, seed: Seed, chunk: Option<ListChunk>) -> Self {
         Self {
             node,
             keys,
@@ -93,8 +93,8 @@ impl ProviderAnswer {
             instances: Vec::new(),
             positions: BTreeMap::new(),
             notes: StateNotes::default(),
-            piece,
-            extent: PieceExtent::default(),
+            chunk,
+            extent: ChunkExtent::default(),
         }
     }
 
@@ -102,13 +102,13 @@ impl ProviderAnswer {
     ///
     /// # Errors
     /// The piece has the wrong form. Invalid data in it are only left out.
-    pub(crate) fn add(&mut self, schema: &Schema, piece: &str) -> Result<(), String> {
-        self.parse(schema, piece).map_err(|error| invalid_data(schema, &error))
+    pub(crate) fn add(&mut self, schema: &Schema, chunk: &str) -> Result<(), String> {
+        self.parse(schema, chunk).map_err(|error| invalid_data(schema, &error))
     }
 
-    fn parse(&mut self, schema: &Schema, piece: &str) -> Result<(), DataError> {
-        let piece: Option<AnswerPiece<'_>> = from_json(piece)?;
-        let Some(data) = piece.and_then(|piece| piece.data) else { return Ok(()) };
+    fn parse(&mut self, schema: &Schema, chunk: &str) -> Result<(), DataError> {
+        let chunk: Option<AnswerChunk<'_>> = from_json(chunk)?;
+        let Some(data) = chunk.and_then(|chunk| chunk.data) else { return Ok(()) };
         let parser = JsonParser::new(schema, self.seed, ParsedContent::State);
         let mut values = vec![KeyedValue { keys: BTreeMap::new(), value: Some(data) }];
         if schema
@@ -128,15 +128,15 @@ impl ProviderAnswer {
             };
             let json = value.map(|it| state_json(schema, self.node, it.get())).transpose()?;
             let at = *self.positions.entry(parent.clone()).or_insert(self.instances.len());
-            let is_in_piece = self.piece.as_ref().is_some_and(|piece| piece.parent == parent);
+            let is_in_chunk = self.chunk.as_ref().is_some_and(|chunk| chunk.parent == parent);
             self.extent.rows += 1;
-            self.extent.other_rows += usize::from(!is_in_piece);
+            self.extent.other_rows += usize::from(!is_in_chunk);
             if at == self.instances.len() {
                 self.instances.push((parent, ParsedNode::default()));
             }
 
             match json {
-                Some(json) if is_in_piece => self.add_to_piece((schema, &parser), at, &json)?,
+                Some(json) if is_in_chunk => self.add_to_chunk((schema, &parser), at, &json)?,
                 Some(json) => self.add_value((schema, &parser), at, &json)?,
                 None => {}
             }
@@ -145,16 +145,16 @@ impl ProviderAnswer {
     }
 
     /// Adds entries one by one, to learn the place of each valid one.
-    fn add_to_piece(
+    fn add_to_chunk(
         &mut self,
         parsing: (&Schema, &JsonParser<'_>),
         at: usize,
         json: &str,
     ) -> Result<(), DataError> {
-        let Some(piece) = self.piece.clone() else { return Ok(()) };
+        let Some(chunk) = self.chunk.clone() else { return Ok(()) };
 
-        for entry in piece.entries(json, &mut self.extent)? {
-            let cursor = piece.cursor_of(parsing, &self.keys, entry)?;
+        for entry in chunk.entries(json, &mut self.extent)? {
+            let cursor = chunk.cursor_of(parsing, &self.keys, entry)?;
             let position = self.instances.get(at).map_or(0, |(_, data)| data.entries());
             self.add_value(parsing, at, &format!("[{}]", entry.get()))?;
 
@@ -273,7 +273,7 @@ impl ProviderAnswer {
         let marks =
             self.notes.marks.iter().map(|(path, mark)| (key_path(schema, path), *mark)).collect();
         match loss {
-            Some(reason) if tree.root.is_empty() && self.piece.is_none() => Err(reason),
+            Some(reason) if tree.root.is_empty() && self.chunk.is_none() => Err(reason),
             loss => {
                 let report = DeviceReport { root: tree.root, marks, nodes: vec![self.node] };
                 Ok(ProvidedState { report, loss, extent: self.extent })

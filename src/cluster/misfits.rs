@@ -7,7 +7,7 @@ use quorate_model::base::limits::VALIDATION_ERRORS_MAX;
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::document::{DocumentError, read_fitting_document};
 use quorate_model::yang::error::DataError;
-use quorate_model::yang::pieces::each_piece;
+use quorate_model::yang::pieces::each_chunk;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::DiffBase;
 use quorate_model::yang::tree::{ChildRef, ContainerRef, Tree};
@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Bytes of the values that are written and read again at once.
-pub const PIECE_BYTES: usize = 64 << 10;
+pub const CHUNK_BYTES: usize = 64 << 10;
 
 /// Returns the reasons why data that were written under other models do not fit `schema`.
 ///
@@ -24,9 +24,9 @@ pub const PIECE_BYTES: usize = 64 << 10;
 /// `schema`. Each reason is a line with the path. There are none if the data fit.
 pub fn misfits(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
     let mut misfits = Vec::new();
-    each_piece(schema, tree, PIECE_BYTES, &mut |piece| {
+    each_chunk(schema, tree, CHUNK_BYTES, &mut |chunk| {
         if misfits.len() < VALIDATION_ERRORS_MAX && !growth::is_refused() {
-            misfits.extend(differences(schema, &piece));
+            misfits.extend(differences(schema, &chunk));
         }
     });
     misfits.dedup();

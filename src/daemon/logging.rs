@@ -139,9 +139,9 @@ impl LogOutput {
                 continue;
             }
 
-            let (piece, later) = rest.split_at(rest.len().min(HELD_BYTES_MAX));
-            stderr.write_all(piece)?;
-            self.is_inside_line = !piece.ends_with(b"\n");
+            let (chunk, later) = rest.split_at(rest.len().min(HELD_BYTES_MAX));
+            stderr.write_all(chunk)?;
+            self.is_inside_line = !chunk.ends_with(b"\n");
             *rest = later;
         }
         Ok(())

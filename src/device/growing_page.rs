@@ -2,10 +2,10 @@
 
 use super::pages::PageRequest;
 use super::provider::ReadError;
-use crate::application::pieces::{EntryCursor, ListPiece, PieceExtent};
+use crate::application::pieces::{ChunkExtent, EntryCursor, ListChunk};
 use crate::application::state::ProvidedState;
 use crate::application::state_tree::size;
-use crate::limits::PROVIDER_PIECE_ENTRIES_MAX;
+use crate::limits::PROVIDER_CHUNK_ENTRIES_MAX;
 use crate::runtime::memory;
 use quorate_model::base::steps::Steps;
 use quorate_model::management::instances::content_at;
@@ -62,24 +62,24 @@ impl GrowingPage {
     pub(super) fn next_limit(&self, received: usize) -> usize {
         // Some entries were hidden, invalid or too early, and many more may be.
         if received > self.seen || self.sought.is_some() {
-            return PROVIDER_PIECE_ENTRIES_MAX;
+            return PROVIDER_CHUNK_ENTRIES_MAX;
         }
 
         // One more entry shows whether there is a next page.
         let needed = self.request.offset.saturating_add(self.request.limit).saturating_add(1);
-        needed.saturating_sub(self.seen).min(PROVIDER_PIECE_ENTRIES_MAX)
+        needed.saturating_sub(self.seen).min(PROVIDER_CHUNK_ENTRIES_MAX)
     }
 
-    /// Adds the readable entries of the answer to `piece`.
+    /// Adds the readable entries of the answer to `chunk`.
     pub(super) fn add(
         &mut self,
         schema: &Schema,
-        piece: &ListPiece,
+        chunk: &ListChunk,
         mut tree: Tree,
-        extent: &PieceExtent,
+        extent: &ChunkExtent,
     ) -> Result<(), ReadError> {
         let mut sent = extent.cursors.values();
-        if piece.after.as_ref().is_some_and(|after| sent.any(|it| it.json == after.json)) {
+        if chunk.after.as_ref().is_some_and(|after| sent.any(|it| it.json == after.json)) {
             return Err(ReadError::Stuck);
         }
 
@@ -87,7 +87,7 @@ impl GrowingPage {
             let readable = Readable::new(rights, &tree, None, &Steps::only(u64::MAX));
             tree = readable.map(|readable| readable.tree).unwrap_or_default();
         }
-        let readable = entries_at(schema, tree.root.as_ref(), &piece.parent, piece.list);
+        let readable = entries_at(schema, tree.root.as_ref(), &chunk.parent, chunk.list);
         let Some(readable) = readable else { return Ok(()) };
 
         let mut last = None;
@@ -108,7 +108,7 @@ impl GrowingPage {
 
             self.seen += 1;
             if self.seen > self.request.offset {
-                add_entry(schema, tree.seed, piece.list, &mut self.entries, entry.to_owned())
+                add_entry(schema, tree.seed, chunk.list, &mut self.entries, entry.to_owned())
                     .map_err(|_repeated| ReadError::Stuck)?;
                 self.len += 1;
                 self.bytes += size(ChildRef::Container(entry)) + cursor.json.len();
@@ -118,7 +118,7 @@ impl GrowingPage {
         }
 
         if let Some((entry, cursor)) = last {
-            self.last = Some((schema.selector_of(piece.list, entry), cursor.clone()));
+            self.last = Some((schema.selector_of(chunk.list, entry), cursor.clone()));
         }
         if self.bytes > memory::shares().state() {
             return Err(ReadError::TooLong(ReadError::SMALLER_PAGES));
@@ -127,14 +127,14 @@ impl GrowingPage {
     }
 
     /// Adds the fault of an answer, and the marks of those of its entries that are in the page.
-    pub(super) fn with_notes(mut self, piece: &ListPiece, state: ProvidedState) -> Self {
+    pub(super) fn with_notes(mut self, chunk: &ListChunk, state: ProvidedState) -> Self {
         let Some(Child::List(entries)) = &self.entries else {
             self.loss = self.loss.or(state.loss);
             return self;
         };
 
         for (path, mark) in &state.report.marks {
-            let key = path.0.get(piece.parent.0.len()).and_then(|(_, key)| key.as_ref());
+            let key = path.0.get(chunk.parent.0.len()).and_then(|(_, key)| key.as_ref());
             if key.is_some_and(|key| entries.get(key).is_some()) {
                 self.marks.insert(path.clone(), *mark);
             }

@@ -3,7 +3,7 @@
 use super::link::ApplicationLink;
 use super::progress::Progress;
 use crate::application::calls::refusal;
-use crate::application::message::ResponsePiece;
+use crate::application::message::ResponseChunk;
 use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::management::keyed_path::KeyedPath;
 use quorate_model::yang::schema::Schema;
@@ -55,20 +55,20 @@ impl Handler {
             self.link.await_told_subscription(last_subscription).await;
             pending.next().await
         };
-        let piece = timeout(Duration::from_millis(self.deadline_ms), answer).await;
+        let chunk = timeout(Duration::from_millis(self.deadline_ms), answer).await;
 
         let unanswered = |app_tag: &str, what: &str| {
             let outcome = if pending.is_sent() { "may have been" } else { "was not" };
             self.failed(app_tag, &format!("{what}: the operation {outcome} executed"))
         };
-        match piece {
-            Ok(ResponsePiece::Done(result)) => Ok(result),
-            Ok(ResponsePiece::Failed(failure)) => Err(refusal(schema, failure)),
-            Ok(ResponsePiece::Part(_)) => {
+        match chunk {
+            Ok(ResponseChunk::Done(result)) => Ok(result),
+            Ok(ResponseChunk::Failed(failure)) => Err(refusal(schema, failure)),
+            Ok(ResponseChunk::Part(_)) => {
                 Err(self.invalid_output("output cannot be sent in parts"))
             }
-            Ok(ResponsePiece::Gone) if !pending.is_sent() => Err(no_handler()),
-            Ok(ResponsePiece::Gone) => {
+            Ok(ResponseChunk::Gone) if !pending.is_sent() => Err(no_handler()),
+            Ok(ResponseChunk::Gone) => {
                 Err(unanswered("quorate:outcome-unknown", "has disconnected"))
             }
             Err(_) => {

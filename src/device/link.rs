@@ -3,7 +3,7 @@
 use super::delivery::record::ApplicationRecord;
 use super::output::QueuedMessage;
 use super::progress::Progress;
-use crate::application::message::{self, ResponsePiece};
+use crate::application::message::{self, ResponseChunk};
 use crate::limits::{REPLY_TRANSPORT_MS, REPLY_WAIT_S};
 use crate::runtime::fair_queue::QueuePermit;
 use crate::runtime::lock;
@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
 /// The pieces of one response that wait for their receiver. Then the connection is not read.
-const PIECES_WAITING: usize = 2;
+const CHUNKS_WAITING: usize = 2;
 
 /// The way to one connected application.
 #[derive(Clone)]
@@ -38,7 +38,7 @@ struct LinkState {
 struct Responses {
     last_id: u64,
     /// The receivers of the responses, by the id of their request.
-    expected: BTreeMap<u64, mpsc::Sender<ResponsePiece>>,
+    expected: BTreeMap<u64, mpsc::Sender<ResponseChunk>>,
     /// The turns of cancelled requests that the application has not answered, by their id.
     cancelled: BTreeMap<u64, Arc<QueuePermit>>,
     /// The calls whose clients may not have their reply yet. Each sender ends when it is written.
@@ -66,7 +66,7 @@ pub(crate) struct PendingRequest {
     unsent: Option<Vec<u8>>,
     is_cancellable: bool,
     turn: Option<Arc<QueuePermit>>,
-    pieces: mpsc::Receiver<ResponsePiece>,
+    chunks: mpsc::Receiver<ResponseChunk>,
 }
 
 /// The connection has ended, or must end.
@@ -151,7 +151,7 @@ impl ApplicationLink {
 
     /// Returns the id and the response of a request that the caller sends itself.
     pub(crate) fn expect_response(&self) -> PendingRequest {
-        let (sender, pieces) = mpsc::channel(PIECES_WAITING);
+        let (sender, chunks) = mpsc::channel(CHUNKS_WAITING);
         let mut responses = lock(&self.0.responses);
         responses.last_id += 1;
         let id = responses.last_id;
@@ -164,7 +164,7 @@ impl ApplicationLink {
             unsent: None,
             is_cancellable: false,
             turn: None,
-            pieces,
+            chunks,
         }
     }
 
@@ -179,13 +179,13 @@ impl ApplicationLink {
     }
 
     /// Hands a piece of a response to its receiver. Without a receiver, it came too late.
-    pub(crate) async fn received(&self, id: u64, piece: ResponsePiece) {
-        if !matches!(piece, ResponsePiece::Part(_)) {
+    pub(crate) async fn received(&self, id: u64, chunk: ResponseChunk) {
+        if !matches!(chunk, ResponseChunk::Part(_)) {
             self.remove_open_change(id);
         }
         let receiver = {
             let Responses { expected, cancelled, .. } = &mut *lock(&self.0.responses);
-            if let ResponsePiece::Part(_) = piece {
+            if let ResponseChunk::Part(_) = chunk {
                 expected.get(&id).cloned()
             } else {
                 cancelled.remove(&id);
@@ -193,7 +193,7 @@ impl ApplicationLink {
             }
         };
         if let Some(receiver) = receiver {
-            receiver.send(piece).await.unwrap_or_default();
+            receiver.send(chunk).await.unwrap_or_default();
         }
     }
 
@@ -257,13 +257,13 @@ impl PendingRequest {
     }
 
     /// Waits for the next piece of the response. Nothing is lost if the wait is cancelled.
-    pub(crate) async fn next(&mut self) -> ResponsePiece {
+    pub(crate) async fn next(&mut self) -> ResponseChunk {
         if self.unsent.is_some() {
-            let Ok(slot) = self.link.0.outbox.reserve().await else { return ResponsePiece::Gone };
+            let Ok(slot) = self.link.0.outbox.reserve().await else { return ResponseChunk::Gone };
             slot.send(QueuedMessage::Line(self.unsent.take().unwrap_or_default()));
             self.is_cancellable = true;
         }
-        self.pieces.recv().await.unwrap_or(ResponsePiece::Gone)
+        self.chunks.recv().await.unwrap_or(ResponseChunk::Gone)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Asks an application whether a user of the device's own user model may log in.
 
 use super::link::ApplicationLink;
-use crate::application::message::{ResponsePiece, printable};
+use crate::application::message::{ResponseChunk, printable};
 use crate::limits::{APPLICATION_LOGINS_MAX, LOGIN_GROUPS_MAX, LOGIN_NAME_BYTES_MAX};
 use crate::runtime::fair_queue::FairQueue;
 use serde::Deserialize;
@@ -75,16 +75,16 @@ impl LoginChecker {
 
         let answer = async {
             // The limit of unauthenticated connections is that of this queue.
-            let Ok(turn) = self.turns.enter(&source).await else { return ResponsePiece::Gone };
+            let Ok(turn) = self.turns.enter(&source).await else { return ResponseChunk::Gone };
             let mut pending = self.link.request("login", params.to_string());
             pending.keep(Arc::new(turn));
             pending.next().await
         };
 
         match timeout(Duration::from_millis(self.deadline_ms), answer).await {
-            Ok(ResponsePiece::Done(result)) => groups_in(&result).map(Some),
-            Ok(ResponsePiece::Failed(_) | ResponsePiece::Part(_)) => Ok(None),
-            Ok(ResponsePiece::Gone) => Err(CheckError::Disconnected),
+            Ok(ResponseChunk::Done(result)) => groups_in(&result).map(Some),
+            Ok(ResponseChunk::Failed(_) | ResponseChunk::Part(_)) => Ok(None),
+            Ok(ResponseChunk::Gone) => Err(CheckError::Disconnected),
             Err(_) => {
                 self.link.note_missed_deadline();
                 Err(CheckError::Timeout { deadline_ms: self.deadline_ms })

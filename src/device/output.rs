@@ -2,7 +2,7 @@
 //! application reads it, so that it takes little memory and delays nobody else.
 
 use super::traces::Tap;
-use crate::application::changes::PieceSink;
+use crate::application::changes::ChunkSink;
 use crate::limits::{APPLICATION_WRITE_STALL_S, SHORT_FILTER_STEPS};
 use crate::runtime::priority;
 use quorate_model::base::steps::{Steps, Stopped};
@@ -32,11 +32,11 @@ pub(crate) enum QueuedMessage {
 /// Prints a text: gives all its pieces but the last one to the sink, and returns the last one. It may
 /// be called a second time, with more steps.
 pub(crate) trait Print:
-    Fn(&Steps<'_>, PieceSink<'_>) -> Result<Vec<u8>, Stopped> + Send + 'static
+    Fn(&Steps<'_>, ChunkSink<'_>) -> Result<Vec<u8>, Stopped> + Send + 'static
 {
 }
 
-impl<T: Fn(&Steps<'_>, PieceSink<'_>) -> Result<Vec<u8>, Stopped> + Send + 'static> Print for T {}
+impl<T: Fn(&Steps<'_>, ChunkSink<'_>) -> Result<Vec<u8>, Stopped> + Send + 'static> Print for T {}
 
 /// A text that is being printed.
 pub(crate) enum Printing {
@@ -56,7 +56,7 @@ impl Printing {
         if let Ok(text) = print(&Steps::only(SHORT_FILTER_STEPS), &mut |_| Err(Stopped)) {
             return Self::Short(Some(text));
         }
-        let (sender, pieces) = mpsc::channel(1);
+        let (sender, chunks) = mpsc::channel(1);
         // The thread needs no owner: it ends soon after the receiver is dropped.
         let thread = std::thread::Builder::new().name("application".to_owned()).spawn(move || {
             let turn = priority::usual_turn();
@@ -64,22 +64,22 @@ impl Printing {
                 priority::lower();
             }
 
-            let send = |piece| sender.blocking_send(piece).map_err(|_dropped| Stopped);
+            let send = |chunk| sender.blocking_send(chunk).map_err(|_dropped| Stopped);
             let grant = || if sender.is_closed() { 0 } else { STEPS_PER_LOOK };
-            let last = print(&Steps::granted_by(&grant), &mut |piece| send(Printed::More(piece)));
+            let last = print(&Steps::granted_by(&grant), &mut |chunk| send(Printed::More(chunk)));
             last.and_then(|last| send(Printed::Last(last))).is_ok()
         });
         if let Err(error) = thread {
             tracing::warn!(target: LOG_TARGET, %error, "could not start a thread for an application");
         }
-        Self::Long(pieces)
+        Self::Long(chunks)
     }
 
     /// Returns the next piece. `None` before the last piece means that the printing has failed.
     pub(crate) async fn next(&mut self) -> Option<Printed> {
         match self {
             Self::Short(text) => text.take().map(Printed::Last),
-            Self::Long(pieces) => pieces.recv().await,
+            Self::Long(chunks) => chunks.recv().await,
         }
     }
 }
@@ -104,8 +104,8 @@ pub(crate) async fn write_messages(
                 let mut printing = Printing::start(print);
                 text = loop {
                     match printing.next().await {
-                        Some(Printed::More(piece)) => write(writer, tap, &piece).await?,
-                        Some(Printed::Last(piece)) => break piece,
+                        Some(Printed::More(chunk)) => write(writer, tap, &chunk).await?,
+                        Some(Printed::Last(chunk)) => break chunk,
                         None => return Err(io::Error::other("could not print a long message")),
                     }
                 };

@@ -6,9 +6,9 @@ use super::gathering::{all_of, keys_for};
 use super::growing_page::{GrowingPage, entries_at};
 use super::provider::{ListPart, Provider, ProviderQuery, ReadError};
 use super::{Device, GatheredState, StateWorker, lock};
-use crate::application::pieces::{EntryCursor, ListPiece, PieceExtent};
+use crate::application::pieces::{ChunkExtent, EntryCursor, ListChunk};
 use crate::application::state::{FailedProvider, ProvidedState, schema_path};
-use crate::limits::{PROVIDER_PIECE_ENTRIES_MAX, PROVIDER_PIECES_MAX};
+use crate::limits::{PROVIDER_CHUNK_ENTRIES_MAX, PROVIDER_CHUNKS_MAX};
 use quorate_model::management::filter::demand::{Demand, KeyValues};
 use quorate_model::management::operational::device::DeviceReport;
 use quorate_model::nacm::rights::Rights;
@@ -242,7 +242,7 @@ impl PagedList {
     ) -> Result<(), FailedProvider> {
         if !self.provider.has_sent_entries.load(Ordering::Relaxed) {
             let request =
-                PageRequest { limit: PROVIDER_PIECE_ENTRIES_MAX - 1, ..PageRequest::default() };
+                PageRequest { limit: PROVIDER_CHUNK_ENTRIES_MAX - 1, ..PageRequest::default() };
             self.fill(worker, reader, (parent, None), GrowingPage::new(request, None)).await?;
         }
         Ok(())
@@ -265,18 +265,18 @@ impl PagedList {
         let mut received = 0;
         let mut limit_min = 0;
 
-        for _ in 0..PROVIDER_PIECES_MAX {
+        for _ in 0..PROVIDER_CHUNKS_MAX {
             let limit = page.next_limit(received).max(limit_min);
-            let piece = ListPiece { list: self.node(), parent: parent.clone(), after, limit };
-            let part = ListPart::Piece(piece.clone());
+            let chunk = ListChunk { list: self.node(), parent: parent.clone(), after, limit };
+            let part = ListPart::Chunk(chunk.clone());
             let query = ProviderQuery { keys: self.keys.clone(), part };
             let state = provider.read(Arc::clone(reader.user), query).await?;
 
             if state.extent.may_be_cut(limit) {
-                if limit == PROVIDER_PIECE_ENTRIES_MAX {
+                if limit == PROVIDER_CHUNK_ENTRIES_MAX {
                     return Err(provider.failure(&ReadError::OtherInstances));
                 }
-                (after, limit_min) = (piece.after, PROVIDER_PIECE_ENTRIES_MAX);
+                (after, limit_min) = (chunk.after, PROVIDER_CHUNK_ENTRIES_MAX);
                 continue;
             }
 
@@ -290,8 +290,8 @@ impl PagedList {
             let seed = worker.seed;
             let add = move |schema: &Schema| {
                 let tree = Tree { root: state.report.root.clone(), seed };
-                page.add(schema, &piece, tree, &state.extent)?;
-                Ok(page.with_notes(&piece, state))
+                page.add(schema, &chunk, tree, &state.extent)?;
+                Ok(page.with_notes(&chunk, state))
             };
             let added = worker.run(reader.user, count * BYTES_PER_ENTRY, add).await;
             page = added.map_err(|error| provider.failure(&error))?;
@@ -308,7 +308,7 @@ impl PagedList {
             received += count;
             after = last;
         }
-        Err(provider.failure(&ReadError::TooManyPieces))
+        Err(provider.failure(&ReadError::TooManyChunks))
     }
 
     fn finish(
@@ -334,7 +334,7 @@ impl PagedList {
             count: (!has_more && request.after.is_none()).then_some(seen),
         };
         let report = DeviceReport { root, marks, nodes: vec![self.node()] };
-        Ok((ProvidedState { report, loss, extent: PieceExtent::default() }, Some(end)))
+        Ok((ProvidedState { report, loss, extent: ChunkExtent::default() }, Some(end)))
     }
 }
 

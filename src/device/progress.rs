@@ -27,16 +27,16 @@ struct ProgressText {
 
 impl Progress {
     /// Adds a piece of text, or a note if there is no room for it.
-    pub(crate) fn add(&self, piece: &str) {
+    pub(crate) fn add(&self, chunk: &str) {
         let mut text = lock(&self.text);
-        if text.is_full || piece.is_empty() {
+        if text.is_full || chunk.is_empty() {
             return;
         }
 
-        text.is_full = text.waiting.len() + piece.len() > PROGRESS_BYTES_MAX;
-        let piece = if text.is_full { GAP } else { piece };
-        text.waiting.push_str(piece);
-        digest_words(&mut text.digest, piece);
+        text.is_full = text.waiting.len() + chunk.len() > PROGRESS_BYTES_MAX;
+        let chunk = if text.is_full { GAP } else { chunk };
+        text.waiting.push_str(chunk);
+        digest_words(&mut text.digest, chunk);
         self.added.notify_one();
     }
 

@@ -2,11 +2,11 @@
 
 use super::link::ApplicationLink;
 use super::{StateWorker, lock};
-use crate::application::message::ResponsePiece;
+use crate::application::message::ResponseChunk;
 use crate::application::offers::ProviderOffer;
-use crate::application::pieces::ListPiece;
+use crate::application::pieces::ListChunk;
 use crate::application::state::{FailedProvider, ProvidedState, ProviderAnswer, read_parameters};
-use crate::limits::{PROVIDER_FAILURES_LOGGED, PROVIDER_PIECES_MAX};
+use crate::limits::{PROVIDER_CHUNKS_MAX, PROVIDER_FAILURES_LOGGED};
 use crate::runtime::clock;
 use crate::runtime::fair_queue::{FairQueue, QueuePermit};
 use crate::runtime::memory;
@@ -65,7 +65,7 @@ pub(super) struct ProviderQuery {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ListPart {
     Whole,
-    Piece(ListPiece),
+    Chunk(ListChunk),
     /// So many entries of each instance of the list are enough.
     Beginnings(usize),
 }
@@ -97,8 +97,8 @@ pub(super) enum ReadError {
     NoSuchEntry,
     #[error("other instances of its list have filled its answer: it must heed `keys`")]
     OtherInstances,
-    #[error("the page is not complete after {PROVIDER_PIECES_MAX} reads")]
-    TooManyPieces,
+    #[error("the page is not complete after {PROVIDER_CHUNKS_MAX} reads")]
+    TooManyChunks,
     /// The application has answered with this error.
     #[error("{0}")]
     Failed(String),
@@ -212,7 +212,7 @@ impl Provider {
     /// Returns how to read less than the answer to `question`.
     fn advice(&self, query: &ProviderQuery) -> &'static str {
         let (schema, node) = (&self.worker.schema, self.offer.path.node);
-        if matches!(query.part, ListPart::Piece(_)) {
+        if matches!(query.part, ListPart::Chunk(_)) {
             ReadError::SMALLER_PAGES
         } else if self.has_pages() {
             "read this list in pages, with `?limit=1000` in RESTCONF or as a table at the command \
@@ -335,9 +335,9 @@ impl Provider {
         let path = &self.offer.path;
 
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
-        let (paging, piece) = match &query.part {
+        let (paging, chunk) = match &query.part {
             ListPart::Whole => (String::new(), None),
-            ListPart::Piece(piece) => (piece.parameters(), Some(piece.clone())),
+            ListPart::Chunk(chunk) => (chunk.parameters(), Some(chunk.clone())),
             ListPart::Beginnings(limit) => (format!(",\"limit-each\":{limit}"), None),
         };
         let params = read_parameters(&worker.schema, path, &query.keys, &paging, left_ms);
@@ -346,16 +346,16 @@ impl Provider {
         // more of them.
         pending.keep(Arc::clone(turn));
 
-        let mut answer = ProviderAnswer::new(path.node, path.keys.clone(), worker.seed, piece);
+        let mut answer = ProviderAnswer::new(path.node, path.keys.clone(), worker.seed, chunk);
         let mut total_bytes = 0;
         let mut is_complete = false;
         while !is_complete {
-            let piece = pending.next().await;
-            is_complete = matches!(piece, ResponsePiece::Done(_));
-            let text = match piece {
-                ResponsePiece::Part(text) | ResponsePiece::Done(text) => text,
-                ResponsePiece::Failed(failure) => return Err(ReadError::Failed(failure.message)),
-                ResponsePiece::Gone => return Err(ReadError::Disconnected),
+            let chunk = pending.next().await;
+            is_complete = matches!(chunk, ResponseChunk::Done(_));
+            let text = match chunk {
+                ResponseChunk::Part(text) | ResponseChunk::Done(text) => text,
+                ResponseChunk::Failed(failure) => return Err(ReadError::Failed(failure.message)),
+                ResponseChunk::Gone => return Err(ReadError::Disconnected),
             };
 
             let bytes = text.len();

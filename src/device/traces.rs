@@ -90,10 +90,10 @@ impl Tap {
         }
 
         let mut line = lock(&self.unfinished);
-        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
+        for chunk in bytes.split_inclusive(|byte| *byte == b'\n') {
             let room = TRACE_BYTES_MAX.saturating_sub(line.len());
-            line.extend(piece.iter().take(room));
-            if piece.ends_with(b"\n") {
+            line.extend(chunk.iter().take(room));
+            if chunk.ends_with(b"\n") {
                 self.copy(Sender::Agent, &std::mem::take(&mut *line));
             }
         }

@@ -42,9 +42,9 @@ pub(crate) const PROVIDER_DEADLINE_MS: u64 = 5000;
 /// Open reads that a provider can ask for.
 pub(crate) const PROVIDER_PARALLEL_MAX: u64 = 1024;
 /// Entries that an ordered provider is asked for at once.
-pub(crate) const PROVIDER_PIECE_ENTRIES_MAX: usize = 1000;
+pub(crate) const PROVIDER_CHUNK_ENTRIES_MAX: usize = 1000;
 /// Pieces that an ordered provider is asked for, for one page or one table.
-pub(crate) const PROVIDER_PIECES_MAX: usize = 10_000;
+pub(crate) const PROVIDER_CHUNKS_MAX: usize = 10_000;
 /// Failures of one provider that are logged in a minute.
 pub(crate) const PROVIDER_FAILURES_LOGGED: u32 = 3;
 /// Milliseconds that an application can ask for as `cache-ms` and `linger-ms`.

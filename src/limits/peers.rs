@@ -72,7 +72,7 @@ pub(crate) const PEER_YIELD_MS: u64 = 100;
 /// Bytes of the header of a snapshot that is sent to a member, and of one piece of it.
 pub(crate) const PEER_SNAPSHOT_FRAME_BYTES_MAX: usize = 4 << 20;
 /// Batches of pieces of a snapshot that were received and wait to be written to disk.
-pub(crate) const PEER_SNAPSHOT_PIECES_MAX: usize = 4;
+pub(crate) const PEER_SNAPSHOT_BATCHES_MAX: usize = 4;
 /// Seconds without any progress after which the transfer of a snapshot fails. The disk of the
 /// receiver may be slow.
 pub(crate) const PEER_SNAPSHOT_STALL_S: u64 = 60;

@@ -34,7 +34,7 @@ const OPERATIONS: u32 = 100_000;
 /// The number of operations if every version of the tree is kept.
 const VERSIONS: usize = 10_000;
 /// The number of bytes that are printed at a time.
-const PIECE_BYTES: usize = 1 << 16;
+const CHUNK_BYTES: usize = 1 << 16;
 
 /// One measured figure.
 #[derive(Debug, Clone, Copy)]
@@ -237,7 +237,7 @@ fn by_key(figures: &mut Figures, rows: &Rows) -> Tree {
 /// Measures the operations that read the whole tree, and those that are necessary after an edit.
 fn whole(figures: &mut Figures, rows: &Rows, tree: &Tree) {
     let mut encoded = Vec::new();
-    encode_tree(tree, &*rows.schema, &mut |piece| encoded.extend_from_slice(piece));
+    encode_tree(tree, &*rows.schema, &mut |chunk| encoded.extend_from_slice(chunk));
     let began = Instant::now();
     black_box(Digest(Sha256::digest(&encoded).into()));
     figures.add("floor: SHA-256 of the tree's record", began.elapsed().as_secs_f64() * 1e3, "ms");
@@ -274,7 +274,7 @@ fn edits(figures: &mut Figures, rows: &Rows, tree: &Tree) {
 }
 
 fn printed(figures: &mut Figures, rows: &Rows, tree: &Tree) {
-    let (mut piece, mut all) = (Vec::with_capacity(2 * PIECE_BYTES), 0);
+    let (mut chunk, mut all) = (Vec::with_capacity(2 * CHUNK_BYTES), 0);
     let rate = |bytes: usize, began: Instant| {
         f64::from(u32::try_from(bytes / 1000).unwrap_or(u32::MAX))
             / 1e3
@@ -283,10 +283,10 @@ fn printed(figures: &mut Figures, rows: &Rows, tree: &Tree) {
     let began = Instant::now();
     let mut printer = Printer::new(Arc::clone(&rows.schema), tree);
     loop {
-        let progress = printer.fill(&mut piece, PIECE_BYTES);
-        all += piece.len();
-        black_box(&piece);
-        piece.clear();
+        let progress = printer.fill(&mut chunk, CHUNK_BYTES);
+        all += chunk.len();
+        black_box(&chunk);
+        chunk.clear();
         if progress == PrintProgress::Done {
             break;
         }

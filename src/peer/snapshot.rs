@@ -7,7 +7,7 @@
 use super::frame::{self, FrameError};
 use super::{PeerEvent, PeerEventSender};
 use crate::limits::{
-    COMPUTING_MS_MAX, PEER_SNAPSHOT_FRAME_BYTES_MAX, PEER_SNAPSHOT_PIECES_MAX,
+    COMPUTING_MS_MAX, PEER_SNAPSHOT_BATCHES_MAX, PEER_SNAPSHOT_FRAME_BYTES_MAX,
     PEER_SNAPSHOT_STALL_S,
 };
 use crate::peer::snapshot_files::{make_room, write_snapshot};
@@ -83,21 +83,21 @@ pub(super) enum SnapshotTransferError {
 /// Pieces that pass between two threads together. Each earlier revision has short pieces of its own,
 /// and on a busy machine each change of the thread waits for the scheduler.
 #[derive(Default)]
-struct PieceBatch {
-    pieces: Vec<Vec<u8>>,
+struct ChunkBatch {
+    chunks: Vec<Vec<u8>>,
     bytes: usize,
 }
 
-impl PieceBatch {
+impl ChunkBatch {
     const BYTES: usize = 64 << 10;
 
     /// Adds a piece, and returns the batch if it is complete. An empty piece ends the snapshot.
-    fn push(&mut self, piece: Vec<u8>) -> Option<Vec<Vec<u8>>> {
-        let is_last = piece.is_empty();
-        self.bytes += piece.len();
-        self.pieces.push(piece);
+    fn push(&mut self, chunk: Vec<u8>) -> Option<Vec<Vec<u8>>> {
+        let is_last = chunk.is_empty();
+        self.bytes += chunk.len();
+        self.chunks.push(chunk);
 
-        (is_last || self.bytes >= Self::BYTES).then(|| std::mem::take(self).pieces)
+        (is_last || self.bytes >= Self::BYTES).then(|| std::mem::take(self).chunks)
     }
 }
 
@@ -108,14 +108,14 @@ pub(super) async fn send<S: AsyncRead + AsyncWrite + Unpin>(
     index: LogIndex,
     frame: Vec<u8>,
 ) -> Result<(), SnapshotTransferError> {
-    let (sender, mut batches) = mpsc::channel(PEER_SNAPSHOT_PIECES_MAX);
+    let (sender, mut batches) = mpsc::channel(PEER_SNAPSHOT_BATCHES_MAX);
     // The task ends after the last piece, or when the connection is lost.
-    let reading = spawn_blocking(move || read_pieces(disk, index, frame, &sender));
+    let reading = spawn_blocking(move || read_chunks(disk, index, frame, &sender));
     let mut sent_bytes = 0;
     while let Some(batch) = batches.recv().await {
-        for piece in batch {
-            sent_bytes += piece.len();
-            frame::write(stream, &piece, receiver_timeout(sent_bytes)).await?;
+        for chunk in batch {
+            sent_bytes += chunk.len();
+            frame::write(stream, &chunk, receiver_timeout(sent_bytes)).await?;
         }
     }
     drop(batches);
@@ -140,7 +140,7 @@ fn receiver_timeout(sent_bytes: usize) -> Duration {
 }
 
 /// Reads the snapshot from the disk, and passes the header, the pieces and the end to `sender`.
-fn read_pieces(
+fn read_chunks(
     disk: Arc<dyn Disk>,
     index: LogIndex,
     frame: Vec<u8>,
@@ -150,15 +150,15 @@ fn read_pieces(
     let header = SnapshotHeader { meta: reader.meta().clone(), bytes: reader.file_bytes(), frame };
     let header = postcard::to_vec(&header).map_err(|error| error.to_string())?;
 
-    let mut batch = PieceBatch::default();
-    let mut piece = header;
+    let mut batch = ChunkBatch::default();
+    let mut chunk = header;
     loop {
-        let is_last = piece.is_empty();
-        let is_lost = batch.push(piece).is_some_and(|full| sender.blocking_send(full).is_err());
+        let is_last = chunk.is_empty();
+        let is_lost = batch.push(chunk).is_some_and(|full| sender.blocking_send(full).is_err());
         if is_last || is_lost {
             return Ok(());
         }
-        piece = reader.read().map_err(|error| error.to_string())?.unwrap_or_default();
+        chunk = reader.read().map_err(|error| error.to_string())?.unwrap_or_default();
     }
 }
 
@@ -196,21 +196,21 @@ async fn receive_all<S: AsyncRead + AsyncWrite + Unpin>(
     let header = frame::read(stream, PEER_SNAPSHOT_FRAME_BYTES_MAX, STALL_TIMEOUT).await?;
     let SnapshotHeader { meta, bytes, frame } = postcard::from_bytes(&header)?;
     tracing::info!(index = meta.position.index.0, bytes, "receiving a snapshot");
-    let (sender, mut batches) = mpsc::channel::<Vec<Vec<u8>>>(PEER_SNAPSHOT_PIECES_MAX);
-    let pieces = std::iter::from_fn(move || batches.blocking_recv()).flatten();
+    let (sender, mut batches) = mpsc::channel::<Vec<Vec<u8>>>(PEER_SNAPSHOT_BATCHES_MAX);
+    let chunks = std::iter::from_fn(move || batches.blocking_recv()).flatten();
     let written = meta.clone();
     let writing = spawn_blocking(move || match Reserve::make_room(&*disk, bytes) {
-        Ok(true) => write_pieces(disk, written, &schema, pieces),
-        Ok(false) => write_without_revisions(&disk, written, &schema, pieces),
+        Ok(true) => write_chunks(disk, written, &schema, chunks),
+        Ok(false) => write_without_revisions(&disk, written, &schema, chunks),
         Err(error) => Err(error.to_string()),
     });
-    let mut batch = PieceBatch::default();
+    let mut batch = ChunkBatch::default();
     let (mut arrived, mut reported, mut logged) = (0_u64, 0_u64, Instant::now());
     loop {
-        let piece = frame::read(stream, PEER_SNAPSHOT_FRAME_BYTES_MAX, STALL_TIMEOUT).await?;
-        arrived = arrived.saturating_add(u64::try_from(piece.len()).unwrap_or(u64::MAX));
-        let done = piece.is_empty();
-        if let Some(full) = batch.push(piece)
+        let chunk = frame::read(stream, PEER_SNAPSHOT_FRAME_BYTES_MAX, STALL_TIMEOUT).await?;
+        arrived = arrived.saturating_add(u64::try_from(chunk.len()).unwrap_or(u64::MAX));
+        let done = chunk.is_empty();
+        if let Some(full) = batch.push(chunk)
             && (sender.send(full).await.is_err() || done)
         {
             // If the pieces are no longer written, the result contains the reason.
@@ -242,12 +242,12 @@ fn write_without_revisions(
     disk: &Arc<dyn Disk>,
     meta: SnapshotMeta,
     schema: &Schema,
-    pieces: impl Iterator<Item = Vec<u8>>,
+    chunks: impl Iterator<Item = Vec<u8>>,
 ) -> Result<State, String> {
     let earlier = schema.earlier_models();
     let mut decoder = SnapshotDecoder::new(schema, &earlier).with_shelving(disk.shelving());
-    for piece in pieces {
-        if piece.is_empty() {
+    for chunk in chunks {
+        if chunk.is_empty() {
             let mut state = decoder.finish().map_err(|error| error.to_string())?;
             state.kept.keep_newest(0);
             make_room(&**disk, &state, schema)
@@ -255,42 +255,42 @@ fn write_without_revisions(
                 .map_err(|error| format!("{error:#}"))?;
             return Ok(state);
         }
-        decoder.push(&piece).map_err(|error| error.to_string())?;
+        decoder.push(&chunk).map_err(|error| error.to_string())?;
     }
     Err(UNFINISHED.to_owned())
 }
 
 /// Writes and decodes the pieces. An empty one marks the end of the snapshot.
-fn write_pieces(
+fn write_chunks(
     disk: Arc<dyn Disk>,
     meta: SnapshotMeta,
     schema: &Schema,
-    pieces: impl Iterator<Item = Vec<u8>>,
+    chunks: impl Iterator<Item = Vec<u8>>,
 ) -> Result<State, String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
     let earlier = schema.earlier_models();
     let mut decoder = SnapshotDecoder::new(schema, &earlier).with_shelving(disk.shelving());
     let mut writer = SnapshotWriter::begin(disk, meta).map_err(|error| text(&error))?;
-    for piece in pieces {
-        if piece.is_empty() {
+    for chunk in chunks {
+        if chunk.is_empty() {
             let state = decoder.finish().map_err(|error| text(&error))?;
             writer.finish().map_err(|error| text(&error))?;
             return Ok(state);
         }
-        decoder.push(&piece).map_err(|error| text(&error))?;
-        writer.write(&piece).map_err(|error| text(&error))?;
+        decoder.push(&chunk).map_err(|error| text(&error))?;
+        writer.write(&chunk).map_err(|error| text(&error))?;
     }
     Err(UNFINISHED.to_owned())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::PieceBatch;
+    use super::ChunkBatch;
 
     #[test]
     fn short_pieces_wait_for_a_full_batch_or_the_end() {
-        let mut batch = PieceBatch::default();
-        let lengths = [10, 10, PieceBatch::BYTES, 10, 0];
+        let mut batch = ChunkBatch::default();
+        let lengths = [10, 10, ChunkBatch::BYTES, 10, 0];
         let passed = lengths.map(|length| batch.push(vec![1; length]).map(|full| full.len()));
 
         assert_eq!(passed, [None, None, Some(3), None, Some(2)]);

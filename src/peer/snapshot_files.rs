@@ -16,7 +16,7 @@ const FRAME_BYTES_MAX: u64 = 64 << 10;
 /// If the snapshot does not fit even then.
 pub(crate) fn make_room(disk: &dyn Disk, state: &State, schema: &Schema) -> anyhow::Result<()> {
     let mut bytes = FRAME_BYTES_MAX;
-    encode(state, schema, &mut |piece| bytes = bytes.saturating_add(length(piece)))?;
+    encode(state, schema, &mut |chunk| bytes = bytes.saturating_add(length(chunk)))?;
     let has_room = Reserve::make_room(disk, bytes)?;
     anyhow::ensure!(
         has_room,
@@ -34,10 +34,10 @@ pub(crate) fn write_snapshot(
 ) -> anyhow::Result<u64> {
     let mut writer = SnapshotWriter::begin(Arc::clone(disk), meta)?;
     let (mut bytes, mut failed) = (0_u64, None);
-    encode(state, schema, &mut |piece| {
-        bytes = bytes.saturating_add(length(piece));
+    encode(state, schema, &mut |chunk| {
+        bytes = bytes.saturating_add(length(chunk));
         if failed.is_none() {
-            failed = writer.write(piece).err();
+            failed = writer.write(chunk).err();
         }
     })?;
     if let Some(error) = failed {
@@ -47,6 +47,6 @@ pub(crate) fn write_snapshot(
     Ok(bytes)
 }
 
-fn length(piece: &[u8]) -> u64 {
-    u64::try_from(piece.len()).unwrap_or(u64::MAX)
+fn length(chunk: &[u8]) -> u64 {
+    u64::try_from(chunk.len()).unwrap_or(u64::MAX)
 }

@@ -26,9 +26,9 @@ const FILE_MODE: u32 = 0o600;
 const DIRECTORY_MODE: u32 = 0o700;
 const ZEROS_BYTES: usize = 64 << 10;
 /// Files go to the disk in pieces of this size, because a sync of the log waits for all writes before it.
-const PIECE_BYTES: u64 = 256 << 10;
+const CHUNK_BYTES: u64 = 256 << 10;
 /// The pieces of a large new file are larger, because each costs a sync.
-const PIECES_MAX: u64 = 32;
+const CHUNKS_MAX: u64 = 32;
 
 /// The reason why a directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -179,7 +179,7 @@ impl RealDisk {
         let (mut offset, mut synced) = (0, 0);
         let zeros = vec![0; ZEROS_BYTES];
         while offset < size {
-            if offset - synced >= PIECE_BYTES.max(size / PIECES_MAX) {
+            if offset - synced >= CHUNK_BYTES.max(size / CHUNKS_MAX) {
                 created.sync_data()?;
                 synced = offset;
             }
@@ -196,7 +196,7 @@ impl RealDisk {
 /// the next sync. Linux does this for the advice that they are not needed (`mm/fadvise.c`).
 fn begin_writeback(file: &File, offset: u64, length: usize) {
     let end = offset.saturating_add(u64::try_from(length).unwrap_or(u64::MAX));
-    let [from, to] = [offset, end].map(|at| at - at % PIECE_BYTES);
+    let [from, to] = [offset, end].map(|at| at - at % CHUNK_BYTES);
     if let Some(length) = NonZeroU64::new(to - from) {
         rustix::fs::fadvise(file, from, Some(length), Advice::DontNeed).unwrap_or_default();
     }

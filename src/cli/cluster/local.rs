@@ -154,14 +154,14 @@ fn as_document(reply: &str, member: &str) -> String {
     for mark in (ExportMarks { member: Some(member.to_owned()), partial: None }).in_xml() {
         text += &format!("\n  {mark}");
     }
-    for piece in data.unwrap_or_default().0.split('<').skip(1) {
-        let is_end = piece.starts_with('/');
+    for chunk in data.unwrap_or_default().0.split('<').skip(1) {
+        let is_end = chunk.starts_with('/');
         depth -= usize::from(is_end);
         if (!is_end || is_after_end) && text.ends_with('>') {
             text += &format!("\n{}", "  ".repeat(depth));
         }
-        text += &format!("<{}", printable_xml(piece));
-        is_after_end = is_end || piece.split_once('>').is_some_and(|(tag, _)| tag.ends_with('/'));
+        text += &format!("<{}", printable_xml(chunk));
+        is_after_end = is_end || chunk.split_once('>').is_some_and(|(tag, _)| tag.ends_with('/'));
         depth += usize::from(!is_after_end);
     }
     text + "\n</config>\n"

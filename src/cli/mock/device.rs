@@ -4,7 +4,7 @@ use super::files::{WatchedFiles, is_passing};
 use super::layout::DeviceFacts;
 use crate::cli::client::NetconfClient;
 use crate::cli::health::check_reads;
-use crate::limits::MOCK_PIECE_BYTES;
+use crate::limits::MOCK_CHUNK_BYTES;
 use crate::runtime::clock;
 use anyhow::ensure;
 use quorate_client::Edit;
@@ -81,7 +81,7 @@ impl MockDevice {
         note_refusal(files, "configuration", configured)?;
 
         if self.version != Some(files.version) && !self.offers.0.is_empty() {
-            let pushed = self.push_state(&mut agent, files.data.state_pieces(&schema));
+            let pushed = self.push_state(&mut agent, files.data.state_chunks(&schema));
             note_refusal(files, "state", pushed)?;
         }
         self.connection = Some(agent);
@@ -136,12 +136,12 @@ impl MockDevice {
     fn push_state(
         &self,
         agent: &mut Connection,
-        pieces: Vec<(String, Value)>,
+        chunks: Vec<(String, Value)>,
     ) -> Result<(), RequestError> {
         let mut edits = Vec::from_iter(self.offers.0.iter().map(Edit::remove));
         let mut bytes = 0;
-        for (path, value) in pieces {
-            if bytes > MOCK_PIECE_BYTES {
+        for (path, value) in chunks {
+            if bytes > MOCK_CHUNK_BYTES {
                 agent.push(&std::mem::take(&mut edits))?;
                 bytes = 0;
             }

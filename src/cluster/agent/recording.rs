@@ -108,7 +108,7 @@ impl CandidateRecord {
 
 fn tree_bytes(tree: &Tree, schema: &Schema) -> Vec<u8> {
     let mut bytes = Vec::new();
-    encode_tree(tree, schema, &mut |piece| bytes.extend_from_slice(piece));
+    encode_tree(tree, schema, &mut |chunk| bytes.extend_from_slice(chunk));
     bytes
 }
 
@@ -181,7 +181,7 @@ impl StartRecord {
 /// Encodes a state.
 pub fn bytes_of(state: &State, schema: &Schema) -> Result<Vec<u8>, RecordingError> {
     let mut bytes = Vec::new();
-    snapshot::encode(state, schema, &mut |piece| bytes.extend_from_slice(piece))?;
+    snapshot::encode(state, schema, &mut |chunk| bytes.extend_from_slice(chunk))?;
     Ok(bytes)
 }
 

@@ -82,7 +82,7 @@ impl CandidateStep {
             }
             (Stated::Nodes(tree), StatedForm::Tree) => {
                 let mut bytes = Vec::new();
-                encode_tree(tree, schema, &mut |piece| bytes.extend_from_slice(piece));
+                encode_tree(tree, schema, &mut |chunk| bytes.extend_from_slice(chunk));
                 Some(bytes)
             }
         };

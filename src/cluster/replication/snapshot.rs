@@ -40,7 +40,7 @@ use std::sync::Arc;
 
 const MAGIC: &[u8; 4] = b"QRS1";
 /// The largest size of a piece of a tree.
-const PIECE_BYTES_MAX: usize = 1 << 20;
+const CHUNK_BYTES_MAX: usize = 1 << 20;
 /// Bytes of the magic number and of the length of the head.
 const START_BYTES: usize = 12;
 /// Bytes for the length of a piece.
@@ -126,21 +126,21 @@ pub fn forget_revisions_beyond(state: &mut State, schema: &Schema, bytes_max: u6
 }
 
 fn write_diff(encoded: &[u8], write: &mut dyn FnMut(&[u8])) {
-    write_pieces(encoded, write);
+    write_chunks(encoded, write);
     write(&0_u32.to_le_bytes());
 }
 
-fn write_pieces(bytes: &[u8], write: &mut dyn FnMut(&[u8])) {
-    for piece in bytes.chunks(PIECE_BYTES_MAX) {
-        let length = u32::try_from(piece.len()).unwrap_or(u32::MAX);
+fn write_chunks(bytes: &[u8], write: &mut dyn FnMut(&[u8])) {
+    for chunk in bytes.chunks(CHUNK_BYTES_MAX) {
+        let length = u32::try_from(chunk.len()).unwrap_or(u32::MAX);
         write(&length.to_le_bytes());
-        write(piece);
+        write(chunk);
     }
 }
 
 /// Writes a tree in pieces with their lengths. An empty piece marks its end.
 fn write_tree(tree: &Tree, schema: &Schema, write: &mut dyn FnMut(&[u8])) {
-    encode_tree(tree, schema, &mut |piece| write_pieces(piece, write));
+    encode_tree(tree, schema, &mut |chunk| write_chunks(chunk, write));
     write(&0_u32.to_le_bytes());
 }
 
@@ -218,7 +218,7 @@ enum Expected {
     Head(usize),
     /// The length of a piece of a tree.
     Length,
-    Piece(usize),
+    Chunk(usize),
     End,
 }
 
@@ -346,7 +346,7 @@ impl<'a> SnapshotDecoder<'a> {
         match self.expected {
             Expected::Start => START_BYTES,
             Expected::Length => LENGTH_BYTES,
-            Expected::Head(length) | Expected::Piece(length) => length,
+            Expected::Head(length) | Expected::Chunk(length) => length,
             Expected::End => 0,
         }
     }
@@ -368,11 +368,11 @@ impl<'a> SnapshotDecoder<'a> {
                 let length = part.first_chunk::<LENGTH_BYTES>().copied().unwrap_or_default();
                 match usize::try_from(u32::from_le_bytes(length)).map_err(error)? {
                     0 => self.end_part()?,
-                    length if length > PIECE_BYTES_MAX => return Err(error("a piece is too long")),
-                    length => Expected::Piece(length),
+                    length if length > CHUNK_BYTES_MAX => return Err(error("a piece is too long")),
+                    length => Expected::Chunk(length),
                 }
             }
-            Expected::Piece(_) => {
+            Expected::Chunk(_) => {
                 match &mut self.part {
                     Part::Nothing => {}
                     Part::Tree(tree) => tree.push(part).map_err(error)?,

@@ -199,7 +199,7 @@ fn start(persist_id: Option<&str>) -> Option<ConfirmedStep> {
 
 fn bytes(state: &State) -> Vec<u8> {
     let mut bytes = Vec::new();
-    snapshot::encode(state, &schema(), &mut |piece| bytes.extend_from_slice(piece)).unwrap();
+    snapshot::encode(state, &schema(), &mut |chunk| bytes.extend_from_slice(chunk)).unwrap();
     bytes
 }
 

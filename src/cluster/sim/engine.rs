@@ -213,8 +213,8 @@ impl World {
         let mut reader =
             SnapshotReader::open(disk, base).map_err(|error| bad(error.to_string()))?;
         let mut bytes = Vec::new();
-        while let Some(piece) = reader.read().map_err(|error| bad(error.to_string()))? {
-            bytes.extend_from_slice(&piece);
+        while let Some(chunk) = reader.read().map_err(|error| bad(error.to_string()))? {
+            bytes.extend_from_slice(&chunk);
         }
         self.state_of(n, &bytes).map_err(|error| bad(error.to_string()))
     }
@@ -562,8 +562,8 @@ fn write_snapshot(
 ) -> Result<(), SnapshotFileError> {
     let disk = Arc::new(disk.clone());
     let mut bytes = Vec::new();
-    let encoded = crate::replication::snapshot::encode(state, schema, &mut |piece| {
-        bytes.extend_from_slice(piece);
+    let encoded = crate::replication::snapshot::encode(state, schema, &mut |chunk| {
+        bytes.extend_from_slice(chunk);
     });
     encoded.expect("a state can be encoded");
     let mut writer = SnapshotWriter::begin(disk.clone(), meta.clone())?;

@@ -288,8 +288,8 @@ impl World {
         let disk = Arc::new(self.nodes[from].disk.clone());
         let mut bytes = Vec::new();
         if let Ok(mut reader) = SnapshotReader::open(disk, snapshot.index) {
-            while let Ok(Some(piece)) = reader.read() {
-                bytes.extend_from_slice(&piece);
+            while let Ok(Some(chunk)) = reader.read() {
+                bytes.extend_from_slice(&chunk);
             }
         }
         if bytes.is_empty() || !self.network.pair(from, to).connected {

@@ -16,7 +16,7 @@ use std::io::{self, Write};
 
 const SALT_BYTES: usize = 16;
 const TAG_BYTES: usize = 16;
-pub(super) const PIECE_BYTES: usize = 64 << 10;
+pub(super) const CIPHER_CHUNK_BYTES: usize = 64 << 10;
 
 /// The keys with which the records of a directory are written and read.
 #[derive(Debug, Clone)]
@@ -61,9 +61,9 @@ pub(super) enum RecordLocation {
 pub(super) struct Encryptor<W> {
     pub(super) out: W,
     key: LessSafeKey,
-    pieces: u64,
-    // Invariant: shorter than `PIECE_BYTES` between calls.
-    piece: Vec<u8>,
+    chunks: u64,
+    // Invariant: shorter than `CIPHER_CHUNK_BYTES` between calls.
+    chunk: Vec<u8>,
 }
 
 impl Cipher {
@@ -139,7 +139,7 @@ impl StorageKey {
         let salt = (self.draw_salt)()?;
         let key = self.record_key(location, &salt).ok_or_else(cannot_encrypt)?;
         out.write_all(&salt)?;
-        Ok(Encryptor { out, key, pieces: 0, piece: Vec::new() })
+        Ok(Encryptor { out, key, chunks: 0, chunk: Vec::new() })
     }
 
     /// Returns `out` with an encrypted record after its content.
@@ -156,17 +156,17 @@ impl StorageKey {
     }
 
     fn decrypt(&self, location: RecordLocation, stored: &[u8]) -> Option<Vec<u8>> {
-        let (salt, pieces) = stored.split_first_chunk::<SALT_BYTES>()?;
+        let (salt, chunks) = stored.split_first_chunk::<SALT_BYTES>()?;
         let key = self.record_key(location, salt)?;
 
-        let mut clear = Vec::with_capacity(pieces.len());
-        for (piece, number) in pieces.chunks(PIECE_BYTES + TAG_BYTES).zip(0..) {
+        let mut clear = Vec::with_capacity(chunks.len());
+        for (chunk, number) in chunks.chunks(CIPHER_CHUNK_BYTES + TAG_BYTES).zip(0..) {
             let start = clear.len();
-            clear.extend_from_slice(piece);
+            clear.extend_from_slice(chunk);
             let length =
                 key.open_in_place(nonce(number), Aad::empty(), clear.get_mut(start..)?).ok()?.len();
             clear.truncate(start + length);
-            if length < PIECE_BYTES {
+            if length < CIPHER_CHUNK_BYTES {
                 return Some(clear);
             }
         }
@@ -192,28 +192,28 @@ impl StorageKey {
 impl<W: Write> Encryptor<W> {
     /// Writes the last piece, which may be empty.
     pub(super) fn finish(mut self) -> io::Result<W> {
-        self.write_piece()?;
+        self.write_chunk()?;
         Ok(self.out)
     }
 
-    fn write_piece(&mut self) -> io::Result<()> {
+    fn write_chunk(&mut self) -> io::Result<()> {
         let tag =
-            self.key.seal_in_place_separate_tag(nonce(self.pieces), Aad::empty(), &mut self.piece);
+            self.key.seal_in_place_separate_tag(nonce(self.chunks), Aad::empty(), &mut self.chunk);
         let Ok(tag) = tag else { return Err(cannot_encrypt()) };
-        self.pieces += 1;
+        self.chunks += 1;
 
-        self.out.write_all(&self.piece)?;
-        self.piece.clear();
+        self.out.write_all(&self.chunk)?;
+        self.chunk.clear();
         self.out.write_all(tag.as_ref())
     }
 }
 
 impl<W: Write> Write for Encryptor<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let taken = bytes.get(..PIECE_BYTES - self.piece.len()).unwrap_or(bytes);
-        self.piece.extend_from_slice(taken);
-        if self.piece.len() == PIECE_BYTES {
-            self.write_piece()?;
+        let taken = bytes.get(..CIPHER_CHUNK_BYTES - self.chunk.len()).unwrap_or(bytes);
+        self.chunk.extend_from_slice(taken);
+        if self.chunk.len() == CIPHER_CHUNK_BYTES {
+            self.write_chunk()?;
         }
         Ok(taken.len())
     }
@@ -225,13 +225,13 @@ impl<W: Write> Write for Encryptor<W> {
 
 /// Returns the length of an encrypted record with `length` bytes of clear text.
 pub(super) fn encrypted_len(length: usize) -> usize {
-    length.saturating_add(SALT_BYTES + (length / PIECE_BYTES + 1) * TAG_BYTES)
+    length.saturating_add(SALT_BYTES + (length / CIPHER_CHUNK_BYTES + 1) * TAG_BYTES)
 }
 
-fn nonce(piece: u64) -> Nonce {
+fn nonce(chunk: u64) -> Nonce {
     let mut nonce = [0; NONCE_LEN];
     if let Some(number) = nonce.first_chunk_mut::<8>() {
-        *number = piece.to_le_bytes();
+        *number = chunk.to_le_bytes();
     }
     Nonce::assume_unique_for_key(nonce)
 }

@@ -1,6 +1,6 @@
 //! Tests of encrypted records, and of conversions that are interrupted.
 
-use super::cipher::{PIECE_BYTES, RecordLocation};
+use super::cipher::{CIPHER_CHUNK_BYTES, RecordLocation};
 use super::log_tests::{entries, model, open, sample};
 use super::simulated_disk::{SimulatedDisk, Unsynced};
 use super::{
@@ -133,7 +133,7 @@ fn a_long_record_and_a_flush_that_is_repeated_are_encrypted_once() {
 fn a_record_is_only_read_whole_at_its_place_and_with_its_key() {
     let own = cipher(Some(1), None);
     let location = RecordLocation::Log { sequence: 7 };
-    for length in [0, 1, PIECE_BYTES - 1, PIECE_BYTES, 2 * PIECE_BYTES + 1] {
+    for length in [0, 1, CIPHER_CHUNK_BYTES - 1, CIPHER_CHUNK_BYTES, 2 * CIPHER_CHUNK_BYTES + 1] {
         let clear = vec![3_u8; length];
         let stored = own.stored(location, &clear).unwrap();
         assert_eq!(stored.len(), own.stored_len(length));

@@ -16,7 +16,7 @@ use std::io::Write;
 use std::sync::Arc;
 
 /// The record is encoded in pieces of about this size, so that it needs no copy of its entries.
-const PIECE_BYTES: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 /// The offset of the payload in the file.
 const PAYLOAD_AT: usize = SEGMENT_HEAD_BYTES + HEADER_BYTES;
 
@@ -50,10 +50,10 @@ impl LongRecord {
         disk.create(&file, 0)?;
         write_segment(disk, &file, &self.head, || {
             let mut crc = crc32fast::Hasher::new();
-            self.for_each_stored_piece(|offset, piece| {
-                combine(piece, header.mask);
-                crc.update(piece);
-                disk.write(&file, u64_of(offset), piece)
+            self.for_each_stored_chunk(|offset, chunk| {
+                combine(chunk, header.mask);
+                crc.update(chunk);
+                disk.write(&file, u64_of(offset), chunk)
             })?;
             header.crc = crc.finalize();
             let mut end = Vec::new();
@@ -66,9 +66,9 @@ impl LongRecord {
 
     fn header_without_crc(&self) -> Result<Header, DiskError> {
         let (mut excluded, mut length) = (BTreeSet::new(), 0);
-        self.for_each_piece(|offset, piece| {
-            excluded.extend(excluded_masks(piece, u64_of(offset)));
-            length += piece.len();
+        self.for_each_chunk(|offset, chunk| {
+            excluded.extend(excluded_masks(chunk, u64_of(offset)));
+            length += chunk.len();
             Ok(())
         })?;
         let id = RecordId { segment: self.head.number, sequence: self.head.first_sequence };
@@ -78,18 +78,18 @@ impl LongRecord {
     }
 
     /// Passes the payload to `take` in the form for the disk. No word is split.
-    fn for_each_stored_piece(
+    fn for_each_stored_chunk(
         &self,
         mut take: impl FnMut(usize, &mut [u8]) -> Result<(), DiskError>,
     ) -> Result<(), DiskError> {
-        let Some(key) = &self.disk.cipher().key else { return self.for_each_piece(take) };
+        let Some(key) = &self.disk.cipher().key else { return self.for_each_chunk(take) };
         let failed = DiskError::of_encryption("the log");
         let location = RecordLocation::Log { sequence: self.head.first_sequence };
         let mut encryptor = key.encryptor(location, Vec::<u8>::new()).map_err(&failed)?;
 
         let mut offset = PAYLOAD_AT;
-        self.for_each_piece(|_, piece| {
-            encryptor.write_all(piece).map_err(&failed)?;
+        self.for_each_chunk(|_, chunk| {
+            encryptor.write_all(chunk).map_err(&failed)?;
             take(offset, &mut encryptor.out)?;
             offset += encryptor.out.len();
             encryptor.out.clear();
@@ -101,26 +101,26 @@ impl LongRecord {
 
     /// Passes the payload to `take` in pieces, each with its offset in the file. All pieces but the
     /// last end where a sector ends, so no sector and no word is split.
-    fn for_each_piece(
+    fn for_each_chunk(
         &self,
         mut take: impl FnMut(usize, &mut [u8]) -> Result<(), DiskError>,
     ) -> Result<(), DiskError> {
         let mut offset = PAYLOAD_AT;
-        let mut piece = self.earlier.get(HEADER_BYTES..).unwrap_or_default().to_vec();
-        encode_head(&self.write, &mut piece);
+        let mut chunk = self.earlier.get(HEADER_BYTES..).unwrap_or_default().to_vec();
+        encode_head(&self.write, &mut chunk);
         for entry in &self.write.entries {
-            encode_entry_head(entry, &mut piece);
-            for data in entry.data.chunks(PIECE_BYTES) {
-                piece.extend_from_slice(data);
-                if piece.len() >= PIECE_BYTES {
-                    let length = piece.len() - (offset + piece.len()) % SECTOR;
-                    take(offset, piece.get_mut(..length).unwrap_or_default())?;
-                    piece.drain(..length);
+            encode_entry_head(entry, &mut chunk);
+            for data in entry.data.chunks(CHUNK_BYTES) {
+                chunk.extend_from_slice(data);
+                if chunk.len() >= CHUNK_BYTES {
+                    let length = chunk.len() - (offset + chunk.len()) % SECTOR;
+                    take(offset, chunk.get_mut(..length).unwrap_or_default())?;
+                    chunk.drain(..length);
                     offset += length;
                 }
             }
         }
-        take(offset, &mut piece)
+        take(offset, &mut chunk)
     }
 }
 
@@ -150,7 +150,7 @@ pub(super) fn write_segment(
 #[cfg(test)]
 mod tests {
     use super::{
-        HEADER_BYTES, LongRecord, PIECE_BYTES, RecordId, SEGMENT_HEAD_BYTES, SegmentHead,
+        CHUNK_BYTES, HEADER_BYTES, LongRecord, RecordId, SEGMENT_HEAD_BYTES, SegmentHead,
         segment_file,
     };
     use crate::raft::{EntryKind, HardState, LogEntry, LogPosition, LogWrite};
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn pieces_give_the_same_record_as_one_buffer() {
-        for length in (0..9).chain(PIECE_BYTES - 60..PIECE_BYTES - 50).chain([3 * PIECE_BYTES + 1])
+        for length in (0..9).chain(CHUNK_BYTES - 60..CHUNK_BYTES - 50).chain([3 * CHUNK_BYTES + 1])
         {
             assert_eq!(check(b"odd", &[varied(length), Vec::new(), varied(700)]), 0);
         }
@@ -202,8 +202,8 @@ mod tests {
 
     #[test]
     fn a_sector_of_zeros_is_masked_wherever_a_piece_ends() {
-        for start in (PIECE_BYTES - 1100..PIECE_BYTES + 100).step_by(97) {
-            let mut data = varied(2 * PIECE_BYTES + 3);
+        for start in (CHUNK_BYTES - 1100..CHUNK_BYTES + 100).step_by(97) {
+            let mut data = varied(2 * CHUNK_BYTES + 3);
             data[start..start + 1024].fill(0);
             assert_eq!(check(b"", &[data]), 1);
         }

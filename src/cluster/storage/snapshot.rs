@@ -22,7 +22,7 @@
 //! With a key, the data of each chunk are encrypted. Lengths and checksums are those of the stored
 //! bytes, so `quorate backup` can check its copy without the key.
 
-use super::cipher::{PIECE_BYTES, RecordLocation, encrypted_len};
+use super::cipher::{CIPHER_CHUNK_BYTES, RecordLocation, encrypted_len};
 use super::disk::{Disk, DiskError};
 use super::recovery::NOT_AUTHENTIC;
 use super::{take_u32, temporary, u64_of, usize_of};
@@ -109,7 +109,7 @@ impl SnapshotWriter {
             return self.write_chunks(bytes);
         }
         self.collected.extend_from_slice(bytes);
-        if self.collected.len() < PIECE_BYTES { Ok(()) } else { self.write_collected() }
+        if self.collected.len() < CIPHER_CHUNK_BYTES { Ok(()) } else { self.write_collected() }
     }
 
     fn write_collected(&mut self) -> Result<(), SnapshotFileError> {

@@ -149,8 +149,8 @@ fn base_state(
 fn snapshot_content(disk: &Arc<dyn Disk>, index: LogIndex) -> anyhow::Result<Vec<u8>> {
     let mut reader = SnapshotReader::open(Arc::clone(disk), index)?;
     let mut bytes = Vec::new();
-    while let Some(piece) = reader.read()? {
-        bytes.extend(piece);
+    while let Some(chunk) = reader.read()? {
+        bytes.extend(chunk);
     }
     Ok(bytes)
 }

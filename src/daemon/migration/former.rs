@@ -81,8 +81,8 @@ pub(in crate::daemon) fn of_snapshot(
     index: LogIndex,
 ) -> anyhow::Result<Option<Digest>> {
     let (mut reader, mut beginning) = (SnapshotReader::open(Arc::clone(disk), index)?, Vec::new());
-    while let Some(piece) = reader.read()? {
-        beginning.extend(piece);
+    while let Some(chunk) = reader.read()? {
+        beginning.extend(chunk);
         if let Some(schema_id) = schema_id_of(&beginning) {
             return Ok(Some(schema_id));
         }

@@ -38,8 +38,8 @@ pub(in crate::daemon) fn recovered_state(
     };
     let earlier = schema.earlier_models();
     let mut decoder = SnapshotDecoder::new(schema, &earlier).with_shelving(disk.shelving());
-    while let Some(piece) = reader.read()? {
-        decoder.push(&piece).map_err(misfit)?;
+    while let Some(chunk) = reader.read()? {
+        decoder.push(&chunk).map_err(misfit)?;
     }
     decoder.finish().map_err(misfit)
 }

@@ -9,7 +9,7 @@ use crate::application::attach::ChangePhase;
 use crate::application::delivery::{
     Action, CommitAnswer, Event, HookRequest, PrintedChange, Reservation,
 };
-use crate::application::message::{self, ApplicationError, ResponsePiece};
+use crate::application::message::{self, ApplicationError, ResponseChunk};
 use crate::application::reasons::GivenData;
 use crate::device::link::{ApplicationLink, Disconnected, PendingRequest};
 use crate::limits::COMMIT_SLOW_MS;
@@ -380,10 +380,10 @@ async fn response_to(pending: Option<PendingRequest>) -> Result<ChangeAnswer, Di
     let Some(mut pending) = pending else { return Ok(ChangeAnswer::NotSent) };
     loop {
         match pending.next().await {
-            ResponsePiece::Part(_) => {}
-            ResponsePiece::Done(result) => return Ok(ChangeAnswer::Accepted(pending.id(), result)),
-            ResponsePiece::Failed(failure) => return Ok(ChangeAnswer::Failed(failure)),
-            ResponsePiece::Gone => return Err(Disconnected),
+            ResponseChunk::Part(_) => {}
+            ResponseChunk::Done(result) => return Ok(ChangeAnswer::Accepted(pending.id(), result)),
+            ResponseChunk::Failed(failure) => return Ok(ChangeAnswer::Failed(failure)),
+            ResponseChunk::Gone => return Err(Disconnected),
         }
     }
 }

@@ -4,7 +4,7 @@ use super::enrolment::Enrolment;
 use super::order::CommitOrder;
 use super::roles::{RoleTeller, office};
 use crate::application::attach::ChangePhase;
-use crate::application::changes::{ChangeRequest, PieceSink, WholeAdditions, last_line};
+use crate::application::changes::{ChangeRequest, ChunkSink, WholeAdditions, last_line};
 use crate::application::delivery::{
     HookRequest, NewRevision, PrintedChange, Reservation, WholeContent, WholeRequest,
 };
@@ -203,7 +203,7 @@ impl<'a> RequestSender<'a> {
         let may_skip = matches!(if_empty, IfEmpty::Skip);
         let whole = if let IfEmpty::SendAsFirst(missed) = if_empty { Some(missed) } else { None };
         let given = given_data(&sides, whole.as_ref());
-        let mut printing = Printing::start(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
+        let mut printing = Printing::start(move |steps: &Steps<'_>, sink: ChunkSink<'_>| {
             let (schema, attach, method) = (&*schema, &*attach, phase.name());
             let (members, before, after, whole) = (&repeated, &before, &after, whole.as_ref());
             ChangeRequest { schema, attach, id, method, members, before, after, whole }

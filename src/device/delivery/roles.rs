@@ -2,7 +2,7 @@
 
 use super::record::ApplicationRecord;
 use crate::application::delivery::{Role, ShownRole};
-use crate::application::message::{self, ResponsePiece};
+use crate::application::message::{self, ResponseChunk};
 use crate::device::link::{ApplicationLink, Disconnected};
 use crate::runtime::clock;
 use std::convert::Infallible;
@@ -58,9 +58,9 @@ impl<'a> RoleTeller<'a> {
         let mut pending = self.link.request("sync", "{}".to_owned());
         loop {
             match pending.next().await {
-                ResponsePiece::Part(_) => {}
-                ResponsePiece::Done(_) | ResponsePiece::Failed(_) => return Ok(self.is_standby()),
-                ResponsePiece::Gone => return Err(Disconnected),
+                ResponseChunk::Part(_) => {}
+                ResponseChunk::Done(_) | ResponseChunk::Failed(_) => return Ok(self.is_standby()),
+                ResponseChunk::Gone => return Err(Disconnected),
             }
         }
     }

@@ -322,8 +322,8 @@ impl ApplicationConnection<'_> {
         loop {
             let request = match reader.next().await {
                 Ok(Some(ReceivedMessage::Request(request))) => request,
-                Ok(Some(ReceivedMessage::Response(id, piece))) => {
-                    user.link.received(id, piece).await;
+                Ok(Some(ReceivedMessage::Response(id, chunk))) => {
+                    user.link.received(id, chunk).await;
                     continue;
                 }
                 Ok(Some(ReceivedMessage::Progress(id, text))) => {

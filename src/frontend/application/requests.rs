@@ -3,7 +3,7 @@
 use crate::application::accounts::AccountRules;
 use crate::application::attach::has_node;
 use crate::application::calls::{call_of, notification_of};
-use crate::application::changes::PieceSink;
+use crate::application::changes::ChunkSink;
 use crate::application::home_target::HomeTarget;
 use crate::application::message::{self, ApplicationRequest, invalid, parameters, printable};
 use crate::application::requests;
@@ -246,7 +246,7 @@ impl ApplicationUser {
         let head =
             format!("{}{{\"revision\":{revision},{missing}\"data\":", message::before_result(id));
         let copies = self.session.take_copies();
-        Ok(QueuedMessage::Unprinted(Box::new(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
+        Ok(QueuedMessage::Unprinted(Box::new(move |steps: &Steps<'_>, sink: ChunkSink<'_>| {
             let _counted_until_sent = &copies;
             let mut out = head.clone().into_bytes();
             let progress = &mut |out: &mut Vec<u8>| {

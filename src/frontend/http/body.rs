@@ -15,7 +15,7 @@ use quorate_model::base::limits::RECEIVED_FREE_BYTES;
 use quorate_model::management::error::{ErrorTag, RequestError};
 use quorate_protocols::limits::MESSAGE_BYTES_MAX;
 use quorate_protocols::restconf::fault::HttpError;
-use quorate_protocols::restconf::print::BodyPieces;
+use quorate_protocols::restconf::print::BodyChunks;
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
@@ -38,7 +38,7 @@ pub(super) enum ReplyBody {
 
 /// The other end of a streamed body.
 pub(super) struct BodySender {
-    pieces: mpsc::Sender<Bytes>,
+    chunks: mpsc::Sender<Bytes>,
     stall_timeout: Duration,
 }
 
@@ -55,41 +55,41 @@ impl ReplyBody {
 
     /// Does the same, for a client that may stop reading for so long.
     pub(super) fn channel_within(stall_timeout: Duration) -> (BodySender, Self) {
-        let (pieces, receiver) = mpsc::channel(1);
-        (BodySender { pieces, stall_timeout }, Self::Streamed(receiver))
+        let (chunks, receiver) = mpsc::channel(1);
+        (BodySender { chunks, stall_timeout }, Self::Streamed(receiver))
     }
 
     /// Returns the body with these pieces. A long one keeps the session until the client has taken
     /// it.
-    pub(super) fn of(mut pieces: BodyPieces, session: Option<SessionLease>) -> Self {
+    pub(super) fn of(mut chunks: BodyChunks, session: Option<SessionLease>) -> Self {
         if let Some(session) = session {
-            if !pieces.is_short() {
+            if !chunks.is_short() {
                 let (sender, body) = Self::channel(&session);
-                drop(spawn(sender.send_all(pieces, session)));
+                drop(spawn(sender.send_all(chunks, session)));
                 return body;
             }
             session.give_back();
         }
 
-        Self::Whole(pieces.next().unwrap_or_default().into())
+        Self::Whole(chunks.next().unwrap_or_default().into())
     }
 }
 
 impl BodySender {
     /// Sends a piece. An empty one ends the body.
-    pub(super) async fn send(&self, piece: Bytes) -> Result<(), ClientGone> {
-        let sent = unless_stalled(self.stall_timeout, self.pieces.send(piece)).await;
+    pub(super) async fn send(&self, chunk: Bytes) -> Result<(), ClientGone> {
+        let sent = unless_stalled(self.stall_timeout, self.chunks.send(chunk)).await;
         sent.and_then(Result::ok).ok_or(ClientGone)
     }
 
     /// Sends a whole body, and then gives the session back.
-    async fn send_all(self, pieces: BodyPieces, session: SessionLease) -> Result<(), ClientGone> {
+    async fn send_all(self, chunks: BodyChunks, session: SessionLease) -> Result<(), ClientGone> {
         let end_of_body = Vec::new();
-        for piece in pieces.chain([end_of_body]) {
+        for chunk in chunks.chain([end_of_body]) {
             tokio::select! {
                 biased;
                 () = session.closed() => return Err(ClientGone),
-                sent = self.send(piece.into()) => sent?,
+                sent = self.send(chunk.into()) => sent?,
             }
         }
 
@@ -99,7 +99,7 @@ impl BodySender {
 
     /// Waits until the client has left.
     pub(super) async fn closed(&self) {
-        self.pieces.closed().await;
+        self.chunks.closed().await;
     }
 }
 
@@ -111,21 +111,21 @@ impl Body for ReplyBody {
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        let piece = match self.get_mut() {
+        let chunk = match self.get_mut() {
             #[cfg(feature = "gnmi")]
             Self::Grpc(body) => {
                 return Pin::new(body).poll_frame(context).map_err(io::Error::other);
             }
             Self::Whole(bytes) => std::mem::take(bytes),
-            Self::Streamed(pieces) => {
-                ready!(pieces.poll_recv(context)).ok_or(io::ErrorKind::ConnectionAborted)?
+            Self::Streamed(chunks) => {
+                ready!(chunks.poll_recv(context)).ok_or(io::ErrorKind::ConnectionAborted)?
             }
         };
 
-        if piece.is_empty() {
+        if chunk.is_empty() {
             return Poll::Ready(None);
         }
-        Poll::Ready(Some(Ok(Frame::data(piece))))
+        Poll::Ready(Some(Ok(Frame::data(chunk))))
     }
 
     fn is_end_stream(&self) -> bool {

@@ -25,7 +25,7 @@ use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::page::{
     CutPage, ListPage, count_with_short_sublists, shortened_content, with_short_sublists,
 };
-use quorate_protocols::restconf::print::{BodyPieces, ShownData};
+use quorate_protocols::restconf::print::{BodyChunks, ShownData};
 use quorate_protocols::restconf::query::Query;
 use quorate_protocols::restconf::search::search_values;
 use quorate_protocols::restconf::selection::DataSelection;
@@ -133,11 +133,11 @@ impl Exchange<'_> {
                     .await
                     .map_err(|error| unless_incomplete(error, &found.incomplete))?,
             };
-            BodyPieces::of_node(schema, encoding, node, target, found.shown)?
+            BodyChunks::of_node(schema, encoding, node, target, found.shown)?
         } else if is_partial {
-            BodyPieces::partial(schema, encoding, found.shown)
+            BodyChunks::partial(schema, encoding, found.shown)
         } else {
-            BodyPieces::wrapped(schema, encoding, None, found.shown)
+            BodyChunks::wrapped(schema, encoding, None, found.shown)
         };
 
         // Conditions apply only to a request that would succeed without them (RFC 9110, 13.2.1).

@@ -11,13 +11,13 @@ use quorate_model::management::notification::Subscribe;
 use quorate_model::yang::schema::Schema;
 use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::media::{Encoding, PATCH_TYPES};
-use quorate_protocols::restconf::print::BodyPieces;
+use quorate_protocols::restconf::print::BodyChunks;
 
 /// A reply that is not sent yet.
 pub(super) struct HttpReply {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
-    pub(super) content: BodyPieces,
+    pub(super) content: BodyChunks,
     /// The events that replace the content.
     pub(super) events: Option<ReplyEvents>,
 }
@@ -57,7 +57,7 @@ impl HttpReply {
     }
 
     /// Returns a reply with YANG data.
-    pub(super) fn data(status: u16, encoding: Encoding, content: impl Into<BodyPieces>) -> Self {
+    pub(super) fn data(status: u16, encoding: Encoding, content: impl Into<BodyChunks>) -> Self {
         let reply = Self { content: content.into(), ..Self::empty(status) };
         reply.with("content-type", encoding.media_type())
     }

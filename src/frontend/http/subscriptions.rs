@@ -284,11 +284,11 @@ impl EventStream {
         message: PushMessage,
         commands: &mpsc::Receiver<Command>,
     ) -> Result<(), ClientGone> {
-        let PushMessage(mut pieces) = message;
+        let PushMessage(mut chunks) = message;
         let mut start = "data: ";
-        while let Some(piece) = self.session.next_piece(&mut pieces).await {
-            let end = if pieces.is_empty() { "\n\n" } else { "" };
-            let text = [start, &escape_line_breaks(&piece), end].concat();
+        while let Some(chunk) = self.session.next_chunk(&mut chunks).await {
+            let end = if chunks.is_empty() { "\n\n" } else { "" };
+            let text = [start, &escape_line_breaks(&chunk), end].concat();
             self.send(text.into(), commands).await?;
             start = "";
         }
@@ -298,10 +298,10 @@ impl EventStream {
     /// Sends a piece. Gives up early if the client reads nothing while one of its commands waits.
     async fn send(
         &self,
-        piece: Bytes,
+        chunk: Bytes,
         commands: &mpsc::Receiver<Command>,
     ) -> Result<(), ClientGone> {
-        let mut sending = std::pin::pin!(self.sender.send(piece));
+        let mut sending = std::pin::pin!(self.sender.send(chunk));
         loop {
             let has_waiting_command = !commands.is_empty();
             match timeout(READ_TIMEOUT / 2, &mut sending).await {

@@ -367,18 +367,18 @@ impl Conversation<'_> {
     }
 
     async fn stream(&mut self, mut reply: DataReply) -> Result<(), Ending> {
-        let mut piece = Vec::with_capacity(REPLY_CHUNK_BYTES.saturating_mul(2));
-        if reply.fill(&mut piece) == Fill::Done {
-            return self.write(&piece).await;
+        let mut chunk = Vec::with_capacity(REPLY_CHUNK_BYTES.saturating_mul(2));
+        if reply.fill(&mut chunk) == Fill::Done {
+            return self.write(&chunk).await;
         }
         let mut reply = self.session.service().computations().with_deferred_drop(reply);
         loop {
-            self.write(&piece).await?;
-            piece.clear();
+            self.write(&chunk).await?;
+            chunk.clear();
             // Let other sessions use this thread, even if the client reads everything immediately.
             yield_now().await;
-            if reply.get_mut().fill(&mut piece) == Fill::Done {
-                return self.write(&piece).await;
+            if reply.get_mut().fill(&mut chunk) == Fill::Done {
+                return self.write(&chunk).await;
             }
         }
     }

@@ -59,14 +59,14 @@ impl Conversation<'_> {
         messages: Vec<PushMessage>,
         out: &mut Vec<u8>,
     ) -> Result<(), Ending> {
-        for PushMessage(mut pieces) in messages {
-            while let Some(piece) = self.session.next_piece(&mut pieces).await {
-                if pieces.is_empty() {
-                    self.machine.notification(&piece, out);
+        for PushMessage(mut chunks) in messages {
+            while let Some(chunk) = self.session.next_chunk(&mut chunks).await {
+                if chunks.is_empty() {
+                    self.machine.notification(&chunk, out);
                 } else {
-                    self.machine.notification_piece(&piece, out);
+                    self.machine.notification_chunk(&chunk, out);
                 }
-                drop(piece);
+                drop(chunk);
                 if out.len() >= REPLY_CHUNK_BYTES {
                     self.deliver(out).await?;
                     out.clear();

@@ -268,8 +268,8 @@ async fn a_lost_client_ends_a_session_in_the_middle_of_a_write() {
 async fn a_hello_in_pieces_does_not_extend_the_deadline() {
     let mut world = start(limits());
     world.open().await;
-    for piece in HELLO.as_bytes().chunks(16).take(4) {
-        world.client.write_all(piece).await.unwrap();
+    for chunk in HELLO.as_bytes().chunks(16).take(4) {
+        world.client.write_all(chunk).await.unwrap();
         tokio::time::advance(Duration::from_secs(14)).await;
     }
     world.check_ended(EndCause::Timeout).await;

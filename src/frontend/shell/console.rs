@@ -119,7 +119,7 @@ impl<'a> Console<'a> {
     }
 
     /// Adds a text whose last line can go on later. No character of it can control the terminal.
-    pub(super) fn print_piece(&mut self, text: &str) {
+    pub(super) fn print_chunk(&mut self, text: &str) {
         let mut lines = text.split('\n');
         let unfinished = lines.next_back().unwrap_or_default();
         lines.for_each(|line| self.print(line));

@@ -169,10 +169,10 @@ impl ShownText<'_, '_> {
         result
     }
 
-    async fn show(&mut self, piece: &str) {
-        let text = self.text.convert(piece);
+    async fn show(&mut self, chunk: &str) {
+        let text = self.text.convert(chunk);
         if !self.pipes.has_filters() {
-            return self.console.print_piece(&text);
+            return self.console.print_chunk(&text);
         }
 
         self.unfinished += &text;

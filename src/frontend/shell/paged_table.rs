@@ -2,7 +2,7 @@
 
 use super::{ShellResult, ShellSession};
 use crate::device::pages::{PageRequest, PageStart, WantedPages};
-use crate::limits::{PROVIDER_PIECE_ENTRIES_MAX, PROVIDER_PIECES_MAX};
+use crate::limits::{PROVIDER_CHUNK_ENTRIES_MAX, PROVIDER_CHUNKS_MAX};
 use crate::service::read::reads::ReadOptions;
 use quorate_model::management::read::{DataSource, Read};
 use quorate_model::yang::path::InstancePath;
@@ -19,7 +19,7 @@ use quorate_protocols::shell::table::{Table, listed_path, rows_of, table_bytes};
 use std::sync::Arc;
 
 /// A page and the entry after it are one piece of the provider.
-const PAGE_ENTRIES: usize = PROVIDER_PIECE_ENTRIES_MAX - 1;
+const PAGE_ENTRIES: usize = PROVIDER_CHUNK_ENTRIES_MAX - 1;
 
 /// A table between two of its pages.
 pub(super) struct PagedTable {
@@ -168,7 +168,7 @@ impl ShellSession<'_> {
         &mut self,
         mut table: PagedTable,
     ) -> ShellResult<Option<(PagedTable, Vec<String>)>> {
-        if table.pages == PROVIDER_PIECES_MAX {
+        if table.pages == PROVIDER_CHUNKS_MAX {
             let message = format!("a table can have at most {} rows", table.pages * PAGE_ENTRIES);
             return Err(ShellError::new(message).into());
         }

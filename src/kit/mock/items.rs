@@ -1,6 +1,6 @@
 //! A tree of data that knows the file and line of each node. Each recursion is as deep as the schema.
 
-use crate::limits::MOCK_PIECE_BYTES;
+use crate::limits::MOCK_CHUNK_BYTES;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::{NodeId, Schema};
@@ -137,26 +137,26 @@ impl Items {
     }
 
     /// Adds the value of each node with its path. A long one is divided into its children or entries.
-    pub(super) fn add_pieces(
+    pub(super) fn add_chunks(
         &self,
         schema: &Schema,
         parent: &InstancePath,
-        pieces: &mut Vec<(String, Value)>,
+        chunks: &mut Vec<(String, Value)>,
     ) {
         for (node, value) in self.values(schema).filter(|(node, _)| !schema.node(*node).is_key()) {
             let is_divisible = value.is_object() || !schema.keys(node).is_empty();
-            if !is_divisible || value.to_string().len() <= MOCK_PIECE_BYTES {
-                pieces.push((path_text::print(schema, &parent.child(node, Selector::None)), value));
+            if !is_divisible || value.to_string().len() <= MOCK_CHUNK_BYTES {
+                chunks.push((path_text::print(schema, &parent.child(node, Selector::None)), value));
                 continue;
             }
 
             for (step, item) in self.instances(node) {
                 let path = parent.child(node, step.selector.clone());
                 match item.children.to_json(schema) {
-                    short if short.to_string().len() <= MOCK_PIECE_BYTES => {
-                        pieces.push((path_text::print(schema, &path), short));
+                    short if short.to_string().len() <= MOCK_CHUNK_BYTES => {
+                        chunks.push((path_text::print(schema, &path), short));
                     }
-                    _ => item.children.add_pieces(schema, &path, pieces),
+                    _ => item.children.add_chunks(schema, &path, chunks),
                 }
             }
         }

@@ -128,10 +128,10 @@ impl MockData {
     }
 
     /// Returns the state as paths with values, each of which fits into a message.
-    pub(crate) fn state_pieces(&self, schema: &Schema) -> Vec<(String, Value)> {
-        let mut pieces = Vec::new();
-        self.state.add_pieces(schema, &InstancePath::default(), &mut pieces);
-        pieces
+    pub(crate) fn state_chunks(&self, schema: &Schema) -> Vec<(String, Value)> {
+        let mut chunks = Vec::new();
+        self.state.add_chunks(schema, &InstancePath::default(), &mut chunks);
+        chunks
     }
 
     /// Removes the configuration at the path of an error, or else the nearest node above it. Returns

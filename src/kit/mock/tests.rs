@@ -22,7 +22,7 @@ fn check(name: &str, text: &str) -> (Value, Vec<String>) {
     let replies = Value::from_iter(data.replies.clone().into_iter().map(|(path, reply)| {
         (path, reply.unwrap_or_else(|failure| json!([failure.tag, failure.message])))
     }));
-    (json!([data.configuration.to_json(&schema), data.state_pieces(&schema), replies]), errors)
+    (json!([data.configuration.to_json(&schema), data.state_chunks(&schema), replies]), errors)
 }
 
 #[test]

@@ -81,7 +81,7 @@ fn checked<'a>(
 
 /// Compares texts as people sort them: `Ethernet2` comes before `Ethernet10`.
 pub(crate) fn natural_order(one: &str, other: &str) -> Ordering {
-    fn pieces(text: &str) -> impl Iterator<Item = (bool, usize, &[u8])> {
+    fn sort_key(text: &str) -> impl Iterator<Item = (bool, usize, &[u8])> {
         let runs = text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
         runs.map(|run| {
             if !run.first().is_some_and(u8::is_ascii_digit) {
@@ -94,7 +94,7 @@ pub(crate) fn natural_order(one: &str, other: &str) -> Ordering {
         })
     }
 
-    pieces(one).cmp(pieces(other)).then_with(|| one.cmp(other))
+    sort_key(one).cmp(sort_key(other)).then_with(|| one.cmp(other))
 }
 
 /// Returns the number of the line that contains the byte `offset`. The first line is 1.

@@ -8,7 +8,7 @@ use super::tree::{
 
 /// Calls `visit` with trees that together have all data. Each has about `bytes` of values, and the
 /// keys of its ancestors. Entries come in their order, and other siblings stay together.
-pub fn each_piece(schema: &Schema, tree: &Tree, bytes: usize, visit: &mut dyn FnMut(Tree)) {
+pub fn each_chunk(schema: &Schema, tree: &Tree, bytes: usize, visit: &mut dyn FnMut(Tree)) {
     let seed = tree.seed;
     Cutter { schema, seed, bytes }
         .container(tree.root.as_ref(), &mut |root| visit(Tree { root, seed }));
@@ -127,7 +127,7 @@ fn with_child(keys: &Container, node: NodeId, child: Child) -> Container {
 
 #[cfg(test)]
 mod tests {
-    use super::{Container, Seed, each_piece};
+    use super::{Container, Seed, each_chunk};
     use crate::base::steps::Steps;
     use crate::datastore::apply::tree_of;
     use crate::datastore::testing::{edit, schema};
@@ -141,9 +141,9 @@ mod tests {
         let counts = Vec::from_iter((1..40).map(|bytes| {
             let mut sum = None;
             let mut count = 0;
-            each_piece(&schema, &tree, bytes, &mut |piece| {
+            each_chunk(&schema, &tree, bytes, &mut |chunk| {
                 sum =
-                    Container::union(sum.take(), Some(piece.root), &Steps::only(u64::MAX)).unwrap();
+                    Container::union(sum.take(), Some(chunk.root), &Steps::only(u64::MAX)).unwrap();
                 count += 1;
             });
             assert_eq!(sum.as_ref(), Some(&tree.root), "{bytes}");

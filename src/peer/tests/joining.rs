@@ -13,8 +13,8 @@ fn write_snapshot(directory: &TempDir, disk: Arc<dyn Disk>, index: u64) -> State
     let _in_use = directory;
     let state = State::new(Tree::empty(Seed(5)));
     let mut writer = SnapshotWriter::begin(disk, meta(index)).unwrap();
-    quorate_cluster::replication::snapshot::encode(&state, &schema(), &mut |piece| {
-        writer.write(piece).unwrap();
+    quorate_cluster::replication::snapshot::encode(&state, &schema(), &mut |chunk| {
+        writer.write(chunk).unwrap();
     })
     .unwrap();
     writer.finish().unwrap();

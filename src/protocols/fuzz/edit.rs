@@ -82,7 +82,7 @@ fn check(schema: &Arc<Schema>, base: &Tree, input: &[u8]) -> bool {
         tree_of(schema, Seed(1), &edit).unwrap_or_else(|error| panic!("{error:?}: {printed}"));
     assert!(read == tree, "{printed}");
     let mut decoder = TreeDecoder::new(&**schema, Seed(1));
-    encode_tree(&tree, &**schema, &mut |piece| decoder.push(piece).unwrap());
+    encode_tree(&tree, &**schema, &mut |chunk| decoder.push(chunk).unwrap());
     assert!(decoder.finish().unwrap() == tree, "encoding and decoding changes the tree");
     true
 }

@@ -9,12 +9,12 @@ const LIMIT: usize = 4096;
 type Decoded = (Vec<Vec<u8>>, Option<FramingError>);
 
 /// Returns the messages that the decoder finds if the bytes arrive in these pieces.
-fn decode<'b>(framing: Framing, pieces: impl Iterator<Item = &'b [u8]>) -> Decoded {
+fn decode<'b>(framing: Framing, parts: impl Iterator<Item = &'b [u8]>) -> Decoded {
     let mut decoder = Decoder::new(LIMIT);
     decoder.set_framing(framing);
     let mut messages = Vec::new();
-    for piece in pieces {
-        decoder.push(piece);
+    for part in parts {
+        decoder.push(part);
         loop {
             match decoder.next_message() {
                 Ok(Some(message)) => messages.push(message),

@@ -63,8 +63,8 @@ fn check(input: &[u8], chance: &mut Chance) -> bool {
     let mut has_line = false;
     let mut passed_bytes = 0;
 
-    for piece in input.chunks(1 + input.len() / DRAWS) {
-        for key in piece.iter().filter_map(|byte| decoder.push(*byte)) {
+    for chunk in input.chunks(1 + input.len() / DRAWS) {
+        for key in chunk.iter().filter_map(|byte| decoder.push(*byte)) {
             if !matches!(key, TerminalKey::Character(_)) {
                 passed_bytes += editor.text().len();
             }

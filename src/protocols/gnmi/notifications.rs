@@ -14,8 +14,8 @@ use super::path::PatternStep;
 use super::proto::{Encoding, SubscribeResponse, subscribe_response};
 use super::values::{ALL_LEVELS, Halt, ValueWriter};
 use super::wire::{self, begin_field, field_len, put_field};
-use crate::limits::UPDATE_PIECE_BYTES;
-use crate::push::pieces::Pieces;
+use crate::limits::UPDATE_CHUNK_BYTES;
+use crate::push::pieces::Chunks;
 use bytes::Bytes;
 use prost::Message;
 use prost::encoding::{message, uint32};
@@ -49,7 +49,7 @@ pub fn sync_response() -> Bytes {
 }
 
 /// Returns the field of a `GetResponse` for the pieces of `Extent::Get`.
-pub fn get_response_field(notification: Pieces) -> Pieces {
+pub fn get_response_field(notification: Chunks) -> Chunks {
     let mut head = Vec::new();
     begin_field(wire::GET_RESPONSE_NOTIFICATION, notification.total_bytes(), &mut head);
     notification.between(head, Vec::new())
@@ -263,7 +263,7 @@ impl UpdateWalk<'_> {
 
     fn check_room(&self) -> Result<(), Halt> {
         // The text of a long value must follow its update directly, so it also ends the piece.
-        let is_full = self.ended_bytes + self.fields.len() >= UPDATE_PIECE_BYTES;
+        let is_full = self.ended_bytes + self.fields.len() >= UPDATE_CHUNK_BYTES;
         if is_full && !self.is_in_atomic || self.progress.long.is_some() {
             return Err(Halt::Full);
         }
@@ -303,7 +303,7 @@ impl UpdateWalk<'_> {
         }
 
         // Each piece for a Subscribe is a whole message, so only a Get can divide a value.
-        let until = if self.extent == Extent::Get { UPDATE_PIECE_BYTES } else { usize::MAX };
+        let until = if self.extent == Extent::Get { UPDATE_CHUNK_BYTES } else { usize::MAX };
         let value = match self.values.value(node, data, levels, until) {
             Ok(value) => value,
             Err(Halt::Full) => return self.begin_long(LongJson::new(node, data, levels)),

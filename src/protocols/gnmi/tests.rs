@@ -199,8 +199,8 @@ fn a_notification_has_the_updated_and_the_deleted_paths() {
     ] {
         let data = DataUpdate { before: tree(before), after: tree(after), ..DataUpdate::default() };
         let mut printer = query.printer(&schema(), &Arc::new(data), extent);
-        let piece = printer.next(&steps).unwrap().unwrap();
-        let response = SubscribeResponse::decode(piece.as_slice()).unwrap().response;
+        let chunk = printer.next(&steps).unwrap().unwrap();
+        let response = SubscribeResponse::decode(chunk.as_slice()).unwrap().response;
         let Some(Response::Update(notification)) = response else { panic!("no notification") };
 
         let targets = notification.update.into_iter().map(|update| update.path.unwrap());

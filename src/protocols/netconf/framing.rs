@@ -3,7 +3,7 @@
 
 mod pieces;
 
-pub(crate) use self::pieces::Pieces;
+pub(crate) use self::pieces::BlockBuffer;
 use memchr::{memchr, memchr_iter};
 
 /// The framing of messages. Each direction changes its framing after its `<hello>`.
@@ -90,7 +90,7 @@ pub struct Decoder {
     input: Vec<u8>,
     at: usize,
     /// The payload of the message that is being received.
-    message: Pieces,
+    message: BlockBuffer,
     /// True if the rest of this message must be dropped.
     is_refused: bool,
     delimiter: DelimiterMatch,
@@ -127,7 +127,7 @@ impl Decoder {
             limit,
             input: Vec::new(),
             at: 0,
-            message: Pieces::default(),
+            message: BlockBuffer::default(),
             is_refused: false,
             delimiter: DelimiterMatch::default(),
             chunk: ChunkState::Gap { line_start: false },
@@ -161,11 +161,11 @@ impl Decoder {
     /// Returns the next complete message without its framing, or `None` if more bytes are needed.
     /// After an error, every call returns this error.
     pub fn next_message(&mut self) -> Result<Option<Vec<u8>>, FramingError> {
-        self.next_pieces().map(|message| message.map(Pieces::into_bytes))
+        self.next_buffer().map(|message| message.map(BlockBuffer::into_bytes))
     }
 
     /// Does the same as `next_message`, but does not copy a long message into one block.
-    pub(crate) fn next_pieces(&mut self) -> Result<Option<Pieces>, FramingError> {
+    pub(crate) fn next_buffer(&mut self) -> Result<Option<BlockBuffer>, FramingError> {
         if let Some(error) = self.failed {
             return Err(error);
         }
@@ -182,7 +182,7 @@ impl Decoder {
             self.failed = Some(error);
             self.input = Vec::new();
             self.at = 0;
-            self.message = Pieces::default();
+            self.message = BlockBuffer::default();
         }
         result.map(|whole| {
             whole.then(|| {
@@ -331,7 +331,7 @@ impl Encoder {
     /// Returns a complete message with its framing.
     pub fn message(&mut self, payload: &[u8]) -> Vec<u8> {
         let mut out = Vec::with_capacity(payload.len() + 32);
-        self.piece(payload, &mut out);
+        self.append(payload, &mut out);
         self.end(&mut out);
         out
     }
@@ -339,7 +339,7 @@ impl Encoder {
     /// Appends the next piece of the message. It must be UTF-8 text that ends with a complete
     /// character. Each chunk ends with a complete character too, because some clients decode chunks
     /// separately.
-    pub(crate) fn piece(&mut self, payload: &[u8], out: &mut Vec<u8>) {
+    pub(crate) fn append(&mut self, payload: &[u8], out: &mut Vec<u8>) {
         match self.framing {
             Framing::EndOfMessage => self.escaped(payload, out),
             Framing::Chunked => {
@@ -369,9 +369,9 @@ impl Encoder {
         let begin = out.len();
         let written = write(out);
         if !self.frame_in_place(out, header, begin) {
-            let piece = out.split_off(begin);
+            let part = out.split_off(begin);
             out.truncate(header);
-            self.piece(&piece, out);
+            self.append(&part, out);
         }
         written
     }
@@ -379,18 +379,18 @@ impl Encoder {
     /// Adds the framing to the piece that begins at `begin`, by filling the placeholder at
     /// `header`. Returns false if the framing needs more or less space.
     fn frame_in_place(&mut self, out: &mut [u8], header: usize, begin: usize) -> bool {
-        let Some((before, piece)) = out.split_at_mut_checked(begin) else { return false };
+        let Some((before, part)) = out.split_at_mut_checked(begin) else { return false };
         if self.framing == Framing::EndOfMessage {
             let mut delimiter = self.delimiter;
-            let free = delimiter.find_end(piece).is_none();
+            let free = delimiter.find_end(part).is_none();
             if free {
                 self.delimiter = delimiter;
             }
             return free;
         }
-        let size = format!("\n#{}\n", piece.len());
+        let size = format!("\n#{}\n", part.len());
         match before.get_mut(header..) {
-            Some(room) if room.len() == size.len() && self.chunk_end(piece) == piece.len() => {
+            Some(room) if room.len() == size.len() && self.chunk_end(part) == part.len() => {
                 room.copy_from_slice(size.as_bytes());
                 true
             }

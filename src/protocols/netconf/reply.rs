@@ -98,7 +98,7 @@ fn prefixed(attributes: &RpcAttributes, name: &'static str) -> Cow<'static, str>
 pub struct DataReply {
     encoder: Encoder,
     /// The start tags, which are sent first. They have no framing yet.
-    piece: Vec<u8>,
+    pending: Vec<u8>,
     rest: Rest,
     /// The name of the outermost element.
     element: Cow<'static, str>,
@@ -106,14 +106,14 @@ pub struct DataReply {
     after_data: &'static str,
 }
 
-/// The part of the reply that follows `piece`.
+/// The part of the reply that follows `pending`.
 enum Rest {
     Tree(Printer),
     /// The text of a module or submodule, and the position of its next byte.
     Schema(Arc<str>, usize),
     /// The end tags and the end of the message.
     End,
-    /// Nothing is left, and `piece` already has its framing.
+    /// Nothing is left, and `pending` already has its framing.
     Nothing,
 }
 
@@ -131,8 +131,8 @@ impl DataReply {
         output: ReadOutput,
         schema: &Arc<Schema>,
     ) -> Self {
-        let mut piece = Vec::with_capacity(SHORT_REPLY_BYTES);
-        let mut writer = Writer::new(&mut piece);
+        let mut pending = Vec::with_capacity(SHORT_REPLY_BYTES);
+        let mut writer = Writer::new(&mut pending);
         start(&mut writer, attributes);
         writer.start("data");
         attributes.etag.iter().for_each(|etag| write_etag(&mut writer, etag));
@@ -153,7 +153,7 @@ impl DataReply {
             }
         };
         writer.content();
-        Self { encoder, piece, rest, element: prefixed(attributes, ELEMENT), after_data }
+        Self { encoder, pending, rest, element: prefixed(attributes, ELEMENT), after_data }
     }
 
     /// Returns a reply that is complete and already has its framing.
@@ -161,7 +161,7 @@ impl DataReply {
         let encoder = Encoder::new(super::framing::Framing::EndOfMessage);
         Self {
             encoder,
-            piece: message,
+            pending: message,
             rest: Rest::Nothing,
             element: ELEMENT.into(),
             after_data: "",
@@ -170,14 +170,14 @@ impl DataReply {
 
     /// Appends the next piece of about `REPLY_CHUNK_BYTES`, with its framing.
     pub fn fill(&mut self, out: &mut Vec<u8>) -> Fill {
-        let Self { encoder, piece, rest, element, after_data } = self;
+        let Self { encoder, pending, rest, element, after_data } = self;
         if let Rest::Nothing = rest {
-            out.append(piece);
+            out.append(pending);
             return Fill::Done;
         }
         encoder.write(out, |out| {
             let until = out.len().saturating_add(REPLY_CHUNK_BYTES);
-            out.append(piece);
+            out.append(pending);
             rest.write(out, until);
             if let Rest::End = rest {
                 let end = ["</data>", after_data, "</", element, ">"];
@@ -204,9 +204,9 @@ impl Rest {
                 }
             }
             Self::Schema(text, at) => {
-                let piece = slice_from(text, *at);
-                quorate_model::xml::writer::push_text(out, piece);
-                *at = at.saturating_add(piece.len());
+                let pending = slice_from(text, *at);
+                quorate_model::xml::writer::push_text(out, pending);
+                *at = at.saturating_add(pending.len());
                 if *at >= text.len() {
                     *self = Self::End;
                 }

@@ -7,7 +7,7 @@
 //! session.
 
 use super::arrival::Arrival;
-use super::framing::{Decoder, Encoder, Framing, FramingError, Pieces};
+use super::framing::{BlockBuffer, Decoder, Encoder, Framing, FramingError};
 use super::hello::{self, ClientHello, HelloError};
 use super::reply::{self, DataReply};
 use super::rpc::{self, NotRpc, Operation, PreparedOperation, Rpc, RpcAttributes};
@@ -44,7 +44,7 @@ pub struct Session {
     client_framing: Option<Framing>,
     has_private_candidate: bool,
     /// Received messages that have not been processed.
-    received: VecDeque<Pieces>,
+    received: VecDeque<BlockBuffer>,
     received_bytes: usize,
     /// A long message that was parsed on another thread.
     parsed: Option<Parsed>,
@@ -92,7 +92,7 @@ pub enum SessionStep {
 
 /// A message that takes long to parse.
 pub struct LongMessage {
-    message: Pieces,
+    message: BlockBuffer,
     server: Arc<Server>,
 }
 
@@ -387,13 +387,13 @@ impl Session {
     /// Appends a notification with its framing to `out`.
     pub fn notification(&mut self, message: &[u8], out: &mut Vec<u8>) {
         self.count(|counters| &counters.out_notifications);
-        self.encoder.piece(message, out);
+        self.encoder.append(message, out);
         self.encoder.end(out);
     }
 
     /// Appends a piece of a notification. `notification` appends its last one.
-    pub fn notification_piece(&mut self, piece: &[u8], out: &mut Vec<u8>) {
-        self.encoder.piece(piece, out);
+    pub fn notification_chunk(&mut self, chunk: &[u8], out: &mut Vec<u8>) {
+        self.encoder.append(chunk, out);
     }
 
     /// Lets the reply to the open read say that the state at these paths is missing.
@@ -437,7 +437,7 @@ impl Session {
     /// Takes complete messages from the decoder, up to the limit of waiting messages.
     fn take_messages(&mut self) {
         while self.wants_input() {
-            match self.decoder.next_pieces() {
+            match self.decoder.next_buffer() {
                 Ok(Some(message)) if self.client_framing.is_none() => {
                     self.client_hello(&message.into_bytes())
                 }

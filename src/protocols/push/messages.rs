@@ -6,7 +6,7 @@ mod printer;
 
 use self::printer::TreePrinter;
 use super::parameters::Parameters;
-use super::pieces::Pieces;
+use super::pieces::Chunks;
 use super::selection::DataUpdate;
 use bytes::Bytes;
 use quorate_model::base::time::EventTime;
@@ -31,7 +31,7 @@ pub enum PushEncoding {
 }
 
 /// A notification.
-pub struct PushMessage(pub Pieces);
+pub struct PushMessage(pub Chunks);
 
 /// The notification that carries an update (RFC 8641, 3.7).
 #[derive(Debug, Clone, Copy)]
@@ -65,7 +65,7 @@ impl PushEncoding {
         id: u32,
         kind: UpdateKind,
         update: &DataUpdate,
-        data: Option<Pieces>,
+        data: Option<Chunks>,
     ) -> PushMessage {
         let Envelope { head, mut tail } = self.data_envelope(kind);
         if update.is_incomplete || update.churn.is_incomplete || data.is_none() {
@@ -128,8 +128,8 @@ impl PushEncoding {
 
     /// Returns a message for a configured receiver. It names the member that sends it, and has the
     /// envelope that collectors of UDP-notif expect.
-    pub fn sent_by(self, member: &str, PushMessage(mut pieces): PushMessage) -> PushMessage {
-        pieces.change_first(|first| match self {
+    pub fn sent_by(self, member: &str, PushMessage(mut chunks): PushMessage) -> PushMessage {
+        chunks.change_first(|first| match self {
             Self::Xml => {
                 let mut name = Vec::new();
                 push_text(&mut name, member);
@@ -149,7 +149,7 @@ impl PushEncoding {
                 [start.as_bytes(), first.get(JSON_START.len()..).unwrap_or_default()].concat()
             }
         });
-        PushMessage(pieces)
+        PushMessage(chunks)
     }
 
     fn data_envelope(self, kind: UpdateKind) -> Envelope {

@@ -82,9 +82,9 @@ fn printed_edits_are_numbered_without_the_excluded_ones() {
     {
         let steps = unlimited();
         let mut printer = encoding.changes(&schema(), &update, &[excluded.into()], &steps).unwrap();
-        let piece = printer.next(&steps).unwrap().unwrap();
+        let chunk = printer.next(&steps).unwrap().unwrap();
 
-        assert_eq!(String::from_utf8(piece).unwrap(), expected);
+        assert_eq!(String::from_utf8(chunk).unwrap(), expected);
         assert_eq!(printer.next(&steps), Ok(None));
     }
 }

@@ -124,15 +124,15 @@ impl Segmenter {
 mod tests {
     use super::*;
 
-    fn datagrams(bytes_max: usize, message: &[u8], piece_bytes: usize) -> Vec<Vec<u8>> {
+    fn datagrams(bytes_max: usize, message: &[u8], chunk_bytes: usize) -> Vec<Vec<u8>> {
         let header =
             MessageHeader { encoding: PushEncoding::Xml, publisher_id: 7, message_id: 258 };
         let segmentation = Segmentation { bytes_max, is_enabled: true };
         let mut segmenter = Segmenter::new(header, segmentation, message.len());
 
         let mut all = Vec::new();
-        for mut piece in message.chunks(piece_bytes) {
-            while let Some(datagram) = segmenter.next(&mut piece) {
+        for mut chunk in message.chunks(chunk_bytes) {
+            while let Some(datagram) = segmenter.next(&mut chunk) {
                 all.push(datagram.to_vec());
             }
         }
@@ -147,13 +147,13 @@ mod tests {
 
     #[test]
     fn segments_do_not_depend_on_the_pieces() {
-        for piece_bytes in 1..=10 {
+        for chunk_bytes in 1..=10 {
             let expected: [&[u8]; 3] = [
                 b"\x22\x10\x00\x14\0\0\0\x07\0\0\x01\x02\x01\x04\0\x00abcd",
                 b"\x22\x10\x00\x14\0\0\0\x07\0\0\x01\x02\x01\x04\0\x02efgh",
                 b"\x22\x10\x00\x11\0\0\0\x07\0\0\x01\x02\x01\x04\0\x05i",
             ];
-            assert_eq!(datagrams(20, b"abcdefghi", piece_bytes), expected);
+            assert_eq!(datagrams(20, b"abcdefghi", chunk_bytes), expected);
         }
     }
 

@@ -26,7 +26,7 @@ pub struct ShownData {
 }
 
 /// A body that is printed in pieces, so that its length does not matter.
-pub struct BodyPieces {
+pub struct BodyChunks {
     /// The beginning of the next piece.
     buffer: Vec<u8>,
     /// `None` if there is no more than `buffer`.
@@ -40,13 +40,13 @@ enum AnyPrinter {
     Xml(Printer),
 }
 
-impl From<Vec<u8>> for BodyPieces {
+impl From<Vec<u8>> for BodyChunks {
     fn from(buffer: Vec<u8>) -> Self {
         Self { buffer, printer: None, end: "" }
     }
 }
 
-impl BodyPieces {
+impl BodyChunks {
     /// Returns the body for a datastore, or for the output of an operation.
     pub fn wrapped(
         schema: &Arc<Schema>,
@@ -173,7 +173,7 @@ impl BodyPieces {
     }
 }
 
-impl Iterator for BodyPieces {
+impl Iterator for BodyChunks {
     type Item = Vec<u8>;
 
     fn next(&mut self) -> Option<Vec<u8>> {
@@ -181,8 +181,8 @@ impl Iterator for BodyPieces {
             self.fill();
         }
 
-        let piece = std::mem::take(&mut self.buffer);
-        if piece.is_empty() { None } else { Some(piece) }
+        let chunk = std::mem::take(&mut self.buffer);
+        if chunk.is_empty() { None } else { Some(chunk) }
     }
 }
 

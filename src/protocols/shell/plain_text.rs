@@ -17,9 +17,9 @@ pub struct PlainText {
 
 impl PlainText {
     /// Returns the text for the next piece of the stream.
-    pub fn convert(&mut self, piece: &str) -> String {
-        let mut text = String::with_capacity(piece.len());
-        for character in piece.chars() {
+    pub fn convert(&mut self, chunk: &str) -> String {
+        let mut text = String::with_capacity(chunk.len());
+        for character in chunk.chars() {
             match character {
                 '\n' if self.follows_carriage_return => {}
                 '\n' | '\r' => {

@@ -12,7 +12,7 @@ use quorate_protocols::limits::PUSH_UPDATE_BYTES_MAX;
 use quorate_protocols::push::messages::{PushMessage, UpdateKind};
 use quorate_protocols::push::operation::SubscriptionOperation;
 use quorate_protocols::push::patch::{Churn, edits};
-use quorate_protocols::push::pieces::Pieces;
+use quorate_protocols::push::pieces::Chunks;
 use quorate_protocols::push::refusal::{Reason, refusal, too_big};
 use quorate_protocols::push::selection::{DataUpdate, Selection};
 use quorate_protocols::push::terms::Trigger;
@@ -271,7 +271,7 @@ impl DatastoreSubscription {
         let edits = update.encoded(out.session, format, printer.clone()).await.ok();
 
         // An update without edits is not sent, so it begins no dampening period.
-        if edits.as_ref().is_some_and(Pieces::is_empty) {
+        if edits.as_ref().is_some_and(Chunks::is_empty) {
             return;
         }
 

@@ -8,7 +8,7 @@ use crate::service::read::copies::copied_bytes;
 use bytes::Bytes;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::yang::tree::diff_within;
-use quorate_protocols::push::pieces::{Pieces, PiecesPart};
+use quorate_protocols::push::pieces::{ChunkSource, Chunks};
 use quorate_protocols::push::selection::{DataUpdate, Selection};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -31,12 +31,12 @@ struct SampleKey {
 }
 
 /// A piece that counts in the budget until its last reader has sent it.
-struct CountedPiece {
+struct CountedChunk {
     bytes: Vec<u8>,
     _permit: OwnedSemaphorePermit,
 }
 
-impl AsRef<[u8]> for CountedPiece {
+impl AsRef<[u8]> for CountedChunk {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -90,30 +90,30 @@ pub(super) fn try_keep(
 
     let needed = u32::try_from(bytes.capacity()).ok()?;
     let permit = Arc::clone(budget?).try_acquire_many_owned(needed).ok()?;
-    Some(Bytes::from_owner(CountedPiece { bytes, _permit: permit }))
+    Some(Bytes::from_owner(CountedChunk { bytes, _permit: permit }))
 }
 
 impl ClientSession {
     /// Returns the next piece. If this is cancelled, the rest must not be sent.
-    pub(crate) async fn next_piece(&self, pieces: &mut Pieces) -> Option<Bytes> {
+    pub(crate) async fn next_chunk(&self, chunks: &mut Chunks) -> Option<Bytes> {
         loop {
-            let mut printer = match pieces.take()? {
-                PiecesPart::Printed(piece) => return Some(piece),
-                PiecesPart::Unprinted(printer) => printer,
+            let mut printer = match chunks.take()? {
+                ChunkSource::Printed(chunk) => return Some(chunk),
+                ChunkSource::Unprinted(printer) => printer,
             };
 
             // The printer may pass over many unchanged nodes for one piece, so it runs on another
             // thread.
             let print = move || {
-                let piece = printer.next(&Steps::only(u64::MAX));
-                (piece, printer)
+                let chunk = printer.next(&Steps::only(u64::MAX));
+                (chunk, printer)
             };
-            let (piece, printer) = Box::pin(self.work(print)).await;
+            let (chunk, printer) = Box::pin(self.work(print)).await;
 
-            match piece {
-                Ok(Some(piece)) => {
-                    pieces.put_back(printer);
-                    return Some(piece.into());
+            match chunk {
+                Ok(Some(chunk)) => {
+                    chunks.put_back(printer);
+                    return Some(chunk.into());
                 }
                 Ok(None) => {}
                 Err(Stopped) => unreachable!("the whole update has taken fewer steps"),

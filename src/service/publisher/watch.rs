@@ -17,7 +17,7 @@ use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 use quorate_protocols::limits::PUSH_UPDATE_BYTES_MAX;
 use quorate_protocols::push::patch::Churn;
-use quorate_protocols::push::pieces::{Pieces, UpdatePrinter};
+use quorate_protocols::push::pieces::{Chunks, UpdatePrinter};
 use quorate_protocols::push::refusal::{Reason, refusal};
 use quorate_protocols::push::selection::DataUpdate;
 use std::collections::BTreeMap;
@@ -52,7 +52,7 @@ pub(crate) enum Pace {
 }
 
 /// The pieces of an update, unless it is too big.
-type Encoded = Result<Pieces, Stopped>;
+type Encoded = Result<Chunks, Stopped>;
 
 /// An update with its encodings.
 pub(crate) struct SharedUpdate {
@@ -294,8 +294,8 @@ impl SharedUpdate {
             self.is_of_group.then(|| Arc::clone(&session.service.publisher.readers.budget));
 
         let measure = move |steps: &Steps<'_>| {
-            let keep = |piece, total_bytes| try_keep(piece, total_bytes, budget.as_ref());
-            Pieces::measure(&mut printer(&schema, &data, steps)?, steps, &keep)
+            let keep = |chunk, total_bytes| try_keep(chunk, total_bytes, budget.as_ref());
+            Chunks::measure(&mut printer(&schema, &data, steps)?, steps, &keep)
         };
         known.get_or_init(|| session.within(PUSH_UPDATE_BYTES_MAX, measure)).await.clone()
     }

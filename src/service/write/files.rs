@@ -187,12 +187,12 @@ fn without_reason(error: &DocumentError) -> String {
 
 /// Writes a `<config>` element.
 pub(super) fn write_config(mut printer: Printer, out: &mut dyn Write) -> io::Result<()> {
-    let mut piece = format!("<config xmlns=\"{BASE_NAMESPACE}\">").into_bytes();
-    while printer.fill(&mut piece, REPLY_CHUNK_BYTES) == PrintProgress::More {
-        out.write_all(&piece)?;
-        piece.clear();
+    let mut chunk = format!("<config xmlns=\"{BASE_NAMESPACE}\">").into_bytes();
+    while printer.fill(&mut chunk, REPLY_CHUNK_BYTES) == PrintProgress::More {
+        out.write_all(&chunk)?;
+        chunk.clear();
     }
 
-    out.write_all(&piece)?;
+    out.write_all(&chunk)?;
     out.write_all(b"</config>\n")
 }

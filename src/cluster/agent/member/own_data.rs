@@ -497,7 +497,7 @@ impl MemberRole {
 fn record_of(ctx: &AgentContext, provisional: &Provisional) -> ProvisionalRecord {
     let sides = provisional.change.sides().each_ref().map(|side| {
         let mut bytes = Vec::new();
-        encode_tree(side, &*ctx.schema, &mut |piece| bytes.extend_from_slice(piece));
+        encode_tree(side, &*ctx.schema, &mut |chunk| bytes.extend_from_slice(chunk));
         bytes
     });
     let (lineage, user) = (ctx.parameters.lineage, provisional.user.clone());

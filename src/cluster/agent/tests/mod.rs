@@ -387,8 +387,8 @@ fn write(log: &mut RecoveredLog, write: &LogWrite) {
 fn text(schema: &Arc<Schema>, tree: &Tree) -> String {
     let xml = String::from_utf8(quorate_model::yang::print::print_all(schema, tree)).unwrap();
     let mut found = Vec::new();
-    for piece in xml.split('<').filter(|piece| !piece.starts_with('/')) {
-        if let Some((tag, value)) = piece.split_once('>')
+    for chunk in xml.split('<').filter(|chunk| !chunk.starts_with('/')) {
+        if let Some((tag, value)) = chunk.split_once('>')
             && !value.is_empty()
         {
             found.push(format!("{tag}={value}"));

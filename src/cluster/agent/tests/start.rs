@@ -117,7 +117,7 @@ fn a_snapshot_is_decoded_under_another_schema_or_refused() {
     let world = with_content();
     let state = world.agent.snapshot().state;
     let mut bytes = Vec::new();
-    let mut keep = |piece: &[u8]| bytes.extend_from_slice(piece);
+    let mut keep = |chunk: &[u8]| bytes.extend_from_slice(chunk);
     crate::replication::snapshot::encode(&state, &world.schema, &mut keep).unwrap();
     for (models, fits) in
         [(&[("n", OTHER), ("m", REORDERED)][..], true), (&[("m", WITHOUT_A)], false)]

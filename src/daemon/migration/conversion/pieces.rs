@@ -2,10 +2,10 @@
 
 use super::files::length_of;
 use super::{ModelChange, ParsedConfiguration};
-use quorate_cluster::misfits::{PIECE_BYTES, rival_case};
+use quorate_cluster::misfits::{CHUNK_BYTES, rival_case};
 use quorate_model::base::growth;
 use quorate_model::document::{stream_document, write_document};
-use quorate_model::yang::pieces::each_piece;
+use quorate_model::yang::pieces::each_chunk;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{ChildRef, Container, ContainerRef, Tree};
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,8 +35,8 @@ impl ModelChange<'_> {
     ) -> Result<ParsedConfiguration, String> {
         let seed = stored.tree.seed;
         let mut sum = Some(ParsedConfiguration { tree: Tree::empty(seed), misfits: Vec::new() });
-        each_piece(stored.schema, stored.tree, PIECE_BYTES, &mut |piece| {
-            sum = sum.take().and_then(|sum| self.with_piece(sum, stored.schema, &piece));
+        each_chunk(stored.schema, stored.tree, CHUNK_BYTES, &mut |chunk| {
+            sum = sum.take().and_then(|sum| self.with_chunk(sum, stored.schema, &chunk));
         });
 
         match sum.filter(|sum| rival_case(self.schema, sum.tree.root.as_ref()).is_none()) {
@@ -45,14 +45,14 @@ impl ModelChange<'_> {
         }
     }
 
-    fn with_piece(
+    fn with_chunk(
         &self,
         mut sum: ParsedConfiguration,
         from: &Arc<Schema>,
-        piece: &Tree,
+        chunk: &Tree,
     ) -> Option<ParsedConfiguration> {
-        let parsed = self.parse(write_document(from, piece), piece.seed).ok()?;
-        if !self.keeps_keys(from, piece.root.as_ref(), parsed.tree.root.as_ref()) {
+        let parsed = self.parse(write_document(from, chunk), chunk.seed).ok()?;
+        if !self.keeps_keys(from, chunk.root.as_ref(), parsed.tree.root.as_ref()) {
             return None;
         }
 

@@ -175,7 +175,7 @@ pub(super) fn snapshot(bytes: &[u8], schema: &Schema) -> anyhow::Result<State> {
     }
     let mut kept = state.kept.rebuild(state.running.clone());
     for revision in old.kept.into_iter().rev() {
-        let way_back = WayBack::new(take_pieces(&mut rest)?.concat(), Arc::default());
+        let way_back = WayBack::new(take_chunks(&mut rest)?.concat(), Arc::default());
         kept.add(revision, way_back, schema).map_err(anyhow::Error::msg)?;
     }
     state.kept = kept.finish();
@@ -192,17 +192,17 @@ pub(super) fn snapshot(bytes: &[u8], schema: &Schema) -> anyhow::Result<State> {
 
 fn take_tree(input: &mut &[u8], schema: &Schema, seed: Seed) -> anyhow::Result<Tree> {
     let mut decoder = TreeDecoder::new(schema, seed);
-    take_pieces(input)?.into_iter().try_for_each(|piece| decoder.push(piece))?;
+    take_chunks(input)?.into_iter().try_for_each(|chunk| decoder.push(chunk))?;
     Ok(decoder.finish()?)
 }
 
 /// Takes pieces from `input`, up to an empty one.
-fn take_pieces<'a>(input: &mut &'a [u8]) -> anyhow::Result<Vec<&'a [u8]>> {
-    std::iter::repeat_with(|| take_piece(input)).take_while(|it| !matches!(it, Ok([]))).collect()
+fn take_chunks<'a>(input: &mut &'a [u8]) -> anyhow::Result<Vec<&'a [u8]>> {
+    std::iter::repeat_with(|| take_chunk(input)).take_while(|it| !matches!(it, Ok([]))).collect()
 }
 
 /// Takes a length and that many bytes from `input`.
-fn take_piece<'a>(input: &mut &'a [u8]) -> anyhow::Result<&'a [u8]> {
+fn take_chunk<'a>(input: &mut &'a [u8]) -> anyhow::Result<&'a [u8]> {
     let (length, rest) = input.split_first_chunk().context(TOO_SHORT)?;
     *input = rest;
     input.split_off(..usize::try_from(u32::from_le_bytes(*length))?).context(TOO_SHORT)
@@ -225,7 +225,7 @@ pub(super) fn apply_entry(
     if bytes.is_empty() {
         return Ok(state);
     }
-    let (term, body): (Term, OldBody) = postcard::from_bytes(take_piece(&mut bytes)?)?;
+    let (term, body): (Term, OldBody) = postcard::from_bytes(take_chunk(&mut bytes)?)?;
     let current = Entry { level: FIRST_STORED, term, body: body.into_current(entry.index, bytes) };
     let position = Position { index: entry.index, term: entry.term };
     let knowledge = Knowledge { schema, result: None, settled: None, rules: Rules::default() };

@@ -26,7 +26,7 @@ pub(super) fn fixture(name: &str) -> Arc<SimulatedDisk> {
 
 fn encoded(state: &State, schema: &Schema) -> Vec<u8> {
     let mut bytes = Vec::new();
-    encode(state, schema, &mut |piece| bytes.extend_from_slice(piece)).unwrap();
+    encode(state, schema, &mut |chunk| bytes.extend_from_slice(chunk)).unwrap();
     bytes
 }
 

@@ -5,7 +5,7 @@ use crate::runtime::memory::unless_stalled;
 use bytes::Bytes;
 use hyper::body::{Body, Frame};
 use hyper::header::HeaderMap;
-use quorate_protocols::limits::UPDATE_PIECE_BYTES;
+use quorate_protocols::limits::UPDATE_CHUNK_BYTES;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tonic::Status;
 
 /// The sending half of a [`ResponseBody`].
 pub(super) struct ResponseSender {
-    pieces: mpsc::Sender<ResponsePiece>,
+    chunks: mpsc::Sender<GrpcChunk>,
     /// The status needs no place in the queue, so that a client which has stalled gets it too.
     status: oneshot::Sender<Status>,
     stall_timeout: Duration,
@@ -22,11 +22,11 @@ pub(super) struct ResponseSender {
 
 /// The messages of a call, and then its status.
 pub(super) struct ResponseBody {
-    pieces: mpsc::Receiver<ResponsePiece>,
+    chunks: mpsc::Receiver<GrpcChunk>,
     status: Option<oneshot::Receiver<Status>>,
 }
 
-struct ResponsePiece {
+struct GrpcChunk {
     /// The length of the message that begins with this piece, if one does.
     message_len: Option<u32>,
     bytes: Bytes,
@@ -35,11 +35,11 @@ struct ResponsePiece {
 impl ResponseSender {
     /// Returns both ends of a body.
     pub(super) fn channel(stall_timeout: Duration) -> (Self, ResponseBody) {
-        let (piece_sender, piece_receiver) = mpsc::channel(GNMI_WAITING_MAX);
+        let (chunk_sender, chunk_receiver) = mpsc::channel(GNMI_WAITING_MAX);
         let (status_sender, status_receiver) = oneshot::channel();
 
-        let sender = Self { pieces: piece_sender, status: status_sender, stall_timeout };
-        let body = ResponseBody { pieces: piece_receiver, status: Some(status_receiver) };
+        let sender = Self { chunks: chunk_sender, status: status_sender, stall_timeout };
+        let body = ResponseBody { chunks: chunk_receiver, status: Some(status_receiver) };
         (sender, body)
     }
 
@@ -55,8 +55,8 @@ impl ResponseSender {
             .map_err(|_overflow| Status::resource_exhausted("the response is too long"))?;
 
         // The longer a piece is, the emptier the queue must be.
-        let free = (bytes.len() * GNMI_WAITING_MAX / UPDATE_PIECE_BYTES).clamp(1, GNMI_WAITING_MAX);
-        let permit = match unless_stalled(self.stall_timeout, self.pieces.reserve_many(free)).await
+        let free = (bytes.len() * GNMI_WAITING_MAX / UPDATE_CHUNK_BYTES).clamp(1, GNMI_WAITING_MAX);
+        let permit = match unless_stalled(self.stall_timeout, self.chunks.reserve_many(free)).await
         {
             // The piece takes only one of the places.
             Some(Ok(mut permits)) => permits.next(),
@@ -66,13 +66,13 @@ impl ResponseSender {
             return Err(Status::resource_exhausted("the client has read nothing for too long"));
         };
 
-        permit.send(ResponsePiece { message_len, bytes });
+        permit.send(GrpcChunk { message_len, bytes });
         Ok(())
     }
 
     /// Waits until the client has left.
     pub(super) async fn closed(&self) {
-        self.pieces.closed().await;
+        self.chunks.closed().await;
     }
 
     /// Ends the call.
@@ -82,7 +82,7 @@ impl ResponseSender {
     }
 }
 
-impl ResponsePiece {
+impl GrpcChunk {
     fn append_to(self, out: &mut Vec<u8>) {
         if let Some(len) = self.message_len {
             // The flag for compression.
@@ -103,16 +103,16 @@ impl Body for ResponseBody {
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let mut out = Vec::new();
         while out.is_empty()
-            && let Some(piece) = ready!(self.pieces.poll_recv(context))
+            && let Some(chunk) = ready!(self.chunks.poll_recv(context))
         {
-            piece.append_to(&mut out);
+            chunk.append_to(&mut out);
         }
 
         // Short messages share a write.
-        while out.len() < UPDATE_PIECE_BYTES
-            && let Ok(piece) = self.pieces.try_recv()
+        while out.len() < UPDATE_CHUNK_BYTES
+            && let Ok(chunk) = self.chunks.try_recv()
         {
-            piece.append_to(&mut out);
+            chunk.append_to(&mut out);
         }
         if !out.is_empty() {
             return Poll::Ready(Some(Ok(Frame::data(out.into()))));

@@ -13,7 +13,7 @@ use quorate_protocols::gnmi::notifications::{Extent, sync_response};
 use quorate_protocols::gnmi::proto::subscription_list::Mode;
 use quorate_protocols::gnmi::query::{Query, Streaming, Subscriptions};
 use quorate_protocols::gnmi::status::too_big;
-use quorate_protocols::push::pieces::Pieces;
+use quorate_protocols::push::pieces::Chunks;
 use quorate_protocols::push::selection::DataUpdate;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -84,7 +84,7 @@ impl GnmiCall {
         query: &Arc<Query>,
         update: &Arc<SharedUpdate>,
         extent: Extent,
-    ) -> Result<Pieces, Status> {
+    ) -> Result<Chunks, Status> {
         let format = format!("{}{extent:?}", query.format);
         let query = Arc::clone(query);
         update
@@ -111,7 +111,7 @@ impl GnmiCall {
         // A slow client must not keep the other encodings.
         drop(update);
 
-        while let Some(response) = self.session.next_piece(&mut responses).await {
+        while let Some(response) = self.session.next_chunk(&mut responses).await {
             self.send(response).await?;
         }
         tokio::task::consume_budget().await;

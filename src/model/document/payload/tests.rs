@@ -453,20 +453,20 @@ fn printing_in_pieces_of_any_size_returns_the_same_text() {
         let tree = tree(&schema, content);
         for step in [1, 2, 7, 100, 1000, 100_000] {
             let mut printer = Printer::new(Arc::clone(&schema), &tree);
-            let (mut all, mut piece) = (Vec::new(), Vec::new());
+            let (mut all, mut chunk) = (Vec::new(), Vec::new());
             loop {
-                let progress = printer.fill(&mut piece, step);
-                assert!(piece.len() >= step || progress == PrintProgress::Done);
-                assert!(piece.len() < step + 8300, "{} of {step}", piece.len());
-                all.append(&mut piece);
+                let progress = printer.fill(&mut chunk, step);
+                assert!(chunk.len() >= step || progress == PrintProgress::Done);
+                assert!(chunk.len() < step + 8300, "{} of {step}", chunk.len());
+                all.append(&mut chunk);
                 if progress == PrintProgress::Done {
                     break;
                 }
             }
             let expected = content.replace("</blob>", "</blob>\n").replace("</raw>", "</raw>\n");
             assert_eq!(String::from_utf8(all).unwrap(), expected, "{step}");
-            assert_eq!(printer.fill(&mut piece, step), PrintProgress::Done);
-            assert!(piece.is_empty());
+            assert_eq!(printer.fill(&mut chunk, step), PrintProgress::Done);
+            assert!(chunk.is_empty());
         }
     }
 }

@@ -33,11 +33,11 @@ impl<'a> TraceText<'a> {
     }
 
     /// Adds pieces that contain no secret.
-    pub fn plain(&mut self, pieces: &[&str]) -> Option<()> {
-        for piece in pieces {
-            let fitting = beginning(piece, TRACE_BYTES_MAX - self.text.len());
+    pub fn plain(&mut self, chunks: &[&str]) -> Option<()> {
+        for chunk in chunks {
+            let fitting = beginning(chunk, TRACE_BYTES_MAX - self.text.len());
             self.text.push_str(fitting);
-            if fitting.len() < piece.len() {
+            if fitting.len() < chunk.len() {
                 return None;
             }
         }

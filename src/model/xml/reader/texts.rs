@@ -17,23 +17,23 @@ impl<'a> Reader<'a> {
 
     /// Adds the character data that was read last. Returns whether it was not empty.
     pub(super) fn add_text(&mut self, from: usize, pending: bool) -> Result<bool, XmlError> {
-        let piece = self.markup(from, 0, 0);
+        let chunk = self.markup(from, 0, 0);
         let special = |word: characters::Word| word.has(b'>') | word.has(b'\r');
-        let special = characters::any(piece.as_bytes(), special);
+        let special = characters::any(chunk.as_bytes(), special);
         if self.depth > 0 && !special {
-            return Ok(self.add_piece(piece, pending));
+            return Ok(self.add_chunk(chunk, pending));
         }
-        if piece.contains("]]>") {
+        if chunk.contains("]]>") {
             return Err(self.malformed_at(from, "a text contains ]]>"));
         }
         if self.depth == 0 {
-            return if crate::xml::is_white_space(piece) {
+            return if crate::xml::is_white_space(chunk) {
                 Ok(false)
             } else {
                 Err(self.malformed_at(from, "there is text outside the root element"))
             };
         }
-        Ok(self.add_lines(piece, pending))
+        Ok(self.add_lines(chunk, pending))
     }
 
     /// Adds the CDATA section that was read last. Returns whether it was not empty.
@@ -41,8 +41,8 @@ impl<'a> Reader<'a> {
         if self.depth == 0 {
             return Err(self.malformed_at(from, "there is text outside the root element"));
         }
-        let piece = self.markup(from, "<![CDATA[".len(), "]]>".len());
-        Ok(self.add_lines(piece, pending))
+        let chunk = self.markup(from, "<![CDATA[".len(), "]]>".len());
+        Ok(self.add_lines(chunk, pending))
     }
 
     pub(super) fn add_reference(&mut self, from: usize, pending: bool) -> Result<(), XmlError> {
@@ -58,23 +58,23 @@ impl<'a> Reader<'a> {
     }
 
     /// Adds a text without carriage returns. Returns whether it was not empty.
-    fn add_piece(&mut self, piece: &'a str, pending: bool) -> bool {
+    fn add_chunk(&mut self, chunk: &'a str, pending: bool) -> bool {
         if pending {
-            self.join(pending).push_str(piece);
+            self.join(pending).push_str(chunk);
         } else {
-            self.text = piece;
+            self.text = chunk;
             self.joined = None;
         }
-        !piece.is_empty()
+        !chunk.is_empty()
     }
 
     /// Adds a text and normalizes its line ends (XML 1.0, 2.11). Returns whether it was not empty.
-    fn add_lines(&mut self, piece: &'a str, pending: bool) -> bool {
-        if !piece.contains('\r') {
-            return self.add_piece(piece, pending);
+    fn add_lines(&mut self, chunk: &'a str, pending: bool) -> bool {
+        if !chunk.contains('\r') {
+            return self.add_chunk(chunk, pending);
         }
         let joined = self.join(pending);
-        let mut parts = piece.split('\r');
+        let mut parts = chunk.split('\r');
         joined.push_str(parts.next().unwrap_or_default());
         for part in parts {
             joined.push('\n');

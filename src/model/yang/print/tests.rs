@@ -17,17 +17,17 @@ fn long_lists_are_written_in_pieces_of_the_requested_length() {
         let edit = crate::document::read_document(text.as_bytes(), &schema).unwrap();
         let tree: Tree = crate::datastore::apply::tree_of(&schema, Seed(1), &edit).unwrap();
         let mut printer = Printer::new(schema.clone(), &tree);
-        let mut pieces = 0;
+        let mut chunks = 0;
         loop {
-            let mut piece = Vec::new();
-            let progress = printer.fill(&mut piece, LENGTH);
-            assert!(piece.len() < LENGTH + 100, "{}", piece.len());
-            pieces += 1;
+            let mut chunk = Vec::new();
+            let progress = printer.fill(&mut chunk, LENGTH);
+            assert!(chunk.len() < LENGTH + 100, "{}", chunk.len());
+            chunks += 1;
             if progress == PrintProgress::Done {
                 break;
             }
-            assert!(piece.len() >= LENGTH, "{}", piece.len());
+            assert!(chunk.len() >= LENGTH, "{}", chunk.len());
         }
-        assert!(pieces > 2000 * 20 / LENGTH);
+        assert!(chunks > 2000 * 20 / LENGTH);
     }
 }

@@ -7,7 +7,7 @@ use crate::gnmi::values::{Halt, JsonNode, JsonText, ValueWriter};
 use crate::gnmi::wire::{
     NOTIFICATION_PREFIX, SUBSCRIBE_RESPONSE_UPDATE, begin_field, field_len, put_field,
 };
-use crate::limits::UPDATE_PIECE_BYTES;
+use crate::limits::UPDATE_CHUNK_BYTES;
 use crate::push::pieces::UpdatePrinter;
 use crate::push::selection::DataUpdate;
 use prost::Message;
@@ -145,13 +145,13 @@ impl UpdatePrinter for NotificationPrinter {
     fn next(&mut self, steps: &Steps<'_>) -> Result<Option<Vec<u8>>, Stopped> {
         if let Some(mut long) = self.progress.long.take() {
             let values = ValueWriter { schema: &self.schema, style: &self.query.style, steps };
-            let piece = long.next(&values)?;
+            let chunk = long.next(&values)?;
 
-            long.bytes_left -= piece.len();
+            long.bytes_left -= chunk.len();
             if long.text.is_unfinished() {
                 self.progress.long = Some(long);
             }
-            return Ok(Some(piece));
+            return Ok(Some(chunk));
         }
 
         if self.progress.ended.is_empty() {
@@ -181,7 +181,7 @@ impl UpdatePrinter for NotificationPrinter {
     fn skip(&mut self, steps: &Steps<'_>) -> Result<Option<usize>, Stopped> {
         match self.progress.long.take() {
             Some(long) => Ok(Some(long.bytes_left)),
-            None => Ok(self.next(steps)?.map(|piece| piece.len())),
+            None => Ok(self.next(steps)?.map(|chunk| chunk.len())),
         }
     }
 
@@ -219,7 +219,7 @@ impl LongJson {
         Self {
             node: JsonNode::outermost(node, levels),
             data: data.to_owned(),
-            text: JsonText::up_to(UPDATE_PIECE_BYTES),
+            text: JsonText::up_to(UPDATE_CHUNK_BYTES),
             bytes_left: 0,
         }
     }

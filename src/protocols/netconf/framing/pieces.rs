@@ -1,29 +1,29 @@
 //! The payload of a message that is being received.
 
 /// The size of a piece in bytes.
-const PIECE_BYTES: usize = 1 << 20;
+const BLOCK_BYTES: usize = 1 << 20;
 
 /// A byte buffer that grows without copying its content. A growing vector needs up to three times
 /// its length while it copies itself. This buffer needs its length and at most one more piece.
 #[derive(Debug, Default)]
-pub(crate) struct Pieces {
-    /// The complete pieces. Each has `PIECE_BYTES` bytes.
+pub(crate) struct BlockBuffer {
+    /// The complete pieces. Each has `BLOCK_BYTES` bytes.
     full: Vec<Vec<u8>>,
     last: Vec<u8>,
 }
 
-impl Pieces {
+impl BlockBuffer {
     pub(crate) fn len(&self) -> usize {
-        self.full.len().saturating_mul(PIECE_BYTES).saturating_add(self.last.len())
+        self.full.len().saturating_mul(BLOCK_BYTES).saturating_add(self.last.len())
     }
 
     pub(super) fn extend(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
-            if self.last.len() >= PIECE_BYTES {
-                let next = Vec::with_capacity(PIECE_BYTES);
+            if self.last.len() >= BLOCK_BYTES {
+                let next = Vec::with_capacity(BLOCK_BYTES);
                 self.full.push(std::mem::replace(&mut self.last, next));
             }
-            let free = PIECE_BYTES.saturating_sub(self.last.len());
+            let free = BLOCK_BYTES.saturating_sub(self.last.len());
             let (now, rest) = bytes.split_at_checked(free).unwrap_or((bytes, &[]));
             self.last.extend_from_slice(now);
             bytes = rest;
@@ -39,8 +39,8 @@ impl Pieces {
             return last;
         }
         let mut whole = Vec::with_capacity(length);
-        for piece in full {
-            whole.extend_from_slice(&piece);
+        for block in full {
+            whole.extend_from_slice(&block);
         }
         whole.extend_from_slice(&last);
         whole
@@ -66,38 +66,38 @@ impl Pieces {
 
 #[cfg(test)]
 mod tests {
-    use super::{PIECE_BYTES, Pieces};
+    use super::{BLOCK_BYTES, BlockBuffer};
 
     #[test]
     fn into_bytes_returns_all_bytes_in_order() {
         for (length, step) in [
             (0, 1),
             (10, 3),
-            (PIECE_BYTES, PIECE_BYTES),
-            (PIECE_BYTES + 1, 4096),
-            (3 * PIECE_BYTES, 999_999),
-            (3 * PIECE_BYTES + 7, 5 * PIECE_BYTES),
+            (BLOCK_BYTES, BLOCK_BYTES),
+            (BLOCK_BYTES + 1, 4096),
+            (3 * BLOCK_BYTES, 999_999),
+            (3 * BLOCK_BYTES + 7, 5 * BLOCK_BYTES),
         ] {
             let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(length).collect();
-            let mut pieces = Pieces::default();
-            bytes.chunks(step).for_each(|chunk| pieces.extend(chunk));
-            assert_eq!(pieces.len(), length);
-            assert!(pieces.into_bytes() == bytes, "{length} in steps of {step}");
-            let mut pieces = Pieces::default();
-            pieces.extend(&bytes);
-            assert!(bytes.starts_with(&pieces.take_beginning()));
-            assert_eq!(pieces.len(), 0);
+            let mut buffer = BlockBuffer::default();
+            bytes.chunks(step).for_each(|chunk| buffer.extend(chunk));
+            assert_eq!(buffer.len(), length);
+            assert!(buffer.into_bytes() == bytes, "{length} in steps of {step}");
+            let mut buffer = BlockBuffer::default();
+            buffer.extend(&bytes);
+            assert!(bytes.starts_with(&buffer.take_beginning()));
+            assert_eq!(buffer.len(), 0);
         }
     }
 
     #[test]
     fn the_end_is_removed_across_pieces() {
-        for length in [10, PIECE_BYTES, PIECE_BYTES + 3, 2 * PIECE_BYTES + 6] {
+        for length in [10, BLOCK_BYTES, BLOCK_BYTES + 3, 2 * BLOCK_BYTES + 6] {
             let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(length).collect();
-            let mut pieces = Pieces::default();
-            pieces.extend(&bytes);
-            pieces.remove_end(6);
-            assert!(pieces.into_bytes() == bytes[..length - 6], "{length}");
+            let mut buffer = BlockBuffer::default();
+            buffer.extend(&bytes);
+            buffer.remove_end(6);
+            assert!(buffer.into_bytes() == bytes[..length - 6], "{length}");
         }
     }
 }

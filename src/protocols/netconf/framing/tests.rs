@@ -133,31 +133,31 @@ fn a_message_at_the_limit_is_accepted_and_a_longer_one_is_too_big() {
     assert_eq!(decode(Framing::EndOfMessage, &[&[b'x'; LIMIT + 7]]).1, too_big);
 }
 
-fn encode(framing: Framing, pieces: &[&str]) -> String {
+fn encode(framing: Framing, parts: &[&str]) -> String {
     let mut encoder = Encoder::new(framing);
     encoder.chunk_bytes_max = 16;
     let mut out = Vec::new();
-    pieces.iter().for_each(|piece| encoder.piece(piece.as_bytes(), &mut out));
+    parts.iter().for_each(|part| encoder.append(part.as_bytes(), &mut out));
     encoder.end(&mut out);
     String::from_utf8(out).unwrap()
 }
 
 #[test]
 fn pieces_become_chunks() {
-    for (pieces, wire) in [
+    for (parts, wire) in [
         (&["<ok/>"][..], "\n#5\n<ok/>\n##\n"),
         (&["<a>", "", "</a>"], "\n#3\n<a>\n#4\n</a>\n##\n"),
         (&["0123456789abcdef0"], "\n#16\n0123456789abcdef\n#1\n0\n##\n"),
         // The character € has three bytes, and is not split.
         (&["0123456789abcd€x"], "\n#14\n0123456789abcd\n#4\n€x\n##\n"),
     ] {
-        assert_eq!(encode(Framing::Chunked, pieces), wire);
+        assert_eq!(encode(Framing::Chunked, parts), wire);
     }
 }
 
 #[test]
 fn no_line_of_a_payload_consists_of_two_hashes() {
-    for pieces in [
+    for parts in [
         &["##"][..],
         &["a\n##\nb"],
         &["a\n##"],
@@ -166,10 +166,10 @@ fn no_line_of_a_payload_consists_of_two_hashes() {
         &["##\n##\n##"],
         &["a ##\n### b\n## c"],
     ] {
-        let wire = encode(Framing::Chunked, pieces);
+        let wire = encode(Framing::Chunked, parts);
         let ends = wire.lines().filter(|line| *line == "##").count();
         assert_eq!(ends, 1, "{wire:?}");
-        assert_eq!(decode(Framing::Chunked, &[wire.as_bytes()]), (vec![pieces.concat()], None));
+        assert_eq!(decode(Framing::Chunked, &[wire.as_bytes()]), (vec![parts.concat()], None));
     }
     assert_eq!(encode(Framing::Chunked, &["a ##\n### b"]), "\n#10\na ##\n### b\n##\n");
 }
@@ -190,14 +190,14 @@ fn write_and_piece_produce_the_same_bytes() {
     ];
     for framing in [Framing::Chunked, Framing::EndOfMessage] {
         let (mut one, mut other) = (Encoder::new(framing), Encoder::new(framing));
-        let (mut written, mut pieces) = (Vec::new(), Vec::new());
+        let (mut written, mut parts) = (Vec::new(), Vec::new());
         for text in &texts {
             one.write(&mut written, |out| out.extend_from_slice(text.as_bytes()));
-            other.piece(text.as_bytes(), &mut pieces);
+            other.append(text.as_bytes(), &mut parts);
         }
         one.end(&mut written);
-        other.end(&mut pieces);
-        assert!(written == pieces, "{framing:?}");
+        other.end(&mut parts);
+        assert!(written == parts, "{framing:?}");
     }
 }
 

@@ -11,7 +11,7 @@ impl PushEncoding {
         self,
         member: &str,
         number: u32,
-        PushMessage(mut pieces): PushMessage,
+        PushMessage(mut chunks): PushMessage,
     ) -> PushMessage {
         let (before_time, after_time, old_end, new_end) = match self {
             // The newline is `AFTER_ANY`.
@@ -21,14 +21,14 @@ impl PushEncoding {
             Self::Json => (r#""eventTime":""#, r#"","#, "}}", "}}}"),
         };
 
-        pieces.change_first(|first| {
+        chunks.change_first(|first| {
             let (_, rest) = split_at(first, before_time);
             let (time, content) = split_at(rest, after_time);
             let head = self.envelope_head(&String::from_utf8_lossy(time), member, number);
             [head.as_bytes(), content].concat()
         });
-        pieces.replace_end(old_end.len(), new_end);
-        PushMessage(pieces)
+        chunks.replace_end(old_end.len(), new_end);
+        PushMessage(chunks)
     }
 
     fn envelope_head(self, time: &str, member: &str, number: u32) -> String {

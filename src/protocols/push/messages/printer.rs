@@ -1,9 +1,9 @@
 //! Prints the data in the notifications of YANG push.
 
 use super::PushEncoding;
-use crate::limits::UPDATE_PIECE_BYTES;
+use crate::limits::UPDATE_CHUNK_BYTES;
 use crate::push::patch::{ChangeType, PushEdit, edits, value_at};
-use crate::push::pieces::{Pieces, UpdatePrinter};
+use crate::push::pieces::{Chunks, UpdatePrinter};
 use crate::push::selection::DataUpdate;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::document::patch::resource_path;
@@ -90,10 +90,10 @@ impl PushEncoding {
 
 impl PushPrinter {
     /// Divides its edits among patches of up to `bytes_max`, in their order. A longer edit stays whole.
-    pub fn patches(&self, bytes_max: usize, steps: &Steps<'_>) -> Result<Vec<Pieces>, Stopped> {
+    pub fn patches(&self, bytes_max: usize, steps: &Steps<'_>) -> Result<Vec<Chunks>, Stopped> {
         let measure = |edits: &[PushEdit]| {
             let mut printer = self.encoding.printer(&self.schema, &self.update, Some(edits.into()));
-            Pieces::measure(&mut printer, steps, &|_, _| None)
+            Chunks::measure(&mut printer, steps, &|_, _| None)
         };
 
         let mut patches = Vec::new();
@@ -207,9 +207,9 @@ impl PushPrinter {
 impl UpdatePrinter for PushPrinter {
     fn next(&mut self, steps: &Steps<'_>) -> Result<Option<Vec<u8>>, Stopped> {
         let mut out = Vec::new();
-        while out.len() < UPDATE_PIECE_BYTES {
+        while out.len() < UPDATE_CHUNK_BYTES {
             if let Some(OpenTree { printer, tail }) = &mut self.open {
-                if printer.fill(&mut out, UPDATE_PIECE_BYTES) == PrintProgress::Done {
+                if printer.fill(&mut out, UPDATE_CHUNK_BYTES) == PrintProgress::Done {
                     out.extend(tail.bytes());
                     self.open = None;
                 }

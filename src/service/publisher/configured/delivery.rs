@@ -13,7 +13,7 @@ use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::CONFIGURED_SUBSCRIPTIONS;
 use quorate_model::yang::tree::{Container, Tree};
 use quorate_protocols::push::parameters::Parameters;
-use quorate_protocols::push::pieces::Pieces;
+use quorate_protocols::push::pieces::Chunks;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -68,16 +68,16 @@ impl Delivery {
     pub(super) async fn send(
         &self,
         session: &ClientSession,
-        pieces: Pieces,
+        chunks: Chunks,
     ) -> Result<(), LinkError> {
-        let is_long = pieces.total_bytes() > SHORT_DELIVERY_BYTES;
+        let is_long = chunks.total_bytes() > SHORT_DELIVERY_BYTES;
         let long_delivery = &session.service.publisher.configured.long_delivery;
         let _turn = if is_long { long_delivery.acquire().await.ok() } else { None };
         if is_long && memory::is_short() {
             return Err(LinkError::Unreachable(memory::SHORTAGE.to_owned()));
         }
 
-        let input = self.input.clone().with("message", text_of(session, pieces).await);
+        let input = self.input.clone().with("message", text_of(session, chunks).await);
         let operation = self.handler.path.node;
         let call = Call { instance: InstancePath::default(), operation, input: Ok(input.content) };
 
@@ -100,10 +100,10 @@ impl Delivery {
     }
 }
 
-async fn text_of(session: &ClientSession, mut pieces: Pieces) -> String {
-    let mut bytes = Vec::with_capacity(pieces.total_bytes());
-    while let Some(piece) = session.next_piece(&mut pieces).await {
-        bytes.extend_from_slice(&piece);
+async fn text_of(session: &ClientSession, mut chunks: Chunks) -> String {
+    let mut bytes = Vec::with_capacity(chunks.total_bytes());
+    while let Some(chunk) = session.next_chunk(&mut chunks).await {
+        bytes.extend_from_slice(&chunk);
     }
     String::from_utf8(bytes).unwrap_or_default()
 }

@@ -80,7 +80,7 @@ impl Link {
     ) -> Result<(), LinkError> {
         for message in messages {
             let id = self.message_ids.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
-            let PushMessage(pieces) = match self.uses_envelope {
+            let PushMessage(chunks) = match self.uses_envelope {
                 true => self.encoding.enveloped(&self.member, id, message),
                 false => self.encoding.sent_by(&self.member, message),
             };
@@ -89,18 +89,18 @@ impl Link {
                 LinkTransport::Udp(udp) => udp.message_bytes_max(),
                 LinkTransport::Application(_) => crate::limits::DELIVERED_BYTES_MAX,
             };
-            if pieces.total_bytes() > bytes_max {
-                return Err(LinkError::TooBig { bytes: pieces.total_bytes(), bytes_max });
+            if chunks.total_bytes() > bytes_max {
+                return Err(LinkError::TooBig { bytes: chunks.total_bytes(), bytes_max });
             }
 
             match &mut self.transport {
                 LinkTransport::Udp(udp) => {
-                    if pieces.total_bytes() > SAFE_MESSAGE_BYTES_MAX {
-                        self.long_message_bytes = Some(pieces.total_bytes());
+                    if chunks.total_bytes() > SAFE_MESSAGE_BYTES_MAX {
+                        self.long_message_bytes = Some(chunks.total_bytes());
                     }
-                    udp.send(session, self.encoding, id, pieces).await?;
+                    udp.send(session, self.encoding, id, chunks).await?;
                 }
-                LinkTransport::Application(delivery) => delivery.send(session, pieces).await?,
+                LinkTransport::Application(delivery) => delivery.send(session, chunks).await?,
             }
         }
         Ok(())

@@ -6,7 +6,7 @@ use crate::runtime::lookup::Lookup;
 use crate::service::ClientSession;
 use quorate_protocols::push::configured::UdpDestination;
 use quorate_protocols::push::messages::PushEncoding;
-use quorate_protocols::push::pieces::Pieces;
+use quorate_protocols::push::pieces::Chunks;
 use quorate_protocols::push::udp_notif::{MessageHeader, Segmentation, Segmenter};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -53,13 +53,13 @@ impl UdpLink {
         session: &ClientSession,
         encoding: PushEncoding,
         message_id: u32,
-        mut pieces: Pieces,
+        mut chunks: Chunks,
     ) -> Result<(), LinkError> {
         let header = MessageHeader { encoding, publisher_id: self.publisher_id, message_id };
-        let mut segmenter = Segmenter::new(header, self.segmentation, pieces.total_bytes());
+        let mut segmenter = Segmenter::new(header, self.segmentation, chunks.total_bytes());
 
-        while let Some(piece) = session.next_piece(&mut pieces).await {
-            let mut rest = &*piece;
+        while let Some(chunk) = session.next_chunk(&mut chunks).await {
+            let mut rest = &*chunk;
             while let Some(datagram) = segmenter.next(&mut rest) {
                 self.keep_pace().await;
                 self.socket.send(datagram).await.map_err(|error| self.unreachable(&error))?;

@@ -34,8 +34,8 @@ impl GnmiCall {
 
         let mut message_len = Some(total_bytes);
         for mut field in fields {
-            while let Some(piece) = self.session.next_piece(&mut field).await {
-                self.responses.send(message_len.take(), piece).await?;
+            while let Some(chunk) = self.session.next_chunk(&mut field).await {
+                self.responses.send(message_len.take(), chunk).await?;
             }
         }
         Ok(())

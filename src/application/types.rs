@@ -58,7 +58,7 @@ pub(crate) struct Withheld {
 impl Shape {
     /// Returns the shape of a value. A union is text, unless all its members are names or integers.
     pub(crate) fn of(schema: &Schema, id: TypeId) -> Self {
-        match schema.type_facts(id) {
+        match schema.type_info(id) {
             Type::Boolean => Self::Boolean,
             Type::Empty => Self::Empty,
             Type::Int { bits, .. } => Self::Int(*bits),

@@ -22,16 +22,16 @@ pub(super) fn state_json<'v>(
     node: NodeId,
     value: &'v str,
 ) -> Result<Cow<'v, str>, DataError> {
-    let facts = schema.node(node);
-    let is_inner = matches!(facts.kind, NodeKind::Container { .. } | NodeKind::List(_));
+    let info = schema.node(node);
+    let is_inner = matches!(info.kind, NodeKind::Container { .. } | NodeKind::List(_));
     let Some(xml) = is_inner.then(|| xml_in(value)).flatten() else { return Ok(value.into()) };
 
-    let mut members = converted(schema, facts.parent, &xml)?;
+    let mut members = converted(schema, info.parent, &xml)?;
     let own = members.remove(&schema.member_name(node));
     if let Some(other) = members.keys().next() {
-        return Err(wrong(format!("the XML has {other}, but the path ends with {}", facts.name)));
+        return Err(wrong(format!("the XML has {other}, but the path ends with {}", info.name)));
     }
-    let nothing = if facts.list().is_some() { "[]" } else { "{}" };
+    let nothing = if info.list().is_some() { "[]" } else { "{}" };
     Ok(own.map_or(nothing.to_owned(), |value| value.to_string()).into())
 }
 
@@ -149,8 +149,8 @@ fn value_of(schema: &Schema, node: NodeId, reader: &mut Reader<'_>) -> Result<Va
     let Ok(value) = schema.canonical_in_xml(node, reader.text(), reader.scope()) else {
         return Ok(reader.text().into());
     };
-    let facts = schema.value_type(node, &value).map(|id| schema.type_facts(id));
-    Ok(if matches!(facts, Some(Type::Empty)) { json!([null]) } else { (*value).into() })
+    let info = schema.value_type(node, &value).map(|id| schema.type_info(id));
+    Ok(if matches!(info, Some(Type::Empty)) { json!([null]) } else { (*value).into() })
 }
 
 fn malformed(error: XmlError) -> DataError {

@@ -29,7 +29,7 @@ pub(crate) enum StartupEffect {
 
 /// The facts about a request on its way to the agent.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct SaveFacts {
+pub(crate) struct SaveContext {
     pub(crate) startup: StartupKind,
     pub(crate) effect: StartupEffect,
     pub(crate) save: Save,
@@ -102,7 +102,7 @@ impl StartupEffect {
     }
 }
 
-impl SaveFacts {
+impl SaveContext {
     /// Returns the effect, given that the client may save by itself.
     pub(crate) fn final_effect(self) -> StartupEffect {
         if self.effect == StartupEffect::Saves && self.save == Save::No {
@@ -170,8 +170,8 @@ mod tests {
         ] {
             let effect = StartupEffect::of(request);
             let changes_running = request.changes_running();
-            let facts = SaveFacts { startup, effect, save, changes_running, has_leader };
-            assert_eq!((facts.final_effect(), facts.needs_unlocked_startup()), expected, "{row:?}");
+            let info = SaveContext { startup, effect, save, changes_running, has_leader };
+            assert_eq!((info.final_effect(), info.needs_unlocked_startup()), expected, "{row:?}");
         }
     }
 }

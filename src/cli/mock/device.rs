@@ -1,7 +1,7 @@
 //! The application that gives one agent the data of the files.
 
 use super::files::{WatchedFiles, is_passing};
-use super::layout::DeviceFacts;
+use super::layout::DeviceInfo;
 use crate::cli::client::NetconfClient;
 use crate::cli::health::check_reads;
 use crate::limits::MOCK_CHUNK_BYTES;
@@ -22,7 +22,7 @@ const RETRY_MS: u64 = 1000;
 
 /// An agent of the mock.
 pub(super) struct MockDevice {
-    pub(super) facts: DeviceFacts,
+    pub(super) info: DeviceInfo,
     voters: usize,
     connection: Option<Connection>,
     /// The paths of the state and of the operations for which it has attached.
@@ -34,9 +34,9 @@ pub(super) struct MockDevice {
 
 impl MockDevice {
     /// Returns a device that is ready when its cluster has so many voters.
-    pub(super) fn new(facts: DeviceFacts, voters: usize) -> Self {
+    pub(super) fn new(info: DeviceInfo, voters: usize) -> Self {
         Self {
-            facts,
+            info,
             voters,
             connection: None,
             offers: Default::default(),
@@ -91,7 +91,7 @@ impl MockDevice {
 
     fn attach(&mut self, files: &mut WatchedFiles<'_>) -> anyhow::Result<Connection> {
         self.check_ready()?;
-        let socket = self.facts.directory.join("applications.sock");
+        let socket = self.info.directory.join("applications.sock");
         let (states, mut operations) = self.offers.clone();
 
         let mut attach = Attach { states, linger_ms: LINGER_MS, ..Attach::new(APPLICATION) };
@@ -112,12 +112,12 @@ impl MockDevice {
 
     /// Checks that the agent serves clients, and at the first time that all members have their vote.
     fn check_ready(&mut self) -> anyhow::Result<()> {
-        let mut client = NetconfClient::connect(&self.facts.directory.join("netconf.sock"))?;
+        let mut client = NetconfClient::connect(&self.info.directory.join("netconf.sock"))?;
         check_reads(&mut client)?;
         client.close()?;
 
         if self.voters > 1 {
-            let socket = self.facts.directory.join("applications.sock");
+            let socket = self.info.directory.join("applications.sock");
             let voting = "/quorate-cluster:cluster-state/member[voting='true']/name";
             let params = json!({ "datastore": "operational", "xpath": voting });
             let result =

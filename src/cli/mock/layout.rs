@@ -19,7 +19,7 @@ const MEMBERS: u16 = 3;
 /// The way to reach a device. `--json` prints it.
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) struct DeviceFacts {
+pub(super) struct DeviceInfo {
     pub(super) name: String,
     host: &'static str,
     ssh_port: u16,
@@ -43,7 +43,7 @@ pub(super) fn prepare(
     ports: &MockPorts,
     models: &Settings,
     root: &Path,
-) -> anyhow::Result<Vec<DeviceFacts>> {
+) -> anyhow::Result<Vec<DeviceInfo>> {
     let count = if arguments.cluster { MEMBERS } else { arguments.count };
     let first = ports.first;
     let password = arguments.password.clone().unwrap_or(format!("{:016x}", random::number()?));
@@ -78,7 +78,7 @@ pub(super) fn prepare(
         fs::create_dir_all(&directory)?;
         fs::write(directory.join(SETTINGS_FILE), toml::to_string(&settings)?)?;
         let (ssh_port, password) = (first + at, password.clone());
-        devices.push(DeviceFacts {
+        devices.push(DeviceInfo {
             name,
             host: HOST,
             ssh_port,
@@ -137,8 +137,8 @@ fn merge(target: &mut Value, patch: Value) {
 }
 
 /// Returns the text that says how to connect.
-pub(super) fn explanation(devices: &[&DeviceFacts]) -> String {
-    let Some(DeviceFacts { name, ssh_port, https_port, password, directory, .. }) = devices.first()
+pub(super) fn explanation(devices: &[&DeviceInfo]) -> String {
+    let Some(DeviceInfo { name, ssh_port, https_port, password, directory, .. }) = devices.first()
     else {
         return String::new();
     };
@@ -172,7 +172,7 @@ pub(super) fn explanation(devices: &[&DeviceFacts]) -> String {
     )
 }
 
-impl DeviceFacts {
+impl DeviceInfo {
     pub(super) fn last_log_line(&self) -> String {
         let log = fs::read_to_string(self.directory.join(LOG_FILE)).unwrap_or_default();
         log.lines().last().unwrap_or("it gave no reason").trim_start_matches("quorate: ").to_owned()

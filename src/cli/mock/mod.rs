@@ -13,7 +13,7 @@ mod selection;
 
 use self::device::MockDevice;
 use self::files::WatchedFiles;
-use self::layout::DeviceFacts;
+use self::layout::DeviceInfo;
 use self::models::MockModels;
 use self::processes::Processes;
 use self::report::StartReport;
@@ -109,7 +109,7 @@ impl MockArguments {
         let ports = layout::ports(&self)?;
         let prepare =
             |settings: &Settings| layout::prepare(&self, &ports, settings, processes.directory());
-        let (schema, facts) = match models.take_from_cache(&report)? {
+        let (schema, info) = match models.take_from_cache(&report)? {
             Some(schema) => (schema, prepare(&models.settings)?),
             None => models.compile(&processes, &report, &prepare)?,
         };
@@ -120,7 +120,7 @@ impl MockArguments {
         report.progress("waiting for the agents");
         let mut mock = Mock { arguments: &self, processes, files, devices: Vec::new() };
 
-        let started = mock.start(facts);
+        let started = mock.start(info);
         drop(report);
 
         match started.and_then(|()| mock.serve()) {
@@ -132,15 +132,15 @@ impl MockArguments {
 
 impl Mock<'_> {
     /// Starts the agents, and waits until they have the data of the files.
-    fn start(&mut self, mut waiting: Vec<DeviceFacts>) -> anyhow::Result<()> {
+    fn start(&mut self, mut waiting: Vec<DeviceInfo>) -> anyhow::Result<()> {
         let voters = if self.arguments.cluster { waiting.len() } else { 1 };
         waiting.reverse();
 
         loop {
             let starting = self.devices.iter().filter(|device| !device.is_ready()).count();
-            if let Some(mut facts) = waiting.pop_if(|_| starting < STARTING_MAX) {
-                facts.process = self.processes.start(&facts.directory)?;
-                self.devices.push(MockDevice::new(facts, voters));
+            if let Some(mut info) = waiting.pop_if(|_| starting < STARTING_MAX) {
+                info.process = self.processes.start(&info.directory)?;
+                self.devices.push(MockDevice::new(info, voters));
                 continue;
             }
             if starting == 0 {
@@ -148,8 +148,8 @@ impl Mock<'_> {
                 return Ok(());
             }
 
-            if let Some(facts) = self.ended() {
-                bail!("{} could not start: {}", facts.name, facts.last_log_line());
+            if let Some(info) = self.ended() {
+                bail!("{} could not start: {}", info.name, info.last_log_line());
             }
             self.step(START_PAUSE)?;
         }
@@ -157,14 +157,14 @@ impl Mock<'_> {
 
     /// Serves the files. It ends only with an error, also after a signal.
     fn serve(&mut self) -> anyhow::Result<()> {
-        let facts = Vec::from_iter(self.devices.iter().map(|device| &device.facts));
+        let info = Vec::from_iter(self.devices.iter().map(|device| &device.info));
         match self.arguments.json {
-            true => writeln!(io::stdout(), "{}", json!({ "devices": facts }))?,
-            false => write!(io::stdout(), "{}", layout::explanation(&facts))?,
+            true => writeln!(io::stdout(), "{}", json!({ "devices": info }))?,
+            false => write!(io::stdout(), "{}", layout::explanation(&info))?,
         }
 
         loop {
-            while let Some(DeviceFacts { name, directory, .. }) = self.ended() {
+            while let Some(DeviceInfo { name, directory, .. }) = self.ended() {
                 let settings = directory.join(SETTINGS_FILE);
                 let command = format!("quorate run --config {}", settings.display());
                 warn(&format!("{name} has ended. To start it again: {command}"));
@@ -197,14 +197,14 @@ impl Mock<'_> {
             // The members of a cluster share their configuration.
             let datastore = if self.arguments.cluster { 0 } else { at };
             if device.serve(&mut self.files, datastore) {
-                updated.push(device.facts.name.clone());
+                updated.push(device.info.name.clone());
             }
         }
         Ok(updated)
     }
 
-    fn ended(&self) -> Option<&DeviceFacts> {
+    fn ended(&self) -> Option<&DeviceInfo> {
         let process = self.processes.take_ended()?;
-        self.devices.iter().map(|device| &device.facts).find(|facts| facts.process == process)
+        self.devices.iter().map(|device| &device.info).find(|info| info.process == process)
     }
 }

@@ -1,7 +1,7 @@
 //! Prepares the models of a mock, and hands them to its agents.
 
 use super::cache::PreparedModels;
-use super::layout::DeviceFacts;
+use super::layout::DeviceInfo;
 use super::processes::Processes;
 use super::repairing::{self, Repaired};
 use super::report::StartReport;
@@ -60,8 +60,8 @@ impl MockModels {
         &mut self,
         processes: &Processes,
         report: &StartReport,
-        prepare: &dyn Fn(&Settings) -> anyhow::Result<Vec<DeviceFacts>>,
-    ) -> anyhow::Result<(Schema, Vec<DeviceFacts>)> {
+        prepare: &dyn Fn(&Settings) -> anyhow::Result<Vec<DeviceInfo>>,
+    ) -> anyhow::Result<(Schema, Vec<DeviceInfo>)> {
         if self.selection.has_library() {
             self.prepared.selection = Some(selection_of(self.selection.options(None)?.0));
         }
@@ -69,13 +69,13 @@ impl MockModels {
         let agents_file = self.repaired_dir.join(compiled::FILE);
         let start_compiler = |models: &Self| {
             models.tell_agents(MockTolerances::default())?;
-            let facts = prepare(&models.settings)?;
-            let first = facts.first().map(|it| &*it.directory).unwrap_or(processes.directory());
-            processes.start_compiler(first, &agents_file).map(|()| facts)
+            let info = prepare(&models.settings)?;
+            let first = info.first().map(|it| &*it.directory).unwrap_or(processes.directory());
+            processes.start_compiler(first, &agents_file).map(|()| info)
         };
 
         // It runs beside the repair, in the hope that none is needed.
-        let mut facts = start_compiler(self)?;
+        let mut info = start_compiler(self)?;
         let output = processes.directory().join("repaired-models");
         let Repaired { models, is_changed } =
             repairing::in_child(&self.folder, &output, &self.selection, report)?;
@@ -85,7 +85,7 @@ impl MockModels {
         }
         self.adopt(models, report)?;
         if is_changed {
-            facts = start_compiler(self)?;
+            info = start_compiler(self)?;
         }
 
         let schema = self.schema()?;
@@ -99,7 +99,7 @@ impl MockModels {
             self.prepared.save(&self.folder).unwrap_or_default();
         }
         self.keep_only_schema();
-        Ok((schema, facts))
+        Ok((schema, info))
     }
 
     /// Takes the result of a repair: reports its faults, and writes the repaired modules.

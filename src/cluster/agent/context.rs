@@ -12,7 +12,7 @@ use crate::agent::member::previews::Previews;
 use crate::agent::notice::Notice;
 use crate::agent::origin::Origin;
 use crate::agent::question::ValidationId;
-use crate::agent::status::Facts;
+use crate::agent::status::StatusInfo;
 use crate::agent::switchover::Switchover;
 use crate::agent::views::Indexes;
 use crate::level::ONE_CANDIDATE;
@@ -80,7 +80,7 @@ pub(super) struct Core {
     pub(super) rights: KnownRights,
     /// True if readers must get a new view with the next effects.
     pub(super) view_is_stale: bool,
-    pub(super) facts: Facts,
+    pub(super) info: StatusInfo,
     pub(super) effects: Effects,
 }
 
@@ -165,7 +165,7 @@ impl Core {
             is_diverged: false,
             rights: KnownRights::default(),
             view_is_stale: true,
-            facts: Facts { snapshot_index: applied.index, ..Facts::default() },
+            info: StatusInfo { snapshot_index: applied.index, ..StatusInfo::default() },
             effects: Effects::default(),
         })
     }

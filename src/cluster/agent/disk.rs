@@ -50,7 +50,7 @@ impl Agent {
 
     /// Returns the index of the last entry in the newest snapshot on this node.
     pub fn snapshot_index(&self) -> LogIndex {
-        self.ctx.facts.snapshot_index
+        self.ctx.info.snapshot_index
     }
 
     /// Returns the content and the position of a snapshot that is taken now.
@@ -63,7 +63,7 @@ impl Agent {
     /// Offers a durable snapshot to members that are behind, and shortens the log in memory.
     pub(crate) fn snapshot_written(&mut self, snapshot: SnapshotMeta) {
         let index = snapshot.position.index;
-        self.ctx.facts.snapshot_index = index;
+        self.ctx.info.snapshot_index = index;
         self.ctx.node.offer_snapshot(snapshot);
         compact_log(&mut self.ctx, index);
     }

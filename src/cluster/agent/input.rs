@@ -106,11 +106,11 @@ impl Agent {
             Input::Session(reply, event) => self.step(now, reply, event),
             Input::Peer(from, message) => self.peer(now, from, message),
             Input::PeerConnected { peer, version } => {
-                self.ctx.facts.versions.insert(peer, version);
+                self.ctx.info.versions.insert(peer, version);
                 self.peer_connected(now, peer);
             }
             Input::PeerLost(peer) => {
-                self.ctx.facts.versions.remove(&peer);
+                self.ctx.info.versions.remove(&peer);
                 self.peer_lost(now, peer);
             }
             Input::PeerRefused { peer, why } => Peers::peer_refused(&mut self.ctx.core, peer, why),

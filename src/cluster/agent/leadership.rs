@@ -32,17 +32,17 @@ impl Agent {
         }
 
         if let Some(leader) = seen.1
-            && self.ctx.facts.last_leader != Some((seen.0, leader))
+            && self.ctx.info.last_leader != Some((seen.0, leader))
         {
             // The first leader that a node hears of may have been elected long ago.
-            let is_new = self.ctx.facts.last_leader.is_some() || seen.1 == own;
-            self.ctx.facts.predecessor = self.ctx.facts.last_leader.replace((seen.0, leader));
+            let is_new = self.ctx.info.last_leader.is_some() || seen.1 == own;
+            self.ctx.info.predecessor = self.ctx.info.last_leader.replace((seen.0, leader));
             if !self.ctx.peers.alone {
                 let name = self.ctx.state.member(leader).map(|member| &*member.name);
                 logging::info!(leader = name, term = seen.0.0, "a leader was elected");
             }
-            self.ctx.facts.last_leadership_change = is_new.then_some(self.ctx.now.wall);
-            self.ctx.facts.leadership_changes = self.ctx.facts.leadership_changes.saturating_add(1);
+            self.ctx.info.last_leadership_change = is_new.then_some(self.ctx.now.wall);
+            self.ctx.info.leadership_changes = self.ctx.info.leadership_changes.saturating_add(1);
         }
 
         self.ctx.leaderless_since = match (seen.1, self.ctx.leaderless_since) {

@@ -160,7 +160,7 @@ impl Agent {
                 ctx.peers.heard_expiry(&ctx.core, from, term, within_ms)
             }
             PeerMessage::Settings(settings) => {
-                ctx.peers.settings.note_facts(&mut ctx.core, from, &settings);
+                ctx.peers.settings.record_member_info(&mut ctx.core, from, &settings);
                 ctx.peers.settings.heard(from, settings);
             }
             PeerMessage::TriedOffer { boot, mut offer, prospect } => {
@@ -194,7 +194,7 @@ impl Agent {
 
         self.ctx.peers.greet(&mut self.ctx.core, &mut self.ctx.pair, peer);
         if let Some(member) = self.ctx.core.state.member(peer) {
-            self.ctx.core.facts.foreign.forget(&member.address);
+            self.ctx.core.info.foreign.forget(&member.address);
         }
 
         // Send again what may have been lost.
@@ -281,7 +281,7 @@ impl Agent {
     pub(crate) fn snapshot_sent(&mut self, now: Now, to: Incarnation, delivery: Delivery) {
         self.ctx.now = now;
         if delivery == Delivery::Arrived {
-            self.ctx.facts.refused.remove(&to);
+            self.ctx.info.refused.remove(&to);
         }
 
         self.ctx.node.snapshot_sent(to, delivery);
@@ -312,7 +312,7 @@ impl Agent {
 impl Core {
     /// Notes how many bytes of a snapshot have arrived, for the status.
     pub(super) fn snapshot_progress(&mut self, arrived: u64, of: u64) {
-        self.facts.join_progress = Some(JoinProgress { received_bytes: arrived, size_bytes: of });
+        self.info.join_progress = Some(JoinProgress { received_bytes: arrived, size_bytes: of });
         self.view_is_stale = true;
     }
 }

@@ -321,7 +321,7 @@ impl Agent {
         }
 
         self.apply_all(&ready.committed);
-        self.has_replayed |= !ready.committed.is_empty() && self.ctx.facts.last_leader.is_none();
+        self.has_replayed |= !ready.committed.is_empty() && self.ctx.info.last_leader.is_none();
         for read in &ready.read_states {
             self.session.read_index_came(&mut self.ctx, &read.context, read.index);
             self.leader.leadership_proven(&self.ctx, &read.context);

@@ -314,7 +314,7 @@ impl Peers {
             self.settings.tell_again(peer);
             self.settings.tell_of_passwords(peer, &mut core.effects.sends);
         }
-        core.facts.refused.remove(&peer);
+        core.info.refused.remove(&peer);
         self.strangers = false;
         core.view_is_stale = true;
         Self::say_hello(core, peer);

@@ -88,7 +88,7 @@ impl Agent {
             return;
         }
 
-        ctx.core.facts.foreign.met(ctx.core.now.monotonic, address, side);
+        ctx.core.info.foreign.met(ctx.core.now.monotonic, address, side);
         ctx.view_is_stale = true;
     }
 
@@ -179,7 +179,7 @@ impl Agent {
 /// Returns the task with which the next start joins the other side, or why it could not.
 fn start_for_rejoin(ctx: &AgentContext) -> Result<NextStart, &'static str> {
     let now = ctx.now.monotonic;
-    let foreign = &ctx.facts.foreign;
+    let foreign = &ctx.info.foreign;
     let is_split = !foreign.addresses(now).is_empty();
     if !is_split && ctx.phase != Phase::Quarantined {
         return Err("this node has no contact with a second cluster, so there is nothing to join");

@@ -2,18 +2,18 @@
 
 use crate::level::{FeatureLevel, ONE_CANDIDATE};
 use crate::replication::message::CommonSettings;
-use quorate_model::management::member_facts::MemberFacts;
+use quorate_model::management::member_facts::MemberInfo;
 
 /// The prefix of the settings whose difference raises no alarm.
 pub const NOTED: &str = "noted ";
 
 /// The prefix of the statements that are not compared.
-pub(crate) const FACT: &str = "fact ";
+pub(crate) const INFO_PREFIX: &str = "fact ";
 
 /// The virtual addresses, in brackets.
 pub(crate) const ADDRESSES: &str = "virtual addresses";
 
-/// See `MemberFacts::taken_addresses`.
+/// See `MemberInfo::taken_addresses`.
 pub const TAKEN_ADDRESSES: &str = "fact taken addresses";
 
 /// The settings under `[datastores]`, as one text.
@@ -40,22 +40,22 @@ pub fn compared_datastores(text: &str, level: FeatureLevel) -> String {
 }
 
 /// Returns the facts that are set, except `addresses`, which is a compared setting.
-pub fn statements_of(facts: MemberFacts) -> impl Iterator<Item = (String, String)> {
+pub fn statements_of(info: MemberInfo) -> impl Iterator<Item = (String, String)> {
     let all = [
-        (SITE, facts.site),
-        (CAUGHT_UP, facts.is_caught_up.then(String::new)),
-        (PASSWORD_LEAF, facts.password_leaf),
-        (GIVEN_ADDRESSES, facts.given_addresses),
-        (TAKEN_ADDRESSES, facts.taken_addresses),
-        (CAN_HOLD, facts.can_hold_addresses.then(String::new)),
-        (MISSES_ADDRESSES, facts.misses_addresses.then(String::new)),
+        (SITE, info.site),
+        (CAUGHT_UP, info.is_caught_up.then(String::new)),
+        (PASSWORD_LEAF, info.password_leaf),
+        (GIVEN_ADDRESSES, info.given_addresses),
+        (TAKEN_ADDRESSES, info.taken_addresses),
+        (CAN_HOLD, info.can_hold_addresses.then(String::new)),
+        (MISSES_ADDRESSES, info.misses_addresses.then(String::new)),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)))
 }
 
-pub(crate) fn facts_in(settings: &CommonSettings) -> MemberFacts {
+pub(crate) fn decode_member_info(settings: &CommonSettings) -> MemberInfo {
     let addresses = settings.get(ADDRESSES).map(|list| list.trim_matches(['[', ']']));
-    MemberFacts {
+    MemberInfo {
         site: settings.get(SITE).cloned(),
         is_caught_up: settings.contains_key(CAUGHT_UP),
         password_leaf: settings.get(PASSWORD_LEAF).cloned(),

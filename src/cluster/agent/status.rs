@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 /// Counters and other facts for operators.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Facts {
+pub(super) struct StatusInfo {
     pub(super) committed: u64,
     pub(super) failed: u64,
     pub(super) ack_degraded: AckDegraded,
@@ -56,7 +56,7 @@ pub(super) struct Facts {
     pub(super) empty: BTreeMap<Incarnation, Timestamp>,
 }
 
-impl Facts {
+impl StatusInfo {
     /// Returns why the member does not work with this node, if this was reported lately.
     pub(super) fn refusal_of(&self, member: Incarnation, now: Timestamp) -> Option<String> {
         let (why, at) = self.refused.get(&member)?;
@@ -86,7 +86,7 @@ impl Agent {
             has_member_applications: self.ctx.peers.devices.has_others(),
             oldest_revision: self.ctx.state.oldest_revision(),
             changed_bytes: self.ctx.state.kept.newest().map_or(0, |kept| kept.weight()),
-            replaced_bytes: self.ctx.facts.replaced_bytes,
+            replaced_bytes: self.ctx.info.replaced_bytes,
             provisional: self
                 .member
                 .is_provisional()
@@ -175,12 +175,12 @@ impl Core {
 
     /// Replaces an estimate that says that running does not fit by its real size.
     pub(super) fn measure_running(&mut self) {
-        self.facts.headroom.count_when_due(&self.state, self.parameters.memory);
+        self.info.headroom.count_when_due(&self.state, self.parameters.memory);
 
-        let is_measured = self.facts.measured_bytes == self.state.memory_bound;
+        let is_measured = self.info.measured_bytes == self.state.memory_bound;
         if !is_measured && self.state.memory_bound > self.memory_for_running() {
             self.state.memory_bound = self.state.measure_memory();
-            self.facts.measured_bytes = self.state.memory_bound;
+            self.info.measured_bytes = self.state.memory_bound;
             // They still have the estimate.
             self.previews.clear();
         }
@@ -189,7 +189,7 @@ impl Core {
     /// Sets the names of the files in the data directory with data that did not fit the YANG
     /// modules.
     pub(super) fn set_aside(&mut self, files: Vec<String>) {
-        self.facts.set_aside = files;
+        self.info.set_aside = files;
         self.view_is_stale = true;
     }
 

@@ -13,7 +13,7 @@ use crate::agent::asked::LeaderRequest;
 use crate::agent::context::Phase;
 use crate::agent::effects::ModelsNote;
 use crate::agent::surroundings::AgentContext;
-use crate::agent::switchover::dry_runs::{DryRunFacts, DryRunSchedule};
+use crate::agent::switchover::dry_runs::{DryRunInputs, DryRunSchedule};
 use crate::agent::switchover::offers::OfferExchange;
 use crate::agent::switchover::plan::SwitchPlan;
 use crate::agent::{Agent, KeptAcrossSwitch, ModelParameters, fault};
@@ -278,14 +278,14 @@ fn begin_dry_run_when_due(ctx: &mut AgentContext) {
     }
 
     let awaits_data = state.revision == Revision(0) && ctx.phase != Phase::Recovering;
-    let facts = DryRunFacts {
+    let inputs = DryRunInputs {
         applied: ctx.applied,
         revision: state.revision,
         has_started: ctx.phase == Phase::Ready || ctx.is_open || awaits_data,
         expects_order: !ctx.parameters.models.is_manual
             && ctx.switchover.dissenter(state, |_| true).is_none(),
     };
-    if ctx.core.switchover.dry_runs.begin(ctx.core.now.monotonic, facts) {
+    if ctx.core.switchover.dry_runs.begin(ctx.core.now.monotonic, inputs) {
         ctx.effects.dry_run = Some(Box::new(state.clone()));
     }
 }

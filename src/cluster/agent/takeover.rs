@@ -121,7 +121,7 @@ impl Agent {
         output.extend(others.clone().map(|member| ("connected", member.name.to_string())));
         output.push(("members-follow", "true".to_owned()));
         let runs = |it: &&Member| {
-            self.ctx.facts.refusal_of(it.incarnation, self.ctx.now.monotonic).is_some()
+            self.ctx.info.refusal_of(it.incarnation, self.ctx.now.monotonic).is_some()
                 && is_lost(it)
         };
         let unheard = self.ctx.state.members.iter().filter(runs).map(|Member { name, .. }| {
@@ -249,7 +249,7 @@ fn invite_followers(ctx: &mut AgentContext, random: [u8; 16]) -> Vec<Follower> {
 
 /// Returns whether a member is connected, and can help to form a majority. One that is quarantined cannot.
 fn takes_part_here(ctx: &AgentContext, member: Incarnation) -> bool {
-    ctx.peers.reaches(ctx, member) && ctx.facts.refusal_of(member, ctx.now.monotonic).is_none()
+    ctx.peers.reaches(ctx, member) && ctx.info.refusal_of(member, ctx.now.monotonic).is_none()
 }
 
 /// Checks that this member has sound data, and has heard neither a leader nor a majority for a while (T2).
@@ -285,7 +285,7 @@ fn check_naming(ctx: &AgentContext, member: &Member, is_lost: bool) -> Result<()
             "{name} is not lost: {} is connected to it. Look at the status there, or stop {name}",
             ctx.state.name_of(other)
         )),
-        (false, false, None) => Err(match ctx.facts.refusal_of(member, ctx.now.monotonic) {
+        (false, false, None) => Err(match ctx.info.refusal_of(member, ctx.now.monotonic) {
             Some(why) => {
                 format!("{name} runs, but is not connected: {why}. To go on without it, add {flag}")
             }

@@ -122,8 +122,8 @@ fn renumber(state: &mut State, from: &Schema, to: &Schema) -> Result<(), String>
         false => RevisionsBuilder::add,
     };
     let mut kept = state.kept.rebuild(running.clone());
-    for (facts, way_back) in state.kept.ways_back(&state.running, from) {
-        if add(&mut kept, (facts.revision, facts.cost), way_back, to).is_err() {
+    for (info, way_back) in state.kept.ways_back(&state.running, from) {
+        if add(&mut kept, (info.revision, info.cost), way_back, to).is_err() {
             break;
         }
     }

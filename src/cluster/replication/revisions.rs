@@ -51,7 +51,7 @@ struct RevisionSums {
 
 /// The facts about a revision that hold wherever it is kept.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct RevisionFacts {
+pub(crate) struct RevisionInfo {
     pub(crate) revision: Revision,
     /// The size in bytes of the change that replaced this revision.
     pub(crate) cost: u64,
@@ -62,13 +62,13 @@ pub(crate) struct RevisionFacts {
 /// Running as it was before a commit. Candidates that were made on it can be rebased.
 #[derive(Debug, Clone)]
 struct PastRevision {
-    facts: RevisionFacts,
+    info: RevisionInfo,
     running: Running,
 }
 
 #[derive(Debug, Clone)]
 struct ShelvedRevision {
-    facts: RevisionFacts,
+    info: RevisionInfo,
     way_back: WayBack,
     /// The digests of the parts that the next revision has replaced.
     replaced: Arc<[Digest]>,
@@ -108,7 +108,7 @@ pub struct RevisionsBuilder {
     has_unread: bool,
 }
 
-impl RevisionFacts {
+impl RevisionInfo {
     fn new(revision: Revision, cost: u64, running: &Running, newer: &Running) -> Self {
         Self { revision, cost, memory: running.bytes_beside(newer, KEPT_MEMORY_MAX) }
     }
@@ -131,24 +131,24 @@ impl EarlierRevisions {
     }
 
     /// Returns the facts of all revisions, oldest first.
-    pub(crate) fn facts(&self) -> impl DoubleEndedIterator<Item = RevisionFacts> {
-        let shelved = self.shelved.iter().map(|shelved| shelved.facts);
-        shelved.chain(self.recent.iter().map(|past| past.facts))
+    pub(crate) fn info(&self) -> impl DoubleEndedIterator<Item = RevisionInfo> {
+        let shelved = self.shelved.iter().map(|shelved| shelved.info);
+        shelved.chain(self.recent.iter().map(|past| past.info))
     }
 
     /// Returns the facts of the revision before running.
-    pub(crate) fn newest(&self) -> Option<RevisionFacts> {
-        let shelved = || self.shelved.back().map(|shelved| shelved.facts);
-        self.recent.back().map(|past| past.facts).or_else(shelved)
+    pub(crate) fn newest(&self) -> Option<RevisionInfo> {
+        let shelved = || self.shelved.back().map(|shelved| shelved.info);
+        self.recent.back().map(|past| past.info).or_else(shelved)
     }
 
     /// Returns at least the bytes of `revision` that running no longer has. Running must be newer.
     pub(crate) fn bytes_replaced_since(&self, revision: Revision) -> usize {
         let mut bytes = 0_usize;
         // A larger change is not measured to its end.
-        for facts in self.facts().rev().take_while(|facts| facts.memory <= KEPT_MEMORY_MAX) {
-            bytes = bytes.saturating_add(facts.memory);
-            if facts.revision <= revision {
+        for info in self.info().rev().take_while(|info| info.memory <= KEPT_MEMORY_MAX) {
+            bytes = bytes.saturating_add(info.memory);
+            if info.revision <= revision {
                 return bytes;
             }
         }
@@ -168,13 +168,13 @@ impl EarlierRevisions {
 
     /// Returns the most bytes that a revision in memory does not share with the next one.
     pub fn largest_bytes(&self) -> usize {
-        self.recent.iter().map(|past| past.facts.memory).max().unwrap_or_default()
+        self.recent.iter().map(|past| past.info.memory).max().unwrap_or_default()
     }
 
     /// Returns a revision, if it is in memory.
     pub(crate) fn in_memory(&self, revision: Revision) -> Option<&Running> {
-        let past = self.recent.iter().rev().find(|past| past.facts.revision <= revision)?;
-        (past.facts.revision == revision).then_some(&past.running)
+        let past = self.recent.iter().rev().find(|past| past.info.revision <= revision)?;
+        (past.info.revision == revision).then_some(&past.running)
     }
 
     /// Returns the way to a revision before `running`, if it is kept.
@@ -183,8 +183,7 @@ impl EarlierRevisions {
             return Some(Recall::of(past.clone()));
         }
 
-        let position =
-            self.shelved.iter().position(|shelved| shelved.facts.revision == revision)?;
+        let position = self.shelved.iter().position(|shelved| shelved.info.revision == revision)?;
         let between = self.shelved.iter().rev().take(self.shelved.len() - position);
         Some(Recall {
             newer: self.recent.front().map_or(running, |oldest| &oldest.running).clone(),
@@ -214,12 +213,12 @@ impl EarlierRevisions {
         &'a self,
         running: &'a Running,
         schema: &'a Schema,
-    ) -> impl Iterator<Item = (RevisionFacts, WayBack)> + 'a {
+    ) -> impl Iterator<Item = (RevisionInfo, WayBack)> + 'a {
         let recent = self
             .recent_pairs(running)
-            .map(move |(newer, past)| (past.facts, WayBack::between(newer, &past.running, schema)));
+            .map(move |(newer, past)| (past.info, WayBack::between(newer, &past.running, schema)));
         let shelved = self.shelved.iter().rev();
-        recent.chain(shelved.map(|shelved| (shelved.facts, shelved.way_back.clone())))
+        recent.chain(shelved.map(|shelved| (shelved.info, shelved.way_back.clone())))
     }
 
     /// Returns only the node-local part of these differences.
@@ -229,10 +228,10 @@ impl EarlierRevisions {
         schema: &'a Schema,
     ) -> impl Iterator<Item = (Revision, Arc<LocalDifference>)> + 'a {
         let recent = self.recent_pairs(running).map(move |(newer, past)| {
-            (past.facts.revision, Arc::new(newer.local_difference(&past.running, schema)))
+            (past.info.revision, Arc::new(newer.local_difference(&past.running, schema)))
         });
         let shelved = self.shelved.iter().rev();
-        recent.chain(shelved.map(|one| (one.facts.revision, Arc::clone(&one.way_back.local))))
+        recent.chain(shelved.map(|one| (one.info.revision, Arc::clone(&one.way_back.local))))
     }
 
     /// Returns each recent revision with the next newer one, newest first.
@@ -247,11 +246,11 @@ impl EarlierRevisions {
 
     /// Adds the revision that `newer` has replaced.
     pub(crate) fn push(&mut self, revision: Revision, cost: u64, past: Running, newer: &Running) {
-        let facts = RevisionFacts::new(revision, cost, &past, newer);
-        if facts.is_large() {
+        let info = RevisionInfo::new(revision, cost, &past, newer);
+        if info.is_large() {
             self.recent.detach();
         }
-        self.push_recent(PastRevision { facts, running: past });
+        self.push_recent(PastRevision { info, running: past });
 
         while self.len() > HISTORY_MAX
             || self.sums.cost > KEPT_BYTES_MAX
@@ -293,7 +292,7 @@ impl EarlierRevisions {
         let Some((shelving, newest)) = self.shelving.as_ref().zip(self.recent.back()) else {
             return;
         };
-        if newest.facts.memory <= shelving.memory_max {
+        if newest.info.memory <= shelving.memory_max {
             return;
         }
 
@@ -329,40 +328,40 @@ impl EarlierRevisions {
     }
 
     fn forget_oldest(&mut self) {
-        let Some(ShelvedRevision { facts, way_back, .. }) = self.shelved.pop_front() else {
+        let Some(ShelvedRevision { info, way_back, .. }) = self.shelved.pop_front() else {
             return self.pop_recent();
         };
 
-        if facts.is_large() {
+        if info.is_large() {
             self.shelved.detach();
         }
-        self.sums.cost -= facts.cost;
-        self.sums.memory -= facts.memory;
+        self.sums.cost -= info.cost;
+        self.sums.memory -= info.memory;
         self.sums.shelved_bytes -= way_back.shared_bytes;
         self.sums.local_bytes -= way_back.local.bytes();
     }
 
     fn pop_recent(&mut self) {
-        let Some(PastRevision { facts, .. }) = self.recent.pop_front() else { return };
+        let Some(PastRevision { info, .. }) = self.recent.pop_front() else { return };
 
-        if facts.is_large() {
+        if info.is_large() {
             self.recent.detach();
         }
-        self.sums.cost -= facts.cost;
-        self.sums.memory -= facts.memory;
-        self.sums.recent_memory -= facts.memory;
+        self.sums.cost -= info.cost;
+        self.sums.memory -= info.memory;
+        self.sums.recent_memory -= info.memory;
     }
 
     fn push_recent(&mut self, past: PastRevision) {
-        self.sums.cost = self.sums.cost.saturating_add(past.facts.cost);
-        self.sums.memory += past.facts.memory;
-        self.sums.recent_memory += past.facts.memory;
+        self.sums.cost = self.sums.cost.saturating_add(past.info.cost);
+        self.sums.memory += past.info.memory;
+        self.sums.recent_memory += past.info.memory;
         self.recent.push_back(past);
     }
 
     fn push_shelved(&mut self, shelved: ShelvedRevision) {
-        self.sums.cost = self.sums.cost.saturating_add(shelved.facts.cost);
-        self.sums.memory += shelved.facts.memory;
+        self.sums.cost = self.sums.cost.saturating_add(shelved.info.cost);
+        self.sums.memory += shelved.info.memory;
         self.sums.shelved_bytes += shelved.way_back.shared_bytes;
         self.sums.local_bytes += shelved.way_back.local.bytes();
         self.shelved.push_back(shelved);
@@ -374,7 +373,7 @@ impl ShelvedRevision {
     fn of(past: &PastRevision, newer: &Running, schema: &Schema, on: &Shelving) -> Option<Self> {
         let replaced = past.running.digests_beside(newer, schema).into();
         let way_back = WayBack::between(newer, &past.running, schema).moved_to(on)?;
-        Some(Self { facts: past.facts, way_back, replaced })
+        Some(Self { info: past.info, way_back, replaced })
     }
 }
 
@@ -504,9 +503,9 @@ impl RevisionsBuilder {
         schema: &Schema,
     ) -> Result<(), String> {
         let running = way_back.apply(&self.newer, schema)?;
-        let facts = RevisionFacts::new(revision, cost, &running, &self.newer);
+        let info = RevisionInfo::new(revision, cost, &running, &self.newer);
         let newer = std::mem::replace(&mut self.newer, running.clone());
-        self.recent_memory = self.recent_memory.saturating_add(facts.memory);
+        self.recent_memory = self.recent_memory.saturating_add(info.memory);
 
         let is_full = |shelving: &&Shelving| self.recent_memory > shelving.memory_max;
         match self.shelving.as_deref().filter(is_full) {
@@ -514,11 +513,11 @@ impl RevisionsBuilder {
             Some(shelving) if !self.recent.is_empty() => match way_back.moved_to(shelving) {
                 Some(way_back) => {
                     let replaced = running.digests_beside(&newer, schema).into();
-                    self.shelved.push(ShelvedRevision { facts, way_back, replaced });
+                    self.shelved.push(ShelvedRevision { info, way_back, replaced });
                 }
                 None => self.has_gap = true,
             },
-            Some(_) | None => self.recent.push(PastRevision { facts, running }),
+            Some(_) | None => self.recent.push(PastRevision { info, running }),
         }
         Ok(())
     }
@@ -559,10 +558,10 @@ impl RevisionsBuilder {
 
         self.has_unread = true;
         let memory = usize::try_from(way_back.bytes()).unwrap_or(KEPT_MEMORY_MAX);
-        let facts = RevisionFacts { revision, cost, memory };
+        let info = RevisionInfo { revision, cost, memory };
         match way_back.moved_to(&shelving).filter(|_| !self.has_gap) {
             Some(way_back) => {
-                self.shelved.push(ShelvedRevision { facts, way_back, replaced: [].into() })
+                self.shelved.push(ShelvedRevision { info, way_back, replaced: [].into() })
             }
             None => self.has_gap = true,
         }

@@ -85,7 +85,7 @@ pub fn encode(
         confirmed,
         outcomes: state.outcomes.sorted(),
         applied_requests: state.applied_requests.iter().copied().collect(),
-        kept: state.kept.facts().map(|kept| (kept.revision, kept.cost)).collect(),
+        kept: state.kept.info().map(|kept| (kept.revision, kept.cost)).collect(),
         history: state.history.iter().cloned().collect(),
         names: state.names.parts(),
         time: state.time,

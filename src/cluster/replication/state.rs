@@ -321,7 +321,7 @@ impl Member {
 impl State {
     /// Returns the oldest revision whose content is kept.
     pub(crate) fn oldest_revision(&self) -> Revision {
-        self.kept.facts().next().map_or(self.revision, |it| it.revision)
+        self.kept.info().next().map_or(self.revision, |it| it.revision)
     }
 
     /// Returns running as a member and its clients see it.

@@ -2,7 +2,7 @@
 
 use super::{CommonSettings, Settings, fingerprint};
 use quorate_cluster::agent::statements::{DATASTORES, NOTED, noted, statements_of};
-use quorate_model::management::member_facts::MemberFacts;
+use quorate_model::management::member_facts::MemberInfo;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
@@ -22,12 +22,12 @@ impl Settings {
         // No failover leads a client to a witness.
         all.retain(|name, _| self.cluster.leads || !name.starts_with(NOTED));
 
-        let facts = MemberFacts {
+        let info = MemberInfo {
             site: self.cluster.site.clone(),
             password_leaf: self.logins.users.as_ref().map(|users| users.password_path()),
-            ..MemberFacts::default()
+            ..MemberInfo::default()
         };
-        all.extend(statements_of(facts));
+        all.extend(statements_of(info));
         all.extend(self.compared_by_all_versions());
         all
     }

@@ -2,7 +2,7 @@
 //! so an agent can run or start meanwhile.
 
 use super::compiled::Compiler;
-use super::memory_need::{LackOfMemory, UpdateFacts, UpdateNeed};
+use super::memory_need::{LackOfMemory, UpdateMeasurements, UpdateNeed};
 use super::models::LoadedModels;
 use super::previous::PreviousModels;
 use super::{listeners, models, start};
@@ -70,13 +70,13 @@ pub(crate) fn check(settings: &Settings) -> anyhow::Result<StartCheck> {
             VerificationReport::default()
         });
     let update = (!schema.earlier_models().is_empty()).then(|| {
-        let facts = UpdateFacts {
+        let measurements = UpdateMeasurements {
             own_size,
             cache_bytes,
             compilation: previous.cost(),
             running_bytes: report.running_bytes,
         };
-        UpdateNeed::of(settings, &schema, facts)
+        UpdateNeed::of(settings, &schema, measurements)
     });
 
     if update.is_some() {

@@ -38,7 +38,7 @@ pub(crate) struct UpdateNeed {
 }
 
 /// The measurements of `quorate run --check`.
-pub(super) struct UpdateFacts {
+pub(super) struct UpdateMeasurements {
     /// The size of the process with only the models in its files.
     pub(super) own_size: u64,
     /// The length of their compiled form, if the agent must save it.
@@ -49,8 +49,8 @@ pub(super) struct UpdateFacts {
 
 impl UpdateNeed {
     /// Computes it in a process that has both sets of models, and no data any more.
-    pub(super) fn of(settings: &Settings, own: &Schema, facts: UpdateFacts) -> Self {
-        let UpdateFacts { own_size, cache_bytes, compilation, running_bytes } = facts;
+    pub(super) fn of(settings: &Settings, own: &Schema, measurements: UpdateMeasurements) -> Self {
+        let UpdateMeasurements { own_size, cache_bytes, compilation, running_bytes } = measurements;
 
         // Running, its new form, the log entry, and the text for a converter.
         let copies = if settings.data_converter.is_some() { 6 } else { 3 };

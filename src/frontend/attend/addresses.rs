@@ -6,10 +6,10 @@ use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::tasks::spawn_blocking;
 use crate::service::SessionService;
 use quorate_cluster::agent::statements::TAKEN_ADDRESSES;
-use quorate_model::management::member_facts::MemberFacts;
+use quorate_model::management::member_facts::MemberInfo;
 use std::path::PathBuf;
 
-/// It has the id of the cluster and `MemberFacts::taken_addresses`, because the member that was given
+/// It has the id of the cluster and `MemberInfo::taken_addresses`, because the member that was given
 /// the addresses may be gone at the next start.
 const FILE: &str = "virtual-addresses";
 
@@ -32,7 +32,7 @@ impl TakenAddresses {
     pub(super) async fn update(&mut self, sessions: &SessionService) -> Option<String> {
         let cluster = sessions.cluster();
         let connected = cluster.members.iter().filter(|member| member.connected);
-        let members = Vec::from_iter(connected.filter_map(|member| member.facts.as_ref()));
+        let members = Vec::from_iter(connected.filter_map(|member| member.info.as_ref()));
         let prefix = format!("{:032x} ", cluster.cluster_id);
         let own = self.content.strip_prefix(&prefix);
 
@@ -67,17 +67,17 @@ impl TakenAddresses {
 /// Returns the addresses that a member was given, or else those that were taken last, with their number.
 fn newest<'a>(
     own: Option<&'a str>,
-    members: &[&'a MemberFacts],
+    members: &[&'a MemberInfo],
     now_ms: u64,
 ) -> Option<(u64, &'a str)> {
-    let all = members.iter().filter_map(|facts| facts.taken_addresses.as_deref()).chain(own);
+    let all = members.iter().filter_map(|info| info.taken_addresses.as_deref()).chain(own);
     let numbered = all.filter_map(|text| text.split_once(' '));
     let taken =
         numbered.filter_map(|(number, list)| Some((number.parse::<u64>().ok()?, list))).max();
 
-    let given = members.iter().find_map(|facts| facts.given_addresses.as_deref());
+    let given = members.iter().find_map(|info| info.given_addresses.as_deref());
     let of_earlier_version =
-        || members.iter().find_map(|facts| Some((0, facts.addresses.as_deref()?)));
+        || members.iter().find_map(|info| Some((0, info.addresses.as_deref()?)));
     match given {
         Some(given) if taken.is_none_or(|(_, list)| list != given) => {
             Some((taken.map_or(0, |(number, _)| number.saturating_add(1)).max(now_ms), given))
@@ -92,11 +92,10 @@ mod tests {
 
     #[test]
     fn a_member_that_has_missed_a_change_follows_those_that_have_not() {
-        let giver =
-            MemberFacts { given_addresses: Some("new".to_owned()), ..MemberFacts::default() };
-        let taker = |text: &str| MemberFacts {
+        let giver = MemberInfo { given_addresses: Some("new".to_owned()), ..MemberInfo::default() };
+        let taker = |text: &str| MemberInfo {
             taken_addresses: Some(text.to_owned()),
-            ..MemberFacts::default()
+            ..MemberInfo::default()
         };
 
         assert_eq!(newest(Some("9 old"), &[&giver], 1), Some((10, "new")));

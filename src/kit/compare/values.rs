@@ -25,7 +25,7 @@ struct Values {
 impl Values {
     fn of((schema, id): TypeIn<'_>) -> Self {
         let plain = |built_in: &str| Self { built_in: built_in.to_owned(), ..Self::default() };
-        match schema.type_facts(id) {
+        match schema.type_info(id) {
             Type::Boolean => plain("boolean"),
             Type::Empty => plain("empty"),
             Type::Int { bits, ranges, .. } => plain(&format!("int{bits}")).within(ranges),

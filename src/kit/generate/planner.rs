@@ -389,7 +389,7 @@ fn take_local(names: &mut Namespace, qualified: &str) -> Name {
 
 /// Returns the name of the base identity, or that of the typedef.
 fn type_name(schema: &Schema, id: TypeId) -> Option<&str> {
-    match schema.type_facts(id) {
+    match schema.type_info(id) {
         Type::Leafref { target_type, .. } => type_name(schema, *target_type),
         Type::Identityref(bases) => Some(&schema.identity(*bases.first()?).name),
         _ => schema.type_names.get(&id).map(|name| &**name),

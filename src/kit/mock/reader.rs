@@ -186,24 +186,24 @@ impl<'a> FileReader<'a> {
 
     /// The agent takes each value as a string, except that of the type `empty`.
     fn leaf(&self, node: NodeId, text: &str) -> (Option<Value>, Items) {
-        let facts = self.schema.value_type(node, text).map(|id| self.schema.type_facts(id));
-        let value = if matches!(facts, Some(Type::Empty)) { json!([null]) } else { text.into() };
+        let info = self.schema.value_type(node, text).map(|id| self.schema.type_info(id));
+        let value = if matches!(info, Some(Type::Empty)) { json!([null]) } else { text.into() };
         (Some(value), Items::default())
     }
 
     fn add(&mut self, items: &mut Items, node: NodeId, offset: usize, parsed: Parsed) {
-        let facts = self.schema.node(node);
+        let info = self.schema.node(node);
         let (value, children) = match parsed {
             Ok(parsed) => parsed,
-            Err(reason) => return self.note(offset, &facts.name, &reason),
+            Err(reason) => return self.note(offset, &info.name, &reason),
         };
 
         let keys = self.schema.keys(node).iter().map(|key| children.text(*key).map(Text::new));
         let selector = match (keys.collect::<Option<Vec<_>>>(), &value) {
-            _ if facts.elements().is_none() => Selector::None,
-            (None, _) => return self.note(offset, &facts.name, "the entry lacks a key"),
+            _ if info.elements().is_none() => Selector::None,
+            (None, _) => return self.note(offset, &info.name, "the entry lacks a key"),
             (Some(keys), _) if !keys.is_empty() => Selector::Keys(keys),
-            (_, Some(Value::String(text))) if facts.config => Selector::Value(Text::new(text)),
+            (_, Some(Value::String(text))) if info.config => Selector::Value(Text::new(text)),
             // State can repeat a value, or an entry without keys.
             _ => Selector::Value(Text::new(format!("{} {offset}", self.file))),
         };

@@ -276,10 +276,10 @@ fn show_children(
             }
             ChildRef::List(list) => {
                 assert!(!list.is_empty(), "an empty list is stored");
-                let NodeKind::List(facts) = &schema.node(node).kind else { panic!("no list") };
+                let NodeKind::List(info) = &schema.node(node).kind else { panic!("no list") };
                 for (key, entry) in list.iter() {
                     let values: Vec<&str> =
-                        facts.keys.iter().map(|key| entry.leaf(*key).unwrap()).collect();
+                        info.keys.iter().map(|key| entry.leaf(*key).unwrap()).collect();
                     let texts: Vec<Text> = values.iter().map(Text::new).collect();
                     assert_eq!(
                         *key,
@@ -287,7 +287,7 @@ fn show_children(
                         "the key does not match the entry"
                     );
                     let mut inner = Vec::new();
-                    show_children(schema, entry, &facts.keys, &mut inner);
+                    show_children(schema, entry, &info.keys, &mut inner);
                     let inner = match inner.is_empty() {
                         true => String::new(),
                         false => format!("{{{}}}", inner.join(" ")),

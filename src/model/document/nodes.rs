@@ -154,7 +154,7 @@ impl NodeReader<'_, '_> {
         keys: &[Text],
         data: &mut ParsedNode,
     ) -> Result<(), NodeError> {
-        let (schema, facts) = (self.schema, self.schema.node(node));
+        let (schema, info) = (self.schema, self.schema.node(node));
         if self.content == ParsedContent::Configuration
             && self.reader.attributes().any(|it| matches!(it.name, "operation" | "insert"))
         {
@@ -165,7 +165,7 @@ impl NodeReader<'_, '_> {
                 message,
             )));
         }
-        match facts.kind {
+        match info.kind {
             NodeKind::Leaf(_) => data.child = Some(Child::Leaf(self.value(node, parent)?)),
             NodeKind::LeafList(_) => {
                 add_value(
@@ -197,7 +197,7 @@ impl NodeReader<'_, '_> {
             | NodeKind::Action { .. }
             | NodeKind::Notification => {
                 let content = self.children(&parent.child(node, Selector::None))?;
-                data.child = (!content.is_empty() || !facts.is_non_presence_container())
+                data.child = (!content.is_empty() || !info.is_non_presence_container())
                     .then_some(Child::Container(content));
             }
         }

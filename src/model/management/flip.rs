@@ -27,7 +27,7 @@ impl FlipPlan {
         let sites = BTreeSet::from_iter(leading.filter_map(MemberState::site));
         let (voters, mut learners): (Vec<_>, Vec<_>) =
             cluster.members.iter().partition(|member| member.site() == Some(site));
-        if let Some(member) = learners.iter().find(|member| member.facts.is_none() && !member.voter)
+        if let Some(member) = learners.iter().find(|member| member.info.is_none() && !member.voter)
         {
             return Err(format!(
                 "this node has not heard the site of {}: wait until that member runs, or remove it",
@@ -143,7 +143,7 @@ fn obstacle(member: &MemberState) -> Option<&'static str> {
         Some("is not reachable")
     } else if member.disk_full {
         Some("has a full disk")
-    } else if lags || member.facts.as_ref().is_none_or(|facts| !facts.is_caught_up) {
+    } else if lags || member.info.as_ref().is_none_or(|info| !info.is_caught_up) {
         Some("has not caught up")
     } else {
         None
@@ -154,7 +154,7 @@ fn obstacle(member: &MemberState) -> Option<&'static str> {
 mod tests {
     use super::*;
     use crate::base::report::ReportedAlarm;
-    use crate::management::member_facts::MemberFacts;
+    use crate::management::member_facts::MemberInfo;
 
     /// The first letter of a name is the site.
     fn plan(change: impl Fn(&mut [MemberState])) -> Result<String, String> {
@@ -163,10 +163,10 @@ mod tests {
             voter: !name.starts_with('b'),
             is_witness: name == "w",
             active: true,
-            facts: Some(MemberFacts {
+            info: Some(MemberInfo {
                 site: name.get(..1).map(str::to_owned),
                 is_caught_up: true,
-                ..MemberFacts::default()
+                ..MemberInfo::default()
             }),
             ..MemberState::default()
         });
@@ -204,7 +204,7 @@ mod tests {
         let lose = |member: &mut MemberState| (member.active, member.voter) = (false, true);
 
         assert_eq!(plan(|all| all[3].active = false).unwrap_err(), "b1 is not reachable");
-        assert!(plan(|all| all[3].facts = None).unwrap_err().contains("site of b1"));
+        assert!(plan(|all| all[3].info = None).unwrap_err().contains("site of b1"));
         assert_eq!(plan(|all| lose(&mut all[3])).unwrap(), "a2 a3 a1");
         assert_eq!(
             plan(|all| all[3..5].iter_mut().for_each(lose)).unwrap_err(),

@@ -4,7 +4,7 @@ use super::view::{ClusterState, MemberState};
 
 /// The last statements of a member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct MemberFacts {
+pub struct MemberInfo {
     pub site: Option<String>,
     /// True if it has a site, and could take a vote now.
     pub is_caught_up: bool,
@@ -24,14 +24,14 @@ pub struct MemberFacts {
 
 impl MemberState {
     pub fn site(&self) -> Option<&str> {
-        self.facts.as_ref()?.site.as_deref()
+        self.info.as_ref()?.site.as_deref()
     }
 
     /// Returns whether the member could serve at the virtual addresses, if it had a vote.
     pub(crate) fn has_addresses(&self) -> bool {
-        self.facts.as_ref().is_some_and(|facts| {
-            let lists = [&facts.addresses, &facts.given_addresses, &facts.taken_addresses];
-            lists.iter().any(|list| list.is_some()) && !facts.misses_addresses
+        self.info.as_ref().is_some_and(|info| {
+            let lists = [&info.addresses, &info.given_addresses, &info.taken_addresses];
+            lists.iter().any(|list| list.is_some()) && !info.misses_addresses
         })
     }
 }
@@ -39,8 +39,8 @@ impl MemberState {
 impl ClusterState {
     /// Returns the virtual addresses that a present member has.
     pub(crate) fn stated_addresses(&self) -> Option<&String> {
-        let mut all = self.members.iter().filter_map(|member| member.facts.as_ref());
-        all.find_map(|facts| facts.given_addresses.as_ref().or(facts.addresses.as_ref()))
+        let mut all = self.members.iter().filter_map(|member| member.info.as_ref());
+        all.find_map(|info| info.given_addresses.as_ref().or(info.addresses.as_ref()))
     }
 
     /// Returns whether clients expect the leader at a virtual address.

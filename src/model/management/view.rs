@@ -5,7 +5,7 @@ pub use super::application_state::{ApplicationPresence, ApplicationState, Repair
 use super::copies::{CopySummary, StateCopies};
 use super::editors::CandidateChanges;
 use super::failures::FailedChanges;
-use super::member_facts::MemberFacts;
+use super::member_facts::MemberInfo;
 use super::pair::PairState;
 use super::split::AddressClaim;
 use crate::attend::AttendTrouble;
@@ -399,7 +399,7 @@ pub struct MemberState {
     /// The differences that raise no alarm.
     pub noted_settings: Option<String>,
     /// `None` if this node has not heard from the member since its own start.
-    pub facts: Option<MemberFacts>,
+    pub info: Option<MemberInfo>,
     /// The models in its files, if it serves others and is connected.
     pub offer: Option<ModelOffer>,
     /// `None` if this node is not the leader.

@@ -19,13 +19,13 @@ impl Rights {
         instance: &InstancePath,
         node: NodeId,
     ) -> Option<impl Fn(NodeId) -> bool> {
-        let (schema, facts) = (&*self.schema, self.schema.node(node));
+        let (schema, info) = (&*self.schema, self.schema.node(node));
         let cursor = RuleCursor::in_readable(self, instance)?;
-        let keys = [None, Some(facts.module)]
-            .map(|module| ["*", &facts.name].map(|name| (module, Text::new(name))));
+        let keys = [None, Some(info.module)]
+            .map(|module| ["*", &info.name].map(|name| (module, Text::new(name))));
         let named = keys.iter().flatten().filter_map(|key| self.notifications.get(key)).min();
         let as_data = cursor.ruling(Access::Read, node);
-        let is_permitted = self.read_default && facts.nacm != NacmExtension::DefaultDenyAll;
+        let is_permitted = self.read_default && info.nacm != NacmExtension::DefaultDenyAll;
         let otherwise = match instance.0.is_empty() {
             true if is_permitted => Ruling::last(Permission::Permitted),
             true => Ruling::last(Permission::Denied),
@@ -33,8 +33,8 @@ impl Rights {
         };
         let ruling = named.map_or(otherwise, |named| otherwise.min(*named));
         let hides = move |inner: NodeId| {
-            let (own, facts) = (cursor.ruling(Access::Read, inner), schema.node(inner));
-            let is_protected = facts.nacm == NacmExtension::DefaultDenyAll
+            let (own, info) = (cursor.ruling(Access::Read, inner), schema.node(inner));
+            let is_protected = info.nacm == NacmExtension::DefaultDenyAll
                 || schema.is_secret(inner, Secrecy::Read);
             !own.permits() && (is_protected || own != as_data)
         };

@@ -224,8 +224,8 @@ impl Rewriter<'_> {
         let mut removals = Vec::new();
 
         for (node, child) in shown.iter() {
-            let facts = self.schema.node(node);
-            if facts.is_key() || named.contains(&(node, None)) {
+            let info = self.schema.node(node);
+            if info.is_key() || named.contains(&(node, None)) {
                 continue;
             }
 
@@ -237,7 +237,7 @@ impl Rewriter<'_> {
             match child {
                 // Such a container has no meaning of its own, so it remains as the parent of hidden data.
                 ChildRef::Container(inner)
-                    if facts.is_non_presence_container() && !self.rights.reads_all_of(node) =>
+                    if info.is_non_presence_container() && !self.rights.reads_all_of(node) =>
                 {
                     let children = self.removals(&[], inner)?.into();
                     add(EditOperation::None, EditValue::Container(children))?;

@@ -7,7 +7,7 @@ use crate::base::identity::Identity;
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::{
-    ModuleId, NacmExtension, NodeFacts, NodeId, NodeKind, SUBSCRIPTIONS, Schema,
+    ModuleId, NacmExtension, NodeId, NodeInfo, NodeKind, SUBSCRIPTIONS, Schema,
 };
 use crate::yang::secrets::degrees::Secrecy;
 use crate::yang::tree::{Container, ContainerRef, Text};
@@ -178,7 +178,7 @@ impl Rights {
         }
         // Rules with a path are for data, but one that names a notification must not be without effect.
         if let [node] = *rule.path.nodes
-            && let NodeFacts { kind: NodeKind::Notification, module, name, .. } =
+            && let NodeInfo { kind: NodeKind::Notification, module, name, .. } =
                 &**self.schema.node(node)
             && *Access::Read.among(&rule.accesses)
             && rule.module.is_none_or(|named| named == *module)

@@ -121,7 +121,7 @@ impl Schema {
     }
 
     /// Returns the type with this number, which must be of this schema.
-    pub fn type_facts(&self, id: TypeId) -> &Type {
+    pub fn type_info(&self, id: TypeId) -> &Type {
         at(&self.types, id.0, "type")
     }
 
@@ -354,7 +354,7 @@ impl Schema {
         // The target type of a leafref may be a leafref, too. The loop ends, because libyang
         // rejects circular leafrefs.
         while let Some(id) = type_id {
-            match self.type_facts(id) {
+            match self.type_info(id) {
                 Type::Leafref { target_type, .. } => type_id = Some(*target_type),
                 Type::Int { .. } => match value.parse() {
                     Ok(number) => return builder.push_int(number),

@@ -57,7 +57,7 @@ impl Schema {
             let mut values = namesakes.filter_map(|identity| {
                 let qualified = format!("{}:{name}", self.module(identity.module).name);
                 let value = self.canonical(node, &qualified, &lenient).ok()?;
-                matches!(self.type_facts(self.value_type(node, &value)?), Type::Identityref(_))
+                matches!(self.type_info(self.value_type(node, &value)?), Type::Identityref(_))
                     .then_some(value)
             });
             values.next().filter(|_| values.next().is_none()).ok_or(error)

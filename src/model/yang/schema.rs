@@ -12,7 +12,7 @@ mod source_text;
 pub(crate) use self::node::NacmExtension;
 pub(super) use self::node::TELEMETRY_ATOMIC;
 pub use self::node::{
-    CaseOf, Elements, Leaf, LeafList, List, NodeFacts, NodeKind, OrderedBy, SchemaNode,
+    CaseOf, Elements, Leaf, LeafList, List, NodeInfo, NodeKind, OrderedBy, SchemaNode,
 };
 pub use self::source_text::SourceText;
 use crate::base::ids::Digest;

@@ -225,8 +225,8 @@ fn node_ids(schema: &Schema) -> impl Iterator<Item = NodeId> {
 fn is_secret_in_model(schema: &Schema, id: NodeId) -> bool {
     let node = schema.node(id);
     let Some(type_id) = node.type_id() else { return false };
-    let is_marked = |facts: &Type| {
-        matches!(facts, Type::String { form: Some(StringForm::Secret | StringForm::Hidden), .. })
+    let is_marked = |info: &Type| {
+        matches!(info, Type::String { form: Some(StringForm::Secret | StringForm::Hidden), .. })
     };
     if node.is_hashed_value || has_member(schema, type_id, is_marked) {
         return true;
@@ -276,18 +276,18 @@ fn has_ending(name: &str, endings: &[&str]) -> bool {
 }
 
 fn holds_text(schema: &Schema, id: NodeId) -> bool {
-    let is_text = |facts: &Type| {
-        matches!(facts, Type::String { .. } | Type::Binary { .. } | Type::Foreign { .. })
+    let is_text = |info: &Type| {
+        matches!(info, Type::String { .. } | Type::Binary { .. } | Type::Foreign { .. })
     };
     schema.type_of(id).is_some_and(|type_id| has_member(schema, type_id, is_text))
 }
 
 /// The recursion ends, because the schema has no circular types.
 fn has_member(schema: &Schema, type_id: TypeId, is_wanted: fn(&Type) -> bool) -> bool {
-    match schema.type_facts(type_id) {
+    match schema.type_info(type_id) {
         Type::Union(members) => members.iter().any(|id| has_member(schema, *id, is_wanted)),
         Type::Leafref { target_type, .. } => has_member(schema, *target_type, is_wanted),
-        facts => is_wanted(facts),
+        info => is_wanted(info),
     }
 }
 

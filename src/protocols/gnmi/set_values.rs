@@ -113,14 +113,14 @@ impl<'a> SetValue<'a> {
     }
 
     fn json_value(&self, node: NodeId, json: &str) -> Result<Option<Child>, DataError> {
-        let facts = self.schema.type_of(node).map(|id| self.schema.type_facts(id));
-        if self.form == ValueForm::Bytes && matches!(facts, Some(Type::String { .. })) {
+        let properties = self.schema.type_of(node).map(|id| self.schema.type_info(id));
+        if self.form == ValueForm::Bytes && matches!(properties, Some(Type::String { .. })) {
             let message = "bytes_val is for the type binary: send a text as string_val";
             return Err(DataError::new(DataErrorKind::InvalidValue, message.to_owned()));
         }
 
         // Typed values have no type `empty`, so `true` sets such a leaf.
-        let is_set = json == "true" && matches!(facts, Some(Type::Empty));
+        let is_set = json == "true" && matches!(properties, Some(Type::Empty));
         self.parser.value(node, if is_set { "[null]" } else { json })
     }
 
@@ -145,7 +145,7 @@ impl<'a> SetValue<'a> {
 
         let canonical = canonical(schema, node, trimmed);
         let member = schema.value_type(node, canonical.as_deref().unwrap_or(trimmed));
-        match member.map(|id| schema.type_facts(id)) {
+        match member.map(|id| schema.type_info(id)) {
             // Clients send `null` for a missing value. The parser refuses it with advice.
             Some(Type::String { .. }) if trimmed != "null" => as_string(&self.json),
             Some(Type::Enumeration(_)) => as_string(trimmed),

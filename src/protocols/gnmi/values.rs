@@ -158,7 +158,7 @@ impl<'a> ValueWriter<'a> {
     }
 
     fn type_of(&self, node: NodeId, value: &str) -> Option<&Type> {
-        self.schema.value_type(node, value).map(|id| self.schema.type_facts(id))
+        self.schema.value_type(node, value).map(|id| self.schema.type_info(id))
     }
 
     /// Returns the value of a node. `None` is the root.

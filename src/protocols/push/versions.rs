@@ -40,7 +40,7 @@ fn roots(schema: &Schema, target: &Target) -> Vec<NodeId> {
 }
 
 fn add_identities(schema: &Schema, type_id: TypeId, modules: &mut BTreeSet<ModuleId>) {
-    match schema.type_facts(type_id) {
+    match schema.type_info(type_id) {
         Type::Identityref(bases) => {
             let derived = bases.iter().flat_map(|base| &schema.identity(*base).derived);
             let owners = derived.map(|id| schema.identity(*id).module);

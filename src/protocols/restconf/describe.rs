@@ -54,9 +54,11 @@ fn described_children(schema: &Schema, node: Option<NodeId>) -> &[NodeId] {
 
 /// Returns a node with its children. `None` is the root.
 pub fn describe(schema: &Schema, node: Option<NodeId>) -> Value {
-    let children: Value =
-        described_children(schema, node).iter().map(|child| node_facts(schema, *child)).collect();
-    json!({ "node": node.map(|id| node_facts(schema, id)), "children": children })
+    let children: Value = described_children(schema, node)
+        .iter()
+        .map(|child| node_properties(schema, *child))
+        .collect();
+    json!({ "node": node.map(|id| node_properties(schema, id)), "children": children })
 }
 
 /// Returns the actions of a node, or the rpcs for `None`, each with the whole tree of its input.
@@ -78,7 +80,7 @@ pub fn rpc_names(schema: &Schema, operations: &BTreeSet<NodeId>) -> Value {
 fn with_descendants(schema: &Schema, id: NodeId) -> Value {
     let current = schema.node(id).children.iter().filter(|child| !schema.node(**child).is_obsolete);
     let children = current.map(|child| with_descendants(schema, *child));
-    json!({ "node": node_facts(schema, id), "children": children.collect::<Value>() })
+    json!({ "node": node_properties(schema, id), "children": children.collect::<Value>() })
 }
 
 /// Returns the data nodes that have a word of `text` in their name, and all its words in their
@@ -119,7 +121,7 @@ pub fn search(schema: &Schema, text: &str) -> Value {
     matches.iter().take(MATCHES_MAX).map(|found| schema.path_names(found.id)).collect()
 }
 
-fn node_facts(schema: &Schema, id: NodeId) -> Value {
+fn node_properties(schema: &Schema, id: NodeId) -> Value {
     let node = schema.node(id);
     json!({
         "name": node.name,
@@ -131,13 +133,13 @@ fn node_facts(schema: &Schema, id: NodeId) -> Value {
         "presence": matches!(node.kind, NodeKind::Container { presence: true }),
         "keys": schema.keys(id).iter().map(|key| &*schema.node(*key).name).collect::<Value>(),
         "orderedByUser": node.elements().is_some_and(|elements| elements.order == OrderedBy::User),
-        "cases": node.cases.iter().map(|case| case_facts(schema, *case)).collect::<Value>(),
+        "cases": node.cases.iter().map(|case| case_properties(schema, *case)).collect::<Value>(),
         "defaults": node.defaults(),
         "units": node.units,
         "obsolete": node.is_obsolete,
         "hasWhen": has_when(schema, id),
         "hasActions": !node.actions.is_empty(),
-        "type": node.type_id().map(|type_id| type_facts(schema, id, type_id)),
+        "type": node.type_id().map(|type_id| type_properties(schema, id, type_id)),
     })
 }
 
@@ -155,14 +157,14 @@ fn keyword(node: &SchemaNode) -> &'static str {
     }
 }
 
-fn case_facts(schema: &Schema, place: CaseOf) -> Value {
+fn case_properties(schema: &Schema, place: CaseOf) -> Value {
     let choice = schema.choice(place.choice);
     json!({ "choice": choice.name, "case": choice.cases.get(usize::from(place.case)) })
 }
 
-fn type_facts(schema: &Schema, node: NodeId, id: TypeId) -> Value {
-    let facts = schema.type_facts(id);
-    let leafref = if let Type::Leafref { path, .. } = facts { Some(path) } else { None };
+fn type_properties(schema: &Schema, node: NodeId, id: TypeId) -> Value {
+    let properties = schema.type_info(id);
+    let leafref = if let Type::Leafref { path, .. } = properties { Some(path) } else { None };
     json!({
         "name": schema.type_names.get(&id),
         "text": type_text(schema, id),
@@ -174,7 +176,7 @@ fn type_facts(schema: &Schema, node: NodeId, id: TypeId) -> Value {
 
 /// Returns the built-in types of a type, each with its encoding in JSON (RFC 7951, 6).
 fn members(schema: &Schema, id: TypeId) -> Vec<Value> {
-    let member = match schema.type_facts(id) {
+    let member = match schema.type_info(id) {
         Type::Union(types) => return types.iter().flat_map(|id| members(schema, *id)).collect(),
         Type::Leafref { target_type, .. } => return members(schema, *target_type),
         Type::Boolean => json!({ "encoding": "boolean", "values": ["true", "false"] }),

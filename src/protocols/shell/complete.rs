@@ -227,7 +227,7 @@ impl WordSearch<'_> {
     /// Offers the values that a type lists. The schema has no circular types.
     fn values_of_type(&mut self, node: NodeId, type_id: TypeId, path: &InstancePath) {
         let schema = self.schema;
-        match schema.type_facts(type_id) {
+        match schema.type_info(type_id) {
             Type::Boolean => ["false", "true"].into_iter().for_each(|word| self.offer(word, "")),
             Type::Enumeration(names) => names.iter().for_each(|(word, _)| self.offer(word, "")),
             Type::Bits(names) => names.iter().for_each(|(word, _)| self.offer(word, "")),
@@ -335,13 +335,13 @@ impl WordSearch<'_> {
 /// Returns the first value of each range of the order of keys whose values begin with `typed`. `None`
 /// as a value stands for all keys. Returns `None` if there are no such ranges.
 fn first_values(schema: &Schema, key: NodeId, typed: &str) -> Option<Vec<Option<Text>>> {
-    let mut facts = schema.type_facts(schema.type_of(key)?);
-    while let Type::Leafref { target_type, .. } = facts {
-        facts = schema.type_facts(*target_type);
+    let mut properties = schema.type_info(schema.type_of(key)?);
+    while let Type::Leafref { target_type, .. } = properties {
+        properties = schema.type_info(*target_type);
     }
     if typed.is_empty() {
         Some(vec![None])
-    } else if matches!(facts, Type::Uint { .. } | Type::Int { .. }) {
+    } else if matches!(properties, Type::Uint { .. } | Type::Int { .. }) {
         let first = typed.parse::<i64>().ok().filter(|number| *number > 0)?;
         Some(
             std::iter::successors(Some(first), |it| it.checked_mul(10))
@@ -349,7 +349,7 @@ fn first_values(schema: &Schema, key: NodeId, typed: &str) -> Option<Vec<Option<
                 .collect(),
         )
     } else {
-        (!matches!(facts, Type::Decimal64 { .. } | Type::Identityref(_)))
+        (!matches!(properties, Type::Decimal64 { .. } | Type::Identityref(_)))
             .then(|| vec![Some(typed.into())])
     }
 }

@@ -430,7 +430,7 @@ impl<'a> WordParser<'a> {
         let (schema, path) = (self.schema, parent.child(node, Selector::None));
         let required = |this: &mut Self| this.value(node, &path)?.ok_or_else(|| this.missing(node));
         let mut data = None;
-        match schema.type_of(node).map(|id| schema.type_facts(id)) {
+        match schema.type_of(node).map(|id| schema.type_info(id)) {
             None => {
                 let xml =
                     self.free("<xml>", "The content as XML, in double quotes.", any_content)?;

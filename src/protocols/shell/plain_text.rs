@@ -92,8 +92,8 @@ pub fn with_long_values(
 /// Returns the value for pasted lines, if `node` has the type `binary`. That is the body of a single
 /// PEM block. Several blocks, or one with headers, stay PEM, as on the web page.
 pub(super) fn pasted_binary<'a>(schema: &Schema, node: NodeId, text: &'a str) -> Cow<'a, str> {
-    let facts = schema.type_of(node).map(|id| schema.type_facts(id));
-    if !matches!(facts, Some(Type::Binary { .. })) || !text.contains('\n') {
+    let properties = schema.type_of(node).map(|id| schema.type_info(id));
+    if !matches!(properties, Some(Type::Binary { .. })) || !text.contains('\n') {
         return Cow::Borrowed(text);
     }
 

@@ -132,7 +132,7 @@ pub fn schema_lines(schema: &Arc<Schema>, node: Option<NodeId>) -> Lines {
         pending.extend(children.rev().map(|child| (depth + 1, *child)));
         let keys: String =
             schema.keys(id).iter().map(|key| format!(" <{}>", schema.node(*key).name)).collect();
-        let facts = [
+        let properties = [
             node.type_id().map(|it| type_text(&schema, it)),
             matches!(node.kind, NodeKind::LeafList(_)).then(|| "several".to_owned()),
             matches!(&node.kind, NodeKind::Leaf(leaf) if leaf.mandatory)
@@ -140,9 +140,9 @@ pub fn schema_lines(schema: &Arc<Schema>, node: Option<NodeId>) -> Lines {
             node.defaults().first().map(|default| format!("default {default}")),
             (!node.config).then(|| "state".to_owned()),
         ];
-        let facts = facts.into_iter().flatten().collect::<Vec<_>>().join(", ");
+        let properties = properties.into_iter().flatten().collect::<Vec<_>>().join(", ");
         Some(
-            format!("{}{}{keys}   {facts}", "    ".repeat(depth), name(&schema, id))
+            format!("{}{}{keys}   {properties}", "    ".repeat(depth), name(&schema, id))
                 .trim_end()
                 .to_owned(),
         )

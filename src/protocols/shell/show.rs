@@ -170,7 +170,7 @@ impl DataLines {
         let (schema, has_braces) = (Arc::clone(&self.schema), self.format == DataFormat::Braces);
         let end = if has_braces { ";" } else { "" };
         let is_empty =
-            matches!(schema.type_of(node).map(|id| schema.type_facts(id)), Some(Type::Empty));
+            matches!(schema.type_of(node).map(|id| schema.type_info(id)), Some(Type::Empty));
         let with = |value: &str| format!("{prefix}{} {}{end}", name(&schema, node), quoted(value));
         let line = match data {
             Child::Leaf(_) if is_empty => format!("{prefix}{}{end}", name(&schema, node)),

@@ -286,8 +286,8 @@ impl RememberedLogins {
         let defined_in = accounts.defined_in(user);
         let epoch = accounts.login_epoch(user);
 
-        let facts = format!("{:?}", (source, user, password, hash, defined_in, epoch));
-        hmac::sign(&self.key, facts.as_bytes()).as_ref().to_vec()
+        let inputs = format!("{:?}", (source, user, password, hash, defined_in, epoch));
+        hmac::sign(&self.key, inputs.as_bytes()).as_ref().to_vec()
     }
 
     fn recall(&self, id: &[u8], now: Timestamp) -> Option<DefinedIn> {

@@ -1,6 +1,6 @@
 //! The one way to commit: check the lock on startup, submit the request, and save the result.
 
-use crate::policy::startup::{Save, SaveFacts, StartupEffect};
+use crate::policy::startup::{Save, SaveContext, StartupEffect};
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::tasks::spawn;
 use crate::service::write::startup::{Startup, StartupFile};
@@ -36,19 +36,19 @@ impl ClientSession {
         };
 
         let view = self.service.agent.view();
-        let facts = SaveFacts {
+        let info = SaveContext {
             startup: self.service.startup.kind(),
             effect,
             save,
             changes_running: changes_running(&event),
             has_leader: view.leads || view.leader_term.is_some(),
         };
-        if facts.needs_unlocked_startup() {
+        if info.needs_unlocked_startup() {
             self.check_startup_lock(&view)?;
         }
         drop(view);
 
-        match (&self.service.startup, facts.final_effect()) {
+        match (&self.service.startup, info.final_effect()) {
             (Startup::Distinct(file), StartupEffect::Saves) => {
                 return Box::pin(self.commit_and_save(Arc::clone(file), event, memory)).await;
             }

@@ -108,8 +108,8 @@ impl Accepted {
         let unchecked = self.unchecked_by.as_ref().map(|names| format!("not checked by {names}"));
         let unapplied = self.unapplied.as_ref().map(Unapplied::summary);
 
-        let facts = Vec::from_iter([unchecked, unapplied].into_iter().flatten());
-        (!facts.is_empty()).then(|| format!("committed, but {}", facts.join(", and ")))
+        let warnings = Vec::from_iter([unchecked, unapplied].into_iter().flatten());
+        (!warnings.is_empty()).then(|| format!("committed, but {}", warnings.join(", and ")))
     }
 }
 

@@ -43,7 +43,7 @@ pub(super) async fn pass_on(
 }
 
 /// Gathers the facts for a replacement of `content`, which is that of `target`.
-pub(super) async fn facts(
+pub(super) async fn restore_context(
     session: &ClientSession,
     access: &Authorized,
     target: Datastore,
@@ -126,7 +126,7 @@ impl Replacement<'_> {
     }
 
     async fn export_for_running(&self, content: Tree) -> Result<NarrowedEdit, RequestError> {
-        let restore = self.facts(Datastore::Running, content.clone()).await?;
+        let restore = self.restore_context(Datastore::Running, content.clone()).await?;
         let export = Arc::clone(&self.edit);
 
         let decide = move || -> Result<NarrowedEdit, RequestError> {
@@ -139,7 +139,7 @@ impl Replacement<'_> {
     }
 
     async fn export_for_candidate(&self, content: Tree) -> Result<Edit, RequestError> {
-        let restore = self.facts(Datastore::Candidate, content).await?;
+        let restore = self.restore_context(Datastore::Candidate, content).await?;
         let export = Arc::clone(&self.edit);
 
         let decide = move || -> Result<Edit, RequestError> {
@@ -155,8 +155,12 @@ impl Replacement<'_> {
         self.session.work(decide).await
     }
 
-    async fn facts(&self, target: Datastore, content: Tree) -> Result<Restore, RequestError> {
-        facts(self.session, &self.access, target, content, self.mark.clone()).await
+    async fn restore_context(
+        &self,
+        target: Datastore,
+        content: Tree,
+    ) -> Result<Restore, RequestError> {
+        restore_context(self.session, &self.access, target, content, self.mark.clone()).await
     }
 
     async fn submit(&self, edit: Edit, options: RequestOptions) -> Result<Accepted, NotAccepted> {

@@ -10,7 +10,7 @@ use crate::service::read::reads::ReadOptions;
 use crate::service::write::files::ExportedContent;
 use crate::service::write::hidden::{narrowed, replaces_hidden};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
-use crate::service::write::restoring::{facts, pass_on};
+use crate::service::write::restoring::{pass_on, restore_context};
 use crate::service::write::startup::Startup;
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::apply::tree_of;
@@ -229,7 +229,8 @@ impl ClientSession {
         let stored = self.startup(&self.service.agent.view()).await?.unwrap_or_default();
         if source.partial.is_some() {
             let restore =
-                facts(self, access, Datastore::Startup, stored.clone(), source.partial).await?;
+                restore_context(self, access, Datastore::Startup, stored.clone(), source.partial)
+                    .await?;
             edit = self.work(move || restore.narrowed(&edit)).await?;
         } else if replaces_hidden(self, access, &mut edit).await {
             let narrow = narrowed(self, access, Datastore::Startup, stored.clone(), Arc::new(edit));

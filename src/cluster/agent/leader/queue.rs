@@ -81,7 +81,7 @@ impl LeaderRole {
         if !has_space_for(ctx, request, &evaluated, step.as_ref()) {
             // A new snapshot can free space, because it does not contain what was deleted since the
             // last one.
-            let is_newer = ctx.facts.snapshot_index < ctx.applied;
+            let is_newer = ctx.info.snapshot_index < ctx.applied;
             ctx.effects.snapshot_wanted |= is_newer && !ctx.room.is_full();
             return self.abort(ctx, request.txid(), vec![fault::storage_full()]);
         }

@@ -39,12 +39,12 @@ impl MemberRole {
         ctx.applied_term = meta.position.term;
         ctx.node.advance_applied(meta.position.index);
         self.end_prepared_before(ctx, meta.position.term);
-        ctx.facts.snapshot_index = meta.position.index;
-        ctx.facts.join_progress = None;
-        ctx.facts.headroom = Default::default();
+        ctx.info.snapshot_index = meta.position.index;
+        ctx.info.join_progress = None;
+        ctx.info.headroom = Default::default();
         // The new state shares nothing with the previous one.
         let replaced = previous.measure_memory();
-        ctx.facts.replaced_bytes += u64::try_from(replaced).unwrap_or_default();
+        ctx.info.replaced_bytes += u64::try_from(replaced).unwrap_or_default();
         for member in &previous.members {
             if ctx.state.member(member.incarnation).is_none() {
                 ctx.peers.forget_peer(ctx.now, member.incarnation);
@@ -144,9 +144,9 @@ impl MemberRole {
         before: &Running,
         body: &Body,
     ) {
-        ctx.facts.committed = ctx.facts.committed.saturating_add(1);
-        ctx.core.facts.headroom.follow(&ctx.core.state);
-        ctx.facts.replaced_bytes += ctx.state.kept.newest().map_or(0, |kept| kept.weight());
+        ctx.info.committed = ctx.info.committed.saturating_add(1);
+        ctx.core.info.headroom.follow(&ctx.core.state);
+        ctx.info.replaced_bytes += ctx.state.kept.newest().map_or(0, |kept| kept.weight());
         let (user, session) = author(body);
         let change = Proposed {
             before: before.view(ctx.own_name()),

@@ -50,7 +50,7 @@ impl MemberRole {
             return;
         }
         if leads {
-            ctx.effects.snapshot_wanted |= ctx.facts.snapshot_index < ctx.applied;
+            ctx.effects.snapshot_wanted |= ctx.info.snapshot_index < ctx.applied;
         } else if ctx.node.request_snapshot() {
             logging::info!(
                 "the disk has no space for the next log entry: requesting a snapshot instead, \

@@ -134,6 +134,6 @@ impl Pairing {
     }
 
     pub(super) fn was_last_leader(core: &Core) -> bool {
-        core.facts.last_leader.is_some_and(|(_, leader)| leader == core.parameters.incarnation)
+        core.info.last_leader.is_some_and(|(_, leader)| leader == core.parameters.incarnation)
     }
 }

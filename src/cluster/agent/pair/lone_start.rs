@@ -59,7 +59,7 @@ impl Pairing {
     /// Ends the wait when that is due. Returns whether it has just ended.
     pub(in crate::agent) fn end_wait(&mut self, core: &Core, peers: &Peers) -> bool {
         let now = core.now.monotonic;
-        let has_met = !peers.connected().is_empty() || core.facts.foreign.are_near(now);
+        let has_met = !peers.connected().is_empty() || core.info.foreign.are_near(now);
         self.lone_start.rests_until.take_if(|end| has_met || now >= *end).is_some()
     }
 
@@ -114,8 +114,8 @@ impl Pairing {
         let partner = self.partner_in_pair(core)?;
 
         let has_sign_of_life = peers.reaches(core, partner)
-            || core.facts.refusal_of(partner, now).is_some()
-            || core.facts.foreign.are_near(now);
+            || core.info.refusal_of(partner, now).is_some()
+            || core.info.foreign.are_near(now);
         let is_stranded = core.leaderless_ms() >= wait_ms
             && !core.node.is_only_voter()
             && !self.may_go_alone(core);
@@ -131,7 +131,7 @@ fn has_started(core: &Core, member: Incarnation) -> bool {
 /// Returns false if this card is empty, was quarantined, or knows that it lacks changes. A card that returns
 /// gets its `NodeDown` first, and its `NodeUp` after all that it has missed.
 fn has_caught_up(core: &Core) -> bool {
-    let is_syncing = core.phase == Phase::Recovering && core.facts.last_leader.is_some();
+    let is_syncing = core.phase == Phase::Recovering && core.info.last_leader.is_some();
     if is_syncing || core.parameters.was_quarantined {
         return false;
     }

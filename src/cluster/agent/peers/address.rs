@@ -165,8 +165,8 @@ impl Peers {
 
     /// Returns whether this member has no virtual addresses, while another voter could hold them.
     pub(in crate::agent) fn lacks_addresses(&self, core: &Core) -> bool {
-        let mut members = self.settings.facts().iter();
-        members.any(|(member, facts)| facts.can_hold_addresses && self.connected.contains(member))
+        let mut members = self.settings.member_info().iter();
+        members.any(|(member, info)| info.can_hold_addresses && self.connected.contains(member))
             && self.address.configured(core.parameters.is_attended).as_deref() == Some("[]")
     }
 
@@ -251,7 +251,7 @@ fn leaves_addresses_to_other_side(core: &Core, peers: &mut Peers, pair: &Pairing
         partner < core.parameters.incarnation && peers.reaches(core, partner)
     };
     let partner_keeps = pair.is_split() && pair.partner_in_pair(core).is_some_and(is_older);
-    if partner_keeps || core.facts.foreign.keep_addresses(now) {
+    if partner_keeps || core.info.foreign.keep_addresses(now) {
         peers.address.yielded_at = Some(now);
     }
 

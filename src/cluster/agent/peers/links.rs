@@ -6,7 +6,7 @@ use crate::agent::context::{Core, Phase};
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::settings::{ABSENT_CAPACITY, CAPACITY, STATE_CAPACITY};
 use crate::agent::peers::{MemberCondition, Peers};
-use crate::agent::statements::{ADDRESSES, facts_in, statements_of};
+use crate::agent::statements::{ADDRESSES, decode_member_info, statements_of};
 use crate::limits::{
     BROKEN_LINK_MS, IDLE_LINKS_DELAY_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS,
     LOG_REPORT_AFTER_MS, UNSTEADY_LINK_MS,
@@ -18,7 +18,7 @@ use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::memory::MemoryShares;
 use quorate_model::base::time::{Now, Timestamp};
-use quorate_model::management::member_facts::MemberFacts;
+use quorate_model::management::member_facts::MemberInfo;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The connections between the members, as far as this node knows them.
@@ -194,7 +194,7 @@ impl Peers {
                 self.settings.repeat();
             }
             let mut common = self.own_statements(core, condition);
-            self.settings.note_facts(core, own, &common);
+            self.settings.record_member_info(core, own, &common);
             common.extend(self.capacities(core, &members));
             core.view_is_stale |= self.settings.update(
                 common,
@@ -224,10 +224,10 @@ impl Peers {
         let addresses = self.address.configured(parameters.is_attended).filter(|_| may_lead);
         all.extend(addresses.map(|list| (ADDRESSES.to_owned(), list)));
 
-        let known = facts_in(&all);
+        let known = decode_member_info(&all);
         let is_ready = core.phase == Phase::Ready && !core.is_diverged && !Self::falls_behind(core);
         let is_fit = is_ready && core.node.is_voter() && !condition.is_overloaded;
-        all.extend(statements_of(MemberFacts {
+        all.extend(statements_of(MemberInfo {
             is_caught_up: is_ready && known.site.is_some(),
             given_addresses: self.address.given(),
             can_hold_addresses: is_fit && known.addresses.is_some(),

@@ -2,11 +2,13 @@
 
 use crate::agent::context::{Core, Phase};
 use crate::agent::effects::ToPeer;
-use crate::agent::statements::{DATASTORES, FACT, NOTED, compared_datastores, facts_in};
+use crate::agent::statements::{
+    DATASTORES, INFO_PREFIX, NOTED, compared_datastores, decode_member_info,
+};
 use crate::level::FeatureLevel;
 use crate::replication::message::{CommonSettings, PeerMessage};
 use quorate_model::base::ids::Incarnation;
-use quorate_model::management::member_facts::MemberFacts;
+use quorate_model::management::member_facts::MemberInfo;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -30,7 +32,7 @@ pub(in crate::agent) struct SettingsExchange {
     others: BTreeMap<Incarnation, CommonSettings>,
     differences: Arc<BTreeMap<Incarnation, SettingDifferences>>,
     /// Those of this member, too. They are kept while a member is away.
-    facts: Arc<BTreeMap<Incarnation, MemberFacts>>,
+    member_info: Arc<BTreeMap<Incarnation, MemberInfo>>,
     /// They are kept while a member is away, because it must hold running when it returns.
     capacities: BTreeMap<Incarnation, usize>,
     state_capacities: BTreeMap<Incarnation, usize>,
@@ -45,7 +47,7 @@ pub(in crate::agent) struct SettingDifferences {
 
 impl SettingsExchange {
     /// Records the facts among the settings of a member, and forgets those of removed members.
-    pub(in crate::agent) fn note_facts(
+    pub(in crate::agent) fn record_member_info(
         &mut self,
         core: &mut Core,
         of: Incarnation,
@@ -55,30 +57,33 @@ impl SettingsExchange {
         let stays = |member: &Incarnation| {
             state.member(*member).is_some() || member.0 >= state.next_incarnation
         };
-        let facts = facts_in(settings);
-        if self.facts.get(&of) != Some(&facts) || !self.facts.keys().all(stays) {
-            let all = Arc::make_mut(&mut self.facts);
-            all.insert(of, facts);
+        let info = decode_member_info(settings);
+        if self.member_info.get(&of) != Some(&info) || !self.member_info.keys().all(stays) {
+            let all = Arc::make_mut(&mut self.member_info);
+            all.insert(of, info);
             all.retain(|member, _| stays(member));
             core.view_is_stale = true;
         }
 
         // A state that is being replayed may lack members.
         let are_all = core.phase == Phase::Ready
-            && state.members.iter().all(|member| self.facts.contains_key(&member.incarnation));
+            && state
+                .members
+                .iter()
+                .all(|member| self.member_info.contains_key(&member.incarnation));
         let paths = BTreeSet::from_iter(
-            self.facts.values().filter_map(|facts| facts.password_leaf.as_deref()),
+            self.member_info.values().filter_map(|info| info.password_leaf.as_deref()),
         );
         core.schema.set_passwords_of_members(paths.into_iter(), are_all);
     }
 
-    pub(in crate::agent) fn facts(&self) -> &Arc<BTreeMap<Incarnation, MemberFacts>> {
-        &self.facts
+    pub(in crate::agent) fn member_info(&self) -> &Arc<BTreeMap<Incarnation, MemberInfo>> {
+        &self.member_info
     }
 
     /// Tells a member at once where the passwords are, because it is about to serve clients.
     pub(super) fn tell_of_passwords(&self, to: Incarnation, sends: &mut Vec<ToPeer>) {
-        if facts_in(&self.own).password_leaf.is_some() {
+        if decode_member_info(&self.own).password_leaf.is_some() {
             sends.push(ToPeer { to, message: PeerMessage::Settings(self.own.clone()) });
         }
     }
@@ -175,7 +180,7 @@ fn difference(
 ) -> Option<SettingDifferences> {
     let mut alarming = Vec::new();
     let mut noted = Vec::new();
-    for (name, here) in own.iter().filter(|(name, _)| !name.starts_with(FACT)) {
+    for (name, here) in own.iter().filter(|(name, _)| !name.starts_with(INFO_PREFIX)) {
         let Some(there) = other.get(name).filter(|there| *there != here) else { continue };
         let [here, there] = [here, there].map(|value| match name == DATASTORES {
             true => compared_datastores(value, level),

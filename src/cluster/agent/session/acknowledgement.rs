@@ -198,7 +198,7 @@ fn degraded(ctx: &mut AgentContext, txid: TxId, missing: Option<&[Incarnation]>)
          members have applied it"
         );
     }
-    let degraded = &mut ctx.core.facts.ack_degraded;
+    let degraded = &mut ctx.core.info.ack_degraded;
     degraded.count = degraded.count.saturating_add(1);
     degraded.last = Some(ctx.core.now.wall);
     degraded.missing = missing;

@@ -369,7 +369,7 @@ fn take_snapshot(ctx: &mut AgentContext) -> Result<Answer, RequestError> {
             "this node has no configuration, or it has diverged: see `quorate cluster status`",
         ));
     }
-    ctx.effects.backup_wanted |= ctx.facts.snapshot_index < ctx.applied;
+    ctx.effects.backup_wanted |= ctx.info.snapshot_index < ctx.applied;
     let revision = ctx.state.confirmed.as_ref().map_or(ctx.state.revision, |it| it.base_revision);
     Ok(Answer::Output(vec![
         ("index", ctx.applied.to_string()),
@@ -446,7 +446,7 @@ fn outcome_of(
 
 /// Records for the status that a node waits to replace the member with its name or address (G2).
 fn note_empty_member(core: &mut Core, invitee: &Invitee) {
-    let Core { state, facts, .. } = core;
+    let Core { state, info: facts, .. } = core;
     facts.empty.retain(|member, _| state.member(*member).is_some());
 
     for member in &state.members {

@@ -246,7 +246,7 @@ impl SessionRole {
     /// Finishes a request with errors.
     pub(super) fn fail(&mut self, ctx: &mut AgentContext, txid: TxId, errors: Vec<RequestError>) {
         let Some(pending) = self.take_pending(ctx, txid) else { return };
-        ctx.facts.failed = ctx.facts.failed.saturating_add(1);
+        ctx.info.failed = ctx.info.failed.saturating_add(1);
         ctx.view_is_stale = true;
         if let RequestContent::Control(body) = &pending.request.content {
             if let Control::Token(token)

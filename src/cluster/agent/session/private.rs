@@ -117,10 +117,9 @@ impl SessionRole {
         let revision = match name {
             RevisionName::Number(number) => Some(Revision(number)),
             RevisionName::Undoing(number) => self.undone.undoing(number),
-            RevisionName::Back(commits) => commits
-                .checked_sub(1)
-                .and_then(|at| kept.facts().nth_back(at))
-                .map(|it| it.revision),
+            RevisionName::Back(commits) => {
+                commits.checked_sub(1).and_then(|at| kept.info().nth_back(at)).map(|it| it.revision)
+            }
         };
         let found = revision.and_then(|it| Some(Answer::Earlier(it, ctx.state.recall(it)?)));
         let (oldest, newest) = (ctx.state.oldest_revision(), ctx.state.revision);

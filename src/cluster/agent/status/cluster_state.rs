@@ -1,6 +1,6 @@
 //! The state of the cluster for operators. It is computed only when somebody reads it.
 
-use super::{Facts, pending_commit};
+use super::{StatusInfo, pending_commit};
 use crate::agent::access::enforcement;
 use crate::agent::context::Phase;
 use crate::agent::member::overload::Slowness;
@@ -21,7 +21,7 @@ use quorate_model::base::models::{ModelOffer, ServedModels};
 use quorate_model::base::time::{Timestamp, WallTime};
 use quorate_model::management::copies::{CopySummary, StateCopies};
 use quorate_model::management::editors::CandidateChanges;
-use quorate_model::management::member_facts::MemberFacts;
+use quorate_model::management::member_facts::MemberInfo;
 use quorate_model::management::pair::PairState;
 use quorate_model::management::split::AddressClaim;
 use quorate_model::management::view::{
@@ -52,7 +52,7 @@ impl Agent {
             applied: self.ctx.applied,
             state: self.ctx.state.clone(),
             queue: self.leader.queue_length(),
-            facts: self.ctx.facts.clone(),
+            info: self.ctx.info.clone(),
             now: self.ctx.now.monotonic,
             wall: self.ctx.now.wall,
             heard: self.ctx.peers.heard_all(&self.ctx.core),
@@ -60,7 +60,7 @@ impl Agent {
             broken_links: self.ctx.peers.links.broken().to_vec(),
             disks_full: self.ctx.peers.disks_full(&self.ctx.core),
             differences: self.ctx.peers.settings.differences(),
-            member_facts: Arc::clone(self.ctx.peers.settings.facts()),
+            member_info: Arc::clone(self.ctx.peers.settings.member_info()),
             confirm_within_s: self.ctx.confirm_within_s(),
             served_models: self.ctx.switchover.served(&self.ctx.state, self.ctx.applied),
             learner_timeout_ms: self.ctx.parameters.seeds.learner_timeout_ms,
@@ -139,7 +139,7 @@ struct Snapshot {
     applied: LogIndex,
     state: State,
     queue: usize,
-    facts: Facts,
+    info: StatusInfo,
     now: Timestamp,
     wall: WallTime,
     /// Milliseconds since the last keepalive of each member. A follower knows only of a busy leader.
@@ -148,7 +148,7 @@ struct Snapshot {
     broken_links: Vec<[Incarnation; 2]>,
     disks_full: BTreeSet<Incarnation>,
     differences: Arc<BTreeMap<Incarnation, SettingDifferences>>,
-    member_facts: Arc<BTreeMap<Incarnation, MemberFacts>>,
+    member_info: Arc<BTreeMap<Incarnation, MemberInfo>>,
     confirm_within_s: Option<u64>,
     served_models: ServedModels,
     learner_timeout_ms: Option<u64>,
@@ -205,7 +205,7 @@ impl Snapshot {
 
     #[expect(clippy::too_many_lines, reason = "one line for each field")]
     fn cluster_state(&self) -> ClusterState {
-        let Self { state, status, facts, .. } = self;
+        let Self { state, status, info, .. } = self;
         let cluster_identity = state.cluster_identity.as_ref();
         ClusterState {
             cluster_name: cluster_identity
@@ -234,7 +234,7 @@ impl Snapshot {
             last_term: self.last_term.0,
             commit_index: status.committed.0,
             applied_index: self.applied.0,
-            snapshot_index: facts.snapshot_index.0,
+            snapshot_index: info.snapshot_index.0,
             revision: state.revision.0,
             digest: state.running.digest(state.models(&self.schema)).to_string(),
             schema_id: state.schema_id.to_string(),
@@ -255,24 +255,24 @@ impl Snapshot {
                 .cloned()
                 .collect(),
             seed_count: self.seed_count,
-            foreign_members: facts.foreign.addresses(self.now),
+            foreign_members: info.foreign.addresses(self.now),
             host_keys: state.shared_host_keys().map(|keys| keys.public.clone()).unwrap_or_default(),
             feature_level: state.level.0,
             access_control: enforcement(state, &self.schema),
             outgoing_voters: self.outgoing_voters(),
             members: state.members.iter().map(|member| self.member_state(member)).collect(),
-            committed: facts.committed,
-            failed: facts.failed,
-            ack_degraded: facts.ack_degraded.clone(),
+            committed: info.committed,
+            failed: info.failed,
+            ack_degraded: info.ack_degraded.clone(),
             locks: self.locks.clone(),
             confirmed: self.confirmed(),
             candidate_changes: self.candidate_changes(),
             queue: u64::try_from(self.queue).unwrap_or(u64::MAX),
-            leadership_changes: facts.leadership_changes,
-            last_leadership_change: facts.last_leadership_change,
+            leadership_changes: info.leadership_changes,
+            last_leadership_change: info.last_leadership_change,
             last_commit: last_commit(state),
-            join_progress: facts.join_progress,
-            set_aside: facts.set_aside.clone(),
+            join_progress: info.join_progress,
+            set_aside: info.set_aside.clone(),
             layout: state.running.layout_paths(),
             former_members: former_members(state),
             member_alarms: self.reports.alarms(state),
@@ -291,7 +291,7 @@ impl Snapshot {
             is_disk_slow: self.slowness.of_disk,
             is_thread_slow: self.slowness.of_thread,
             exceeded_memory: Some(self.running_bytes_max).filter(|max| state.memory_bound > *max),
-            exceeded_safe_memory: self.facts.headroom.exceeded,
+            exceeded_safe_memory: self.info.headroom.exceeded,
             tokens: state.tokens.iter().map(|token| token.digest).collect(),
             history: history(state),
         }
@@ -330,12 +330,11 @@ impl Snapshot {
         let broken = self.broken_links.iter().filter(|link| link.contains(&member.incarnation));
         let others = broken.flatten().filter(|other| self.state.member(**other).is_some());
         let others = others.filter(|other| **other != member.incarnation);
-        let empty_at =
-            self.facts.empty.get(&member.incarnation).filter(|_| status.leader.is_none());
+        let empty_at = self.info.empty.get(&member.incarnation).filter(|_| status.leader.is_none());
         let version = if own {
             Some(env!("CARGO_PKG_VERSION").to_owned())
         } else {
-            self.facts.versions.get(&member.incarnation).cloned()
+            self.info.versions.get(&member.incarnation).cloned()
         };
         let differences = self.differences.get(&member.incarnation).cloned().unwrap_or_default();
 
@@ -355,12 +354,12 @@ impl Snapshot {
             last_contact_ms: heard,
             other_settings: differences.alarming,
             noted_settings: differences.noted,
-            facts: self.member_facts.get(&member.incarnation).cloned(),
+            info: self.member_info.get(&member.incarnation).cloned(),
             offer: self.offers.get(&member.incarnation).cloned(),
             disk_full: self.disks_full.contains(&member.incarnation),
             is_empty: !connected
                 && empty_at.is_some_and(|at| self.now.ms_since(*at) <= EMPTY_MEMBER_MS),
-            refused: self.facts.refusal_of(member.incarnation, self.now).unwrap_or_default(),
+            refused: self.info.refusal_of(member.incarnation, self.now).unwrap_or_default(),
             progress: progress.map(|peer| MemberProgress {
                 matched: peer.matched.0,
                 lag: status.last_index.0.saturating_sub(peer.matched.0),

@@ -26,7 +26,7 @@ struct Run {
 
 /// The facts on which the next run depends.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct DryRunFacts {
+pub(super) struct DryRunInputs {
     pub(super) applied: LogIndex,
     pub(super) revision: Revision,
     /// True if the member has the data with which it serves.
@@ -46,22 +46,22 @@ impl DryRunSchedule {
     }
 
     /// Returns whether a run begins now.
-    pub(super) fn begin(&mut self, now: Timestamp, facts: DryRunFacts) -> bool {
+    pub(super) fn begin(&mut self, now: Timestamp, inputs: DryRunInputs) -> bool {
         if self.current.is_some() {
             return false;
         }
 
-        let order = self.order.filter(|order| order.last <= facts.applied);
+        let order = self.order.filter(|order| order.last <= inputs.applied);
         let is_due = match &self.last {
-            None => facts.has_started || order.is_some(),
+            None => inputs.has_started || order.is_some(),
             Some((run, _)) if order.is_some() && order != run.order => true,
             Some(_) if now < self.rests_until => false,
             // A loss can also end without a commit, for example when the converter is repaired.
             Some((_, result)) if result.loss.is_some() => true,
-            Some((run, _)) => run.revision != facts.revision && !facts.expects_order,
+            Some((run, _)) => run.revision != inputs.revision && !inputs.expects_order,
         };
         if is_due {
-            self.current = Some(Run { began: now, revision: facts.revision, order });
+            self.current = Some(Run { began: now, revision: inputs.revision, order });
         }
         is_due
     }
@@ -92,9 +92,9 @@ impl DryRunSchedule {
 mod tests {
     use super::*;
 
-    fn at(index: u64) -> DryRunFacts {
+    fn at(index: u64) -> DryRunInputs {
         let revision = Revision(index);
-        DryRunFacts { applied: LogIndex(index), revision, has_started: true, expects_order: false }
+        DryRunInputs { applied: LogIndex(index), revision, has_started: true, expects_order: false }
     }
 
     fn after_a_run_of_one_second() -> DryRunSchedule {

@@ -3,7 +3,7 @@
 use crate::agent::effects::{ModelsNote, ToPeer};
 use crate::agent::status::pending_commit;
 use crate::agent::surroundings::AgentContext;
-use crate::agent::switchover::plan::SwitchFacts;
+use crate::agent::switchover::plan::SwitchInputs;
 use crate::agent::{Agent, fault};
 use crate::limits::{LINKS_REPORT_MS, SWITCH_LAG_ENTRIES};
 use crate::replication::message::{PeerMessage, SwitchOrder};
@@ -29,8 +29,8 @@ impl Agent {
     pub(super) fn lead_switch(&mut self, schema_id: Digest) {
         let Some(head) = self.ctx.head.state() else { return };
         let obstacle = self.switch_obstacle(head);
-        let facts = SwitchFacts { is_possible: obstacle.is_none(), ..self.switch_facts(head) };
-        let is_due = self.ctx.core.switchover.plan.advance(self.ctx.core.now.monotonic, facts);
+        let inputs = SwitchInputs { is_possible: obstacle.is_none(), ..self.switch_inputs(head) };
+        let is_due = self.ctx.core.switchover.plan.advance(self.ctx.core.now.monotonic, inputs);
 
         if let Some(obstacle) = obstacle
             && let Some(txid) = self.ctx.switchover.command.take()
@@ -90,7 +90,7 @@ impl Agent {
         must_wait.then_some(SwitchObstacle::NotNow)
     }
 
-    fn switch_facts(&self, head: &State) -> SwitchFacts {
+    fn switch_inputs(&self, head: &State) -> SwitchInputs {
         let last = self.ctx.node.last_index();
         let is_idle = self.leader.is_idle_except(self.ctx.switchover.command)
             && self.ctx.applied == last
@@ -104,7 +104,7 @@ impl Agent {
         let drains = self.ctx.rules.hold(Rule::SwitchDrains);
         let recent = LogIndex(self.ctx.applied.0.saturating_sub(SWITCH_LAG_ENTRIES));
 
-        SwitchFacts {
+        SwitchInputs {
             is_possible: true,
             is_in_use: !head.locks.is_empty()
                 || head.partial_locks.node_count() > 0

@@ -35,7 +35,7 @@ enum Stage {
 
 /// The facts on which a switch depends.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct SwitchFacts {
+pub(super) struct SwitchInputs {
     /// True if the members offer the same models, none of them objects, and no confirmed commit is pending.
     pub(super) is_possible: bool,
     /// True if a client would lose a lock, or changes in the candidate of the cluster.
@@ -52,15 +52,15 @@ pub(super) struct SwitchFacts {
 
 impl SwitchPlan {
     /// Returns whether the switch is due now.
-    pub(super) fn advance(&mut self, now: Timestamp, facts: SwitchFacts) -> bool {
-        if !facts.is_possible {
+    pub(super) fn advance(&mut self, now: Timestamp, inputs: SwitchInputs) -> bool {
+        if !inputs.is_possible {
             *self = Self::default();
             return false;
         }
         let waited_ms = now.ms_since(*self.agreed_at.get_or_insert(now));
         let may_begin =
-            (!facts.is_in_use || self.forced.is_some() || waited_ms >= SWITCH_PATIENCE_MS)
-                && (!facts.has_laggard || waited_ms >= SWITCH_CATCH_UP_MS);
+            (!inputs.is_in_use || self.forced.is_some() || waited_ms >= SWITCH_PATIENCE_MS)
+                && (!inputs.has_laggard || waited_ms >= SWITCH_CATCH_UP_MS);
         if self.stage == Stage::Serving && may_begin && now >= self.next_attempt {
             self.stage = Stage::Draining(now);
             self.attempt = now;
@@ -69,18 +69,18 @@ impl SwitchPlan {
         // Six doublings reach the longest timeout of a converter.
         let try_ms = SWITCH_PATIENCE_MS << self.attempts.min(6);
         self.stage = match self.stage {
-            Stage::Draining(_) | Stage::Trying(_) if facts.is_quiet && facts.is_tried => {
+            Stage::Draining(_) | Stage::Trying(_) if inputs.is_quiet && inputs.is_tried => {
                 Stage::Leaving(now)
             }
-            Stage::Draining(_) if facts.is_quiet => Stage::Trying(now),
+            Stage::Draining(_) if inputs.is_quiet => Stage::Trying(now),
             Stage::Draining(since) if now.ms_since(since) >= drain_ms => self.postpone(now),
             Stage::Trying(since) if now.ms_since(since) >= try_ms => self.postpone(now),
             // The leader itself has proposed something.
-            Stage::Leaving(since) if !facts.is_quiet || !facts.is_tried => Stage::Draining(since),
+            Stage::Leaving(since) if !inputs.is_quiet || !inputs.is_tried => Stage::Draining(since),
             stage
             @ (Stage::Serving | Stage::Draining(_) | Stage::Trying(_) | Stage::Leaving(_)) => stage,
         };
-        matches!(self.stage, Stage::Leaving(since) if facts.is_clear || now.ms_since(since) >= SWITCH_STEP_MS)
+        matches!(self.stage, Stage::Leaving(since) if inputs.is_clear || now.ms_since(since) >= SWITCH_STEP_MS)
     }
 
     /// Ends an attempt that takes too long. The next one gets more time.
@@ -107,7 +107,7 @@ impl SwitchPlan {
 mod tests {
     use super::*;
 
-    const READY: SwitchFacts = SwitchFacts {
+    const READY: SwitchInputs = SwitchInputs {
         is_possible: true,
         is_in_use: false,
         has_laggard: false,
@@ -115,14 +115,14 @@ mod tests {
         is_tried: true,
         is_clear: true,
     };
-    const BUSY: SwitchFacts = SwitchFacts { is_quiet: false, ..READY };
+    const BUSY: SwitchInputs = SwitchInputs { is_quiet: false, ..READY };
 
     /// Each step has a time and its facts, and says whether requests wait and whether the switch is due.
     #[track_caller]
-    fn check(steps: &[(u64, SwitchFacts, bool, bool)]) {
+    fn check(steps: &[(u64, SwitchInputs, bool, bool)]) {
         let mut plan = SwitchPlan::default();
-        for (ms, facts, holds, is_due) in steps {
-            let found = plan.advance(Timestamp(*ms), *facts);
+        for (ms, inputs, holds, is_due) in steps {
+            let found = plan.advance(Timestamp(*ms), *inputs);
             assert_eq!((plan.holds_requests(), found), (*holds, *is_due), "at {ms}");
         }
     }
@@ -146,14 +146,14 @@ mod tests {
 
     #[test]
     fn requests_wait_for_the_dry_runs_but_not_for_ever() {
-        let untried = SwitchFacts { is_tried: false, ..READY };
+        let untried = SwitchInputs { is_tried: false, ..READY };
         check(&[(0, untried, true, false), (59_999, READY, true, true)]);
         check(&[(0, untried, true, false), (60_000, untried, false, false)]);
     }
 
     #[test]
     fn a_lock_delays_a_switch_for_a_minute() {
-        let locked = SwitchFacts { is_in_use: true, ..READY };
+        let locked = SwitchInputs { is_in_use: true, ..READY };
         check(&[
             (0, locked, false, false),
             (59_999, locked, false, false),
@@ -163,19 +163,19 @@ mod tests {
 
     #[test]
     fn clients_go_on_while_the_last_member_catches_up() {
-        let behind = SwitchFacts { has_laggard: true, ..READY };
+        let behind = SwitchInputs { has_laggard: true, ..READY };
         check(&[(0, behind, false, false), (300, READY, true, true)]);
         check(&[(0, behind, false, false), (5_000, behind, true, true)]);
     }
 
     #[test]
     fn a_member_that_goes_away_ends_the_attempt() {
-        check(&[(0, BUSY, true, false), (1, SwitchFacts::default(), false, false)]);
+        check(&[(0, BUSY, true, false), (1, SwitchInputs::default(), false, false)]);
     }
 
     #[test]
     fn a_slow_member_delays_a_switch_only_for_a_moment() {
-        let slow = SwitchFacts { is_clear: false, ..READY };
+        let slow = SwitchInputs { is_clear: false, ..READY };
         check(&[(0, slow, true, false), (199, slow, true, false), (200, slow, true, true)]);
     }
 }

@@ -176,7 +176,7 @@ fn no_majority(state: &ClusterState, connected: usize, needed: usize) -> NodeAla
 /// Reports a leader without the virtual addresses. Without a leader, other alarms have the cause.
 fn unheld_address(state: &ClusterState) -> Option<NodeAlarm> {
     let leader = state.members.iter().find(|member| state.leader.as_ref() == Some(&member.name))?;
-    if !leader.facts.as_ref()?.misses_addresses || !state.uses_addresses() {
+    if !leader.info.as_ref()?.misses_addresses || !state.uses_addresses() {
         return None;
     }
 

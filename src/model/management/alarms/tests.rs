@@ -12,7 +12,7 @@ use crate::base::time::WallTime;
 use crate::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
 use crate::base::validators::ValidatorState;
 use crate::management::access::Enforcement;
-use crate::management::member_facts::MemberFacts;
+use crate::management::member_facts::MemberInfo;
 use crate::management::pair::{CardRole, FailoverObstacle, PairState};
 use crate::management::view::Repairs;
 use crate::management::view::{
@@ -89,8 +89,8 @@ fn of_members() -> Vec<Situation> {
     let newer = |it: &mut MemberState| it.newest_feature_level = 9;
     let unprepared = |it: &mut ClusterState| {
         let given_addresses = Some("192.0.2.1/24".to_owned());
-        it.members[0].facts = Some(MemberFacts { misses_addresses: true, ..Default::default() });
-        it.members[1].facts = Some(MemberFacts { given_addresses, ..Default::default() });
+        it.members[0].info = Some(MemberInfo { misses_addresses: true, ..Default::default() });
+        it.members[1].info = Some(MemberInfo { given_addresses, ..Default::default() });
     };
     let broken = |it: &mut ClusterState| {
         it.members[1].broken_links = vec!["n3".to_owned()];

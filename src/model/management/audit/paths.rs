@@ -58,14 +58,14 @@ impl<'a> AuditWalk<'a> {
 
     fn instances(&mut self, content: ChangedContent<'_>) -> Option<()> {
         for node in content.nodes() {
-            let facts = self.schema.node(node);
+            let info = self.schema.node(node);
             // The path of an entry of a leaf-list would contain its value.
-            if !matches!(facts.kind, NodeKind::Container { .. } | NodeKind::List(_)) {
+            if !matches!(info.kind, NodeKind::Container { .. } | NodeKind::List(_)) {
                 self.add_child(node)?;
                 continue;
             }
 
-            let is_implied = facts.is_non_presence_container();
+            let is_implied = info.is_non_presence_container();
             for instance in content.instances(node, Unchanged::Skipped) {
                 let step = instance.step(self.schema);
                 self.parent.0.push(self.schema.masked_step(step, Secrecy::Log));

@@ -402,12 +402,12 @@ impl Object<'_, '_> {
                 .look_up(member)
                 .map(|node| (node, InstancePath::default().child(node, Selector::None)))?,
         };
-        let facts = self.parser.schema.node(node);
-        if facts.list().is_some() && !member.is_empty() {
-            let message = format!("the metadata of {} belong in its entries", facts.name);
+        let info = self.parser.schema.node(node);
+        if info.list().is_some() && !member.is_empty() {
+            let message = format!("the metadata of {} belong in its entries", info.name);
             return Err(DataError::new(DataErrorKind::InvalidValue, message));
         }
-        self.parser.notes.borrow_mut().marks.extend(mark_of(facts, text)?.map(|mark| (path, mark)));
+        self.parser.notes.borrow_mut().marks.extend(mark_of(info, text)?.map(|mark| (path, mark)));
         Ok(())
     }
 

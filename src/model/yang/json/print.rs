@@ -101,13 +101,13 @@ pub fn object_text(schema: &Schema, owner: Option<NodeId>, data: ContainerRef<'_
 
 /// Appends a canonical value of a leaf or leaf-list in the form of its type (RFC 7951, 6).
 pub fn push_value(out: &mut Vec<u8>, schema: &Schema, node: NodeId, value: &str) {
-    push_as(out, schema.value_type(node, value).map(|id| schema.type_facts(id)), value);
+    push_as(out, schema.value_type(node, value).map(|id| schema.type_info(id)), value);
 }
 
 /// Appends a canonical value of a type that is no union and no leafref.
 #[inline]
-pub(super) fn push_as(out: &mut Vec<u8>, facts: Option<&Type>, value: &str) {
-    match facts {
+pub(super) fn push_as(out: &mut Vec<u8>, info: Option<&Type>, value: &str) {
+    match info {
         Some(Type::Boolean | Type::Int { bits: ..64, .. } | Type::Uint { bits: ..64, .. }) => {
             out.extend_from_slice(value.as_bytes());
         }

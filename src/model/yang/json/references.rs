@@ -24,7 +24,7 @@ impl ReferredValues {
     /// Appends a canonical value of a leaf or leaf-list in the form of its type.
     pub fn push(&mut self, out: &mut Vec<u8>, schema: &Schema, node: NodeId, value: &str) {
         match schema.type_of(node).and_then(|id| self.value_type(schema, node, id, value)) {
-            Some(id) => push_as(out, Some(schema.type_facts(id)), value),
+            Some(id) => push_as(out, Some(schema.type_info(id)), value),
             None => push_value(out, schema, node, value),
         }
     }
@@ -38,7 +38,7 @@ impl ReferredValues {
         id: TypeId,
         value: &str,
     ) -> Option<TypeId> {
-        match schema.type_facts(id) {
+        match schema.type_info(id) {
             Type::Union(members) => {
                 let member = members.iter().copied().find(|member| {
                     schema.is_exact_value(node, *member, value)
@@ -48,7 +48,7 @@ impl ReferredValues {
             }
             Type::Leafref { target_type, .. } => {
                 // The paths in a union begin at the leaf that has it.
-                let owner = match schema.type_facts(*target_type) {
+                let owner = match schema.type_info(*target_type) {
                     Type::Union(_) => target_of(schema, node, id)?,
                     _ => node,
                 };
@@ -59,7 +59,7 @@ impl ReferredValues {
     }
 
     fn lacks_target(&mut self, schema: &Schema, node: NodeId, member: TypeId, value: &str) -> bool {
-        let Type::Leafref { require_instance: true, .. } = schema.type_facts(member) else {
+        let Type::Leafref { require_instance: true, .. } = schema.type_info(member) else {
             return false;
         };
         let Some(root) = &self.root else { return false };
@@ -76,7 +76,7 @@ impl ReferredValues {
 
 /// Returns the node that the path of a leafref in `leaf` names. Its predicates are ignored.
 pub(crate) fn target_of(schema: &Schema, leaf: NodeId, leafref: TypeId) -> Option<NodeId> {
-    let Type::Leafref { path, module, prefixes, .. } = schema.type_facts(leafref) else {
+    let Type::Leafref { path, module, prefixes, .. } = schema.type_info(leafref) else {
         return None;
     };
     let outside_predicates: String = path.split(['[', ']']).step_by(2).collect();

@@ -44,7 +44,7 @@ pub(super) fn scalar_of(schema: &Schema, node: NodeId, json: &str) -> Result<Tex
     }
     // A tree stores only the text, which belongs to the first member that accepts it, as in XML.
     // So the string "07" would become the number 7.
-    let is_other = |id| json_type(schema.type_facts(id)) != JsonType::String;
+    let is_other = |id| json_type(schema.type_info(id)) != JsonType::String;
     if given == JsonType::String
         && value != *text
         && schema.value_type(node, &value).is_some_and(is_other)
@@ -109,9 +109,9 @@ fn text_of(json: &str) -> Result<(JsonType, Cow<'_, str>), DataError> {
 }
 
 fn is_union(schema: &Schema, id: TypeId) -> bool {
-    let facts = schema.type_facts(id);
-    matches!(facts, Type::Union(_))
-        || matches!(facts, Type::Leafref { target_type, .. } if is_union(schema, *target_type))
+    let info = schema.type_info(id);
+    matches!(info, Type::Union(_))
+        || matches!(info, Type::Leafref { target_type, .. } if is_union(schema, *target_type))
 }
 
 /// Returns whether the type, or a member of it, has the JSON type and accepts a value (RFC 7951,
@@ -122,24 +122,23 @@ fn has_member(
     given: JsonType,
     accepts: &dyn Fn(TypeId) -> bool,
 ) -> bool {
-    let (facts, has) =
-        (schema.type_facts(id), |id: &TypeId| has_member(schema, *id, given, accepts));
-    if let Type::Union(members) = facts {
+    let (info, has) = (schema.type_info(id), |id: &TypeId| has_member(schema, *id, given, accepts));
+    if let Type::Union(members) = info {
         members.iter().any(has)
-    } else if let Type::Leafref { target_type, .. } = facts {
+    } else if let Type::Leafref { target_type, .. } = info {
         has(target_type)
     } else {
-        json_type(facts) == given && accepts(id)
+        json_type(info) == given && accepts(id)
     }
 }
 
 /// Numbers of 64 bits and decimals count as numbers, although they may also be strings.
-fn json_type(facts: &Type) -> JsonType {
-    if matches!(facts, Type::Int { .. } | Type::Uint { .. } | Type::Decimal64 { .. }) {
+fn json_type(info: &Type) -> JsonType {
+    if matches!(info, Type::Int { .. } | Type::Uint { .. } | Type::Decimal64 { .. }) {
         JsonType::Number
-    } else if matches!(facts, Type::Boolean) {
+    } else if matches!(info, Type::Boolean) {
         JsonType::Boolean
-    } else if matches!(facts, Type::Empty) {
+    } else if matches!(info, Type::Empty) {
         JsonType::Empty
     } else {
         JsonType::String

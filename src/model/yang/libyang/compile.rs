@@ -6,7 +6,7 @@ use super::confd::{self, UniqueSelector};
 use super::context::Context;
 use super::derived::{
     content_id, mark_nodes_with_defaults, name_index, schema_id, set_defaults, set_digest_ranks,
-    share_facts,
+    share_node_info,
 };
 use super::expansion::Expansion;
 use super::foreign_types::ForeignTypes;
@@ -95,11 +95,11 @@ pub(super) fn schema(
             continue;
         };
         if let Some(node) = usize::try_from(id.0).ok().and_then(|at| schema.nodes.get_mut(at)) {
-            node.facts_mut().musts = node.musts.iter().cloned().chain([must]).collect();
+            node.info_mut().musts = node.musts.iter().cloned().chain([must]).collect();
         }
     }
     schema.mounts.check(&schema).map_err(|reason| CompileError::without_location(&reason))?;
-    share_facts(&mut schema);
+    share_node_info(&mut schema);
     Ok(schema)
 }
 

@@ -11,7 +11,7 @@ use crate::base::limits::DEPTH_MAX;
 use crate::yang::mounts::{self, Mounts};
 use crate::yang::schema::{
     ACCESS_CONTROL, CaseOf, Choice, ChoiceId, Leaf, LeafList, List, ModuleId, Must, NacmExtension,
-    NodeFacts, NodeId, NodeKind, OrderedBy, SchemaNode, When,
+    NodeId, NodeInfo, NodeKind, OrderedBy, SchemaNode, When,
 };
 use crate::yang::schema::{CONFIGURED_SUBSCRIPTIONS, SUBSCRIPTIONS, TELEMETRY_ATOMIC};
 use crate::yang::secrets::{HASHED_VALUE, OPENCONFIG_EXTENSIONS};
@@ -156,7 +156,7 @@ impl<'c> SchemaConverter<'_, 'c> {
                 .map(|it| (Some(id), it.clone())),
         );
         self.by_address.insert(view.address(), id);
-        let facts = NodeFacts {
+        let info = NodeInfo {
             description: self.description(view)?,
             name: view.name(),
             module: self.module_of(view),
@@ -177,7 +177,7 @@ impl<'c> SchemaConverter<'_, 'c> {
             notifications: Box::default(),
         };
         self.nodes.push(SchemaNode {
-            facts: Arc::new(facts),
+            info: Arc::new(info),
             parent: above.parent,
             children: Box::default(),
             cases: above.cases.as_slice().into(),
@@ -231,20 +231,20 @@ impl<'c> SchemaConverter<'_, 'c> {
             return Err(too_large("the YANG modules are too large"));
         };
         if node.type_id().is_some_and(|it| self.types.secret.contains(&it)) {
-            node.facts_mut().nacm = NacmExtension::DefaultDenyAll;
+            node.info_mut().nacm = NacmExtension::DefaultDenyAll;
         }
         // Otherwise, its case could not be chosen without mounted data.
         if node.is_non_presence_container()
             && !node.cases.is_empty()
             && children.iter().any(|it| self.mounts.roots.contains_key(it))
         {
-            node.facts_mut().kind = NodeKind::Container { presence: true };
+            node.info_mut().kind = NodeKind::Container { presence: true };
         }
         node.children = children.into();
-        let facts = node.facts_mut();
-        facts.actions = actions.into();
-        facts.notifications = notifications.into();
-        match &mut facts.kind {
+        let info = node.info_mut();
+        info.actions = actions.into();
+        info.notifications = notifications.into();
+        match &mut info.kind {
             NodeKind::List(list) => (list.keys, list.uniques) = (keys, uniques),
             NodeKind::Rpc { output: nodes } | NodeKind::Action { output: nodes } => *nodes = output,
             NodeKind::Container { .. }
@@ -350,7 +350,7 @@ impl<'c> SchemaConverter<'_, 'c> {
                 .ok()
                 .ok_or_else(|| too_large("a list has too many keys"))?;
             let node = usize::try_from(key.0).ok().and_then(|at| self.nodes.get_mut(at));
-            if let Some(NodeKind::Leaf(leaf)) = node.map(|node| &mut node.facts_mut().kind) {
+            if let Some(NodeKind::Leaf(leaf)) = node.map(|node| &mut node.info_mut().kind) {
                 leaf.key = Some(position);
             }
         }

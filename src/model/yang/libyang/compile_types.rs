@@ -6,7 +6,7 @@ use super::compile::{number, too_large};
 use super::foreign_types::{ForeignType, ForeignTypes};
 use super::patterns;
 use super::view::{ModuleView, NodeView, PrefixModules};
-use super::view_types::{IdentityView, PatternView, RangeView, TypeFacts, TypeView};
+use super::view_types::{IdentityView, PatternView, RangeView, TypeInfo, TypeView};
 use crate::base::limits::DEPTH_MAX;
 use crate::yang::matcher::PatternMatcher;
 use crate::yang::schema::{
@@ -114,9 +114,8 @@ impl<'a, 'c> Types<'a, 'c> {
         let key = (
             view.address(),
             module,
-            self.mounted.filter(|_| {
-                matches!(view.facts(), TypeFacts::Leafref { .. } | TypeFacts::Union(_))
-            }),
+            self.mounted
+                .filter(|_| matches!(view.info(), TypeInfo::Leafref { .. } | TypeInfo::Union(_))),
         );
         if let Some(known) = self.by_address.get(&key) {
             return Ok(*known);
@@ -181,27 +180,27 @@ impl<'a, 'c> Types<'a, 'c> {
             Type::Union(members) => members.iter().any(|it| self.secret.contains(it)),
             Type::Leafref { target_type, .. } => self.secret.contains(target_type),
             _ => {
-                matches!(view.facts(), TypeFacts::String { patterns, .. } if patterns.iter().any(is_marked))
+                matches!(view.info(), TypeInfo::String { patterns, .. } if patterns.iter().any(is_marked))
             }
         }
     }
 
     fn convert(&mut self, view: TypeView<'c>, module: ModuleId) -> Result<Type, CompileError> {
-        let facts = view.facts();
-        if !is_builtin(&facts, &view.plugin()) {
+        let info = view.info();
+        if !is_builtin(&info, &view.plugin()) {
             return self.foreign(view);
         }
-        Ok(match facts {
-            TypeFacts::Boolean => Type::Boolean,
-            TypeFacts::Empty => Type::Empty,
-            TypeFacts::Signed { bits, range } => signed(bits, range),
-            TypeFacts::Unsigned { bits, range } => unsigned(bits, range),
-            TypeFacts::Decimal64 { digits, range } => Type::Decimal64 {
+        Ok(match info {
+            TypeInfo::Boolean => Type::Boolean,
+            TypeInfo::Empty => Type::Empty,
+            TypeInfo::Signed { bits, range } => signed(bits, range),
+            TypeInfo::Unsigned { bits, range } => unsigned(bits, range),
+            TypeInfo::Decimal64 { digits, range } => Type::Decimal64 {
                 fraction_digits: digits,
                 ranges: range.map_or_else(|| vec![(i64::MIN, i64::MAX)], RangeView::signed),
                 error: restriction(range),
             },
-            TypeFacts::String { length, patterns } => {
+            TypeInfo::String { length, patterns } => {
                 let form = patterns.iter().find_map(mark);
                 let patterns: Option<Vec<Pattern>> = patterns
                     .into_iter()
@@ -218,39 +217,39 @@ impl<'a, 'c> Types<'a, 'c> {
                     patterns,
                 }
             }
-            TypeFacts::Binary { length } => Type::Binary {
+            TypeInfo::Binary { length } => Type::Binary {
                 lengths: length.map_or_else(Vec::new, RangeView::unsigned),
                 error: restriction(length),
             },
-            TypeFacts::Enumeration(names) => Type::Enumeration(names),
-            TypeFacts::Bits(mut names) => {
+            TypeInfo::Enumeration(names) => Type::Enumeration(names),
+            TypeInfo::Bits(mut names) => {
                 names.sort_by_key(|(_, position)| *position);
                 Type::Bits(names)
             }
-            TypeFacts::Identityref(bases) => Type::Identityref(
+            TypeInfo::Identityref(bases) => Type::Identityref(
                 bases
                     .into_iter()
                     .filter_map(|base| self.identity_by_address.get(&base.address()).copied())
                     .collect(),
             ),
-            TypeFacts::InstanceIdentifier { require_instance } => {
+            TypeInfo::InstanceIdentifier { require_instance } => {
                 Type::InstanceIdentifier { require_instance }
             }
-            TypeFacts::Leafref { path, prefixes, require_instance, target } => Type::Leafref {
+            TypeInfo::Leafref { path, prefixes, require_instance, target } => Type::Leafref {
                 path,
                 module,
                 prefixes: self.prefix_map(&prefixes),
                 require_instance,
                 target_type: self.id(target, module)?,
             },
-            TypeFacts::Union(members) => {
+            TypeInfo::Union(members) => {
                 let mut ids = Vec::new();
                 for member in members {
                     ids.push(self.id(member, module)?);
                 }
                 Type::Union(ids)
             }
-            TypeFacts::Unknown => return self.foreign(view),
+            TypeInfo::Unknown => return self.foreign(view),
         })
     }
 
@@ -272,7 +271,7 @@ impl<'a, 'c> Types<'a, 'c> {
         let handle = self.handle(view)?;
         // A derived type has the patterns of the standard one, and its own.
         let has_only_patterns = |count| {
-            let TypeFacts::String { length: None, patterns } = view.facts() else { return false };
+            let TypeInfo::String { length: None, patterns } = view.info() else { return false };
             patterns.iter().filter(|pattern| mark(pattern).is_none()).count() == count
         };
         let text = match &*view.plugin() {
@@ -286,7 +285,7 @@ impl<'a, 'c> Types<'a, 'c> {
             _ => ForeignText::Plain,
         };
         let mut patterns = Vec::new();
-        if let TypeFacts::String { patterns: all, .. } = view.facts() {
+        if let TypeInfo::String { patterns: all, .. } = view.info() {
             let is_unchecked = |pattern: &PatternView<'_>| {
                 let source = pattern.source();
                 text == ForeignText::NodeInstanceIdentifier
@@ -335,22 +334,22 @@ fn derived(view: IdentityView<'_>, ids: &BTreeMap<usize, IdentityId>) -> Vec<Ide
 }
 
 /// Returns whether libyang uses the plugin of the built-in base type for the values of this type.
-fn is_builtin(facts: &TypeFacts<'_>, plugin: &str) -> bool {
+fn is_builtin(info: &TypeInfo<'_>, plugin: &str) -> bool {
     plugin
-        == match facts {
-            TypeFacts::Boolean => "boolean",
-            TypeFacts::Empty => "empty",
-            TypeFacts::Signed { .. } | TypeFacts::Unsigned { .. } => "integers",
-            TypeFacts::Decimal64 { .. } => "decimal64",
-            TypeFacts::String { .. } => "string",
-            TypeFacts::Binary { .. } => "binary",
-            TypeFacts::Enumeration(_) => "enumeration",
-            TypeFacts::Bits(_) => "bits",
-            TypeFacts::Identityref(_) => "identityref",
-            TypeFacts::InstanceIdentifier { .. } => "instance-identifier",
-            TypeFacts::Leafref { .. } => "leafref",
-            TypeFacts::Union(_) => "union",
-            TypeFacts::Unknown => return false,
+        == match info {
+            TypeInfo::Boolean => "boolean",
+            TypeInfo::Empty => "empty",
+            TypeInfo::Signed { .. } | TypeInfo::Unsigned { .. } => "integers",
+            TypeInfo::Decimal64 { .. } => "decimal64",
+            TypeInfo::String { .. } => "string",
+            TypeInfo::Binary { .. } => "binary",
+            TypeInfo::Enumeration(_) => "enumeration",
+            TypeInfo::Bits(_) => "bits",
+            TypeInfo::Identityref(_) => "identityref",
+            TypeInfo::InstanceIdentifier { .. } => "instance-identifier",
+            TypeInfo::Leafref { .. } => "leafref",
+            TypeInfo::Union(_) => "union",
+            TypeInfo::Unknown => return false,
         }
 }
 

@@ -10,7 +10,7 @@ use super::readings::{ReadingLog, StoredReadings};
 use crate::base::binary::EncodeError;
 use crate::base::ids::Digest;
 use crate::yang::matcher::PatternMatcher;
-use crate::yang::schema::{CaseOf, NodeFacts, NodeId, Schema, SchemaNode, Type};
+use crate::yang::schema::{CaseOf, NodeId, NodeInfo, Schema, SchemaNode, Type};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -61,7 +61,7 @@ struct SkippedParts {
 /// Other nodes are given by their distance from this one, which mostly takes one byte.
 #[derive(Serialize, Deserialize)]
 struct StoredNode {
-    facts: usize,
+    info: usize,
     /// It is 0 at the top.
     parent: u32,
     children: Box<[NodeId]>,
@@ -167,15 +167,15 @@ fn append_schema(schema: &Schema, mut bytes: Vec<u8>) -> Result<Vec<u8>, EncodeE
     };
 
     // Equal facts are shared, so their address identifies them.
-    let (mut facts, mut numbers) = (Vec::<&NodeFacts>::new(), BTreeMap::new());
+    let (mut info, mut numbers) = (Vec::<&NodeInfo>::new(), BTreeMap::new());
     let mut nodes = Vec::new();
     for (own, node) in (0..).zip(&schema.nodes) {
-        let number = *numbers.entry(Arc::as_ptr(&node.facts)).or_insert_with(|| {
-            facts.push(node);
-            facts.len() - 1
+        let number = *numbers.entry(Arc::as_ptr(&node.info)).or_insert_with(|| {
+            info.push(node);
+            info.len() - 1
         });
         let stored = StoredNode {
-            facts: number,
+            info: number,
             parent: node.parent.map_or(0, |parent| own - parent.0),
             children: node.children.iter().map(|child| NodeId(child.0 - own)).collect(),
             cases: node.cases.clone(),
@@ -183,20 +183,20 @@ fn append_schema(schema: &Schema, mut bytes: Vec<u8>) -> Result<Vec<u8>, EncodeE
         postcard::to_extend(&stored, &mut nodes)?;
     }
 
-    postcard::to_extend(&(schema, skipped, facts), &mut bytes)?;
+    postcard::to_extend(&(schema, skipped, info), &mut bytes)?;
     bytes.append(&mut nodes);
     Ok(bytes)
 }
 
 fn take_nodes(count: usize, bytes: &mut &[u8]) -> Result<Vec<SchemaNode>, UnusableFile> {
-    let facts: Vec<Arc<NodeFacts>> = take(bytes)?;
+    let info: Vec<Arc<NodeInfo>> = take(bytes)?;
 
     let mut nodes = Vec::with_capacity(count.min(bytes.len()));
     for own in (0_u32..).take(count) {
-        let StoredNode { facts: number, parent, mut children, cases } = take(bytes)?;
+        let StoredNode { info: number, parent, mut children, cases } = take(bytes)?;
         children.iter_mut().for_each(|child| child.0 = child.0.saturating_add(own));
         nodes.push(SchemaNode {
-            facts: Arc::clone(facts.get(number).ok_or(UnusableFile::Damaged)?),
+            info: Arc::clone(info.get(number).ok_or(UnusableFile::Damaged)?),
             parent: own.checked_sub(parent).filter(|_| parent > 0).map(NodeId),
             children,
             cases,

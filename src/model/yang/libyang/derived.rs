@@ -159,12 +159,12 @@ pub(super) fn name_index(
 }
 
 /// Lets the nodes with equal facts share them.
-pub(super) fn share_facts(schema: &mut Schema) {
+pub(super) fn share_node_info(schema: &mut Schema) {
     let mut distinct = BTreeSet::new();
     for node in &mut schema.nodes {
-        match distinct.get(&node.facts) {
-            Some(known) => node.facts = Arc::clone(known),
-            None => drop(distinct.insert(Arc::clone(&node.facts))),
+        match distinct.get(&node.info) {
+            Some(known) => node.info = Arc::clone(known),
+            None => drop(distinct.insert(Arc::clone(&node.info))),
         }
     }
 }
@@ -181,7 +181,7 @@ pub(super) fn set_digest_ranks(schema: &mut Schema) {
     for (rank, places) in (0..).zip(ranked) {
         for at in places {
             if let Some(node) = schema.nodes.get_mut(at) {
-                node.facts_mut().digest_rank = rank;
+                node.info_mut().digest_rank = rank;
             }
         }
     }
@@ -216,7 +216,7 @@ pub(super) fn set_defaults(schema: &mut Schema) {
     }
     for (id, values) in defaults {
         let node = usize::try_from(id.0).ok().and_then(|at| schema.nodes.get_mut(at));
-        match node.map(|node| &mut node.facts_mut().kind) {
+        match node.map(|node| &mut node.info_mut().kind) {
             Some(NodeKind::Leaf(leaf)) => leaf.default = values.into_iter().next(),
             Some(NodeKind::LeafList(list)) => list.defaults = values,
             Some(_) | None => {}
@@ -233,6 +233,6 @@ pub(super) fn mark_nodes_with_defaults(schema: &mut Schema) {
         }
     }
     for (node, id) in schema.nodes.iter_mut().zip((0..).map(NodeId)) {
-        node.facts_mut().has_defaults = marked.contains(&id);
+        node.info_mut().has_defaults = marked.contains(&id);
     }
 }

@@ -31,7 +31,7 @@ pub(super) struct Expansion {
 /// A module with the outlines of its text and of its submodules.
 struct OutlinedModule<'a> {
     view: ModuleView<'a>,
-    facts: &'a Module,
+    info: &'a Module,
     texts: Vec<OutlineStatement>,
 }
 
@@ -72,19 +72,19 @@ struct Expander<'a> {
 
 impl Expansion {
     /// Examines the modules. Both arguments have them in the same order.
-    pub(super) fn of(views: &[ModuleView<'_>], facts: &[Module]) -> Result<Self, CompileError> {
+    pub(super) fn of(views: &[ModuleView<'_>], info: &[Module]) -> Result<Self, CompileError> {
         let mut modules = Vec::new();
-        for (view, facts) in views.iter().zip(facts) {
-            let sources = facts.submodules.iter().map(|it| &it.source).chain([&facts.source]);
+        for (view, info) in views.iter().zip(info) {
+            let sources = info.submodules.iter().map(|it| &it.source).chain([&info.source]);
             let texts: Option<_> = sources.map(|text| OutlineStatement::of(&text.text())).collect();
-            let reason = || format!("module \"{}\" is malformed or nested too deeply", facts.name);
+            let reason = || format!("module \"{}\" is malformed or nested too deeply", info.name);
             let texts = texts.ok_or_else(|| CompileError::without_location(&reason()))?;
-            modules.push(OutlinedModule { view: *view, facts, texts });
+            modules.push(OutlinedModule { view: *view, info, texts });
         }
         let top = views.iter().flat_map(|it| [it.data(), it.rpcs(), it.notifications()].concat());
         let top = CompiledPosition::default().with(top.collect());
         let mut found = Self::default();
-        for owner in modules.iter().filter(|module| module.facts.implemented) {
+        for owner in modules.iter().filter(|module| module.info.implemented) {
             let mut expander = Expander { modules: &modules, owner, found: &mut found };
             for scope in owner.scopes() {
                 expander.body(&scope, &top, &PassedOn::default());
@@ -316,7 +316,7 @@ impl<'a> Expander<'a> {
     /// Returns the keyword of a statement without its prefix, if it is one of `tailf-common`.
     fn of_confd<'s>(&self, scope: &LexicalScope<'s>) -> Option<&'s str> {
         let (module, name) = self.resolve(scope, &scope.statement.keyword);
-        (*module?.facts.name == *confd::MODULE).then_some(name)
+        (*module?.info.name == *confd::MODULE).then_some(name)
     }
 
     /// Returns `passed` with the properties of the statement itself.
@@ -324,17 +324,17 @@ impl<'a> Expander<'a> {
         let mut passed = passed.clone();
         for child in &scope.statement.children {
             let (module, keyword) = self.resolve(scope, &child.keyword);
-            let is_nacm = module.is_some_and(|it| *it.facts.name == *ACCESS_CONTROL);
+            let is_nacm = module.is_some_and(|it| *it.info.name == *ACCESS_CONTROL);
             match keyword {
                 "default-deny-all" if is_nacm => passed.nacm = Some(NacmExtension::DefaultDenyAll),
-                "hidden" if module.is_some_and(|it| *it.facts.name == *confd::MODULE) => {
+                "hidden" if module.is_some_and(|it| *it.info.name == *confd::MODULE) => {
                     passed.nacm = Some(NacmExtension::DefaultDenyAll)
                 }
                 "default-deny-write" if is_nacm => {
                     passed.nacm = passed.nacm.or(Some(NacmExtension::DefaultDenyWrite));
                 }
                 "initially-local"
-                    if module.is_some_and(|it| &*it.facts.name == "quorate-layout") =>
+                    if module.is_some_and(|it| &*it.info.name == "quorate-layout") =>
                 {
                     passed.is_initially_local = true;
                 }
@@ -354,7 +354,7 @@ impl<'a> Expander<'a> {
                 return Some(word.to_owned());
             }
             let (imported, name) = self.resolve(scope, word);
-            let module = imported.unwrap_or(scope.module).facts;
+            let module = imported.unwrap_or(scope.module).info;
             let holds = word == argument && module.features.iter().any(|it| **it == *name);
             (!holds).then(|| format!("{}:{name}", module.name))
         });
@@ -372,8 +372,8 @@ impl<'a> Expander<'a> {
             let mut imports = scope.outwards().last()?.statement.all("import");
             let import = imports.find(|it| it.all("prefix").any(|it| it.argument == prefix))?;
             self.modules.iter().rfind(|module| {
-                *module.facts.name == *import.argument
-                    && import.all("revision-date").all(|it| *it.argument == *module.facts.revision)
+                *module.info.name == *import.argument
+                    && import.all("revision-date").all(|it| *it.argument == *module.info.revision)
                     && scope
                         .module
                         .view

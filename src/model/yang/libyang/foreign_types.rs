@@ -7,7 +7,7 @@
 use super::TypeHandle;
 use super::context::Context;
 use super::repair::quoted;
-use super::view_types::{RangeView, TypeFacts, TypeView};
+use super::view_types::{RangeView, TypeInfo, TypeView};
 use crate::yang::schema::Restriction;
 use serde::{Deserialize, Serialize};
 use std::sync::OnceLock;
@@ -85,7 +85,7 @@ impl ForeignTypes {
 impl ForeignType {
     pub(super) fn of(view: TypeView<'_>) -> Self {
         // All plugins that the agent does not replace are for strings.
-        let TypeFacts::String { length, patterns } = view.facts() else { return Self::default() };
+        let TypeInfo::String { length, patterns } = view.info() else { return Self::default() };
 
         let patterns = patterns.into_iter().map(|pattern| ForeignPattern {
             source: pattern.source(),

@@ -15,7 +15,7 @@ pub(super) struct TypeView<'c> {
 }
 
 /// The base type of a type, with its properties.
-pub(super) enum TypeFacts<'c> {
+pub(super) enum TypeInfo<'c> {
     Boolean,
     Empty,
     Signed {
@@ -109,33 +109,33 @@ impl<'c> TypeView<'c> {
     }
 
     /// Returns the base type and its properties.
-    pub(super) fn facts(self) -> TypeFacts<'c> {
+    pub(super) fn info(self) -> TypeInfo<'c> {
         use ffi::LY_DATA_TYPE as base;
         match self.header().basetype {
-            base::LY_TYPE_BOOL => TypeFacts::Boolean,
-            base::LY_TYPE_EMPTY => TypeFacts::Empty,
-            base::LY_TYPE_INT8 => TypeFacts::Signed { bits: 8, range: self.number_range() },
-            base::LY_TYPE_INT16 => TypeFacts::Signed { bits: 16, range: self.number_range() },
-            base::LY_TYPE_INT32 => TypeFacts::Signed { bits: 32, range: self.number_range() },
-            base::LY_TYPE_INT64 => TypeFacts::Signed { bits: 64, range: self.number_range() },
-            base::LY_TYPE_UINT8 => TypeFacts::Unsigned { bits: 8, range: self.number_range() },
-            base::LY_TYPE_UINT16 => TypeFacts::Unsigned { bits: 16, range: self.number_range() },
-            base::LY_TYPE_UINT32 => TypeFacts::Unsigned { bits: 32, range: self.number_range() },
-            base::LY_TYPE_UINT64 => TypeFacts::Unsigned { bits: 64, range: self.number_range() },
+            base::LY_TYPE_BOOL => TypeInfo::Boolean,
+            base::LY_TYPE_EMPTY => TypeInfo::Empty,
+            base::LY_TYPE_INT8 => TypeInfo::Signed { bits: 8, range: self.number_range() },
+            base::LY_TYPE_INT16 => TypeInfo::Signed { bits: 16, range: self.number_range() },
+            base::LY_TYPE_INT32 => TypeInfo::Signed { bits: 32, range: self.number_range() },
+            base::LY_TYPE_INT64 => TypeInfo::Signed { bits: 64, range: self.number_range() },
+            base::LY_TYPE_UINT8 => TypeInfo::Unsigned { bits: 8, range: self.number_range() },
+            base::LY_TYPE_UINT16 => TypeInfo::Unsigned { bits: 16, range: self.number_range() },
+            base::LY_TYPE_UINT32 => TypeInfo::Unsigned { bits: 32, range: self.number_range() },
+            base::LY_TYPE_UINT64 => TypeInfo::Unsigned { bits: 64, range: self.number_range() },
             base::LY_TYPE_DEC64 => {
                 // SAFETY: types of this base are `lysc_type_dec`.
                 let decimal = unsafe { &*self.raw.cast::<ffi::lysc_type_dec>() };
                 let range = RangeView::new(self.context, decimal.range);
-                TypeFacts::Decimal64 { digits: decimal.fraction_digits, range }
+                TypeInfo::Decimal64 { digits: decimal.fraction_digits, range }
             }
-            base::LY_TYPE_STRING => self.string_facts(),
+            base::LY_TYPE_STRING => self.string_info(),
             base::LY_TYPE_BINARY => {
                 // SAFETY: types of this base are `lysc_type_bin`.
                 let binary = unsafe { &*self.raw.cast::<ffi::lysc_type_bin>() };
-                TypeFacts::Binary { length: RangeView::new(self.context, binary.length) }
+                TypeInfo::Binary { length: RangeView::new(self.context, binary.length) }
             }
-            base::LY_TYPE_ENUM | base::LY_TYPE_BITS => self.named_facts(),
-            _ => self.reference_facts(),
+            base::LY_TYPE_ENUM | base::LY_TYPE_BITS => self.named_info(),
+            _ => self.reference_info(),
         }
     }
 
@@ -145,7 +145,7 @@ impl<'c> TypeView<'c> {
         RangeView::new(self.context, number.range)
     }
 
-    fn string_facts(self) -> TypeFacts<'c> {
+    fn string_info(self) -> TypeInfo<'c> {
         // SAFETY: this function is called only for the base type string, whose types are
         // `lysc_type_str`.
         let string = unsafe { &*self.raw.cast::<ffi::lysc_type_str>() };
@@ -155,12 +155,12 @@ impl<'c> TypeView<'c> {
             .filter_map(|pattern| unsafe { pattern.as_ref() })
             .map(|raw| PatternView { context: self.context, raw })
             .collect();
-        TypeFacts::String { length: RangeView::new(self.context, string.length), patterns }
+        TypeInfo::String { length: RangeView::new(self.context, string.length), patterns }
     }
 
     /// Returns the names of an enumeration or of bits. libyang stores both in arrays of the same
     /// items.
-    fn named_facts(self) -> TypeFacts<'c> {
+    fn named_info(self) -> TypeInfo<'c> {
         let is_enumeration = self.header().basetype == ffi::LY_DATA_TYPE::LY_TYPE_ENUM;
         // SAFETY: `lysc_type_enum` and `lysc_type_bits` have the same fields in the same order.
         let items = unsafe { &*self.raw.cast::<ffi::lysc_type_enum>() }.enums;
@@ -174,13 +174,13 @@ impl<'c> TypeView<'c> {
             (name, value, position)
         });
         if is_enumeration {
-            TypeFacts::Enumeration(named.map(|(name, value, _)| (name, value)).collect())
+            TypeInfo::Enumeration(named.map(|(name, value, _)| (name, value)).collect())
         } else {
-            TypeFacts::Bits(named.map(|(name, _, position)| (name, position)).collect())
+            TypeInfo::Bits(named.map(|(name, _, position)| (name, position)).collect())
         }
     }
 
-    fn reference_facts(self) -> TypeFacts<'c> {
+    fn reference_info(self) -> TypeInfo<'c> {
         match self.header().basetype {
             ffi::LY_DATA_TYPE::LY_TYPE_IDENT => {
                 // SAFETY: types of this base are `lysc_type_identityref`.
@@ -188,20 +188,20 @@ impl<'c> TypeView<'c> {
                 let bases = array(self.context, reference.bases.cast_const())
                     .iter()
                     .filter_map(|base| IdentityView::new(self.context, *base));
-                TypeFacts::Identityref(bases.collect())
+                TypeInfo::Identityref(bases.collect())
             }
             ffi::LY_DATA_TYPE::LY_TYPE_INST => {
                 // SAFETY: types of this base are `lysc_type_instanceid`.
                 let instance = unsafe { &*self.raw.cast::<ffi::lysc_type_instanceid>() };
-                TypeFacts::InstanceIdentifier { require_instance: instance.require_instance != 0 }
+                TypeInfo::InstanceIdentifier { require_instance: instance.require_instance != 0 }
             }
             ffi::LY_DATA_TYPE::LY_TYPE_LEAFREF => {
                 // SAFETY: types of this base are `lysc_type_leafref`.
                 let leafref = unsafe { &*self.raw.cast::<ffi::lysc_type_leafref>() };
                 let Some(target) = TypeView::new(self.context, leafref.realtype) else {
-                    return TypeFacts::Unknown;
+                    return TypeInfo::Unknown;
                 };
-                TypeFacts::Leafref {
+                TypeInfo::Leafref {
                     path: expression(self.context, leafref.path),
                     prefixes: prefixes(self.context, leafref.prefixes),
                     require_instance: leafref.require_instance != 0,
@@ -214,9 +214,9 @@ impl<'c> TypeView<'c> {
                 let members = array(self.context, union.types.cast_const())
                     .iter()
                     .filter_map(|member| TypeView::new(self.context, *member));
-                TypeFacts::Union(members.collect())
+                TypeInfo::Union(members.collect())
             }
-            _ => TypeFacts::Unknown,
+            _ => TypeInfo::Unknown,
         }
     }
 }

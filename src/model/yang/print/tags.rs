@@ -160,7 +160,7 @@ fn value_of(schema: &Schema, type_id: TypeId) -> ValueForm {
 
 /// Returns whether no value of the type has a character with a special meaning in XML.
 fn is_plain(schema: &Schema, type_id: TypeId) -> bool {
-    match schema.type_facts(type_id) {
+    match schema.type_info(type_id) {
         Type::Boolean
         | Type::Empty
         | Type::Int { .. }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// A router has hundreds of thousands, most of them from a few groupings. So a node has only its place
 /// in the tree, and shares the rest with its copies.
 pub struct SchemaNode {
-    pub(in crate::yang) facts: Arc<NodeFacts>,
+    pub(in crate::yang) info: Arc<NodeInfo>,
     pub parent: Option<NodeId>,
     /// The data nodes among the children, in ascending order. Choices and cases are replaced by
     /// their nodes. For an rpc or action, these are the children of its input.
@@ -21,7 +21,7 @@ pub struct SchemaNode {
 
 /// The properties of a schema node.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct NodeFacts {
+pub struct NodeInfo {
     /// The rank of (module name, node name) among all nodes. It determines the order in digests and
     /// does not depend on the numbering.
     pub(crate) digest_rank: u32,
@@ -65,21 +65,21 @@ pub(in crate::yang) const TELEMETRY_ATOMIC: &str = "telemetry-atomic";
 
 impl SchemaNode {
     /// Returns the facts for a change, which concerns no other node.
-    pub(in crate::yang) fn facts_mut(&mut self) -> &mut NodeFacts {
-        Arc::make_mut(&mut self.facts)
+    pub(in crate::yang) fn info_mut(&mut self) -> &mut NodeInfo {
+        Arc::make_mut(&mut self.info)
     }
 }
 
 impl Deref for SchemaNode {
-    type Target = NodeFacts;
+    type Target = NodeInfo;
 
     #[inline]
-    fn deref(&self) -> &NodeFacts {
-        &self.facts
+    fn deref(&self) -> &NodeInfo {
+        &self.info
     }
 }
 
-impl NodeFacts {
+impl NodeInfo {
     /// Returns the properties of a list, if the node is one.
     pub fn list(&self) -> Option<&List> {
         if let NodeKind::List(list) = &self.kind { Some(list) } else { None }

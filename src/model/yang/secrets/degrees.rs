@@ -63,10 +63,10 @@ impl Schema {
     }
 
     fn is_typed_unseen(&self, node: NodeId) -> bool {
-        let facts = self.node(node);
-        let is_named_so = has_ending(&facts.name, &SECRET_ENDINGS) && holds_text(self, node);
+        let info = self.node(node);
+        let is_named_so = has_ending(&info.name, &SECRET_ENDINGS) && holds_text(self, node);
 
-        self.takes_secret_text(node) || self.is_password(node) || is_named_so && !facts.is_key()
+        self.takes_secret_text(node) || self.is_password(node) || is_named_so && !info.is_key()
     }
 
     /// A secret parent is not enough, because it also has ordinary leafs.
@@ -85,10 +85,10 @@ impl Schema {
         let is_denied =
             outermost.is_some_and(|id| !self.is_operation(id) && !self.is_in_access_rules(id));
 
-        let facts = self.node(node);
-        let type_facts = facts.type_id().map(|id| self.type_facts(id));
+        let info = self.node(node);
+        let type_facts = info.type_id().map(|id| self.type_info(id));
         let is_reference = matches!(type_facts, Some(Type::Leafref { .. }));
-        let is_spared = facts.is_key() || is_reference || self.is_flag(node);
+        let is_spared = info.is_key() || is_reference || self.is_flag(node);
 
         self.is_typed_unseen(node) || (self.needs_rule(node) || is_denied) && !is_spared
     }
@@ -96,7 +96,7 @@ impl Schema {
     /// Returns whether the models themselves list all values of a leaf.
     pub(super) fn is_flag(&self, node: NodeId) -> bool {
         matches!(
-            self.type_of(node).map(|id| self.type_facts(id)),
+            self.type_of(node).map(|id| self.type_info(id)),
             Some(Type::Boolean | Type::Empty | Type::Enumeration(_) | Type::Identityref(_))
         )
     }

@@ -39,10 +39,10 @@ const ROUTING_KEYS: [(&str, &str); 4] = [
 /// Returns whether a leaf is taken for a secret, although its model does not protect it.
 pub(super) fn is_guessed(schema: &Schema, id: NodeId) -> bool {
     let is_protected = |id: NodeId| schema.node(id).nacm == NacmExtension::DefaultDenyAll;
-    let facts = schema.type_of(id).map(|type_id| schema.type_facts(type_id));
+    let info = schema.type_of(id).map(|type_id| schema.type_info(type_id));
 
     // A reference often has the name of a secret, but only names one. Its target decides.
-    !matches!(facts, None | Some(Type::Leafref { .. }))
+    !matches!(info, None | Some(Type::Leafref { .. }))
         && has_secret_name(schema, id)
         && holds_text(schema, id)
         && !is_key_or_its_twin(schema, id)
@@ -110,7 +110,7 @@ pub(super) fn add_references(schema: &Schema, hidden: &mut BTreeSet<NodeId>) {
 
 /// The recursion ends, because the schema has no circular types.
 fn leafrefs_in(schema: &Schema, type_id: TypeId) -> Vec<TypeId> {
-    match schema.type_facts(type_id) {
+    match schema.type_info(type_id) {
         Type::Leafref { .. } => vec![type_id],
         Type::Union(members) => members.iter().flat_map(|id| leafrefs_in(schema, *id)).collect(),
         _ => Vec::new(),

@@ -72,8 +72,8 @@ impl Schema {
         }
 
         // The key of a list is often just called `key`, and so is a reference to it.
-        let facts = node.type_id().map(|id| self.type_facts(id));
-        if node.is_key() || matches!(facts, Some(Type::Leafref { .. })) {
+        let info = node.type_id().map(|id| self.type_info(id));
+        if node.is_key() || matches!(info, Some(Type::Leafref { .. })) {
             return false;
         }
 

@@ -30,7 +30,7 @@ impl Schema {
         module: ModuleId,
         out: &mut dyn PrefixSink,
     ) -> Cow<'a, str> {
-        match self.type_facts(type_id) {
+        match self.type_info(type_id) {
             Type::Identityref(_) => match canonical.split_once(':') {
                 Some((name, identity)) => match self.prefix_of(name, out) {
                     Some(prefix) => Cow::Owned(format!("{prefix}:{identity}")),

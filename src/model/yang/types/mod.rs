@@ -156,15 +156,15 @@ impl Schema {
         let Some(type_id) = self.type_of(node) else {
             return Err(ValueError::new("the node is neither a leaf nor a leaf-list"));
         };
-        let facts = self.node(node);
-        let is_final = !facts.config && !self.is_reference(type_id);
+        let info = self.node(node);
+        let is_final = !info.config && !self.is_reference(type_id);
         let strictness = if is_final { Strictness::New } else { Strictness::Written };
-        let scope = ValueScope { prefixes, module: facts.module, strictness };
+        let scope = ValueScope { prefixes, module: info.module, strictness };
         let canonical = self.possibly_stored(type_id, text, scope);
 
         // Clients that were written for a device expect its spelling of a time.
         if self.mock.is_some()
-            && !facts.config
+            && !info.config
             && canonical.is_ok()
             && date_time::canonical(text).is_some()
         {
@@ -183,7 +183,7 @@ impl Schema {
 
             let trimmed = text.trim_ascii();
             let is_string =
-                |id| matches!(self.type_facts(id), Type::String { .. } | Type::Foreign { .. });
+                |id| matches!(self.type_info(id), Type::String { .. } | Type::Foreign { .. });
             if trimmed == text || prefixes.names_inherit() || is_string(type_id) {
                 return Err(error);
             }
@@ -232,7 +232,7 @@ impl Schema {
         let mut type_id = self.type_of(node)?;
         // The loop ends, because libyang rejects circular leafrefs.
         loop {
-            type_id = match self.type_facts(type_id) {
+            type_id = match self.type_info(type_id) {
                 Type::Leafref { target_type, .. } => *target_type,
                 Type::Union(members) => self.member_of(node, members, value)?,
                 Type::Boolean
@@ -276,10 +276,10 @@ impl Schema {
     /// Returns whether the values of the type can be passwords in clear text (`crypt-hash` of RFC
     /// 7317). The schema has no circular types.
     pub fn may_hold_passwords(&self, type_id: TypeId) -> bool {
-        let (facts, may) = (self.type_facts(type_id), |id: &TypeId| self.may_hold_passwords(*id));
-        matches!(facts, Type::String { patterns, .. } if text::are_of_passwords(patterns))
-            || matches!(facts, Type::Union(members) if members.iter().any(may))
-            || matches!(facts, Type::Leafref { target_type, .. } if may(target_type))
+        let (info, may) = (self.type_info(type_id), |id: &TypeId| self.may_hold_passwords(*id));
+        matches!(info, Type::String { patterns, .. } if text::are_of_passwords(patterns))
+            || matches!(info, Type::Union(members) if members.iter().any(may))
+            || matches!(info, Type::Leafref { target_type, .. } if may(target_type))
     }
 
     fn canonical_value(
@@ -288,7 +288,7 @@ impl Schema {
         text: &str,
         scope: ValueScope<'_>,
     ) -> Result<Text, ValueError> {
-        match self.type_facts(type_id) {
+        match self.type_info(type_id) {
             Type::Boolean => match text {
                 "true" | "false" => Ok(Text::new(text)),
                 _ => Err(ValueError::about(text, "is not true or false")),
@@ -381,7 +381,7 @@ impl Schema {
         // If the reference has no instance, a later member gets the text as it is written.
         let is_open = scope.strictness != Strictness::New
             && value != text
-            && matches!(self.type_facts(first), Type::Leafref { require_instance: true, .. })
+            && matches!(self.type_info(first), Type::Leafref { require_instance: true, .. })
             && !self.needs_prefixes(first)
             && forms.any(|(_, form)| form == text);
         Ok(if is_open { Text::new(text) } else { value })
@@ -422,7 +422,7 @@ impl Schema {
     /// Returns whether values of the type can contain names that need prefixes in XML. Such values
     /// must be written with `lexical`, all others as they are.
     pub(crate) fn needs_prefixes(&self, type_id: TypeId) -> bool {
-        match self.type_facts(type_id) {
+        match self.type_info(type_id) {
             Type::Identityref(_) | Type::InstanceIdentifier { .. } => true,
             Type::Foreign { text, .. } => {
                 matches!(text, ForeignText::Xpath | ForeignText::NodeInstanceIdentifier)

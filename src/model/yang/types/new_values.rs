@@ -50,21 +50,21 @@ impl Schema {
     }
 
     fn is_concerned(&self, type_id: TypeId) -> bool {
-        let facts = self.type_facts(type_id);
-        matches!(facts, Type::String { patterns, stored, .. }
+        let info = self.type_info(type_id);
+        matches!(info, Type::String { patterns, stored, .. }
             if stored.is_some() || text::are_of_domains(patterns) || text::are_of_passwords(patterns))
-            || matches!(facts, Type::Foreign { patterns, .. } if !patterns.is_empty())
-            || matches!(facts, Type::InstanceIdentifier { .. })
-            || matches!(facts, Type::Leafref { target_type, .. } if self.is_concerned(*target_type))
-            || matches!(facts, Type::Union(members)
+            || matches!(info, Type::Foreign { patterns, .. } if !patterns.is_empty())
+            || matches!(info, Type::InstanceIdentifier { .. })
+            || matches!(info, Type::Leafref { target_type, .. } if self.is_concerned(*target_type))
+            || matches!(info, Type::Union(members)
                 if members.iter().any(|it| self.is_concerned(*it) || self.is_reference(*it)))
     }
 
     /// Returns whether values of the type can refer to other nodes.
     pub(crate) fn is_reference(&self, type_id: TypeId) -> bool {
-        let facts = self.type_facts(type_id);
-        matches!(facts, Type::Leafref { .. } | Type::InstanceIdentifier { .. })
-            || matches!(facts, Type::Union(members) if members.iter().any(|it| self.is_reference(*it)))
+        let info = self.type_info(type_id);
+        matches!(info, Type::Leafref { .. } | Type::InstanceIdentifier { .. })
+            || matches!(info, Type::Union(members) if members.iter().any(|it| self.is_reference(*it)))
     }
 
     /// Returns the form in which a result of `canonical` is stored if it is new. In a union, this is
@@ -103,7 +103,7 @@ impl Schema {
     /// Returns the members of a union with references that accept a new value, each with its form.
     pub(crate) fn member_forms(&self, node: NodeId, value: &str) -> Vec<(TypeId, Text)> {
         let type_id = self.type_of(node).filter(|it| self.is_reference(*it));
-        let Some(Type::Union(members)) = type_id.map(|it| self.type_facts(it)) else {
+        let Some(Type::Union(members)) = type_id.map(|it| self.type_info(it)) else {
             return Vec::new();
         };
         let form = |it: &TypeId| Some((*it, self.read_as(node, *it, value, Strictness::New).ok()?));

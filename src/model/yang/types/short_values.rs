@@ -36,7 +36,7 @@ pub fn parse_value(schema: &Schema, node: NodeId, text: &str) -> Result<Text, Da
 
 /// Returns the identity that a name without a module means, even if a union also accepts the name as a string.
 pub(crate) fn identity_in_union(schema: &Schema, node: NodeId, name: &str) -> Option<Text> {
-    let is_string = |id| matches!(schema.type_facts(id), Type::String { .. });
+    let is_string = |id| matches!(schema.type_info(id), Type::String { .. });
     let may_be_one = !schema.type_of(node).is_some_and(is_string)
         && schema.value_type(node, name).is_some_and(is_string);
     may_be_one.then(|| only_namesake(schema, node, name))?
@@ -76,8 +76,8 @@ pub fn similar_identities<'a>(schema: &'a Schema, node: NodeId, text: &str) -> V
 }
 
 fn is_identity(schema: &Schema, node: NodeId, value: &str) -> bool {
-    let facts = schema.value_type(node, value).map(|id| schema.type_facts(id));
-    matches!(facts, Some(Type::Identityref(_)))
+    let info = schema.value_type(node, value).map(|id| schema.type_info(id));
+    matches!(info, Some(Type::Identityref(_)))
 }
 
 /// Returns the shortest text that `parse_value` turns into this canonical value.

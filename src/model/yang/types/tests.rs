@@ -467,11 +467,11 @@ fn list_keys_are_ordered_by_value() {
 #[test]
 fn only_patterns_without_a_translation_are_checked_by_libyang() {
     let schema = schema();
-    let facts = |leaf| schema.type_facts(schema.type_of(node(&schema, leaf)).unwrap());
-    assert!(matches!(facts("pat"), Type::String { .. }));
-    assert!(matches!(facts("domain"), Type::String { .. }));
-    assert!(matches!(facts("word"), Type::String { .. }));
-    assert!(matches!(facts("mac"), Type::Foreign { .. }));
+    let info = |leaf| schema.type_info(schema.type_of(node(&schema, leaf)).unwrap());
+    assert!(matches!(info("pat"), Type::String { .. }));
+    assert!(matches!(info("domain"), Type::String { .. }));
+    assert!(matches!(info("word"), Type::String { .. }));
+    assert!(matches!(info("mac"), Type::Foreign { .. }));
 }
 
 /// Returns texts that are similar to the values of the types.

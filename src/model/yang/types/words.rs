@@ -11,7 +11,7 @@ pub fn type_text(schema: &Schema, id: TypeId) -> String {
         };
         ranges.iter().map(range).collect::<Vec<_>>().join(" | ")
     }
-    match schema.type_facts(id) {
+    match schema.type_info(id) {
         Type::Boolean => "true | false".to_owned(),
         Type::Empty => "no value".to_owned(),
         Type::Int { ranges: all, .. } => ranges(all, i64::to_string),

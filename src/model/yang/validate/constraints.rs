@@ -106,7 +106,7 @@ impl<'a> Checker<'_, 'a> {
     ) -> CheckResult {
         let value = evaluator.value(node).unwrap_or_default();
         if !evaluator.refers_to_something(node, type_id)? {
-            let error = if matches!(self.schema.type_facts(type_id), Type::Union(_)) {
+            let error = if matches!(self.schema.type_info(type_id), Type::Union(_)) {
                 let message = format!("no member type of the union accepts \"{value}\"");
                 DataError::new(DataErrorKind::InvalidValue, message)
             } else {

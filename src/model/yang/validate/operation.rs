@@ -54,17 +54,17 @@ fn check_containers(
             || matches!(schema.node(id).kind, NodeKind::Action { .. } | NodeKind::Notification))
         && let Some(parent) = evaluator.node_at(&path)
     {
-        let facts = schema.node(id);
+        let info = schema.node(id);
         let is_rival = |(other, _): (NodeId, _)| {
-            let mut cases = facts.cases.iter().zip(&schema.node(other).cases);
+            let mut cases = info.cases.iter().zip(&schema.node(other).cases);
             cases.any(|(own, other)| own.choice == other.choice && own.case != other.case)
         };
-        let message = if !facts.config && facts.is_non_presence_container() {
+        let message = if !info.config && info.is_non_presence_container() {
             continue;
         } else if evaluator.content(parent).iter().any(is_rival) {
-            format!("{} is in a case of a choice that has data of another case", facts.name)
+            format!("{} is in a case of a choice that has data of another case", info.name)
         } else if !evaluator.whens_hold(id, node)? {
-            format!("the when condition of {} is false", facts.name)
+            format!("the when condition of {} is false", info.name)
         } else {
             continue;
         };
@@ -83,12 +83,12 @@ pub fn parameter_reads(schema: &Schema, operation: NodeId) -> BTreeSet<Option<No
         sets.extend(expressions.musts(id).iter().map(|must| must.reads(schema, Some(id))));
         let mut types: Vec<TypeId> = schema.type_of(id).into_iter().collect();
         while let Some(type_id) = types.pop() {
-            let facts = schema.type_facts(type_id);
-            if let Type::Union(members) = facts {
+            let info = schema.type_info(type_id);
+            if let Type::Union(members) = info {
                 types.extend(members);
-            } else if let Type::InstanceIdentifier { require_instance: true } = facts {
+            } else if let Type::InstanceIdentifier { require_instance: true } = info {
                 sets.push(None);
-            } else if let Type::Leafref { require_instance: true, .. } = facts {
+            } else if let Type::Leafref { require_instance: true, .. } = info {
                 sets.extend(expressions.leafref(type_id).map(|path| path.reads(schema, Some(id))));
             }
         }
@@ -156,31 +156,31 @@ impl<'a> ParameterChecker<'a> {
         id: NodeId,
         child: &mut Option<Child>,
     ) -> Result<(), DataError> {
-        let (schema, facts) = (self.schema, self.schema.node(id));
+        let (schema, info) = (self.schema, self.schema.node(id));
         if !evaluator.whens_hold(id, node)? {
-            let kind = DataErrorKind::UnknownElement { element: facts.name.to_string() };
-            let message = format!("the when condition of {} is false", facts.name);
+            let kind = DataErrorKind::UnknownElement { element: info.name.to_string() };
+            let message = format!("the when condition of {} is false", info.name);
             return Err(DataError::new(kind, message).at(evaluator.path_of(node)));
         }
         self.musts(evaluator, node, id)?;
-        if let Some((value, type_id)) = evaluator.value(node).zip(facts.type_id()) {
+        if let Some((value, type_id)) = evaluator.value(node).zip(info.type_id()) {
             if !evaluator.refers_to_something(node, type_id)? {
                 let message = format!("the instance that \"{value}\" refers to does not exist");
                 let error = DataError::new(DataErrorKind::DataMissing, message);
                 let error = error.tagged("instance-required").at(evaluator.path_of(node));
                 return Err(error.without_secret(self.schema));
             }
-            if facts.elements().is_some() {
+            if info.elements().is_some() {
                 return add_value(schema, self.seed, id, child, Text::new(value));
             }
             *child = Some(Child::Leaf(Text::new(value)));
             return Ok(());
         }
-        let content = self.children(evaluator, node, &facts.children)?;
-        if facts.list().is_some() {
+        let content = self.children(evaluator, node, &info.children)?;
+        if info.list().is_some() {
             return add_entry(schema, self.seed, id, child, content);
         }
-        if !content.is_empty() || !facts.is_non_presence_container() {
+        if !content.is_empty() || !info.is_non_presence_container() {
             *child = Some(Child::Container(content));
         }
         Ok(())
@@ -214,7 +214,7 @@ impl<'a> ParameterChecker<'a> {
         id: NodeId,
         child: Option<&Child>,
     ) -> Result<(), DataError> {
-        let facts = self.schema.node(id);
+        let info = self.schema.node(id);
         let count = match child {
             Some(Child::List(entries)) => entries.len(),
             Some(Child::LeafList(values)) => values.len(),
@@ -222,23 +222,22 @@ impl<'a> ParameterChecker<'a> {
             None => 0,
         };
         let count = u32::try_from(count).unwrap_or(u32::MAX);
-        let is_mandatory = matches!(&facts.kind, NodeKind::Leaf(leaf) if leaf.mandatory)
+        let is_mandatory = matches!(&info.kind, NodeKind::Leaf(leaf) if leaf.mandatory)
             || matches!(
-                facts.kind,
+                info.kind,
                 NodeKind::Anydata { mandatory: true } | NodeKind::Anyxml { mandatory: true }
             );
-        let (min, max) =
-            facts.elements().map_or((is_mandatory.into(), None), |it| (it.min, it.max));
+        let (min, max) = info.elements().map_or((is_mandatory.into(), None), |it| (it.min, it.max));
         let failed = |what: &str, app_tag: &str| {
-            let message = format!("{} has {what}", facts.name);
+            let message = format!("{} has {what}", info.name);
             DataError::new(DataErrorKind::OperationFailed, message).tagged(app_tag)
         };
         let is_lacking = count < min
-            && self.is_in_use(evaluator.content(parent), facts.cases.last())
+            && self.is_in_use(evaluator.content(parent), info.cases.last())
             && evaluator.whens_would_hold(parent, id)?;
         let error = if is_lacking && is_mandatory {
-            let kind = DataErrorKind::MissingElement { element: facts.name.to_string() };
-            DataError::new(kind, format!("the mandatory node {} is missing", facts.name))
+            let kind = DataErrorKind::MissingElement { element: info.name.to_string() };
+            DataError::new(kind, format!("the mandatory node {} is missing", info.name))
         } else if is_lacking {
             failed("too few entries", "too-few-elements")
         } else if max.is_some_and(|max| count > max) {

@@ -78,7 +78,7 @@ impl IndexPlan {
 /// Returns the leafrefs in a type, which may be a union. Returns `None` if the type contains an
 /// instance-identifier. Types with `require-instance false` are ignored.
 pub(super) fn leafrefs(schema: &Schema, type_id: TypeId) -> Option<Vec<TypeId>> {
-    match schema.type_facts(type_id) {
+    match schema.type_info(type_id) {
         Type::Leafref { require_instance: true, .. } => Some(vec![type_id]),
         Type::InstanceIdentifier { require_instance: true } => None,
         Type::Union(members) => {

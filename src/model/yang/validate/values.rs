@@ -22,7 +22,7 @@ pub fn check_values(
         let node = schema.node(id);
         let is_canonical = |value: &str| {
             let prefixes = ModuleNames { schema, default: node.module };
-            match node.type_id().map(|type_id| schema.type_facts(type_id)) {
+            match node.type_id().map(|type_id| schema.type_info(type_id)) {
                 // The canonical value may belong to a later member type than the same text.
                 Some(Type::Union(_)) => schema.value_type(id, value).is_some(),
                 _ => schema.canonical(id, value, &prefixes).is_ok_and(|it| *it == *value),

@@ -488,7 +488,7 @@ impl<'a> Analysis<'a> {
         type_id: TypeId,
         reached: &mut AnchoredNodes,
     ) -> Option<()> {
-        match self.schema.type_facts(type_id) {
+        match self.schema.type_info(type_id) {
             Type::InstanceIdentifier { .. } => return None,
             Type::Union(members) => {
                 for member in members {

@@ -4,7 +4,7 @@ mod siblings;
 
 use super::ast::{Axis, LocationStep, NodeTest};
 use super::evaluate::{EvaluationError, EvaluationFrame, Evaluator, VisitOutcome};
-use super::nodes::NodeFacts;
+use super::nodes::ArenaNode;
 use super::nodes::{ChildInstance, ChildSlot};
 use super::nodes::{Data, Instance, XpathNode};
 use crate::yang::schema::{NodeId, Schema};
@@ -182,8 +182,8 @@ impl<'a> Evaluator<'a> {
     }
 
     fn passes(&self, node: XpathNode, test: &NodeTest) -> bool {
-        let facts = self.arena.get(node);
-        match (facts.schema, facts.data) {
+        let info = self.arena.get(node);
+        match (info.schema, info.data) {
             (_, Data::Text(_)) => matches!(test, NodeTest::Node | NodeTest::Text),
             (None, _) => *test == NodeTest::Node,
             (Some(id), Data::Inner(_) | Data::Value(_) | Data::Opaque) => {
@@ -229,8 +229,8 @@ impl<'a> Evaluator<'a> {
         current: PathStep<'a>,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
-        let (step, facts) = (current.step, *self.arena.get(node));
-        let data = match facts.data {
+        let (step, info) = (current.step, *self.arena.get(node));
+        let data = match info.data {
             Data::Inner(data) => data,
             Data::Value(_) => {
                 if matches!(step.test, NodeTest::Node | NodeTest::Text) {
@@ -249,7 +249,7 @@ impl<'a> Evaluator<'a> {
                 }
             });
         }
-        match self.resolve(frame, step, facts.schema)? {
+        match self.resolve(frame, step, info.schema)? {
             MatchingChildren::One(None) => CONTINUE,
             MatchingChildren::One(Some(id)) => {
                 self.named(frame, ChildSlot { parent: node, data, id }, current, visit)
@@ -326,7 +326,7 @@ impl<'a> Evaluator<'a> {
         leaf: XpathNode,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
-        let NodeFacts { schema: Some(id), data: Data::Value(value), .. } = *self.arena.get(leaf)
+        let ArenaNode { schema: Some(id), data: Data::Value(value), .. } = *self.arena.get(leaf)
         else {
             return CONTINUE;
         };
@@ -405,8 +405,8 @@ impl<'a> Evaluator<'a> {
         wanted: ChildFilter<'_>,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
-        let facts = *self.arena.get(node);
-        let data = match (facts.data, facts.schema) {
+        let info = *self.arena.get(node);
+        let data = match (info.data, info.schema) {
             (Data::Inner(data), _) => data,
             (Data::Value(_), Some(_)) => {
                 return self.text_node(frame, node, visit);
@@ -424,7 +424,7 @@ impl<'a> Evaluator<'a> {
             return CONTINUE;
         }
         let schema = self.schema;
-        let children = self.schema_children(facts.schema);
+        let children = self.schema_children(info.schema);
         for id in children {
             if wanted.takes(schema, *id)
                 && !self.instances(frame, ChildSlot { parent: node, data, id: *id }, visit)?

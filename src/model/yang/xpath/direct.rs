@@ -59,9 +59,9 @@ impl<'a> Evaluator<'a> {
         while steps.next_if(|step| step.is_along(Axis::Parent)).is_some() {
             node = self.arena.parent(node)?;
         }
-        let facts = self.arena.get(node);
-        let Data::Inner(data) = facts.data else { return None };
-        steps.try_fold((facts.schema, data), |(parent, data), step| {
+        let info = self.arena.get(node);
+        let Data::Inner(data) = info.data else { return None };
+        steps.try_fold((info.schema, data), |(parent, data), step| {
             let child = self.named_child(parent, step).filter(|_| step.predicates.is_empty())?;
             Some((Some(child), data.container(child)?))
         })

@@ -173,10 +173,10 @@ impl<'a> Evaluator<'a> {
         node: XpathNode,
         type_id: TypeId,
     ) -> Result<bool, EvaluationError> {
-        let facts = *self.arena.get(node);
-        let (Some(id), Data::Value(value)) = (facts.schema, facts.data) else { return Ok(true) };
+        let info = *self.arena.get(node);
+        let (Some(id), Data::Value(value)) = (info.schema, info.data) else { return Ok(true) };
         let schema = self.schema;
-        match schema.type_facts(type_id) {
+        match schema.type_info(type_id) {
             Type::Leafref { require_instance: true, .. } => {
                 let Some(path) = schema.expressions().leafref(type_id) else { return Ok(false) };
                 if schema.expressions().is_plain_leafref(type_id) && self.has_entry_for(path, node)
@@ -258,9 +258,9 @@ impl<'a> Evaluator<'a> {
             .arena
             .ancestors_or_self(node)
             .filter_map(|at| {
-                let facts = self.arena.get(at);
-                let id = facts.schema?;
-                let selector = match (facts.data, &self.schema.node(id).kind) {
+                let info = self.arena.get(at);
+                let id = info.schema?;
+                let selector = match (info.data, &self.schema.node(id).kind) {
                     (Data::Inner(entry), NodeKind::List(list)) => {
                         let value = |key: &NodeId| entry.leaf(*key).map(Text::new);
                         Selector::Keys(list.keys.iter().filter_map(value).collect())

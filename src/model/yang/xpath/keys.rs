@@ -212,7 +212,7 @@ pub(super) fn number_value(schema: &Schema, type_id: TypeId, number: f64) -> Opt
 }
 
 fn is_integer(schema: &Schema, type_id: TypeId) -> bool {
-    match schema.type_facts(type_id) {
+    match schema.type_info(type_id) {
         Type::Int { .. } | Type::Uint { .. } => true,
         Type::Leafref { target_type, .. } => is_integer(schema, *target_type),
         Type::Boolean

@@ -37,8 +37,8 @@ fn parse_all(schema: &Schema) -> (Vec<String>, usize) {
             parse(&when.expression, when.module, &when.prefixes, node.parent);
         }
     }
-    for facts in &schema.types {
-        if let Type::Leafref { path, module, prefixes, .. } = facts {
+    for info in &schema.types {
+        if let Type::Leafref { path, module, prefixes, .. } = info {
             parse(path, *module, prefixes, None);
         }
     }

@@ -13,7 +13,7 @@ pub(super) const ROOT: XpathNode = XpathNode(0);
 
 /// The properties of a node.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct NodeFacts<'a> {
+pub(super) struct ArenaNode<'a> {
     /// The root is its own parent.
     pub(super) parent: XpathNode,
     /// The number of ancestors.
@@ -67,25 +67,25 @@ pub(super) enum Data<'a> {
 
 /// The nodes that an evaluation has visited and may still need.
 #[derive(Debug)]
-pub(super) struct Arena<'a>(Vec<NodeFacts<'a>>);
+pub(super) struct Arena<'a>(Vec<ArenaNode<'a>>);
 
 impl<'a> Arena<'a> {
     /// Returns an arena that contains only the root.
     pub(super) fn new(root: ContainerRef<'a>) -> Self {
         let (place, data) = (Instance::Only, Data::Inner(root));
-        Self(vec![NodeFacts { parent: ROOT, depth: 0, schema: None, instance: place, data }])
+        Self(vec![ArenaNode { parent: ROOT, depth: 0, schema: None, instance: place, data }])
     }
 
-    pub(super) fn get(&self, node: XpathNode) -> &NodeFacts<'a> {
+    pub(super) fn get(&self, node: XpathNode) -> &ArenaNode<'a> {
         match usize::try_from(node.0).ok().and_then(|at| self.0.get(at)) {
-            Some(facts) => facts,
+            Some(info) => info,
             None => unreachable!("the node was removed from the arena"),
         }
     }
 
     pub(super) fn set_value(&mut self, node: XpathNode, value: &'a str) {
-        if let Some(facts) = usize::try_from(node.0).ok().and_then(|at| self.0.get_mut(at)) {
-            facts.data = Data::Value(value);
+        if let Some(info) = usize::try_from(node.0).ok().and_then(|at| self.0.get_mut(at)) {
+            info.data = Data::Value(value);
         }
     }
 
@@ -104,7 +104,7 @@ impl<'a> Arena<'a> {
     ) -> XpathNode {
         let depth = self.get(parent).depth + 1;
         let number = u32::try_from(self.0.len()).unwrap_or(u32::MAX);
-        self.0.push(NodeFacts { parent, depth, schema: Some(schema), instance: place, data });
+        self.0.push(ArenaNode { parent, depth, schema: Some(schema), instance: place, data });
         XpathNode(number)
     }
 
@@ -170,7 +170,7 @@ impl<'a> Arena<'a> {
     }
 
     /// Compares two nodes whose parents are equal.
-    fn compare_siblings(&self, schema: &Schema, x: &NodeFacts<'a>, y: &NodeFacts<'a>) -> Ordering {
+    fn compare_siblings(&self, schema: &Schema, x: &ArenaNode<'a>, y: &ArenaNode<'a>) -> Ordering {
         x.schema.cmp(&y.schema).then_with(|| match (x.instance, y.instance) {
             (Instance::Entry(a), Instance::Entry(b)) => self.compare_entries(schema, x, a, b),
             (Instance::Default(a), Instance::Default(b)) => a.cmp(&b),
@@ -181,7 +181,7 @@ impl<'a> Arena<'a> {
         })
     }
 
-    fn compare_entries(&self, schema: &Schema, x: &NodeFacts<'a>, a: &Key, b: &Key) -> Ordering {
+    fn compare_entries(&self, schema: &Schema, x: &ArenaNode<'a>, a: &Key, b: &Key) -> Ordering {
         let by_user = x.schema.is_some_and(|id| {
             schema.node(id).elements().is_some_and(|elements| elements.order == OrderedBy::User)
         });

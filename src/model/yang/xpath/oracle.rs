@@ -442,9 +442,9 @@ fn path_of(evaluator: &Evaluator<'_>, node: XpathNode) -> Option<String> {
     use super::nodes::Data;
     let mut steps = Vec::new();
     for up in evaluator.arena.ancestors_or_self(node) {
-        let facts = evaluator.arena.get(up);
-        let Some(id) = facts.schema else { break };
-        let selector = match (&evaluator.schema.node(id).kind, facts.data) {
+        let info = evaluator.arena.get(up);
+        let Some(id) = info.schema else { break };
+        let selector = match (&evaluator.schema.node(id).kind, info.data) {
             (_, Data::Text(_)) => return None,
             (NodeKind::List(_), Data::Inner(entry)) => {
                 let keys = evaluator.schema.keys(id).iter();

@@ -53,7 +53,7 @@ impl Schema {
     /// Returns the way from a list entry to the leaf in it to which a key must refer.
     pub(crate) fn copy_of_key(&self, key: NodeId) -> Option<Vec<NodeId>> {
         let type_id = self.type_of(key).filter(|it| {
-            matches!(self.type_facts(*it), Type::Leafref { require_instance: true, .. })
+            matches!(self.type_info(*it), Type::Leafref { require_instance: true, .. })
         })?;
         let Expr::Path(path) = &self.expressions().leafref(type_id)?.root else { return None };
         let (_, down) = path

@@ -5,7 +5,7 @@
 use super::ast::{Axis, CompiledExpression, Expr, LocationPath, LocationStep, NodeTest};
 use super::axes::MatchingChildren;
 use super::evaluate::{EvaluationContext, EvaluationError, EvaluationFrame, Evaluator};
-use super::nodes::{Data, Instance, NodeFacts, ROOT, XpathNode};
+use super::nodes::{ArenaNode, Data, Instance, ROOT, XpathNode};
 use super::report::ReportedTree;
 use crate::yang::schema::{NodeId, OrderedBy};
 use crate::yang::tree::container::ContainerBuilder;
@@ -54,7 +54,7 @@ pub fn selected_paths<'a>(
         let upwards = std::iter::successors(Some(arena.get(node)), |it| Some(arena.get(it.parent)));
         let elements =
             upwards.take_while(|it| it.depth > 0).filter(|it| !matches!(it.data, Data::Text(_)));
-        let key = |it: &NodeFacts<'_>| {
+        let key = |it: &ArenaNode<'_>| {
             if let Instance::Entry(key) = it.instance { Some(key.clone()) } else { None }
         };
         let mut steps = Vec::from_iter(elements.filter_map(|it| Some((it.schema?, key(it)))));
@@ -98,9 +98,9 @@ impl<'a> Evaluator<'a> {
         step: &'a LocationStep,
         nodes: &mut Vec<XpathNode>,
     ) -> Result<(), EvaluationError> {
-        let facts = *self.arena.get(parent);
-        let Data::Inner(_) = facts.data else { return Ok(()) };
-        let matching = self.resolve(frame, step, facts.schema)?;
+        let info = *self.arena.get(parent);
+        let Data::Inner(_) = info.data else { return Ok(()) };
+        let matching = self.resolve(frame, step, info.schema)?;
         let ids: &[NodeId] = match &matching {
             MatchingChildren::One(id) => id.as_slice(),
             MatchingChildren::Several(ids) => ids,
@@ -128,7 +128,7 @@ impl<'a> SelectionBuilder<'_, 'a> {
         (0..above).fold(node, |node, _| arena.get(node).parent)
     }
 
-    fn facts_at_depth(&self, node: XpathNode, depth: u32) -> &NodeFacts<'a> {
+    fn ancestor_at_depth(&self, node: XpathNode, depth: u32) -> &ArenaNode<'a> {
         self.tree.evaluator.arena.get(self.at_depth(node, depth))
     }
 
@@ -138,9 +138,9 @@ impl<'a> SelectionBuilder<'_, 'a> {
         &self,
         nodes: &mut &'n [XpathNode],
         depth: u32,
-        property: impl Fn(&NodeFacts<'a>) -> Option<T>,
+        property: impl Fn(&ArenaNode<'a>) -> Option<T>,
     ) -> Option<(T, &'n [XpathNode])> {
-        let of = |node: &XpathNode| property(self.facts_at_depth(*node, depth));
+        let of = |node: &XpathNode| property(self.ancestor_at_depth(*node, depth));
         let first = of(nodes.first()?);
         let len = nodes.iter().take_while(|node| of(node) == first).count();
         first.zip(nodes.split_off(..len))
@@ -186,8 +186,8 @@ impl<'a> SelectionBuilder<'_, 'a> {
         depth: u32,
     ) -> Result<Option<Child>, EvaluationError> {
         let is_all = |node: &XpathNode| {
-            let facts = self.tree.evaluator.arena.get(*node);
-            facts.depth == depth && matches!(facts.instance, Instance::Only)
+            let info = self.tree.evaluator.arena.get(*node);
+            info.depth == depth && matches!(info.instance, Instance::Only)
         };
         if let Some((_, others)) = nodes.split_first().filter(|(first, _)| is_all(first)) {
             let own = self.tree.select_child(parent, id)?;
@@ -207,7 +207,7 @@ impl<'a> SelectionBuilder<'_, 'a> {
         let Some(ChildRef::List(list)) = self.tree.stored(parent).get(id) else {
             return Ok(self.inner(nodes, depth)?.map(Child::Container));
         };
-        let key = |entry: &NodeFacts<'a>| match entry.instance {
+        let key = |entry: &ArenaNode<'a>| match entry.instance {
             Instance::Entry(key) => Some(key),
             Instance::Only | Instance::Default(_) => None,
         };

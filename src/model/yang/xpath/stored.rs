@@ -59,8 +59,8 @@ impl Expressions {
 
     fn of(schema: &Schema) -> Self {
         let mut all = Self::default();
-        for (id, facts) in (0..).map(TypeId).zip(&schema.types) {
-            if let Type::Leafref { path, module, prefixes, .. } = facts
+        for (id, info) in (0..).map(TypeId).zip(&schema.types) {
+            if let Type::Leafref { path, module, prefixes, .. } = info
                 && let Some(path) = all.parse(schema, path, *module, prefixes)
             {
                 let is_plain = |path: &LocationPath| {
@@ -118,7 +118,7 @@ impl Expressions {
         {
             let (mut open, mut seen) = (Vec::from_iter(schema.type_of(id)), BTreeSet::new());
             while let Some(type_id) = open.pop() {
-                if let Type::Union(members) = schema.type_facts(type_id) {
+                if let Type::Union(members) = schema.type_info(type_id) {
                     open.extend(members.iter().filter(|it| seen.insert(**it)));
                 } else if let Some(path) = self.leafrefs.get_mut(&type_id) {
                     confine(schema, id, Some(id), &mut path.root);

@@ -84,7 +84,7 @@ impl<'a> Evaluator<'a> {
         let (module, name) = value.split_once(':')?;
         let (prefix, _) = prefixes.find(|(_, id)| *self.schema.module(*id).name == *module)?;
         let type_id = self.schema.value_type(self.arena.get(node).schema?, value)?;
-        matches!(self.schema.type_facts(type_id), Type::Identityref(_))
+        matches!(self.schema.type_info(type_id), Type::Identityref(_))
             .then(|| format!("{prefix}:{name}"))
     }
 
@@ -226,8 +226,8 @@ impl<'a> FunctionCall<'_, 'a> {
     fn names(&mut self) -> Result<(&'a str, &'a str), EvaluationError> {
         let nodes = self.nodes(0)?;
         let Some(node) = nodes.first() else { return Ok(("", "")) };
-        let facts = self.evaluator.arena.get(*node);
-        Ok(match (facts.schema, facts.data) {
+        let info = self.evaluator.arena.get(*node);
+        Ok(match (info.schema, info.data) {
             (None, _) | (_, Data::Text(_)) => ("", ""),
             (Some(id), Data::Inner(_) | Data::Value(_) | Data::Opaque) => (
                 &self.evaluator.schema.node(id).name,

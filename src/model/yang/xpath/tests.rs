@@ -116,15 +116,15 @@ fn parse(expression: &str) -> Result<CompiledExpression, String> {
 /// Returns the path of a node, with the keys of list entries and the values of leaf-list entries.
 pub(super) fn show_node(evaluator: &Evaluator<'_>, node: XpathNode) -> String {
     use super::nodes::{Data, Instance};
-    let facts = evaluator.arena.get(node);
-    let Some(id) = facts.schema else { return String::new() };
-    let above = show_node(evaluator, facts.parent);
+    let info = evaluator.arena.get(node);
+    let Some(id) = info.schema else { return String::new() };
+    let above = show_node(evaluator, info.parent);
     let name = &evaluator.schema.node(id).name;
     let text = |data: Data<'_>| match data {
         Data::Value(text) | Data::Text(text) => text.to_owned(),
         Data::Inner(_) | Data::Opaque => String::new(),
     };
-    match (facts.data, facts.instance) {
+    match (info.data, info.instance) {
         (Data::Text(text), _) => format!("{above}/text({text})"),
         (Data::Inner(entry), Instance::Entry(_)) => {
             let keys = evaluator.schema.keys(id).iter();

@@ -327,8 +327,8 @@ impl<'a> Tracer<'a> {
         type_id: TypeId,
         nodes: &mut BTreeSet<Trail>,
     ) -> Option<()> {
-        let facts = self.schema.type_facts(type_id);
-        if let Type::Union(members) = facts {
+        let info = self.schema.type_info(type_id);
+        if let Type::Union(members) = info {
             members.iter().try_for_each(|member| self.targets(leaf, *member, nodes))?;
         } else if let Some(compiled) = self.schema.expressions().leafref(type_id) {
             nodes.append(&mut self.expr(
@@ -337,7 +337,7 @@ impl<'a> Tracer<'a> {
                 leaf,
             )?);
         }
-        (!matches!(facts, Type::InstanceIdentifier { .. })).then_some(())
+        (!matches!(info, Type::InstanceIdentifier { .. })).then_some(())
     }
 
     fn path(

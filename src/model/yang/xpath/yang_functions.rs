@@ -46,7 +46,7 @@ impl FunctionCall<'_, '_> {
         let Some((node, id, value)) = self.first_value()? else { return Ok(Vec::new()) };
         let mut type_id = self.evaluator.schema.type_of(id);
         while let Some(at) = type_id {
-            type_id = match self.evaluator.schema.type_facts(at) {
+            type_id = match self.evaluator.schema.type_info(at) {
                 Type::Leafref { .. } => {
                     let Some(path) = self.evaluator.schema.expressions().leafref(at) else {
                         return Ok(Vec::new());
@@ -86,11 +86,11 @@ impl FunctionCall<'_, '_> {
         let Some(base) = self.identity()? else { return Ok(false) };
         let schema = self.evaluator.schema;
         Ok(nodes.into_iter().any(|node| {
-            let facts = self.evaluator.arena.get(node);
-            let (Some(id), Data::Value(value)) = (facts.schema, facts.data) else { return false };
+            let info = self.evaluator.arena.get(node);
+            let (Some(id), Data::Value(value)) = (info.schema, info.data) else { return false };
             let is_identity = schema
                 .value_type(id, value)
-                .is_some_and(|type_id| matches!(schema.type_facts(type_id), Type::Identityref(_)));
+                .is_some_and(|type_id| matches!(schema.type_info(type_id), Type::Identityref(_)));
             let Some((module, name)) = value.split_once(':').filter(|_| is_identity) else {
                 return false;
             };
@@ -125,7 +125,7 @@ impl FunctionCall<'_, '_> {
         let Some((_, id, value)) = self.first_value()? else { return Ok(f64::NAN) };
         let schema = self.evaluator.schema;
         let assigned = schema.value_type(id, value).and_then(|type_id| {
-            let Type::Enumeration(names) = schema.type_facts(type_id) else { return None };
+            let Type::Enumeration(names) = schema.type_info(type_id) else { return None };
             names.iter().find(|(name, _)| **name == *value).map(|(_, assigned)| *assigned)
         });
         Ok(assigned.map_or(f64::NAN, f64::from))
@@ -140,7 +140,7 @@ impl FunctionCall<'_, '_> {
         let schema = self.evaluator.schema;
         let is_bits = schema
             .value_type(id, value)
-            .is_some_and(|type_id| matches!(schema.type_facts(type_id), Type::Bits(_)));
+            .is_some_and(|type_id| matches!(schema.type_info(type_id), Type::Bits(_)));
         Ok(is_bits && value.split(' ').any(|set| *set == *bit))
     }
 }
@@ -151,8 +151,8 @@ impl<'a> FunctionCall<'_, 'a> {
     fn first_value(&mut self) -> Result<Option<(XpathNode, NodeId, &'a str)>, EvaluationError> {
         let nodes = self.nodes(0)?;
         Ok(nodes.first().and_then(|node| {
-            let facts = self.evaluator.arena.get(*node);
-            match (facts.schema, facts.data) {
+            let info = self.evaluator.arena.get(*node);
+            match (info.schema, info.data) {
                 (Some(id), Data::Value(value)) => Some((*node, id, value)),
                 (_, Data::Inner(_) | Data::Value(_) | Data::Text(_) | Data::Opaque) => None,
             }

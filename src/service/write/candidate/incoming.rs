@@ -4,7 +4,7 @@ use super::PrivateCandidate;
 use crate::policy::incoming::{Admitted, Incoming};
 use crate::policy::restore::replaces;
 use crate::service::access::Authorized;
-use crate::service::write::restoring::facts;
+use crate::service::write::restoring::restore_context;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::export_mark::ExportMarks;
@@ -85,7 +85,8 @@ impl PrivateCandidate<'_> {
         let wanted = self.readable(&access, self.candidate.tree()).await?;
 
         let restore =
-            facts(self.session, &access, Datastore::Candidate, base, export.partial).await?;
+            restore_context(self.session, &access, Datastore::Candidate, base, export.partial)
+                .await?;
         self.session.work(move || restore.check_deletions(&export.content, &wanted)).await
     }
 
@@ -98,7 +99,8 @@ impl PrivateCandidate<'_> {
     ) -> Result<(), RequestError> {
         let content = self.candidate.tree().clone();
         let mut restore =
-            facts(self.session, &access, Datastore::Candidate, content, edit.partial).await?;
+            restore_context(self.session, &access, Datastore::Candidate, content, edit.partial)
+                .await?;
         restore.cleared = cleared;
         let narrowed = self.session.work(move || restore.narrowed(&edit.content)).await?;
 

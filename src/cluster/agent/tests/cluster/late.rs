@@ -52,7 +52,7 @@ impl Cluster {
     }
 
     fn leadership_changes(&self, id: u64) -> u64 {
-        self.nodes[&id].agent.ctx.facts.leadership_changes
+        self.nodes[&id].agent.ctx.info.leadership_changes
     }
 }
 

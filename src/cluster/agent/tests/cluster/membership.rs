@@ -183,7 +183,7 @@ fn a_removed_member_that_was_away_learns_of_its_removal() {
 fn only_a_new_leader_is_a_change_of_leadership() {
     let mut cluster = Cluster::new(3);
     let (leader, other) = (cluster.leader(), cluster.follower());
-    let changes = |cluster: &Cluster| cluster.nodes[&other].agent.ctx.facts.leadership_changes;
+    let changes = |cluster: &Cluster| cluster.nodes[&other].agent.ctx.info.leadership_changes;
     let before = changes(&cluster);
     cluster.kill(leader);
     cluster.settle();
@@ -201,7 +201,7 @@ fn a_delivered_snapshot_ends_a_refusal() {
     agent.peer_refused(now, Incarnation(2), "other modules".to_owned());
     for (delivery, is_refused) in [(Delivery::Failed, true), (Delivery::Arrived, false)] {
         agent.snapshot_sent(now, Incarnation(2), delivery);
-        assert_eq!(agent.ctx.facts.refused.contains_key(&Incarnation(2)), is_refused);
+        assert_eq!(agent.ctx.info.refused.contains_key(&Incarnation(2)), is_refused);
     }
 }
 
@@ -212,7 +212,7 @@ fn the_reason_of_a_refusal_names_members() {
     let agent = &mut cluster.nodes.get_mut(&1).unwrap().agent;
     let why = "member 2 has other modules than member 1, and member 12 and member x do not exist";
     agent.peer_refused(Now::default(), Incarnation(2), why.to_owned());
-    let (shown, _) = &agent.ctx.facts.refused[&Incarnation(2)];
+    let (shown, _) = &agent.ctx.info.refused[&Incarnation(2)];
     let names = "node-2 has other modules than node-1, and member 12 and member x do not exist";
     assert_eq!(shown, names);
 }

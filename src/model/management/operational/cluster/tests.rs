@@ -3,7 +3,7 @@ use crate::base::ids::SessionId;
 use crate::base::policy::Policy;
 use crate::base::time::WallTime;
 use crate::management::alarms::samples;
-use crate::management::member_facts::MemberFacts;
+use crate::management::member_facts::MemberInfo;
 use crate::management::test_server::{NO_FEATURES, schema, server};
 use crate::management::view::{JoinProgress, LockState, MemberProgress};
 use crate::yang::tree::{Seed, Tree};
@@ -19,7 +19,7 @@ fn member(name: &str, incarnation: u64, progress: Option<MemberProgress>) -> Mem
     MemberState {
         other_settings: None,
         noted_settings: Some("users".to_owned()),
-        facts: Some(MemberFacts { site: Some("east".to_owned()), ..MemberFacts::default() }),
+        info: Some(MemberInfo { site: Some("east".to_owned()), ..MemberInfo::default() }),
         offer: None,
         version: None,
         connected: true,

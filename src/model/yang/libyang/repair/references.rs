@@ -118,10 +118,10 @@ fn optional_typedefs(sources: &Sources) -> BTreeSet<SmolStr> {
 }
 
 fn add_uses(schema: &Schema, type_id: TypeId, leaf: NodeId, uses: &mut BTreeMap<u64, Vec<NodeId>>) {
-    let facts = schema.type_facts(type_id);
-    if let Type::Union(members) = facts {
+    let info = schema.type_info(type_id);
+    if let Type::Union(members) = info {
         members.iter().for_each(|member| add_uses(schema, *member, leaf, uses));
-    } else if let Type::String { lengths, .. } = facts
+    } else if let Type::String { lengths, .. } = info
         && let [(0, mark @ MARKED..)] = **lengths
     {
         uses.entry(mark).or_default().push(leaf);

@@ -165,13 +165,10 @@ fn nodes_are_numbered_parents_first_and_keys_before_other_children() {
     }
     let (list_id, list) = find(&schema, "a:first/l");
     assert_eq!(names(&schema, &list.children), ["k2", "k1", "v", "c"]);
-    let NodeKind::List(facts) = &list.kind else { panic!() };
-    assert_eq!(names(&schema, &facts.keys), ["k2", "k1"]);
-    assert_eq!(facts.uniques.iter().map(|u| names(&schema, u)).collect::<Vec<_>>(), [["v", "d"]]);
-    assert_eq!(
-        (facts.min_elements, facts.max_elements, facts.order),
-        (1, Some(7), OrderedBy::User)
-    );
+    let NodeKind::List(info) = &list.kind else { panic!() };
+    assert_eq!(names(&schema, &info.keys), ["k2", "k1"]);
+    assert_eq!(info.uniques.iter().map(|u| names(&schema, u)).collect::<Vec<_>>(), [["v", "d"]]);
+    assert_eq!((info.min_elements, info.max_elements, info.order), (1, Some(7), OrderedBy::User));
     let (_, k1) = find(&schema, "a:first/l/k1");
     assert!(matches!(&k1.kind, NodeKind::Leaf(leaf) if leaf.key == Some(1)));
     let (_, keyless) = find(&schema, "a:keyless");
@@ -332,7 +329,7 @@ fn expressions_keep_the_prefixes_of_the_module_that_defines_them() {
     assert_eq!(prefixes, [("b", "base")]);
     let (reference, _) = find(&schema, "base:c/more.ref");
     let Type::Leafref { path, prefixes, require_instance: true, .. } =
-        schema.type_facts(schema.type_of(reference).unwrap())
+        schema.type_info(schema.type_of(reference).unwrap())
     else {
         panic!()
     };

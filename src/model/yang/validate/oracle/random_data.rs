@@ -139,7 +139,7 @@ impl<'s> RandomData<'s> {
     fn values_of(&self, type_id: TypeId) -> Vec<String> {
         let schema = self.schema;
         let texts = || TEXTS.map(str::to_owned).to_vec();
-        match schema.type_facts(type_id) {
+        match schema.type_info(type_id) {
             Type::Boolean => vec!["true".into(), "false".into()],
             Type::Empty => vec![String::new()],
             Type::Int { ranges, .. } => ranges
@@ -367,7 +367,7 @@ impl<'s> RandomData<'s> {
 
 /// Returns whether the values of the type are instance-identifiers.
 fn is_instance_identifier(schema: &Schema, type_id: TypeId) -> bool {
-    match schema.type_facts(type_id) {
+    match schema.type_info(type_id) {
         Type::InstanceIdentifier { .. } => true,
         Type::Leafref { target_type, .. } => is_instance_identifier(schema, *target_type),
         _ => false,

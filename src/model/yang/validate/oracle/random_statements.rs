@@ -139,7 +139,7 @@ impl RandomModel {
             .unwrap();
             musts.push(expression);
         }
-        let mut written = self.facts(out, spec, mandatory, data_path);
+        let mut written = self.kind_statements(out, spec, mandatory, data_path);
         written.musts = musts;
         let below = match kind {
             SpecKind::Container | SpecKind::Case | SpecKind::Choice => mandatory,
@@ -208,7 +208,7 @@ impl RandomModel {
     }
 
     /// Writes the statements that are specific to the kind of node.
-    fn facts(
+    fn kind_statements(
         &mut self,
         out: &mut String,
         spec: &Spec,

@@ -7,7 +7,7 @@ use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::testing::schema;
 use quorate_model::document::read_fragment;
 use quorate_model::fuzz::{Chance, FuzzTarget, run};
-use quorate_model::management::operational::device::{WantedConfiguration, overlaid};
+use quorate_model::management::operational::device::{RequestedConfiguration, overlaid};
 use quorate_model::yang::build::ParsedContent;
 use quorate_model::yang::json::any_object::push_any;
 use quorate_model::yang::json::parse::JsonParser;
@@ -87,7 +87,7 @@ fn check_answer(input: &[u8], _: &mut Chance) -> bool {
     let Ok(reports) = added.and_then(|()| answer.finish(&schema)).map(|it| [it.report]) else {
         return false;
     };
-    let (running, wanted) = (Tree { root, seed }, WantedConfiguration::InUse(&reports));
+    let (running, wanted) = (Tree { root, seed }, RequestedConfiguration::InUse(&reports));
     let (mut tree, provenance) =
         overlaid(&schema, &running, reports[0].root.as_ref(), wanted, &Steps::only(u64::MAX))
             .unwrap();

@@ -69,15 +69,15 @@ impl BackupArguments {
         progress_line::step("Waiting for a snapshot");
         let mut seen = status(&mut client)?.snapshot.index;
         let reply = call(&mut client, "take-snapshot", Vec::new())?;
-        let wanted: u64 = reply.get("index").context("the agent did not name a snapshot")?;
+        let requested: u64 = reply.get("index").context("the agent did not name a snapshot")?;
         let state = wait_for("the agent has written no snapshot: see its log", || {
             let state = status(&mut client)?;
             let index = state.snapshot.index;
-            if index < wanted && index != std::mem::replace(&mut seen, index) {
+            if index < requested && index != std::mem::replace(&mut seen, index) {
                 // That was a snapshot that had begun before the request.
                 call(&mut client, "take-snapshot", Vec::new())?;
             }
-            Ok((index >= wanted).then_some(state))
+            Ok((index >= requested).then_some(state))
         })?;
         // The backup does not depend on either of these.
         drop(client.close());

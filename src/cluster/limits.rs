@@ -332,7 +332,7 @@ pub(crate) const COPIES_MAX: usize = 256;
 /// Milliseconds in which a majority must hold pushed state.
 pub(crate) const COPY_CONFIRMED_MS: u64 = 5_000;
 /// Milliseconds after which a member may ask again for a copy that has not come.
-pub(crate) const COPY_WANTED_MS: u64 = 10_000;
+pub(crate) const COPY_RETRY_MS: u64 = 10_000;
 /// Milliseconds for which the replicated state of a removed member waits for a new member of the same name.
 pub(crate) const COPY_ORPHAN_MS: u64 = 10_000;
 /// Milliseconds for which a contact with a member of another cluster is an alarm.

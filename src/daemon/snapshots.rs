@@ -30,7 +30,7 @@ pub(super) struct Schedule {
     /// The log index at which the next snapshot is due.
     next_index: LogIndex,
     /// True if a snapshot is needed now, for a member or to free disk space.
-    pub(super) is_wanted: bool,
+    pub(super) is_requested: bool,
     /// The index that `take-snapshot` has promised last.
     pub(super) promised: LogIndex,
     /// The speed of the work on a snapshot.
@@ -64,7 +64,7 @@ impl Schedule {
             log_bytes,
             next_bytes: log_bytes,
             next_index: LogIndex(from.0.saturating_add(SNAPSHOT_ENTRIES)),
-            is_wanted: false,
+            is_requested: false,
             promised: LogIndex(0),
             pace: Pace::default(),
             began: Timestamp(0),
@@ -86,7 +86,7 @@ impl Schedule {
         is_sending: bool,
     ) -> bool {
         let has_grown = log_bytes >= self.next_bytes || applied >= self.next_index && !is_sending;
-        (self.is_wanted || has_grown) && self.may_begin(now)
+        (self.is_requested || has_grown) && self.may_begin(now)
     }
 
     /// Notes that there is a snapshot at `index` with `bytes` bytes, and that `log_bytes` bytes of
@@ -100,8 +100,8 @@ impl Schedule {
     /// Notes that this node has written a snapshot. It may have begun before a backup asked for one.
     pub(super) fn written(&mut self, index: LogIndex) {
         // If a member needs an even newer snapshot, the agent requests it again.
-        self.is_wanted = index < self.promised;
-        if self.is_wanted {
+        self.is_requested = index < self.promised;
+        if self.is_requested {
             self.pace.slow_down();
         }
     }
@@ -111,7 +111,7 @@ impl Schedule {
     /// next one urgent.
     pub(super) fn set_urgent(&mut self, now: Timestamp) {
         if now >= self.not_urgent_before {
-            self.is_wanted = true;
+            self.is_requested = true;
             self.not_before = Timestamp(0);
         }
     }
@@ -144,7 +144,7 @@ impl Schedule {
             Some(received) if received == newest => return Some(CleanUp::Verify(received)),
             // Raft has ignored this snapshot, and offers the earlier one to other members. Write a
             // new one, which replaces both.
-            Some(_) => self.is_wanted = true,
+            Some(_) => self.is_requested = true,
             None => {}
         }
         let outdated = std::mem::take(&mut self.outdated);
@@ -159,7 +159,7 @@ impl Schedule {
     /// Notes that work on snapshots has failed, or that the system had no thread for it. A new
     /// snapshot is tried later. When it exists, all older files are deleted.
     pub(super) fn failed(&mut self, now: Timestamp) {
-        self.is_wanted = true;
+        self.is_requested = true;
         self.not_before = now.plus_ms(RETRY_MS);
     }
 }
@@ -209,7 +209,7 @@ mod tests {
         assert!(schedule.is_due(NOW, 0, next, false));
         assert!(!schedule.is_due(NOW, 0, next, true), "another snapshot is being sent");
         assert!(schedule.is_due(NOW, 1000, next, true));
-        schedule.is_wanted = true;
+        schedule.is_requested = true;
         assert!(schedule.is_due(NOW, 0, LogIndex(7), false));
     }
 
@@ -246,14 +246,14 @@ mod tests {
         schedule.failed(NOW);
         schedule.set_urgent(NOW);
         assert!(schedule.is_due(NOW, 0, LogIndex(0), false), "the first one is due at once");
-        schedule.is_wanted = false;
+        schedule.is_requested = false;
         schedule.began = NOW;
         schedule.ended(NOW.plus_ms(100));
         let next = NOW.plus_ms(100 + 100 * URGENT_PAUSE);
         schedule.set_urgent(Timestamp(next.0 - 1));
-        assert!(!schedule.is_wanted);
+        assert!(!schedule.is_requested);
         schedule.set_urgent(next);
-        assert!(schedule.is_wanted);
+        assert!(schedule.is_requested);
     }
 
     /// A member that receives its snapshot slowly needs that one, and no other.

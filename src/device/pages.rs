@@ -26,7 +26,7 @@ const BYTES_PER_ENTRY: usize = 64;
 /// The parts of lists that are enough for a reader. Only ordered providers make use of them, so
 /// the reader may still get whole lists.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct WantedPages {
+pub(crate) struct RequestedPages {
     /// The node that the read selects, and its page unless all of it is wanted.
     pub(crate) target: Option<(NodeId, Option<PageRequest>)>,
     /// The number of entries of each other list.
@@ -89,10 +89,10 @@ impl Device {
         reader: PageReader<'_>,
         demand: &Demand,
         is_wanted: impl Fn(NodeId) -> bool + Sync,
-        wanted: &WantedPages,
+        requested: &RequestedPages,
     ) -> GatheredState {
         let schema = &*self.worker.schema;
-        let lists = self.paged_lists(reader, demand, &is_wanted, wanted);
+        let lists = self.paged_lists(reader, demand, &is_wanted, requested);
         let is_other = |provider: &Provider| {
             !lists.iter().any(|list| std::ptr::eq(Arc::as_ptr(&list.provider), provider))
         };
@@ -113,7 +113,7 @@ impl Device {
 
         for (list, answer) in lists.iter().zip(all_of(reads).await) {
             if let Ok((_, end)) = &answer
-                && wanted.target.as_ref().is_some_and(|(target, _)| *target == list.node())
+                && requested.target.as_ref().is_some_and(|(target, _)| *target == list.node())
             {
                 state.page_end.clone_from(end);
             }
@@ -128,14 +128,14 @@ impl Device {
         reader: PageReader<'_>,
         demand: &Demand,
         is_wanted: impl Fn(NodeId) -> bool,
-        wanted: &WantedPages,
+        requested: &RequestedPages,
     ) -> Vec<PagedList> {
         let schema = &*self.worker.schema;
         let paged = |provider: &Arc<Provider>| {
             let node = provider.offer.path.node;
-            let request = match &wanted.target {
+            let request = match &requested.target {
                 Some((target, request)) if *target == node => request.clone()?,
-                _ => PageRequest { limit: wanted.sublist_limit?, ..PageRequest::default() },
+                _ => PageRequest { limit: requested.sublist_limit?, ..PageRequest::default() },
             };
 
             let demanded = demand.keys_at(schema, node);
@@ -148,7 +148,7 @@ impl Device {
             let parent = parent_instance(schema, node, &keys);
 
             // Without an instance, the agent cannot ask for more entries in place of hidden ones.
-            let is_target = wanted.target.as_ref().is_some_and(|(target, _)| *target == node);
+            let is_target = requested.target.as_ref().is_some_and(|(target, _)| *target == node);
             let hides_entries = reader.rights.is_some_and(|it| it.has_rules_for_entries_of(node));
             let is_paged = parent.is_some() || !is_target && !hides_entries;
             is_paged.then(|| PagedList { provider: Arc::clone(provider), keys, parent, request })

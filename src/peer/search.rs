@@ -184,9 +184,9 @@ impl Search<'_> {
             }));
         }
 
-        let with = |wanted| {
+        let with = |expected| {
             let all = self.seeds.iter().zip(&states);
-            all.filter(move |(_, state)| **state == wanted).map(|(seed, _)| seed.clone())
+            all.filter(move |(_, state)| **state == expected).map(|(seed, _)| seed.clone())
         };
         let found = Found {
             own: with(SeedState::Own).next(),

@@ -41,7 +41,7 @@ pub(crate) struct ClusterSecret(pub(crate) Digest);
 
 /// A request for a token. It has all that could fail the join, because it may cost another member its place.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct TokenWish {
+pub(crate) struct TokenRequest {
     pub(crate) node: Invitee,
     pub(crate) version: String,
     pub(crate) schema_id: Digest,
@@ -53,7 +53,7 @@ pub(crate) struct TokenWish {
 #[derive(Serialize, Deserialize)]
 pub(super) enum SeedRequest {
     State,
-    Token(TokenWish),
+    Token(TokenRequest),
     /// The same as `State`, from a member that listens at this address.
     Reminder(String),
     /// Asks a member for its lineage.
@@ -125,8 +125,12 @@ impl ClusterSecret {
     ///
     /// # Errors
     /// If it cannot be reached, or refuses.
-    pub(crate) async fn token(self, member: &str, wish: TokenWish) -> anyhow::Result<JoinToken> {
-        match self.query(member, SeedRequest::Token(wish)).await? {
+    pub(crate) async fn token(
+        self,
+        member: &str,
+        token_request: TokenRequest,
+    ) -> anyhow::Result<JoinToken> {
+        match self.query(member, SeedRequest::Token(token_request)).await? {
             SeedReply::Token(token) => Ok(token.parse()?),
             SeedReply::Refused(why) => bail!(one_line(&why)),
             SeedReply::Searching { .. }
@@ -237,8 +241,8 @@ pub(super) async fn serve(
 ) {
     let context = &context;
     let reply = |request| async move {
-        let wish = match request {
-            SeedRequest::Token(wish) => wish,
+        let token_request = match request {
+            SeedRequest::Token(token_request) => token_request,
             SeedRequest::State | SeedRequest::Reminder(_) => return SeedReply::Member,
             SeedRequest::Removal(lineage, member) => {
                 let is_removed = lineage == shared.own.name.lineage
@@ -262,8 +266,8 @@ pub(super) async fn serve(
                 return SeedReply::Lineage(own);
             }
         };
-        let name = brief(&wish.node.name);
-        let token = invite(wish, context, &shared.agent)
+        let name = brief(&token_request.node.name);
+        let token = invite(token_request, context, &shared.agent)
             .await
             .inspect_err(|why| context.refused(&name, why));
         token.map_or_else(SeedReply::Refused, SeedReply::Token)
@@ -274,14 +278,14 @@ pub(super) async fn serve(
 }
 
 async fn invite(
-    wish: TokenWish,
+    token_request: TokenRequest,
     context: &JoinContext<'_>,
     agent: &AgentHandle,
 ) -> Result<String, String> {
-    context.check_fit(&wish.datastores, agent)?;
-    wish.capacity.check(agent).await?;
+    context.check_fit(&token_request.datastores, agent)?;
+    token_request.capacity.check(agent).await?;
     let secret = random::bytes().map_err(|error| error.to_string())?;
-    let event = SessionEvent::Invite(secret, wish.node, wish.site);
+    let event = SessionEvent::Invite(secret, token_request.node, token_request.site);
     match timeout(ANSWER_TIMEOUT, agent.request(event)).await {
         Ok(Some(Answer::Output(leafs))) => Ok(leafs.into_iter().map(|(_, token)| token).collect()),
         Ok(Some(Answer::Refused(why))) => Err(why),

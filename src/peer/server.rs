@@ -246,12 +246,12 @@ async fn connect(shared: &Arc<PeerContext>, mut shutdown: Shutdown) {
     let mut dialling: Vec<(PeerAddress, ShutdownSender)> = Vec::new();
     loop {
         let own = shared.own.name.incarnation;
-        let mut wanted = members.borrow_and_update().members();
+        let mut peers = members.borrow_and_update().members();
         shared.links.close_others(|identity| shared.is_member(identity));
         // A member without an address must connect to this node.
-        wanted.retain(|peer| peer.incarnation != own && !peer.address.is_empty());
-        dialling.retain(|(peer, _)| wanted.contains(peer));
-        for peer in wanted {
+        peers.retain(|peer| peer.incarnation != own && !peer.address.is_empty());
+        dialling.retain(|(peer, _)| peers.contains(peer));
+        for peer in peers {
             if dialling.iter().any(|(known, _)| *known == peer) {
                 continue;
             }
@@ -274,12 +274,12 @@ async fn stream_snapshots(
     mut shutdown: Shutdown,
 ) {
     loop {
-        let wanted = tokio::select! {
+        let request = tokio::select! {
             () = shutdown.requested() => return,
-            wanted = snapshots.recv() => wanted,
+            request = snapshots.recv() => request,
         };
-        let Some(wanted) = wanted else { return };
-        shared.tasks.spawn(send_snapshot(Arc::clone(shared), wanted, shutdown.clone()));
+        let Some(request) = request else { return };
+        shared.tasks.spawn(send_snapshot(Arc::clone(shared), request, shutdown.clone()));
     }
 }
 

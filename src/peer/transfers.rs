@@ -45,10 +45,10 @@ struct TransferFailure {
 /// Sends a snapshot, and reports the result to the agent.
 pub(super) async fn send_snapshot(
     shared: Arc<PeerContext>,
-    wanted: SendSnapshot,
+    request: SendSnapshot,
     mut stop: Shutdown,
 ) {
-    let SendSnapshot { to, index, frame } = wanted;
+    let SendSnapshot { to, index, frame } = request;
     let mut is_obsolete = pin!(async {
         tokio::select! {
             () = stop.requested() => {}

@@ -21,10 +21,10 @@ pub(crate) struct HomeTargets {
 }
 
 /// The targets by their application and address. Each request makes new entries.
-pub(crate) type TargetTable = BTreeMap<(String, String), Arc<WantedCall>>;
+pub(crate) type TargetTable = BTreeMap<(String, String), Arc<RequestedCall>>;
 
 /// A target, with the progress that its transport reports.
-pub(crate) struct WantedCall {
+pub(crate) struct RequestedCall {
     pub(crate) target: HomeTarget,
     pub(crate) progress: Arc<Mutex<CallProgress>>,
 }
@@ -60,7 +60,7 @@ impl HomeTargets {
                 let key = (application.to_owned(), target.address.clone());
                 let earlier = table.get(&key).filter(|it| it.target.transport == target.transport);
                 let progress = earlier.map(|it| Arc::clone(&it.progress)).unwrap_or_default();
-                next.insert(key, Arc::new(WantedCall { target, progress }));
+                next.insert(key, Arc::new(RequestedCall { target, progress }));
             }
             if next.len() > CALL_HOME_TARGETS_MAX {
                 return false;

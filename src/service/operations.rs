@@ -16,7 +16,7 @@ use quorate_model::management::call::Call;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::filter::demand::{Demand, is_inside};
 use quorate_model::management::operational::device::{
-    DeviceReport, WantedConfiguration, joined, overlaid,
+    DeviceReport, RequestedConfiguration, joined, overlaid,
 };
 use quorate_model::management::read::Consistency;
 use quorate_model::management::view::View;
@@ -276,8 +276,8 @@ impl ClientSession {
         let join = move || -> Result<Tree, Stopped> {
             let steps = Steps::only(u64::MAX);
             let wanted = match configuration {
-                CheckedConfiguration::Running => WantedConfiguration::Running,
-                CheckedConfiguration::InUse => WantedConfiguration::InUse(&reports),
+                CheckedConfiguration::Running => RequestedConfiguration::Running,
+                CheckedConfiguration::InUse => RequestedConfiguration::InUse(&reports),
             };
 
             let state = joined(service.own_state(&view, None), &reports, &steps)?;

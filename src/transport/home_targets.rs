@@ -3,7 +3,7 @@
 use super::call_home::{CallPlan, CallRules, HomeCall, HomeCaller};
 use super::listener::{Protocol, TransportContext};
 use super::stream::Keepalive;
-use crate::service::home_targets::{HomeTarget, HomeTransport, WantedCall};
+use crate::service::home_targets::{HomeTarget, HomeTransport, RequestedCall};
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -23,7 +23,8 @@ pub(super) async fn follow(
     let mut shutdown = ctx.shutdown.clone();
     let mut targets = caller.targets.watch();
     // A call ends when the sender of its plan is dropped.
-    let mut calls: BTreeMap<_, (Arc<WantedCall>, watch::Sender<Arc<CallPlan>>)> = BTreeMap::new();
+    let mut calls: BTreeMap<_, (Arc<RequestedCall>, watch::Sender<Arc<CallPlan>>)> =
+        BTreeMap::new();
 
     loop {
         let mut table = targets.borrow_and_update().clone();
@@ -61,7 +62,7 @@ pub(super) async fn follow(
     }
 }
 
-fn plan_of(wanted: &WantedCall, protocol: Arc<dyn Protocol>) -> CallPlan {
+fn plan_of(wanted: &RequestedCall, protocol: Arc<dyn Protocol>) -> CallPlan {
     let HomeTarget { address, interval_s, attempts, keepalive_s, keepalive_attempts, .. } =
         &wanted.target;
     let keepalive = |seconds| Keepalive {

@@ -94,7 +94,7 @@ pub(crate) enum Event {
     Restated(Revision, Option<String>),
 
     /// A client or an operator asks for a repair.
-    RepairWanted(Occasion),
+    RepairRequested(Occasion),
     /// An ok no longer waits for this revision.
     DeadlineMissed(Revision),
     /// An operator has corrected the device.

@@ -104,7 +104,7 @@ impl Delivery {
             }
 
             Event::Restated(revision, error) => device.restate(revision, error),
-            Event::RepairWanted(occasion) => device.request_repair(now, occasion),
+            Event::RepairRequested(occasion) => device.request_repair(now, occasion),
             Event::DeadlineMissed(revision) => {
                 return device.miss_deadline(revision).then_some(Remark::Overdue);
             }

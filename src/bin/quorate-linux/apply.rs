@@ -230,9 +230,9 @@ impl Applier {
             .collect();
         let leases = self.dhcp.synchronize(&configured, &mut self.waiting);
 
-        let mut wanted = wanted_settings(&links, &configured, &leases);
-        wanted.extend(self.hostname.clone().map(|name| ((0, Setting::Hostname), name)));
-        match self.settings.synchronize(kernel, &links, &wanted) {
+        let mut desired = desired_settings(&links, &configured, &leases);
+        desired.extend(self.hostname.clone().map(|name| ((0, Setting::Hostname), name)));
+        match self.settings.synchronize(kernel, &links, &desired) {
             Ok(failed) => errors.extend(failed),
             Err(error) => errors.push(format!("{error:#}")),
         }
@@ -251,25 +251,25 @@ impl Applier {
     }
 }
 
-fn wanted_settings(
+fn desired_settings(
     links: &Links,
     configured: &[(&Link, &Interface)],
     leases: &Leases,
 ) -> BTreeMap<SettingKey, String> {
-    let mut wanted = BTreeMap::new();
+    let mut desired = BTreeMap::new();
     for (link, interface) in configured {
         for (setting, value) in Setting::of(interface) {
-            wanted.insert((link.index, setting), value);
+            desired.insert((link.index, setting), value);
         }
         if let Some(mtu) = leases.get(&link.index).and_then(|lease| lease.mtu_for(link, interface))
         {
-            wanted.insert((link.index, Setting::Mtu), mtu.to_string());
+            desired.insert((link.index, Setting::Mtu), mtu.to_string());
         }
         if let Some(master) = interface.master.as_ref().and_then(|name| links.get(name)) {
-            wanted.insert((link.index, Setting::Master), master.index.to_string());
+            desired.insert((link.index, Setting::Master), master.index.to_string());
         }
     }
-    wanted
+    desired
 }
 
 impl Commit {

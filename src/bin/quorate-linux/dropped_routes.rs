@@ -81,10 +81,10 @@ fn routes_of_others(kernel: &mut Netlink) -> Result<Vec<Vec<u8>>> {
     let mut routes = Vec::new();
     for address_family in [AddressFamily::Inet, AddressFamily::Inet6] {
         for protocol in PROTOCOLS {
-            let mut wanted = RouteMessage::default();
-            wanted.header.address_family = address_family;
-            wanted.header.protocol = protocol;
-            routes.extend(kernel.dump(&RouteNetlinkMessage::GetRoute(wanted), as_request)?);
+            let mut desired = RouteMessage::default();
+            desired.header.address_family = address_family;
+            desired.header.protocol = protocol;
+            routes.extend(kernel.dump(&RouteNetlinkMessage::GetRoute(desired), as_request)?);
         }
     }
     Ok(routes)

@@ -121,7 +121,7 @@ pub(crate) fn synchronize_routes(kernel: &mut Netlink, leases: &Leases) -> io::R
     let mut requests = Vec::new();
     for present in Route::all(kernel, AddressFamily::Inet, PROTOCOL)? {
         let is_present =
-            |wanted: &Route| wanted.prefix == present.prefix && wanted.is_like(&present);
+            |desired: &Route| desired.prefix == present.prefix && desired.is_like(&present);
         match missing.iter().position(is_present) {
             Some(at) => drop(missing.swap_remove(at)),
             None => {

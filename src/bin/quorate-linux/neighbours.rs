@@ -66,20 +66,20 @@ pub(crate) fn synchronize(
     let mut present: BTreeMap<_, _> = permanent.map(|it| ((it.link, it.ip), it)).collect();
     let (mut requests, mut errors) = (Vec::new(), Vec::new());
     for (link, interface) in configured {
-        for wanted in interface.versions().flat_map(|it| &it.neighbor) {
-            match present.remove(&(link.index, wanted.ip)) {
-                Some(it) if it.hardware_address == wanted.hardware_address() => {}
+        for desired in interface.versions().flat_map(|it| &it.neighbor) {
+            match present.remove(&(link.index, desired.ip)) {
+                Some(it) if it.hardware_address == desired.hardware_address() => {}
                 Some(it) if !it.is_own => {
                     errors.push(format!("neighbour {}: another program has set it", it.ip))
                 }
                 Some(_) | None => {
-                    let mut message = message(link.index, wanted.ip);
+                    let mut message = message(link.index, desired.ip);
                     message.attributes.extend([
-                        NeighbourAttribute::LinkLayerAddress(wanted.hardware_address()),
+                        NeighbourAttribute::LinkLayerAddress(desired.hardware_address()),
                         OWN,
                     ]);
                     requests.push((
-                        wanted.ip,
+                        desired.ip,
                         (RouteNetlinkMessage::NewNeighbour(message), NLM_F_CREATE | NLM_F_REPLACE),
                     ));
                 }

@@ -84,21 +84,21 @@ impl Settings {
         &mut self,
         kernel: &mut Netlink,
         links: &Links,
-        wanted: &BTreeMap<SettingKey, String>,
+        desired: &BTreeMap<SettingKey, String>,
     ) -> Result<Vec<String>> {
         let host = Link::default();
         let links: BTreeMap<u32, &Link> =
             links.values().chain([&host]).map(|link| (link.index, link)).collect();
         // The kernel resets the MTU of IPv6 with that of the link, and when the link comes up.
         self.settled
-            .retain(|key, value| wanted.get(key) == Some(value) && key.1 != Setting::Ipv6Mtu);
+            .retain(|key, value| desired.get(key) == Some(value) && key.1 != Setting::Ipv6Mtu);
         let read = |(index, setting): &SettingKey| setting.read(links.get(index)?);
         let ended = self.changed.iter().filter(|(key, it)| {
-            !wanted.contains_key(key) && read(key).is_some_and(|value| it.own.contains(&value))
+            !desired.contains_key(key) && read(key).is_some_and(|value| it.own.contains(&value))
         });
         let mut writes: BTreeMap<SettingKey, String> =
             ended.map(|(key, it)| (*key, it.earlier.clone())).collect();
-        for (key, value) in wanted {
+        for (key, value) in desired {
             if self.settled.get(key) == Some(value) {
                 continue;
             }
@@ -116,25 +116,25 @@ impl Settings {
             }
             writes.insert(*key, value.clone());
         }
-        if writes.is_empty() && self.changed.keys().all(|key| wanted.contains_key(key)) {
+        if writes.is_empty() && self.changed.keys().all(|key| desired.contains_key(key)) {
             return Ok(Vec::new());
         }
         self.store()?;
         let mut errors = Vec::new();
         for (key @ (index, setting), mut value) in writes {
             let Some(link) = links.get(&index) else { continue };
-            if setting == Setting::Ipv6Mtu && !wanted.contains_key(&key) {
+            if setting == Setting::Ipv6Mtu && !desired.contains_key(&key) {
                 // Without a value of its own, it follows the link.
                 value = Link::named(kernel, &link.name)?.map_or(value, |it| it.mtu.to_string());
             }
             match setting.write(kernel, link, &value) {
-                Ok(()) => self.settled.extend(wanted.contains_key(&key).then_some((key, value))),
+                Ok(()) => self.settled.extend(desired.contains_key(&key).then_some((key, value))),
                 Err(error) => errors.push(
                     format!("{} {}: {error}", link.name, setting.leaf()).trim_start().to_owned(),
                 ),
             }
         }
-        self.changed.retain(|key, _| wanted.contains_key(key));
+        self.changed.retain(|key, _| desired.contains_key(key));
         self.store().map(|()| errors)
     }
 

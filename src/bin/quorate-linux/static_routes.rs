@@ -96,7 +96,7 @@ impl StaticRoutes {
                 self.configured
                     .iter()
                     .filter(|(_, route)| route.next_hop.next_hop_address.is_none())
-                    .filter_map(|(prefix, _)| self.wanted(*prefix))
+                    .filter_map(|(prefix, _)| self.desired(*prefix))
                     .filter(Route::is_on_link),
             );
             direct.sort_by_key(|it| std::cmp::Reverse(it.prefix.len));
@@ -112,7 +112,9 @@ impl StaticRoutes {
                     || !is_configured && self.changed.contains_key(&prefix)
                 {
                     self.duplicates.push((prefix, metric));
-                } else if self.wanted(prefix).is_some_and(|wanted| wanted.is(present, &mut link_to))
+                } else if self
+                    .desired(prefix)
+                    .is_some_and(|desired| desired.is(present, &mut link_to))
                 {
                     self.changed.remove(&prefix);
                     self.note_missing_links(prefix);
@@ -134,7 +136,7 @@ impl StaticRoutes {
             self.out_of_reach.remove(&prefix);
             self.note_missing_links(prefix);
 
-            match (self.wanted(prefix), earlier) {
+            match (self.desired(prefix), earlier) {
                 // The kernel replaces only a route with the same metric.
                 (Some(route), Some(metric)) if metric != route.metric => {
                     self.duplicates.push((prefix, metric));
@@ -217,7 +219,7 @@ impl StaticRoutes {
         delete(kernel, unwanted.iter().filter_map(|(prefix, metric)| Some((*prefix, (*metric)?))))
     }
 
-    fn wanted(&self, prefix: Prefix) -> Option<Route> {
+    fn desired(&self, prefix: Prefix) -> Option<Route> {
         let route = self.configured.get(&prefix)?;
         Route::configured(prefix, route.metric, &route.next_hop, &self.links)
     }

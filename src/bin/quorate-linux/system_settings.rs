@@ -171,17 +171,17 @@ impl Daemons {
 /// Calls `set` unless `marker` shows that the wanted text is applied already.
 fn change(
     marker: &Path,
-    wanted: Option<String>,
+    desired: Option<String>,
     set: impl FnOnce(Option<&str>) -> Result<()>,
 ) -> Result<()> {
-    if fs::read_to_string(marker).ok() == wanted {
+    if fs::read_to_string(marker).ok() == desired {
         return Ok(());
     }
 
     // After a failure or a crash, this equals nothing that is wanted, so the next attempt goes on.
     fs::write(marker, "")?;
-    set(wanted.as_deref())?;
-    match wanted {
+    set(desired.as_deref())?;
+    match desired {
         Some(text) => Ok(fs::write(marker, text)?),
         None => Ok(fs::remove_file(marker)?),
     }

@@ -50,8 +50,8 @@ impl Recipe {
             "bridge" => Some(Self::Bridge),
             "softwareLoopback" => Some(Self::Loopback),
             "ieee8023adLag" => {
-                let wanted = interface.bond.mode.as_deref();
-                let mode = (0..).zip(BOND_MODES).find(|(_, name)| Some(*name) == wanted);
+                let desired = interface.bond.mode.as_deref();
+                let mode = (0..).zip(BOND_MODES).find(|(_, name)| Some(*name) == desired);
                 Some(Self::Bond { mode: mode.map(|(number, _)| number) })
             }
             "l2vlan" => {

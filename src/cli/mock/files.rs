@@ -189,16 +189,16 @@ impl<'a> WatchedFiles<'a> {
     ) -> Result<(), RequestError> {
         let mut repairs = 0;
         loop {
-            let wanted = self.data.configuration(schema);
+            let desired = self.data.configuration(schema);
             let present = self.configured.entry(datastore).or_default();
-            let edits = edits_between(present, &wanted);
+            let edits = edits_between(present, &desired);
             if edits.is_empty() {
                 return Ok(());
             }
 
             let failure = match agent.request("edit", &json!({ "edits": edits })) {
                 Err(RequestError::Rejected(failure)) => failure,
-                other => return other.map(|_| *present = wanted),
+                other => return other.map(|_| *present = desired),
             };
             repairs += 1;
             let is_final = repairs <= MOCK_REPAIRS_MAX && !is_passing(&failure);
@@ -223,13 +223,13 @@ impl<'a> WatchedFiles<'a> {
     }
 }
 
-fn edits_between(present: &[TopNode], wanted: &[TopNode]) -> Vec<Edit> {
+fn edits_between(present: &[TopNode], desired: &[TopNode]) -> Vec<Edit> {
     let is_ordered = |node: &&TopNode| node.is_ordered;
-    let keeps_order = present.iter().filter(is_ordered).eq(wanted.iter().filter(is_ordered));
+    let keeps_order = present.iter().filter(is_ordered).eq(desired.iter().filter(is_ordered));
     let mut gone = BTreeMap::from_iter(present.iter().map(|node| (&node.path, &node.value)));
 
     let mut edits = Vec::new();
-    for TopNode { path, value, is_ordered } in wanted {
+    for TopNode { path, value, is_ordered } in desired {
         let has_changed = gone.remove(path) != Some(value);
         if *is_ordered && !keeps_order {
             edits.push(Edit::replace(path, value.clone()).at(Position::Last));

@@ -19,14 +19,14 @@ pub(super) struct MockPorts {
 }
 
 impl MockPorts {
-    /// Returns `count` ports. They begin at `wanted`, unless that is 0.
-    pub(super) fn choose(wanted: Option<u16>, count: u16) -> anyhow::Result<Self> {
-        if let Some(first @ 1..) = wanted {
+    /// Returns `count` ports. They begin at `requested`, unless that is 0.
+    pub(super) fn choose(requested: Option<u16>, count: u16) -> anyhow::Result<Self> {
+        if let Some(first @ 1..) = requested {
             check_free(first, count)?;
             return Ok(Self { first, _claims: Vec::new() });
         }
 
-        if wanted.is_none()
+        if requested.is_none()
             && let Ok(ports) = Self::claim(DEFAULT_PORT, count)
         {
             return Ok(ports);

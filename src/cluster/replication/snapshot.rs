@@ -264,7 +264,7 @@ impl<'a> SnapshotDecoder<'a> {
         self.buffer.extend_from_slice(bytes);
         let buffer = std::mem::take(&mut self.buffer);
         let mut rest = buffer.as_slice();
-        while let Some((part, after)) = rest.split_at_checked(self.wanted()) {
+        while let Some((part, after)) = rest.split_at_checked(self.next_part_bytes()) {
             if self.expected == Expected::End {
                 break;
             }
@@ -342,7 +342,7 @@ impl<'a> SnapshotDecoder<'a> {
     }
 
     /// Returns the number of bytes of the next part.
-    fn wanted(&self) -> usize {
+    fn next_part_bytes(&self) -> usize {
         match self.expected {
             Expected::Start => START_BYTES,
             Expected::Length => LENGTH_BYTES,

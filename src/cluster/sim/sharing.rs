@@ -6,7 +6,7 @@ use super::oracle::{Violation, ensure};
 use super::world::{MS, World};
 use crate::agent::event::{Answer, ReplyTo, SessionEvent};
 use crate::agent::sharing::{ShareAnswer, ShareRequest};
-use crate::limits::{COPY_WANTED_MS, IDLE_REPEAT_MS};
+use crate::limits::{COPY_RETRY_MS, IDLE_REPEAT_MS};
 use crate::replication::shared::{CopyName, RelayedReply, RelayedRequest, Serial};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::base::report::ReportedAlarm;
@@ -119,7 +119,7 @@ impl World {
             self.run_until(self.time + 5 * MS)?;
         }
         self.network.weather.clear();
-        self.run_until(self.time + COPY_WANTED_MS * MS + settle_us(members))?;
+        self.run_until(self.time + COPY_RETRY_MS * MS + settle_us(members))?;
 
         // The writer was only taken for dead, and goes on.
         self.end_adopted(restarted, members)?;

@@ -151,7 +151,7 @@ impl Engine {
         let (has_room, segment) = (self.usage.has_free(&self.space, 0), self.space.segment_bytes);
         // Request a snapshot early, so that clients rarely have to wait for it.
         let is_low = !self.usage.has_free(&self.space, self.space.log_bytes);
-        self.schedule.is_wanted |= is_low && self.usage.grown >= segment;
+        self.schedule.is_requested |= is_low && self.usage.grown >= segment;
         let is_awaited =
             !has_room && self.snapshot_work.is_some() && self.usage.may_wait(now.monotonic);
         if !is_awaited {
@@ -246,7 +246,7 @@ impl Engine {
     /// Requests a snapshot now and after each further segment, because on a full disk a snapshot
     /// frees the space of the log.
     pub(super) fn free_log_space(&mut self) {
-        self.schedule.is_wanted = true;
+        self.schedule.is_requested = true;
         self.schedule.log_bytes = self.space.segment_bytes;
     }
 
@@ -262,7 +262,7 @@ impl Engine {
         // Delete the segments that the newest snapshot already replaces. They need no further
         // snapshot.
         self.log.prune(self.usage.snapshot)?;
-        self.schedule.is_wanted |= self.log.shrinks_with(self.agent.applied());
+        self.schedule.is_requested |= self.log.shrinks_with(self.agent.applied());
         Ok(())
     }
 

@@ -198,7 +198,7 @@ impl Environment for Engine {
     }
 
     fn want_snapshot(&mut self, purpose: SnapshotPurpose) -> Result<(), EngineError> {
-        self.snapshot_is_wanted(purpose);
+        self.request_snapshot(purpose);
         Ok(())
     }
 

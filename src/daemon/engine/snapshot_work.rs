@@ -63,13 +63,14 @@ impl Engine {
     }
 
     /// Makes a snapshot due. It is written slowly if only a backup waits for it.
-    pub(super) fn snapshot_is_wanted(&mut self, purpose: SnapshotPurpose) {
+    pub(super) fn request_snapshot(&mut self, purpose: SnapshotPurpose) {
         match purpose {
             SnapshotPurpose::Member => self.schedule.pace.hurry(),
-            SnapshotPurpose::Backup if self.schedule.is_wanted || self.snapshot_work.is_some() => {}
+            SnapshotPurpose::Backup
+                if self.schedule.is_requested || self.snapshot_work.is_some() => {}
             SnapshotPurpose::Backup => self.schedule.pace.slow_down(),
         }
-        self.schedule.is_wanted = true;
+        self.schedule.is_requested = true;
 
         if matches!(purpose, SnapshotPurpose::Backup) {
             self.schedule.promised = self.agent.applied();

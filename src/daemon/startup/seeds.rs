@@ -13,7 +13,7 @@ use crate::peer::authority::{self, Credentials, Proof};
 use crate::peer::capacity::Capacity;
 use crate::peer::join::Joined;
 use crate::peer::search::{Found, NO_OWN_SEED, Search};
-use crate::peer::seeds::{ClusterSecret, TokenWish, remind_seeds};
+use crate::peer::seeds::{ClusterSecret, TokenRequest, remind_seeds};
 use crate::runtime::clock;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::tasks::boxed;
@@ -210,8 +210,8 @@ fn request_admission(
     }
 
     let request_from = |member: &str| {
-        let wish = wish(setup, found.own.is_some());
-        let token = setup.runtime.block_on(token_of(member, secret, wish, ended))?;
+        let token_request = token_request(setup, found.own.is_some());
+        let token = setup.runtime.block_on(token_of(member, secret, token_request, ended))?;
         anyhow::Ok((setup.request_membership(member, token, Duration::ZERO)?, token))
     };
 
@@ -265,13 +265,13 @@ pub(super) fn delay_opening(
 async fn token_of(
     member: &str,
     secret: ClusterSecret,
-    wish: TokenWish,
+    token_request: TokenRequest,
     ended: Option<Lineage>,
 ) -> anyhow::Result<JoinToken> {
     if ended.is_some() && secret.lineage(member, None).await == ended {
         anyhow::bail!("it has not heard of the takeover yet");
     }
-    secret.token(member, wish).await
+    secret.token(member, token_request).await
 }
 
 fn forget_caller(disk: &dyn Disk) -> Result<(), DiskError> {
@@ -290,8 +290,8 @@ pub(in crate::daemon) fn remind(settings: &Settings, agent: &AgentHandle, runtim
     }
 }
 
-fn wish(setup: &MembershipSetup<'_>, is_seed: bool) -> TokenWish {
-    TokenWish {
+fn token_request(setup: &MembershipSetup<'_>, is_seed: bool) -> TokenRequest {
+    TokenRequest {
         node: Invitee {
             name: setup.settings.cluster.name_or_default(),
             address: address(setup.settings, setup.address.clone()),

@@ -68,8 +68,8 @@ impl NodeModels {
             compiler,
             handover,
         };
-        let wanted = wanted(settings, own.schema_id, earlier.is_some())?;
-        if let Some((schema_id, disk)) = wanted {
+        let required = required_models(settings, own.schema_id, earlier.is_some())?;
+        if let Some((schema_id, disk)) = required {
             let loaded = load_stored(
                 &PreviousModels::for_start(settings, &own, compiler),
                 &*disk,
@@ -123,7 +123,7 @@ impl NodeModels {
 }
 
 /// Returns the models that the node must serve instead of `own`, and the directory with their texts.
-fn wanted(
+fn required_models(
     settings: &Settings,
     own: Digest,
     has_switched: bool,

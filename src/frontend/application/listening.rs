@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 /// The `notifications` of one application. They share a subscription, so that their events keep their order.
 pub(super) struct Listening {
-    wanted: Vec<EventSelection>,
+    filters: Vec<EventSelection>,
     start: SubscriptionStart,
 }
 
@@ -32,8 +32,8 @@ impl Listening {
         if texts.is_empty() {
             return Ok(None);
         }
-        let wanted = selections(session, texts)?;
-        Ok(Some(Self { wanted, start: session.subscription_start().await? }))
+        let filters = selections(session, texts)?;
+        Ok(Some(Self { filters, start: session.subscription_start().await? }))
     }
 
     /// Sends the events, as fast as the application reads them.
@@ -42,7 +42,7 @@ impl Listening {
         session: &ClientSession,
         link: &ApplicationLink,
     ) -> Result<Parting, SubscriptionFailed> {
-        let all = EventSelection(self.wanted.iter().flat_map(|it| it.0.clone()).collect());
+        let all = EventSelection(self.filters.iter().flat_map(|it| it.0.clone()).collect());
         let mut subscription = session.subscribe_at(self.start, all);
         loop {
             subscription.ready().await;
@@ -62,7 +62,7 @@ impl Listening {
                     Notice::ReplayComplete(_) => continue,
                 };
                 let matching = self
-                    .wanted
+                    .filters
                     .iter()
                     .enumerate()
                     .filter(|(_, it)| it.has(session.schema(), &event.instance, event.node));
@@ -126,13 +126,13 @@ pub(super) fn notification_nodes(
 pub(super) async fn tell_of_subscribers(
     session: &ClientSession,
     link: &ApplicationLink,
-    wanted: &[Vec<NodeId>],
+    filters: &[Vec<NodeId>],
 ) -> Parting {
-    if wanted.is_empty() {
+    if filters.is_empty() {
         return std::future::pending().await;
     }
 
-    let mut watch = SubscriberWatch::new(session.service(), wanted.to_vec());
+    let mut watch = SubscriberWatch::new(session.service(), filters.to_vec());
     loop {
         link.note_told_subscription(watch.last_number);
         for (method, news) in watch.next().await {

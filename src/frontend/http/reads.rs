@@ -3,7 +3,7 @@
 use super::exchange::{Exchange, reply_encoding};
 use super::preconditions::Preconditions;
 use super::reply::HttpReply;
-use crate::device::pages::{PageEnd, PageRequest, PageStart, WantedPages};
+use crate::device::pages::{PageEnd, PageRequest, PageStart, RequestedPages};
 use crate::service::ClientSession;
 use crate::service::read::cursors::CursorSeal;
 use crate::service::read::reads::{Answered, ReadOptions};
@@ -266,7 +266,7 @@ impl Exchange<'_> {
             // Only state contains URLs of this server, such as those of the streams.
             web_origin: if is_configuration { None } else { Some(self.origin()) },
             resource: has_version.then(|| key_path(schema, path)),
-            pages: wanted_pages(self.session, selection)?,
+            pages: requested_pages(self.session, selection)?,
             ..ReadOptions::default()
         })
     }
@@ -416,12 +416,12 @@ impl Exchange<'_> {
 }
 
 /// Returns the parts of lists that the reply needs. A search needs all entries.
-fn wanted_pages(
+fn requested_pages(
     session: &ClientSession,
     selection: &DataSelection,
-) -> Result<WantedPages, HttpError> {
+) -> Result<RequestedPages, HttpError> {
     if selection.search.is_some() {
-        return Ok(WantedPages::default());
+        return Ok(RequestedPages::default());
     }
 
     let mut request = None;
@@ -435,7 +435,7 @@ fn wanted_pages(
     }
 
     let target = last_node(&selection.path).map(|list| (list, request));
-    Ok(WantedPages { target, sublist_limit: selection.sublist_limit })
+    Ok(RequestedPages { target, sublist_limit: selection.sublist_limit })
 }
 
 /// Replaces the error for a missing resource, if that may be among the state that is missing.

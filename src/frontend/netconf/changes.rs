@@ -18,7 +18,7 @@ use quorate_model::yang::tree::Tree;
 use quorate_protocols::netconf::compare::differences;
 use quorate_protocols::netconf::partial_lock::granted;
 use quorate_protocols::netconf::rpc::PreparedOperation;
-use quorate_protocols::netconf::txid::TxidWishes;
+use quorate_protocols::netconf::txid::TxidOptions;
 use std::sync::Arc;
 
 /// The effect of a request on the transaction ids that the next commit of its session checks.
@@ -92,7 +92,7 @@ impl<'a> Conversation<'a> {
         request: Request,
         mut options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
-        let (TxidWishes { etags, with_etag }, staging) =
+        let (TxidOptions { etags, with_etag }, staging) =
             (self.machine.take_txid(), Staging::of(&request));
         let changes_running = request.changes_running();
         let before = with_etag.then(|| self.session.versions()).flatten();

@@ -1,7 +1,7 @@
 //! The table of a list with an ordered provider. Its pages are read while the table is printed.
 
 use super::{ShellResult, ShellSession};
-use crate::device::pages::{PageRequest, PageStart, WantedPages};
+use crate::device::pages::{PageRequest, PageStart, RequestedPages};
 use crate::limits::{PROVIDER_CHUNK_ENTRIES_MAX, PROVIDER_CHUNKS_MAX};
 use crate::service::read::reads::ReadOptions;
 use quorate_model::management::read::{DataSource, Read};
@@ -26,7 +26,7 @@ pub(super) struct PagedTable {
     read: Read,
     list: InstancePath,
     node: NodeId,
-    wanted: Vec<String>,
+    requested_columns: Vec<String>,
     screen_columns: usize,
     /// The first page decides it.
     layout: Option<Table>,
@@ -41,11 +41,12 @@ impl PagedTable {
         let rows = rows_of(schema, root.as_ref(), &self.list);
         let mut lines = Vec::new();
         if self.layout.is_none() && !rows.is_empty() {
-            let layout = Table::new(schema, &self.list, &rows, &self.wanted, self.screen_columns);
+            let layout =
+                Table::new(schema, &self.list, &rows, &self.requested_columns, self.screen_columns);
             lines.push(layout.heading());
             self.layout = Some(layout);
         } else if let Some(layout) = &mut self.layout {
-            layout.note_further_columns(self.node, &rows, &self.wanted);
+            layout.note_further_columns(self.node, &rows, &self.requested_columns);
         }
 
         if let Some(layout) = &self.layout {
@@ -84,7 +85,9 @@ impl ShellSession<'_> {
         let (OutputSource::State(path) | OutputSource::Operational(path)) = printed else {
             return Ok(None);
         };
-        let Some((wanted, list)) = pipes.table.clone().zip(listed_path(self.schema, path)) else {
+        let Some((requested_columns, list)) =
+            pipes.table.clone().zip(listed_path(self.schema, path))
+        else {
             return Ok(None);
         };
         let node = list.0.last().map(|step| step.node);
@@ -103,7 +106,7 @@ impl ShellSession<'_> {
             read,
             list,
             node,
-            wanted,
+            requested_columns,
             screen_columns: self.console.columns(),
             layout: None,
             after: None,
@@ -176,7 +179,8 @@ impl ShellSession<'_> {
         drop(self.session.take_copies());
 
         let request = PageRequest { after: table.after.take(), offset: 0, limit: PAGE_ENTRIES };
-        let pages = WantedPages { target: Some((table.node, Some(request))), sublist_limit: None };
+        let pages =
+            RequestedPages { target: Some((table.node, Some(request))), sublist_limit: None };
         let options = ReadOptions { pages, ..ReadOptions::default() };
         let session = self.session;
         let read = Box::pin(session.read(table.read.clone(), options));

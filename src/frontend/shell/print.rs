@@ -142,7 +142,7 @@ impl ShellSession<'_> {
         path: InstancePath,
         pipes: &Pipes,
     ) -> ShellResult<Lines> {
-        let Some(wanted) = pipes.table.clone() else {
+        let Some(requested_columns) = pipes.table.clone() else {
             if self.has_person() && lacks_entry_named_star(self.schema, root.as_ref(), &path) {
                 self.complain(
                     "warning: in the configuration, * needs `| display table`".to_owned(),
@@ -160,7 +160,7 @@ impl ShellSession<'_> {
         let columns = self.console.columns();
         Ok(self
             .session
-            .work(move || table_lines(&schema, root.as_ref(), &path, &wanted, columns))
+            .work(move || table_lines(&schema, root.as_ref(), &path, &requested_columns, columns))
             .await)
     }
 

@@ -4,7 +4,7 @@ use super::access::{BASE_MODULE, NMDA_MODULE};
 use super::error::{ErrorTag, ErrorType, RequestError};
 use super::filter::Filter;
 use super::filter::demand::Demand;
-use super::operational::device::{DeviceReport, WantedConfiguration, joined, overlaid};
+use super::operational::device::{DeviceReport, RequestedConfiguration, joined, overlaid};
 use super::operational::mounts;
 use super::operational::{
     SuppliedState, cluster, ietf_alarms, monitoring, nacm, restconf, streams,
@@ -268,9 +268,9 @@ fn answer(
         reported = Readable::new(rights, &reported, None, steps).map_err(Failure::Stopped)?.tree;
     }
     let wanted = if read.is_operational() {
-        WantedConfiguration::InUse(device)
+        RequestedConfiguration::InUse(device)
     } else {
-        WantedConfiguration::Running
+        RequestedConfiguration::Running
     };
     let (all, provenance) = overlaid(&server.schema, &all, reported.root.as_ref(), wanted, steps)
         .map_err(Failure::Stopped)?;

@@ -109,7 +109,7 @@ struct Sides<T> {
 
 /// The data that the client wants below an instance.
 #[derive(Clone, Copy)]
-struct Wanted<'a> {
+struct DataFilter<'a> {
     /// The steps that remain to the end of the client's path.
     pattern: &'a [PatternStep],
     /// The levels that are shown from the end of that path.
@@ -122,7 +122,7 @@ impl UpdateWalk<'_> {
         &mut self,
         node: Option<NodeId>,
         sides: Sides<ContainerRef<'_>>,
-        wanted: Wanted<'_>,
+        filter: DataFilter<'_>,
     ) -> Result<(), Halt> {
         self.values.steps.take(1)?;
         if self.extent == Extent::Changes
@@ -133,10 +133,10 @@ impl UpdateWalk<'_> {
         }
 
         match node {
-            Some(node) if sides.new.is_some() && self.is_atomic(node, wanted) => {
-                self.atomic(node, sides, wanted)
+            Some(node) if sides.new.is_some() && self.is_atomic(node, filter) => {
+                self.atomic(node, sides, filter)
             }
-            _ => self.content(node, sides, wanted),
+            _ => self.content(node, sides, filter),
         }
     }
 
@@ -145,31 +145,31 @@ impl UpdateWalk<'_> {
         &mut self,
         node: Option<NodeId>,
         sides: Sides<ContainerRef<'_>>,
-        wanted: Wanted<'_>,
+        filter: DataFilter<'_>,
     ) -> Result<(), Halt> {
-        if let Some((step, pattern)) = wanted.pattern.split_first() {
+        if let Some((step, pattern)) = filter.pattern.split_first() {
             if !self.values.shows(step.node, ALL_LEVELS) {
                 return Ok(());
             }
             let children = sides.and_then(|parent| parent.get(step.node));
-            let below = Wanted { pattern, ..wanted };
+            let below = DataFilter { pattern, ..filter };
             return self.child(step.node, Some(step), children, below);
         }
 
         let Some(new) = sides.new else { return self.delete() };
         if let Some(WalkPosition::Child(from)) = self.progress.positions.pop() {
-            return self.children(sides.old, new, from, wanted.levels);
+            return self.children(sides.old, new, from, filter.levels);
         }
 
         if self.is_one_value(node, sides.old, new) {
-            self.update(node, ChildRef::Container(new), wanted.levels)?;
+            self.update(node, ChildRef::Container(new), filter.levels)?;
 
             // In a subscription, the old children still need their deletes.
             if self.extent == Extent::Get {
                 return Ok(());
             }
         }
-        self.children(sides.old, new, NodeId(0), wanted.levels)
+        self.children(sides.old, new, NodeId(0), filter.levels)
     }
 
     /// Returns whether an instance is sent as one value, instead of leaf by leaf.
@@ -198,7 +198,7 @@ impl UpdateWalk<'_> {
         from: NodeId,
         levels: u32,
     ) -> Result<(), Halt> {
-        let below = Wanted { pattern: &[], levels: levels.saturating_sub(1) };
+        let below = DataFilter { pattern: &[], levels: levels.saturating_sub(1) };
         let mut olds = old.into_iter().flat_map(|old| old.iter_from(from)).peekable();
         let mut news = new.iter_from(from).peekable();
 
@@ -227,7 +227,7 @@ impl UpdateWalk<'_> {
         node: NodeId,
         step: Option<&PatternStep>,
         sides: Sides<ChildRef<'_>>,
-        wanted: Wanted<'_>,
+        filter: DataFilter<'_>,
     ) -> Result<(), Halt> {
         let Some(data) = sides.latest() else { return Ok(()) };
         let name = match step.and_then(|step| step.name.as_deref()) {
@@ -239,11 +239,11 @@ impl UpdateWalk<'_> {
         match data {
             ChildRef::Container(_) => {
                 self.enter(&name, &[]);
-                self.instance(Some(node), sides.containers(), wanted)?;
+                self.instance(Some(node), sides.containers(), filter)?;
             }
             // No path can name an entry without keys, so such a list is one value.
             ChildRef::List(_) if !self.values.schema.keys(node).is_empty() => {
-                self.entries(VisitedList { node, name: &name, step, wanted }, sides.lists())?;
+                self.entries(VisitedList { node, name: &name, step, filter }, sides.lists())?;
             }
             _ if self.extent == Extent::Changes && sides.are_equal() => {
                 self.values.steps.take(1)?
@@ -251,7 +251,7 @@ impl UpdateWalk<'_> {
             _ => {
                 self.enter(&name, &[]);
                 match sides.new {
-                    Some(new) => self.update(Some(node), new, wanted.levels)?,
+                    Some(new) => self.update(Some(node), new, filter.levels)?,
                     None => self.delete()?,
                 }
             }

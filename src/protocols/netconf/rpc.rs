@@ -6,7 +6,7 @@ use super::arrival::Arrival;
 use super::error::YANG_NAMESPACE;
 use super::parameters::PRIVATE_CANDIDATE_NAMESPACE;
 use super::request_digest::request_digest;
-use super::txid::{self, TxidWishes};
+use super::txid::{self, TxidOptions};
 use super::{is_base_element, nmda, partial_lock, stated_namespace};
 use crate::limits::RELAYED_REQUEST_BYTES_MAX;
 use quorate_model::base::BASE_NAMESPACE;
@@ -116,7 +116,7 @@ pub(crate) struct RpcAttributes {
     pub(super) marks: Option<ExportMarks>,
     /// The name of the operation, if its content is not valid.
     pub(super) refused_operation: SmolStr,
-    pub(super) txid: TxidWishes,
+    pub(super) txid: TxidOptions,
     /// The transaction id for `<ok>` or `<data>` in the reply.
     pub(super) etag: Option<String>,
 }
@@ -354,7 +354,7 @@ pub(super) fn parse_beside(
         let mut input =
             RpcInput { reader: &mut reader, schema, features, running, default_operation };
         let operation = input.rpc(&mut attributes).and_then(|operation| {
-            attributes.txid = txid::wishes(message, schema)?;
+            attributes.txid = txid::parse_options(message, schema)?;
             Ok(operation)
         });
         match operation {

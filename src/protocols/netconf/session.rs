@@ -11,7 +11,7 @@ use super::framing::{BlockBuffer, Decoder, Encoder, Framing, FramingError};
 use super::hello::{self, ClientHello, HelloError};
 use super::reply::{self, DataReply};
 use super::rpc::{self, NotRpc, Operation, PreparedOperation, Rpc, RpcAttributes};
-use super::txid::TxidWishes;
+use super::txid::TxidOptions;
 use crate::limits::{HELLO_BYTES_MAX, MESSAGE_BYTES_MAX, READ_AHEAD_BYTES, REQUESTS_IN_FLIGHT_MAX};
 use quorate_model::base::ids::SessionId;
 use quorate_model::base::limits::SHORT_MESSAGE_BYTES;
@@ -303,7 +303,7 @@ impl Session {
     }
 
     /// Takes the transaction ids of the open request.
-    pub fn take_txid(&mut self) -> TxidWishes {
+    pub fn take_txid(&mut self) -> TxidOptions {
         self.open_rpc
             .as_mut()
             .map(|open_rpc| std::mem::take(&mut open_rpc.attributes.txid))

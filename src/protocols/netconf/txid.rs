@@ -15,7 +15,7 @@ pub(super) const WITH_ETAG: (&str, [&str; 3]) =
 
 /// The part of a request that concerns transaction ids.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct TxidWishes {
+pub struct TxidOptions {
     pub etags: ClientEtags,
     pub with_etag: bool,
 }
@@ -36,8 +36,8 @@ enum ElementRole {
 ///
 /// The id of a list entry or a leaf stands for the container above it. A read ignores it, because it would leave out
 /// the siblings too.
-pub(super) fn wishes(message: &[u8], schema: &Schema) -> Result<TxidWishes, RpcParseError> {
-    let mut found = TxidWishes::default();
+pub(super) fn parse_options(message: &[u8], schema: &Schema) -> Result<TxidOptions, RpcParseError> {
+    let mut found = TxidOptions::default();
     if memchr::memmem::find(message, b"txid").is_none() {
         return Ok(found);
     }

@@ -74,7 +74,7 @@ pub enum ReceiverPhase {
 /// Writes the state into a tree. Each method gets its data only if its top-level node is wanted.
 pub struct StateWriter<'a> {
     pub server: &'a Server,
-    pub wanted: &'a dyn Fn(NodeId) -> bool,
+    pub is_requested: &'a dyn Fn(NodeId) -> bool,
     pub root: &'a mut Container,
 }
 
@@ -151,7 +151,7 @@ impl ConfiguredState {
 impl StateWriter<'_> {
     /// Adds `/streams`.
     pub fn add_streams(&mut self, log: impl FnOnce() -> ReplayLog) {
-        let Some(node) = self.wanted_node(SUBSCRIPTIONS, "streams") else { return };
+        let Some(node) = self.requested_node(SUBSCRIPTIONS, "streams") else { return };
         self.set_json(node, &streams(self.server, &log()));
     }
 
@@ -161,7 +161,7 @@ impl StateWriter<'_> {
         listed: impl FnOnce() -> Vec<ListedSubscription>,
         configured: impl FnOnce() -> Vec<ConfiguredState>,
     ) {
-        if let Some(node) = self.wanted_node(SUBSCRIPTIONS, "subscriptions")
+        if let Some(node) = self.requested_node(SUBSCRIPTIONS, "subscriptions")
             && let Some(content) =
                 subscriptions(&self.server.schema, node, &listed(), &configured())
         {
@@ -171,14 +171,14 @@ impl StateWriter<'_> {
 
     /// Adds `/system-capabilities`.
     pub fn add_capabilities(&mut self, sources: impl FnOnce() -> StateSources) {
-        if let Some(node) = self.wanted_node("ietf-system-capabilities", "system-capabilities") {
+        if let Some(node) = self.requested_node("ietf-system-capabilities", "system-capabilities") {
             self.set_json(node, &capabilities(self.server, &sources()));
         }
     }
 
-    fn wanted_node(&self, module: &str, name: &str) -> Option<NodeId> {
+    fn requested_node(&self, module: &str, name: &str) -> Option<NodeId> {
         let node = self.server.schema.child_in_module(None, module, name).found()?;
-        (self.wanted)(node).then_some(node)
+        (self.is_requested)(node).then_some(node)
     }
 
     fn set_json(&mut self, node: NodeId, value: &Value) {

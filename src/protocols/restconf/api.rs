@@ -20,7 +20,7 @@ pub fn api_body(
     resource: &Resource,
     mut query: Query,
 ) -> Result<Vec<u8>, HttpError> {
-    let wanted = WantedChildren { depth: query.depth()?, fields: query.text("fields") };
+    let filter = ChildSelection { depth: query.depth()?, fields: query.text("fields") };
     query.finish()?;
 
     let name = match resource {
@@ -39,8 +39,8 @@ pub fn api_body(
             writer.text(version);
             json!(version)
         }
-        Resource::Operations => write_operations(schema, &wanted, &mut writer),
-        _ => write_root(schema, &wanted, &mut writer),
+        Resource::Operations => write_operations(schema, &filter, &mut writer),
+        _ => write_root(schema, &filter, &mut writer),
     };
     writer.end(name);
 
@@ -51,12 +51,12 @@ pub fn api_body(
 }
 
 /// The parameters that select among the children of a resource.
-struct WantedChildren {
+struct ChildSelection {
     depth: Option<u16>,
     fields: Option<String>,
 }
 
-impl WantedChildren {
+impl ChildSelection {
     fn contains(&self, name: &str) -> bool {
         match &self.fields {
             Some(fields) => fields.split(';').any(|field| field.rsplit(':').next() == Some(name)),
@@ -67,7 +67,7 @@ impl WantedChildren {
 }
 
 /// Writes the children of the API resource in XML, and returns them in JSON.
-fn write_root(schema: &Schema, wanted: &WantedChildren, writer: &mut Writer<'_>) -> Value {
+fn write_root(schema: &Schema, filter: &ChildSelection, writer: &mut Writer<'_>) -> Value {
     let children = [
         ("data", json!({})),
         ("operations", json!({})),
@@ -76,7 +76,7 @@ fn write_root(schema: &Schema, wanted: &WantedChildren, writer: &mut Writer<'_>)
 
     let mut members = Map::new();
     for (name, value) in children {
-        if wanted.contains(name) {
+        if filter.contains(name) {
             writer.leaf(name, value.as_str().unwrap_or_default());
             members.insert(name.to_owned(), value);
         }
@@ -85,11 +85,11 @@ fn write_root(schema: &Schema, wanted: &WantedChildren, writer: &mut Writer<'_>)
 }
 
 /// Writes an empty leaf for each operation in XML, and returns the same leafs in JSON.
-fn write_operations(schema: &Schema, wanted: &WantedChildren, writer: &mut Writer<'_>) -> Value {
+fn write_operations(schema: &Schema, filter: &ChildSelection, writer: &mut Writer<'_>) -> Value {
     let mut members = Map::new();
     for &rpc in &schema.names.rpcs {
         let name = &schema.node(rpc).name;
-        if is_offered(schema, rpc) && wanted.contains(name) {
+        if is_offered(schema, rpc) && filter.contains(name) {
             let module = schema.module_of(rpc);
             writer.start(name).default_namespace(&module.namespace).end(name);
             members.insert(format!("{}:{name}", module.name), json!([null]));

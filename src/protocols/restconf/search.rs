@@ -16,7 +16,7 @@ const SHOWN_CHARS_MAX: usize = 200;
 struct ValueSearch<'a> {
     schema: &'a Schema,
     /// In lower case.
-    wanted: String,
+    needle: String,
     /// The containers and entries above the current place. Most never need a path.
     above: Vec<(NodeId, ContainerRef<'a>)>,
     /// The current value in lower case. It is kept for its memory.
@@ -28,7 +28,7 @@ struct ValueSearch<'a> {
 pub fn search_values(schema: &Schema, root: ContainerRef<'_>, text: &str) -> Value {
     let mut search = ValueSearch {
         schema,
-        wanted: text.to_lowercase(),
+        needle: text.to_lowercase(),
         above: Vec::new(),
         lowered: String::new(),
         matches: Vec::new(),
@@ -73,7 +73,7 @@ impl<'a> ValueSearch<'a> {
     }
 
     fn value(&mut self, node: NodeId, value: &str) {
-        if self.is_done() || !self.contains_wanted(value) {
+        if self.is_done() || !self.contains_needle(value) {
             return;
         }
 
@@ -90,13 +90,13 @@ impl<'a> ValueSearch<'a> {
         self.matches.push(json!({ "path": resource_path(self.schema, &path), "value": shown }));
     }
 
-    fn contains_wanted(&mut self, value: &str) -> bool {
+    fn contains_needle(&mut self, value: &str) -> bool {
         if !value.is_ascii() {
-            return value.to_lowercase().contains(&self.wanted);
+            return value.to_lowercase().contains(&self.needle);
         }
 
         value.clone_into(&mut self.lowered);
         self.lowered.make_ascii_lowercase();
-        self.lowered.contains(&self.wanted)
+        self.lowered.contains(&self.needle)
     }
 }

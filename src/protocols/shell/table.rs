@@ -63,12 +63,12 @@ pub(super) fn listed_node(schema: &Schema, path: &InstancePath) -> Option<NodeId
     }
 }
 
-/// Returns the table for the list at `path`. Without `wanted` columns, it has those that fit the screen.
+/// Returns the table for the list at `path`. Without `requested` columns, it has those that fit the screen.
 pub fn table_lines(
     schema: &Arc<Schema>,
     root: ContainerRef<'_>,
     path: &InstancePath,
-    wanted: &[String],
+    requested: &[String],
     screen_columns: usize,
 ) -> Lines {
     let Some(list) = listed_path(schema, path) else { return Box::new(std::iter::empty()) };
@@ -77,7 +77,7 @@ pub fn table_lines(
         return Box::new(std::iter::empty());
     }
 
-    let table = Table::new(schema, &list, &rows, wanted, screen_columns);
+    let table = Table::new(schema, &list, &rows, requested, screen_columns);
     let heading = table.heading();
     let note = table.note();
     let lines = rows.into_iter().map(move |row| table.line(&row));
@@ -161,7 +161,7 @@ impl Table {
         schema: &Arc<Schema>,
         list: &InstancePath,
         rows: &[TableRow],
-        wanted: &[String],
+        requested: &[String],
         screen_columns: usize,
     ) -> Self {
         let Some((last, above)) = list.0.split_last() else { unreachable!("a list has a path") };
@@ -170,10 +170,10 @@ impl Table {
         let keys = schema.keys(last.node);
         let mut columns = outer_columns(schema, above, first_rows);
         let key_columns = columns.len() + keys.len().max(1);
-        columns.extend(measured(schema, chosen_paths(schema, last.node, rows, wanted), rows));
+        columns.extend(measured(schema, chosen_paths(schema, last.node, rows, requested), rows));
 
         let mut left_out = Vec::new();
-        if wanted.is_empty() {
+        if requested.is_empty() {
             let kept = fitting(&columns, screen_columns).max(key_columns).min(columns.len());
             left_out = columns.split_off(kept);
         }
@@ -181,9 +181,9 @@ impl Table {
     }
 
     /// Notes the data in a later page of `list` for which the table has no column.
-    pub fn note_further_columns(&mut self, list: NodeId, rows: &[TableRow], wanted: &[String]) {
+    pub fn note_further_columns(&mut self, list: NodeId, rows: &[TableRow], requested: &[String]) {
         let schema = &*self.schema;
-        for column in measured(schema, chosen_paths(schema, list, rows, wanted), rows) {
+        for column in measured(schema, chosen_paths(schema, list, rows, requested), rows) {
             let mut known = self.columns.iter().chain(&self.left_out);
             let is_new = known.all(|other| other.path != column.path);
 
@@ -235,7 +235,7 @@ fn chosen_paths(
     schema: &Schema,
     list: NodeId,
     rows: &[TableRow],
-    wanted: &[String],
+    requested: &[String],
 ) -> Vec<Vec<NodeId>> {
     let mut with_data = BTreeSet::new();
     for row in rows {
@@ -244,7 +244,7 @@ fn chosen_paths(
 
     let mut paths: Vec<Vec<NodeId>> = schema.keys(list).iter().map(|key| vec![*key]).collect();
     let mut candidates = Vec::new();
-    for name in wanted {
+    for name in requested {
         let count = candidates.len();
         candidates.extend(with_data.iter().filter(|path| has_name(schema, path, name)).cloned());
 
@@ -253,7 +253,7 @@ fn chosen_paths(
             candidates.extend(column_named(schema, list, name));
         }
     }
-    if wanted.is_empty() {
+    if requested.is_empty() {
         // Inner lists, such as addresses, come before counters and other leafs in containers.
         let is_leaf_below =
             |path: &[NodeId]| matches!(path, [_, .., last] if schema.node(*last).list().is_none());

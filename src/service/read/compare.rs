@@ -1,6 +1,6 @@
 //! Reads the two datastores of a `<compare>` (RFC 9144), from the same revision.
 
-use crate::device::pages::WantedPages;
+use crate::device::pages::RequestedPages;
 use crate::service::ClientSession;
 use crate::service::read::consistency::ReadView;
 use quorate_model::management::access::NMDA_MODULE;
@@ -53,7 +53,8 @@ impl ClientSession {
             let configured = self.readable(&access, datastore, whole).await?;
 
             let is_operational = read.has_state();
-            let answered = self.answer(access.clone(), read, view, &WantedPages::default()).await?;
+            let answered =
+                self.answer(access.clone(), read, view, &RequestedPages::default()).await?;
             incomplete.extend(answered.incomplete);
             if let ReadOutput::Data(selected, _, _, provenance) = answered.output {
                 *side = ComparedSide {

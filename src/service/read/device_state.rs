@@ -1,7 +1,7 @@
 //! Adds the state of the device to a read, and decides what the failure of a provider means for it.
 
 use crate::application::state::FailedProvider;
-use crate::device::pages::{PageEnd, PageReader, WantedPages};
+use crate::device::pages::{PageEnd, PageReader, RequestedPages};
 use crate::service::ClientSession;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::filter::demand::Demand;
@@ -49,7 +49,7 @@ impl StateGaps {
 pub(super) async fn with_device_state(
     session: &ClientSession,
     reading: Reading,
-    pages: &WantedPages,
+    pages: &RequestedPages,
 ) -> Result<(Reading, StateGaps), RequestError> {
     let schema = &*session.service.server.schema;
     let is_short = reading.is_short();

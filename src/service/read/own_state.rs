@@ -33,7 +33,7 @@ impl SessionService {
         }
 
         let mut tree = operational(server, view, &supplied, filter);
-        let writer = StateWriter { server, wanted: &wanted, root: &mut tree.root };
+        let writer = StateWriter { server, is_requested: &wanted, root: &mut tree.root };
         self.publisher.add_state(writer, view, &self.events);
         tree
     }

@@ -2,7 +2,7 @@
 
 use crate::application::requests::ChangeSide;
 use crate::device::link::ApplicationLink;
-use crate::device::pages::{PageEnd, WantedPages};
+use crate::device::pages::{PageEnd, RequestedPages};
 use crate::runtime::computations::filter_failed;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
@@ -46,7 +46,7 @@ pub(crate) struct ReadOptions {
     pub(crate) resource: Option<KeyPath>,
     /// True for alarms, which are needed most when there is no majority.
     pub(crate) needs_no_majority: bool,
-    pub(crate) pages: WantedPages,
+    pub(crate) pages: RequestedPages,
 }
 
 /// The answer to a read.
@@ -247,7 +247,7 @@ impl ClientSession {
             });
         }
 
-        let mut answered = self.answer(access, read, view, &WantedPages::default()).await?;
+        let mut answered = self.answer(access, read, view, &RequestedPages::default()).await?;
         if let ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) = &mut answered.output {
             conditional.mark(tree);
         }
@@ -280,7 +280,7 @@ impl ClientSession {
         access: Authorized,
         read: Read,
         mut view: Arc<View>,
-        pages: &WantedPages,
+        pages: &RequestedPages,
     ) -> Result<Answered, RequestError> {
         if access.rights().is_some()
             && let Some(datastore) = read.datastore()

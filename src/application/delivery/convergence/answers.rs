@@ -208,7 +208,7 @@ impl Convergence {
 
         if !is_repair {
             self.pass(after);
-        } else if self.wanted.is_some() {
+        } else if self.target.is_some() {
             self.versions.set_answered(Some(after));
         }
         if let Some((later, error)) = self.restated.take_if(|(later, _)| *later <= revision)
@@ -329,8 +329,8 @@ impl Convergence {
         self.answered = Some(version.revision);
         self.overdue.take_if(|overdue| *overdue <= version.revision);
 
-        if self.wanted.as_ref().is_none_or(|wanted| wanted.is(&version)) {
-            self.wanted = None;
+        if self.target.as_ref().is_none_or(|target| target.is(&version)) {
+            self.target = None;
             self.pending = None;
             self.behind = 0;
             self.versions.set_answered(None);

@@ -46,7 +46,7 @@ use std::collections::VecDeque;
 
 /// The state of one application. It outlasts the connections of the application.
 ///
-/// Invariant: `behind` is 0 if and only if `wanted` is `None`. `open` is empty unless it is connected.
+/// Invariant: `behind` is 0 if and only if `target` is `None`. `open` is empty unless it is connected.
 #[derive(Debug, Default)]
 pub(crate) struct Convergence {
     terms: Terms,
@@ -56,7 +56,7 @@ pub(crate) struct Convergence {
     /// The newest revision that concerns the application.
     told: Revision,
     /// Its content, until the application has answered it.
-    wanted: Option<Version>,
+    target: Option<Version>,
     /// The revisions that it has not answered.
     behind: u64,
     /// The last revision that it has answered, unless it must answer this one again.
@@ -277,7 +277,7 @@ impl Convergence {
             self.is_proven = false;
             return;
         }
-        if self.wanted.is_none() && self.terms.applies {
+        if self.target.is_none() && self.terms.applies {
             self.versions.set_answered(before);
         }
 
@@ -286,7 +286,7 @@ impl Convergence {
         self.answered.take_if(|answered| *answered >= after.revision);
         self.behind += 1;
         self.told_count += 1;
-        self.wanted = Some(after);
+        self.target = Some(after);
     }
 
     /// Notes that a revision does not concern the application.
@@ -299,7 +299,7 @@ impl Convergence {
     /// Notes a change of this size during the absence of the application, whether or not it concerns it.
     pub(super) fn outlasted(&mut self, newest: &Tree, bytes: u64, bytes_max: u64) {
         self.versions.outlast(bytes, bytes_max);
-        self.wanted.iter_mut().for_each(|wanted| wanted.tree = newest.clone());
+        self.target.iter_mut().for_each(|target| target.tree = newest.clone());
     }
 
     /// Returns the question for the revisions from before the start of the agent, until `recalled`.
@@ -309,7 +309,7 @@ impl Convergence {
 
     /// Returns whether the absent application has applied running, whose outline is not noted yet.
     pub(super) fn needs_outline(&self) -> bool {
-        let is_in_step = self.wanted.is_none() && self.versions.are_settled();
+        let is_in_step = self.target.is_none() && self.versions.are_settled();
         self.link == Link::Absent && is_in_step && self.versions.outline.is_none()
     }
 
@@ -322,7 +322,7 @@ impl Convergence {
 
     /// Takes the answer to `to_recall`.
     pub(super) fn recalled(&mut self, Recalled { versions, is_complete, newest, bytes }: Recalled) {
-        if self.versions.recalled(versions, is_complete, bytes) && self.wanted.is_none() {
+        if self.versions.recalled(versions, is_complete, bytes) && self.target.is_none() {
             newest.into_iter().for_each(|newest| self.told(None, newest));
         }
     }
@@ -384,7 +384,7 @@ impl Convergence {
         let is_open = self.open.iter().any(|it| it.after.revision == revision);
         if is_open
             || self.answered.is_none()
-            || self.wanted.is_some() && self.answered < Some(revision)
+            || self.target.is_some() && self.answered < Some(revision)
         {
             self.restated = Some((revision, error));
             return;
@@ -423,7 +423,7 @@ impl Convergence {
     /// entries, a stream of commits must not keep them away for good.
     pub(super) fn repair_due(&self) -> Option<Timestamp> {
         let due = self.repairs.due().filter(|_| self.may_get_repair())?;
-        match self.wanted {
+        match self.target {
             None => Some(due),
             Some(_) => self.overdue_repair(),
         }
@@ -442,7 +442,7 @@ impl Convergence {
 
     /// Returns the content of a repair: the last version that the hooks have got.
     pub(super) fn version_for_repair(&self, running: Version) -> Option<Version> {
-        if self.wanted.is_none() { Some(running) } else { self.versions.answered().cloned() }
+        if self.target.is_none() { Some(running) } else { self.versions.answered().cloned() }
     }
 
     /// Notes that an ok no longer waits for this revision. Returns false if the application has

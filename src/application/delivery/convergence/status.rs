@@ -149,7 +149,7 @@ impl Convergence {
     pub(crate) fn is_being_repaired(&self, now: Timestamp) -> bool {
         let is_caused = |it: &OpenCommit| matches!(it.kind, CommitKind::Whole { repair: Some(by), .. } if by != Occasion::Pause);
         let is_next =
-            self.link != Link::Absent && self.wanted.is_none() && self.repairs.is_imminent(now);
+            self.link != Link::Absent && self.target.is_none() && self.repairs.is_imminent(now);
         (is_next || self.open.iter().any(is_caused)) && self.hanging(now).is_none()
     }
 
@@ -165,7 +165,7 @@ impl Convergence {
 
     /// Returns the revision up to which the device is known to have running, which is at `newest`.
     pub(crate) fn applied_through(&self, newest: Revision) -> Revision {
-        match &self.wanted {
+        match &self.target {
             _ if self.has_failed() => Revision(0),
             _ if self.awaits_copy(newest) => Revision(0),
             Some(_) => self.answered.unwrap_or_default(),
@@ -187,13 +187,13 @@ impl Convergence {
     fn is_held_up(&self, now: Timestamp) -> bool {
         self.overdue.is_some()
             || self.hanging(now).is_some()
-            || self.link == Link::Absent && self.wanted.is_some()
+            || self.link == Link::Absent && self.target.is_some()
     }
 
     /// Returns the revision for which the hooks have had no answer for too long.
     fn hanging(&self, now: Timestamp) -> Option<Revision> {
         let commit = self.open.front().map(|it| (it.since, it.after.revision));
-        let validation = self.validating_since.zip(self.wanted.as_ref().map(|it| it.revision));
+        let validation = self.validating_since.zip(self.target.as_ref().map(|it| it.revision));
         let (since, revision) = commit.or(validation)?;
 
         let hangs = now.ms_since(since) >= self.terms.hang_ms && !is_planted(Bug::HangUnnoticed);
@@ -205,13 +205,13 @@ impl Convergence {
         &self,
         now: Timestamp,
     ) -> Option<(PendingMark, PathQuery)> {
-        let wanted = self.wanted.as_ref().filter(|_| self.versions.held().next().is_some())?;
-        let mark = PendingMark { revision: wanted.revision, told_count: self.told_count };
+        let target = self.target.as_ref().filter(|_| self.versions.held().next().is_some())?;
+        let mark = PendingMark { revision: target.revision, told_count: self.told_count };
         let is_known = self.pending.as_ref().is_some_and(|(known, _)| *known == mark);
 
         let query = || PathQuery::Pending {
             versions: self.versions.held().map(|it| it.tree.clone()).collect(),
-            after: wanted.tree.clone(),
+            after: target.tree.clone(),
         };
         (self.is_held_up(now) && !is_known).then(|| (mark, query()))
     }
@@ -222,7 +222,7 @@ impl Convergence {
         mut paths: ChangedPaths,
     ) {
         paths.deletions.iter_mut().for_each(|it| it.text = String::new());
-        self.pending = self.wanted.is_some().then_some((mark, paths));
+        self.pending = self.target.is_some().then_some((mark, paths));
     }
 
     /// Returns the fitness of a required application. Call this regularly.

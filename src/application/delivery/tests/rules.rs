@@ -52,9 +52,9 @@ fn a_repeated_change_does_not_shorten_the_rest_after_a_long_repair() {
     world.now = world.now.plus_ms(3000);
     world.step();
 
-    world.handle(Event::RepairWanted(Occasion::Change));
+    world.handle(Event::RepairRequested(Occasion::Change));
     assert_eq!(world.machine.due(world.now), Some(world.now.plus_ms(30_000)));
-    world.handle(Event::RepairWanted(Occasion::Command));
+    world.handle(Event::RepairRequested(Occasion::Command));
     assert_eq!(world.machine.due(world.now), Some(world.now));
 }
 
@@ -89,7 +89,7 @@ fn items_get_six_periodic_repairs_unless_the_program_says_otherwise() {
 
         assert!(expected.contains(&world.repairs), "{form} {retry:?}: {}", world.repairs);
         assert_eq!(world.shown().repairs == Repairs::Periodic, *expected.end() > 6);
-        world.handle(Event::RepairWanted(Occasion::Command));
+        world.handle(Event::RepairRequested(Occasion::Command));
         assert_eq!(world.machine.due(world.now), Some(world.now));
     }
 }
@@ -131,7 +131,7 @@ fn a_repair_that_calls_no_hook_does_not_end_a_stated_failure() {
     world.handle(Event::Restated(Revision(0), Some("the card is gone".to_owned())));
     assert_eq!(world.machine.due(world.now), None);
 
-    world.handle(Event::RepairWanted(Occasion::Command));
+    world.handle(Event::RepairRequested(Occasion::Command));
     world.run_for(1);
     assert!(world.shown().alarm.is_some());
 }

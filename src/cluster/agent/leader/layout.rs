@@ -51,11 +51,11 @@ pub(super) fn adopt_initial_layout(ctx: &mut AgentContext) -> Result<(), Request
     }
 
     let current = head.running.layout_paths();
-    let wanted = [current.clone(), initial_paths(&ctx.schema)].concat();
-    if wanted == current {
+    let requested = [current.clone(), initial_paths(&ctx.schema)].concat();
+    if requested == current {
         return Ok(());
     }
-    let paths = Layout::fitted(&ctx.schema, &wanted).paths().clone();
+    let paths = Layout::fitted(&ctx.schema, &requested).paths().clone();
     if paths == current {
         return Ok(());
     }

@@ -43,8 +43,8 @@ impl LeaderRole {
     /// Proposes `Paired`. Both vote, so the entry follows all that one card has committed alone.
     fn arm_both(&mut self, ctx: &mut AgentContext, partner: Incarnation) {
         let Some(card) = ctx.pair.partner_card(ctx, &ctx.peers) else { return };
-        let is_wanted = ctx.parameters.seeds.is_pair() && !ctx.switchover.is_decided();
-        if !is_wanted || card.is_armed && ctx.pair.is_armed(ctx) {
+        let should_arm = ctx.parameters.seeds.is_pair() && !ctx.switchover.is_decided();
+        if !should_arm || card.is_armed && ctx.pair.is_armed(ctx) {
             return;
         }
 

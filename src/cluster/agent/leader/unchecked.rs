@@ -106,11 +106,11 @@ fn touches(schema: &Schema, subscription: &str, changed: &[KeyPath]) -> bool {
 
     let nodes = schema.path_to(Some(node));
     changed.iter().any(|KeyPath(steps)| {
-        steps.iter().zip(&nodes).all(|((node, key), wanted)| {
+        steps.iter().zip(&nodes).all(|((node, key), expected)| {
             let is_other_entry = || {
                 key.as_ref().zip(keys.entry(schema, *node)).is_some_and(|(key, own)| *key != own)
             };
-            node == wanted && !is_other_entry()
+            node == expected && !is_other_entry()
         })
     })
 }

@@ -42,8 +42,8 @@ impl Participants {
                 (CallKind::Validate, validates && !is_rewrite),
                 (CallKind::Prepare, prepares && prepare_kind == PrepareKind::Prepare),
             ];
-            let wanted = kinds.into_iter().filter(|(_, is_wanted)| *is_wanted);
-            calls.extend(wanted.map(|(kind, _)| (kind, priority, validator)));
+            let needed = kinds.into_iter().filter(|(_, is_needed)| *is_needed);
+            calls.extend(needed.map(|(kind, _)| (kind, priority, validator)));
         }
         calls.sort_unstable();
         calls.into_iter().map(|(kind, _, validator)| (kind, validator)).collect()

@@ -68,12 +68,12 @@ impl Peers {
         let has_no_clients = core.origin.users.is_empty()
             && core.origin.oldest_pending.is_none()
             && core.now.monotonic >= self.receipts.read_until;
-        let is_wanted = core.state.policy == Policy::Synchronous;
+        let is_synchronous = core.state.policy == Policy::Synchronous;
         let has_lease = core.phase == Phase::Ready
             && own.may_answer_reads
             && core.now.monotonic < self.lease_end;
         let applies_soon = !own.writes_long && !own.is_slow && !core.switchover.is_under_way();
-        !core.node.is_leader() && has_no_clients && is_wanted && has_lease && applies_soon
+        !core.node.is_leader() && has_no_clients && is_synchronous && has_lease && applies_soon
     }
 
     /// Returns what readers get in place of the lease, while a receipt covers entries that are not

@@ -405,8 +405,8 @@ fn outcome_of(
         ])
     };
     let other = |outcome: &str| Answer::Output(vec![("outcome", outcome.to_owned())]);
-    let found = |wanted: &dyn Fn(&crate::replication::state::Committed) -> bool| {
-        ctx.state.history.iter().rev().find(|line| wanted(line)).map(|line| line.revision)
+    let found = |predicate: &dyn Fn(&crate::replication::state::Committed) -> bool| {
+        ctx.state.history.iter().rev().find(|line| predicate(line)).map(|line| line.revision)
     };
     match transaction {
         TransactionName::Id(text) => {

@@ -116,14 +116,14 @@ impl SessionRole {
         self.pending.keys().copied().collect()
     }
 
-    /// Returns the pending requests for whose content `is_wanted` returns true.
-    pub(super) fn pending_with(&self, is_wanted: impl Fn(&RequestContent) -> bool) -> Vec<TxId> {
-        let found = self.pending.iter().filter(|(_, pending)| is_wanted(&pending.request.content));
+    /// Returns the pending requests for whose content `is_match` returns true.
+    pub(super) fn pending_with(&self, is_match: impl Fn(&RequestContent) -> bool) -> Vec<TxId> {
+        let found = self.pending.iter().filter(|(_, pending)| is_match(&pending.request.content));
         found.map(|(txid, _)| *txid).collect()
     }
 
-    pub(super) fn has_pending(&self, is_wanted: impl Fn(&RequestContent) -> bool) -> bool {
-        self.pending.values().any(|pending| is_wanted(&pending.request.content))
+    pub(super) fn has_pending(&self, is_match: impl Fn(&RequestContent) -> bool) -> bool {
+        self.pending.values().any(|pending| is_match(&pending.request.content))
     }
 
     /// Returns where a pending request of a client came from.

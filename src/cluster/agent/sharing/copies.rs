@@ -6,7 +6,7 @@ use super::audience::Audience;
 use super::confirmations::Confirmations;
 use super::{ShareAnswer, ShareContext};
 use crate::agent::event::{Answer, ReplyTo};
-use crate::limits::{COPIES_BYTES_MAX, COPIES_MAX, COPY_ORPHAN_MS, COPY_WANTED_MS};
+use crate::limits::{COPIES_BYTES_MAX, COPIES_MAX, COPY_ORPHAN_MS, COPY_RETRY_MS};
 use crate::replication::shared::{CopyName, Serial, SharedMessage};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
@@ -25,7 +25,7 @@ pub(super) struct CopyStore {
     shown: Arc<StateCopies>,
     serials: BTreeMap<CopyName, Serial>,
     last: Serial,
-    wanted: BTreeMap<CopyName, WantedCopy>,
+    fetches: BTreeMap<CopyName, PendingFetch>,
     audience: Audience,
     confirmations: Confirmations,
     /// The names of the writers of the copies, and the time at which each was last a member.
@@ -35,7 +35,7 @@ pub(super) struct CopyStore {
 /// A copy for which this member has asked. It asks for each one only once at a time, so a slow member skips
 /// versions instead of filling a queue.
 #[derive(Debug)]
-struct WantedCopy {
+struct PendingFetch {
     holder: Incarnation,
     until: Timestamp,
     /// The newest version that is known, and a member that holds it.
@@ -174,11 +174,11 @@ impl CopyStore {
 
     fn want(&mut self, ctx: &mut ShareContext<'_>, name: CopyName, newest: (Serial, Incarnation)) {
         let (serial, holder) = newest;
-        if let Some(wanted) = self.wanted.get_mut(&name) {
-            wanted.newest = wanted.newest.max(newest);
+        if let Some(fetch) = self.fetches.get_mut(&name) {
+            fetch.newest = fetch.newest.max(newest);
         } else if self.lacks(ctx, &name, serial) && ctx.connected.contains(&holder) {
-            let until = ctx.now.plus_ms(COPY_WANTED_MS);
-            self.wanted.insert(name.clone(), WantedCopy { holder, until, newest });
+            let until = ctx.now.plus_ms(COPY_RETRY_MS);
+            self.fetches.insert(name.clone(), PendingFetch { holder, until, newest });
             ctx.send(holder, SharedMessage::Wants(name));
         }
     }
@@ -212,13 +212,13 @@ impl CopyStore {
                 ctx.send(name.0, SharedMessage::Holds(vec![(name.clone(), serial)]));
             }
         }
-        if let Some(wanted) = self.wanted.remove(&name) {
-            self.want(ctx, name, wanted.newest);
+        if let Some(fetch) = self.fetches.remove(&name) {
+            self.want(ctx, name, fetch.newest);
         }
     }
 
     pub(super) fn link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
-        self.wanted.retain(|_, it| it.holder != member);
+        self.fetches.retain(|_, it| it.holder != member);
         self.confirmations.forget(member);
         self.audience.forget(member);
         self.tell(ctx);
@@ -227,7 +227,7 @@ impl CopyStore {
     /// Ends the waits that have lasted too long, drops the state of removed members, and tells one member what
     /// this one holds.
     pub(super) fn look(&mut self, ctx: &mut ShareContext<'_>) {
-        self.wanted.retain(|_, it| ctx.now < it.until);
+        self.fetches.retain(|_, it| ctx.now < it.until);
         self.confirmations.settle(ctx);
         self.pass_to_successors(ctx);
         self.serials
@@ -287,7 +287,7 @@ fn announce(ctx: &mut ShareContext<'_>, name: &CopyName, serial: Serial) {
 #[cfg(test)]
 mod tests {
     use super::super::testing::Bench;
-    use super::{COPIES_BYTES_MAX, COPIES_MAX, COPY_WANTED_MS, CopyName, CopyStore, Incarnation};
+    use super::{COPIES_BYTES_MAX, COPIES_MAX, COPY_RETRY_MS, CopyName, CopyStore, Incarnation};
     use super::{ReplyTo, Serial, SharedMessage, StateCopy};
 
     fn of_n2() -> CopyName {
@@ -328,7 +328,7 @@ mod tests {
         for _ in 0..2 {
             store.heard_holds(&mut bench.ctx(), Incarnation(2), vec![(of_n2(), serial(1))]);
             assert_eq!(bench.sent().len(), 1);
-            bench.now = bench.now.plus_ms(COPY_WANTED_MS);
+            bench.now = bench.now.plus_ms(COPY_RETRY_MS);
             store.look(&mut bench.ctx());
         }
     }

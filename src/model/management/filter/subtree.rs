@@ -58,10 +58,10 @@ struct Siblings {
 /// A content match node: one of these schema nodes must have the given value. There are several
 /// nodes if several modules define the name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Match(Vec<(NodeId, Wanted)>);
+struct Match(Vec<(NodeId, MatchValue)>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Wanted {
+enum MatchValue {
     /// The canonical value of a leaf.
     Leaf(Text),
     /// The key of a leaf-list entry.
@@ -106,7 +106,7 @@ impl Subtree {
                     let keys = schema.keys(id).iter();
                     demand.visit(
                         id,
-                        keys.filter_map(|key| Some((*key, inside.wanted(*key)?))).collect(),
+                        keys.filter_map(|key| Some((*key, inside.required_value(*key)?))).collect(),
                     );
                     pending.push((Some(id), inside));
                 }
@@ -181,7 +181,7 @@ impl<'s> SubtreeBuilder<'s> {
                 let xml = element.stored_text();
                 inside
                     .matches
-                    .push(Match(nodes.map(|id| (id, Wanted::Xml(xml.clone()))).collect()));
+                    .push(Match(nodes.map(|id| (id, MatchValue::Xml(xml.clone()))).collect()));
             }
             (false, false) => inside.opaque.extend(nodes.map(|id| (id, element.clone()))),
             (false, true) => inside.idle = true,
@@ -209,8 +209,8 @@ impl<'s> SubtreeBuilder<'s> {
         });
         let wanted = values.map(|(id, value)| {
             let is_leaf_list = matches!(schema.node(id).kind, NodeKind::LeafList(_));
-            let item = || Wanted::Item(schema.leaf_list_key(id, &value));
-            (id, if is_leaf_list { item() } else { Wanted::Leaf(value) })
+            let item = || MatchValue::Item(schema.leaf_list_key(id, &value));
+            (id, if is_leaf_list { item() } else { MatchValue::Leaf(value) })
         });
         self.current.content = Some(Match(wanted.collect()));
     }
@@ -275,14 +275,15 @@ impl Siblings {
         if list.keys.is_empty() {
             return None;
         }
-        let values: Option<Vec<Text>> = list.keys.iter().map(|key| self.wanted(*key)).collect();
+        let values: Option<Vec<Text>> =
+            list.keys.iter().map(|key| self.required_value(*key)).collect();
         Some(schema.list_key(id, &values?))
     }
 
     /// Returns the value that the leaf `id` must have.
-    fn wanted(&self, id: NodeId) -> Option<Text> {
+    fn required_value(&self, id: NodeId) -> Option<Text> {
         self.matches.iter().find_map(|Match(nodes)| match nodes.as_slice() {
-            [(node, Wanted::Leaf(value))] if *node == id => Some(value.clone()),
+            [(node, MatchValue::Leaf(value))] if *node == id => Some(value.clone()),
             _ => None,
         })
     }
@@ -310,7 +311,7 @@ impl Siblings {
     }
 }
 
-impl Wanted {
+impl MatchValue {
     fn is_in(
         &self,
         tree: &mut ReportedTree<'_>,
@@ -448,10 +449,10 @@ impl<'s> Selection<'_, 's> {
         for (id, wanted) in live.iter().flat_map(|filter| &filter.matches).flat_map(|m| &m.0) {
             match wanted {
                 _ if out.contains_key(id) || !wanted.is_in(self.tree, node, *id)? => {}
-                Wanted::Leaf(_) | Wanted::Xml(_) => {
+                MatchValue::Leaf(_) | MatchValue::Xml(_) => {
                     out.extend(self.tree.select_child(node, *id)?.map(|leaf| (*id, leaf)))
                 }
-                Wanted::Item(key) => {
+                MatchValue::Item(key) => {
                     items.entry(*id).or_default().insert(key);
                 }
             }

@@ -26,7 +26,7 @@ pub struct DeviceReport {
 
 /// The configuration that a reader asks for.
 #[derive(Clone, Copy)]
-pub enum WantedConfiguration<'a> {
+pub enum RequestedConfiguration<'a> {
     /// That of `<get>`. The device adds only state, with the entries and keys above it.
     Running,
     /// That of the operational datastore, with the marks of these reports.
@@ -37,7 +37,7 @@ pub enum WantedConfiguration<'a> {
 struct Overlay<'a> {
     schema: &'a Schema,
     seed: Seed,
-    wanted: WantedConfiguration<'a>,
+    requested: RequestedConfiguration<'a>,
     steps: &'a Steps<'a>,
     path: KeyPath,
     /// The origin that the device has given to the node at `path`, or to one above it.
@@ -61,12 +61,12 @@ pub fn overlaid(
     schema: &Schema,
     running: &Tree,
     reported: ContainerRef<'_>,
-    wanted: WantedConfiguration<'_>,
+    requested: RequestedConfiguration<'_>,
     steps: &Steps<'_>,
 ) -> Result<(Tree, Provenance), Stopped> {
     let (seed, mut provenance) = (running.seed, Provenance::default());
     let mut overlay =
-        Overlay { schema, seed, wanted, steps, path: KeyPath::default(), stated: None };
+        Overlay { schema, seed, requested, steps, path: KeyPath::default(), stated: None };
     let mut root = overlay.content(running.root.clone(), reported, &mut provenance)?;
     for (path, mark) in overlay.reports().iter().flat_map(|report| &report.marks) {
         steps.take(1)?;
@@ -80,7 +80,7 @@ pub fn overlaid(
 
 impl<'a> Overlay<'a> {
     fn reports(&self) -> &'a [DeviceReport] {
-        if let WantedConfiguration::InUse(reports) = self.wanted { reports } else { &[] }
+        if let RequestedConfiguration::InUse(reports) = self.requested { reports } else { &[] }
     }
 
     fn content(
@@ -90,7 +90,7 @@ impl<'a> Overlay<'a> {
         provenance: &mut Provenance,
     ) -> Result<Container, Stopped> {
         let (schema, is_in_use) =
-            (self.schema, matches!(self.wanted, WantedConfiguration::InUse(_)));
+            (self.schema, matches!(self.requested, RequestedConfiguration::InUse(_)));
         for (id, child) in reported.iter() {
             self.steps.take(1)?;
             let (node, configured) = (schema.node(id), own.remove(id));

@@ -126,7 +126,7 @@ impl<'a> Checker<'_, 'a> {
         child: NodeId,
     ) -> CheckResult {
         let content = evaluator.content(parent);
-        if content.get(child).is_some() || !self.is_wanted(evaluator, parent, child)? {
+        if content.get(child).is_some() || !self.is_required(evaluator, parent, child)? {
             return Ok(());
         }
         let element = self.schema.node(child).name.to_string();
@@ -137,7 +137,7 @@ impl<'a> Checker<'_, 'a> {
     }
 
     /// Returns whether a child must exist: its case is in use, and its `when` would be true.
-    fn is_wanted(
+    fn is_required(
         &self,
         evaluator: &mut Evaluator<'a>,
         parent: XpathNode,
@@ -172,7 +172,7 @@ impl<'a> Checker<'_, 'a> {
         let is = |limit: u32| usize::try_from(limit).unwrap_or(usize::MAX);
         let (what, app_tag) = if elements.max.is_some_and(|most| count > is(most)) {
             ("many", "too-many-elements")
-        } else if count < is(elements.min) && self.is_wanted(evaluator, parent, child)? {
+        } else if count < is(elements.min) && self.is_required(evaluator, parent, child)? {
             ("few", "too-few-elements")
         } else {
             return Ok(());

@@ -60,7 +60,7 @@ const CONTINUE: VisitFlow = Ok(true);
 #[derive(Clone, Copy)]
 struct Descent<'w> {
     test: &'w NodeTest,
-    wanted: ChildFilter<'w>,
+    filter: ChildFilter<'w>,
 }
 
 /// The children that are visited.
@@ -461,7 +461,7 @@ impl<'a> Evaluator<'a> {
             return self.descend(
                 frame,
                 node,
-                Descent { test: &step.test, wanted: ChildFilter::All },
+                Descent { test: &step.test, filter: ChildFilter::All },
                 visit,
             );
         };
@@ -482,7 +482,7 @@ impl<'a> Evaluator<'a> {
         self.descend(
             frame,
             node,
-            Descent { test: &step.test, wanted: ChildFilter::Towards(itself, &below) },
+            Descent { test: &step.test, filter: ChildFilter::Towards(itself, &below) },
             visit,
         )
     }
@@ -492,7 +492,7 @@ impl<'a> Evaluator<'a> {
         &mut self,
         frame: &mut EvaluationFrame,
         node: XpathNode,
-        Descent { test, wanted }: Descent<'_>,
+        Descent { test, filter: wanted }: Descent<'_>,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
         self.each_child(frame, node, wanted, &mut |this, frame, child| {
@@ -502,7 +502,8 @@ impl<'a> Evaluator<'a> {
             }
             if !outcome.stop {
                 let before = this.arena.len();
-                outcome.stop = !this.descend(frame, child, Descent { test, wanted }, visit)?;
+                outcome.stop =
+                    !this.descend(frame, child, Descent { test, filter: wanted }, visit)?;
                 outcome.keep |= this.arena.len() > before;
             }
             Ok(outcome)

@@ -13,11 +13,11 @@ use crate::yang::tree::Text;
 #[derive(Clone, Copy)]
 pub(super) struct ValueTest<'e> {
     pub(super) leaf: NodeId,
-    pub(super) wanted: WantedValue<'e>,
+    pub(super) required: RequiredValue<'e>,
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum WantedValue<'e> {
+pub(super) enum RequiredValue<'e> {
     /// The expression does not depend on the tested node.
     Equal(&'e Expr),
     /// This identity, or one that is derived from it.
@@ -82,9 +82,9 @@ impl<'e> ConditionFinder<'_, 'e> {
         self.steps(node, steps)
     }
 
-    fn test(&mut self, node: NodeId, path: &'e Expr, wanted: WantedValue<'e>) {
+    fn test(&mut self, node: NodeId, path: &'e Expr, required: RequiredValue<'e>) {
         if let Some(leaf) = self.path(node, path).filter(|it| self.schema.type_of(*it).is_some()) {
-            self.found.push(vec![ValueTest { leaf, wanted }]);
+            self.found.push(vec![ValueTest { leaf, required }]);
         }
     }
 
@@ -108,13 +108,13 @@ impl<'e> ConditionFinder<'_, 'e> {
             Expr::Compare(ComparisonOperator::Equal, sides) => {
                 for (path, value) in [(&sides.left, &sides.right), (&sides.right, &sides.left)] {
                     if !value.context_use().node && value.value_type() != ValueType::Boolean {
-                        self.test(node, path, WantedValue::Equal(value));
+                        self.test(node, path, RequiredValue::Equal(value));
                     }
                 }
             }
             Expr::Call(Function::DerivedFrom | Function::DerivedFromOrSelf, arguments) => {
                 if let [path, Expr::Literal(base)] = arguments.as_slice() {
-                    self.test(node, path, WantedValue::Derived(base));
+                    self.test(node, path, RequiredValue::Derived(base));
                 }
             }
             Expr::Path(_) => drop(self.path(node, expr)),
@@ -132,8 +132,8 @@ impl<'e> ConditionFinder<'_, 'e> {
 impl ValueTest<'_> {
     pub(super) fn is_constant(&self) -> bool {
         matches!(
-            self.wanted,
-            WantedValue::Derived(_) | WantedValue::Equal(Expr::Literal(_) | Expr::Number(_))
+            self.required,
+            RequiredValue::Derived(_) | RequiredValue::Equal(Expr::Literal(_) | Expr::Number(_))
         )
     }
 
@@ -143,8 +143,8 @@ impl ValueTest<'_> {
         let type_id = schema.type_of(self.leaf)?;
         let qualified =
             |module, name: &str| Text::from(format!("{}:{name}", schema.module(module).name));
-        match self.wanted {
-            WantedValue::Equal(Expr::Literal(Literal { text, with_modules })) => {
+        match self.required {
+            RequiredValue::Equal(Expr::Literal(Literal { text, with_modules })) => {
                 let named =
                     || with_modules.as_deref().map_or_else(|| qualified(module, text), Text::new);
                 Some(
@@ -156,11 +156,11 @@ impl ValueTest<'_> {
                         .collect(),
                 )
             }
-            WantedValue::Equal(Expr::Number(number)) => {
+            RequiredValue::Equal(Expr::Number(number)) => {
                 Some(vec![number_value(schema, type_id, *number)?])
             }
-            WantedValue::Equal(_) => None,
-            WantedValue::Derived(name) => {
+            RequiredValue::Equal(_) => None,
+            RequiredValue::Derived(name) => {
                 let base = identity_named(schema, module, name);
                 let all = base
                     .iter()

@@ -2,7 +2,7 @@
 
 use super::ast::{Axis, Expr, LocationPath, LocationStep};
 use super::axes::{NodeVisitor, PathStep};
-use super::conditions::{ValueCondition, ValueTest, WantedValue, conditions, of_keys};
+use super::conditions::{RequiredValue, ValueCondition, ValueTest, conditions, of_keys};
 use super::evaluate::{
     EvaluationContext, EvaluationError, EvaluationFrame, Evaluator, VisitOutcome,
 };
@@ -118,8 +118,8 @@ impl<'a> Evaluator<'a> {
         frame: &mut EvaluationFrame,
         test: ValueTest<'a>,
     ) -> Result<Option<Vec<Text>>, EvaluationError> {
-        match (frame.module.and_then(|module| test.constants(self.schema, module)), test.wanted) {
-            (None, WantedValue::Equal(expr)) => self.values_equal_to(frame, test.leaf, expr),
+        match (frame.module.and_then(|module| test.constants(self.schema, module)), test.required) {
+            (None, RequiredValue::Equal(expr)) => self.values_equal_to(frame, test.leaf, expr),
             (constants, _) => Ok(constants),
         }
     }

@@ -6,7 +6,7 @@ use super::ast::{
     Start,
 };
 use super::conditions::identity_named;
-use super::conditions::{ValueCondition, ValueTest, WantedValue, conditions, of_keys};
+use super::conditions::{RequiredValue, ValueCondition, ValueTest, conditions, of_keys};
 use super::shared::SharedPart;
 use crate::base::limits::{XPATH_ANALYSIS_NODES_MAX, XPATH_DEPTH_MAX};
 use crate::yang::rows::lists_to;
@@ -480,7 +480,7 @@ impl<'a> Tracer<'a> {
                 add(GuardValue::OneOf(values));
                 continue;
             }
-            let WantedValue::Equal(expr) = test.wanted else { return None };
+            let RequiredValue::Equal(expr) = test.required else { return None };
             let (nodes, affixes) = source_of(expr)?;
             let sources = self.value(frame, nodes, frame.current).filter(|it| !it.is_empty())?;
             for source in sources {

@@ -1,14 +1,14 @@
 //! Sends a container or an entry with `telemetry-atomic` in one notification (gNMI 0.11, 2.1.1).
 
-use super::{Extent, Sides, UpdateWalk, Wanted};
+use super::{DataFilter, Extent, Sides, UpdateWalk};
 use crate::gnmi::values::Halt;
 use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::ContainerRef;
 
 impl UpdateWalk<'_> {
     /// Returns whether an instance of this node gets a notification of its own.
-    pub(super) fn is_atomic(&self, node: NodeId, wanted: Wanted<'_>) -> bool {
-        let is_part = !wanted.pattern.is_empty() && self.divided.contains(&node);
+    pub(super) fn is_atomic(&self, node: NodeId, filter: DataFilter<'_>) -> bool {
+        let is_part = !filter.pattern.is_empty() && self.divided.contains(&node);
         self.values.schema.node(node).is_atomic
             && self.extent != Extent::Get
             && !(self.is_in_atomic || self.omits_updates || is_part)
@@ -19,16 +19,16 @@ impl UpdateWalk<'_> {
         &mut self,
         node: NodeId,
         sides: Sides<ContainerRef<'_>>,
-        wanted: Wanted<'_>,
+        filter: DataFilter<'_>,
     ) -> Result<(), Halt> {
         self.is_in_atomic = true;
-        let has_changed = sides.old.is_none() || self.only_deletes(node, sides, wanted)?;
+        let has_changed = sides.old.is_none() || self.only_deletes(node, sides, filter)?;
 
         if has_changed || self.extent != Extent::Changes {
             self.end_notification(None);
 
             let prefix = std::mem::take(&mut self.path);
-            self.content(Some(node), Sides { old: None, ..sides }, wanted)?;
+            self.content(Some(node), Sides { old: None, ..sides }, filter)?;
             self.end_notification(Some(&prefix));
             self.path = prefix;
         }
@@ -41,11 +41,11 @@ impl UpdateWalk<'_> {
         &mut self,
         node: NodeId,
         sides: Sides<ContainerRef<'_>>,
-        wanted: Wanted<'_>,
+        filter: DataFilter<'_>,
     ) -> Result<bool, Halt> {
         let visited_before = self.visited_values;
         self.omits_updates = true;
-        self.content(Some(node), sides, wanted)?;
+        self.content(Some(node), sides, filter)?;
         self.omits_updates = false;
         Ok(self.visited_values > visited_before)
     }

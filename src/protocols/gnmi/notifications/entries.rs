@@ -1,6 +1,6 @@
 //! Visits the entries of a list with keys.
 
-use super::{Extent, Sides, UpdateWalk, WalkPosition, Wanted};
+use super::{DataFilter, Extent, Sides, UpdateWalk, WalkPosition};
 use crate::gnmi::path::PatternStep;
 use crate::gnmi::values::{Halt, entries_after};
 use crate::gnmi::wire::{self, put_map_entry};
@@ -18,7 +18,7 @@ pub(super) struct VisitedList<'a> {
     pub(super) name: &'a str,
     /// The element of the client's path, unless that path ends above the list.
     pub(super) step: Option<&'a PatternStep>,
-    pub(super) wanted: Wanted<'a>,
+    pub(super) filter: DataFilter<'a>,
 }
 
 impl UpdateWalk<'_> {
@@ -106,7 +106,7 @@ impl UpdateWalk<'_> {
         self.keys = keys;
 
         let visited =
-            self.check_room().and_then(|()| self.instance(Some(list.node), entry, list.wanted));
+            self.check_room().and_then(|()| self.instance(Some(list.node), entry, list.filter));
         if visited.is_err() {
             self.progress.positions.push(here());
         }

@@ -1,6 +1,6 @@
 //! Divides the notifications for one path into pieces.
 
-use super::{Extent, Sides, UpdateWalk, WalkPosition, Wanted, timestamp};
+use super::{DataFilter, Extent, Sides, UpdateWalk, WalkPosition, timestamp};
 use crate::gnmi::proto::{Notification, Path};
 use crate::gnmi::query::Query;
 use crate::gnmi::values::{Halt, JsonNode, JsonText, ValueWriter};
@@ -118,8 +118,8 @@ impl NotificationPrinter {
             walk.extent = pass.extent;
             walk.omits_updates = pass.extent != self.extent;
 
-            let wanted = Wanted { pattern, levels: style.levels };
-            match walk.check_room().and_then(|()| walk.instance(None, pass.roots, wanted)) {
+            let filter = DataFilter { pattern, levels: style.levels };
+            match walk.check_room().and_then(|()| walk.instance(None, pass.roots, filter)) {
                 Ok(()) => self.finished_walks += 1,
                 Err(Halt::Full) => break,
                 Err(Halt::Stopped) => return Err(Stopped),

@@ -24,9 +24,9 @@ impl RpcAttributes {
         self.declare(PARTIAL_PREFIX, PARTIAL_NAMESPACE);
     }
 
-    /// Declares a namespace, and returns its prefix. It is longer than `wish` if the client uses that.
-    fn declare(&mut self, wish: &str, namespace: &str) -> String {
-        let mut prefix = wish.to_owned();
+    /// Declares a namespace, and returns its prefix. It is longer than `preferred` if the client uses that.
+    fn declare(&mut self, preferred: &str, namespace: &str) -> String {
+        let mut prefix = preferred.to_owned();
         while self.declarations.iter().any(|(other, _)| *other == prefix) {
             prefix.push('_');
         }

@@ -151,9 +151,9 @@ impl Validations {
         self.alone.is_none() && self.exclusive.is_none_or(|exclusive| exclusive == number)
     }
 
-    /// Returns the numbers of the open slots for which `is_wanted` returns true, oldest first.
-    fn numbers(&self, is_wanted: impl Fn(&Slot) -> bool) -> Vec<u64> {
-        self.open.iter().filter(|(_, slot)| is_wanted(slot)).map(|(number, _)| *number).collect()
+    /// Returns the numbers of the open slots for which `predicate` returns true, oldest first.
+    fn numbers(&self, predicate: impl Fn(&Slot) -> bool) -> Vec<u64> {
+        self.open.iter().filter(|(_, slot)| predicate(slot)).map(|(number, _)| *number).collect()
     }
 
     /// Returns the slots that are stacked on this one, oldest first.

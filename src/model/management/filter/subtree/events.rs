@@ -4,7 +4,7 @@
 //! containers. Elements with the same name are alternatives. The recursion is as deep as the schema.
 
 use super::any::{has_text, names_values, select};
-use super::{Containment, Match, Siblings, Subtree, Wanted};
+use super::{Containment, Match, MatchValue, Siblings, Subtree};
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{ChildRef, ContainerRef};
@@ -84,10 +84,12 @@ impl Siblings {
     }
 
     fn match_in(&self, data: ContainerRef<'_>) -> bool {
-        let holds = |(id, wanted): &(NodeId, Wanted)| match wanted {
-            Wanted::Leaf(value) => data.leaf(*id) == Some(value.as_str()),
-            Wanted::Xml(text) => has_text(data, *id, text),
-            Wanted::Item(key) => data.leaf_list(*id).is_some_and(|items| items.get(key).is_some()),
+        let holds = |(id, wanted): &(NodeId, MatchValue)| match wanted {
+            MatchValue::Leaf(value) => data.leaf(*id) == Some(value.as_str()),
+            MatchValue::Xml(text) => has_text(data, *id, text),
+            MatchValue::Item(key) => {
+                data.leaf_list(*id).is_some_and(|items| items.get(key).is_some())
+            }
         };
         let mut names = BTreeMap::new();
         for Match(nodes) in &self.matches {

@@ -51,7 +51,7 @@ impl<'a> Evaluator<'a> {
                 self.descend(
                     frame,
                     sibling,
-                    Descent { test: &NodeTest::Node, wanted: ChildFilter::All },
+                    Descent { test: &NodeTest::Node, filter: ChildFilter::All },
                     &mut |_, _, node| {
                         inside.push(node);
                         Ok(VisitOutcome::KEEP)

@@ -7,7 +7,7 @@ use quorate_model::management::error::RequestError;
 use quorate_model::management::path_edit::{PathEdit, combined, key_of, removes};
 use quorate_model::yang::build::{ParsedContent, add_entry, add_value, check_content};
 use quorate_model::yang::error::{DataError, DataErrorKind};
-use quorate_model::yang::json::notes::StateNotes;
+use quorate_model::yang::json::notes::StateExtras;
 use quorate_model::yang::json::parse::{JsonParser, parse_path};
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::Schema;
@@ -84,7 +84,7 @@ pub(crate) fn parse_edits(
     seed: Seed,
     content: ParsedContent,
     edits: &str,
-) -> Result<Vec<(PathEdit, StateNotes)>, DataError> {
+) -> Result<Vec<(PathEdit, StateExtras)>, DataError> {
     parse_all(schema, seed, content, edits, content == ParsedContent::State)
 }
 
@@ -94,7 +94,7 @@ fn parse_all(
     content: ParsedContent,
     edits: &str,
     skips_later: bool,
-) -> Result<Vec<(PathEdit, StateNotes)>, DataError> {
+) -> Result<Vec<(PathEdit, StateExtras)>, DataError> {
     let written: Vec<Written<'_>> = serde_json::from_str(edits)
         .map_err(|error| invalid(format!("the edits are not valid: {error}")))?;
     let offered = schema.offered.get().filter(|_| skips_later);
@@ -111,7 +111,7 @@ fn parse_edit(
     content: ParsedContent,
     written: &Written<'_>,
     skips_later: bool,
-) -> Result<(PathEdit, StateNotes), DataError> {
+) -> Result<(PathEdit, StateExtras), DataError> {
     let path = written.target(schema)?;
     let mut parent = path.clone();
     let target = parent.0.pop().ok_or_else(|| invalid("the path is empty".into()))?;
@@ -159,8 +159,8 @@ fn parse_edit(
         return Err(invalid("only the configuration has insert".into()).at(path));
     }
     let insert = insert_of(schema, written, &parent, &target).map_err(|error| error.at(path))?;
-    let mut notes = StateNotes::default();
-    notes.add_below(&parent, parser.notes.take());
+    let mut notes = StateExtras::default();
+    notes.add_below(&parent, parser.extras.take());
     Ok((PathEdit { parent, target, operation, value, insert }, notes))
 }
 

@@ -15,7 +15,7 @@ use quorate_model::management::path_edit::{PathEdit, key_of, removes};
 use quorate_model::yang::build::rooted;
 use quorate_model::yang::build::{ParsedContent, ParsedNode};
 use quorate_model::yang::error::{DataError, DataErrorKind};
-use quorate_model::yang::json::notes::StateNotes;
+use quorate_model::yang::json::notes::StateExtras;
 use quorate_model::yang::json::parse::JsonParser;
 use quorate_model::yang::json::print::{push_string, push_value};
 use quorate_model::yang::path::{InstancePath, Selector};
@@ -40,7 +40,7 @@ pub(crate) struct ProviderAnswer {
     instances: Vec<(InstancePath, ParsedNode)>,
     /// The positions in `instances`, which keeps the order of the provider.
     positions: BTreeMap<InstancePath, usize>,
-    notes: StateNotes,
+    notes: StateExtras,
     /// `None` if the provider was asked for all entries.
     chunk: Option<ListChunk>,
     extent: ChunkExtent,
@@ -92,7 +92,7 @@ impl ProviderAnswer {
             seed,
             instances: Vec::new(),
             positions: BTreeMap::new(),
-            notes: StateNotes::default(),
+            notes: StateExtras::default(),
             chunk,
             extent: ChunkExtent::default(),
         }
@@ -180,7 +180,7 @@ impl ProviderAnswer {
             return Err(wrong("only arrays can be sent in parts".into()).at(parent.clone()));
         }
 
-        match (parser.add_valid(self.node, data, &value), parser.notes.take()) {
+        match (parser.add_valid(self.node, data, &value), parser.extras.take()) {
             (Ok(()), notes) => self.notes.add_below(parent, notes),
             (Err(error), _) => self.notes.count_dropped(1, error.below(parent)),
         }

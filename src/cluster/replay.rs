@@ -104,7 +104,7 @@ impl Player {
             Record::TakeEffects(now) => {
                 let effects = self.agent.take_effects(now);
                 self.taken = Outline::of(&effects);
-                self.note(now.monotonic, effects);
+                self.handle_effects(now.monotonic, effects);
             }
             Record::Effects(recorded) if recorded != self.taken => {
                 let taken = self.taken;
@@ -115,7 +115,7 @@ impl Player {
         Ok(())
     }
 
-    fn note(&mut self, at: Timestamp, effects: Effects) {
+    fn handle_effects(&mut self, at: Timestamp, effects: Effects) {
         for (reply, answer) in &effects.answers {
             self.say(at, &(reply, answer));
         }

@@ -3,7 +3,9 @@
 use crate::runtime::clock;
 use quorate_cluster::limits::COMMIT_INDEX_MS;
 use quorate_cluster::raft::LogPosition;
-use quorate_cluster::storage::{Disk, create_commit_index, note_commit_index, write_commit_index};
+use quorate_cluster::storage::{
+    Disk, create_commit_index, write_commit_index, write_commit_index_unsynced,
+};
 use quorate_model::base::time::Timestamp;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -72,7 +74,7 @@ impl CommitIndexWriter {
         }
 
         // If this fails, the durable write is still there, and reports the fault.
-        drop(note_commit_index(&*self.disk, committed));
+        drop(write_commit_index_unsynced(&*self.disk, committed));
 
         let now = clock::now();
         if std::mem::replace(&mut self.next_flush, now.plus_ms(COMMIT_INDEX_MS)) <= now {

@@ -291,7 +291,7 @@ impl Engine {
         if self.agent.room().is_full() {
             self.free_log_space();
         }
-        self.note_older_snapshots()?;
+        self.mark_obsolete_snapshots()?;
         self.agent.take_in(now(&self.peers), Input::Start);
         self.carry_out()?;
         replayed.send(()).unwrap_or_default();
@@ -393,7 +393,7 @@ impl Engine {
             }
             PeerEvent::SnapshotSent { to, delivery } => {
                 self.agent.take_in(now, Input::SnapshotSent(to, delivery));
-                self.note_older_snapshots()?;
+                self.mark_obsolete_snapshots()?;
             }
             PeerEvent::Refused { peer, why } => {
                 self.agent.take_in(now, Input::PeerRefused { peer, why });

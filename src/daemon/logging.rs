@@ -134,7 +134,7 @@ impl LogOutput {
                     stderr.write_all(b"\n")?;
                 }
                 let message = "log lines were lost, because the reader of the log was too slow";
-                stderr.write_all(&self.note(message, self.lost))?;
+                stderr.write_all(&self.meta_line(message, self.lost))?;
                 self.lost = 0;
                 continue;
             }
@@ -156,7 +156,7 @@ impl LogOutput {
     ) -> io::Result<()> {
         let now = clock::now();
         for LeftOut { count, last } in self.repeated.end_periods(now) {
-            let note = self.note("lines were left out, the last of them follows", count);
+            let note = self.meta_line("lines were left out, the last of them follows", count);
             self.write_line(&[note, last].concat())?;
         }
         let is_problem = callsite.is_some();
@@ -173,14 +173,14 @@ impl LogOutput {
             Repetition::AtLimit => {
                 let message =
                     "too many lines like the next one, leaving out more of them for up to a minute";
-                self.write_line(&[&self.note(message, REPEATED_LINES_MAX), line].concat())
+                self.write_line(&[&self.meta_line(message, REPEATED_LINES_MAX), line].concat())
             }
             Repetition::LeftOut => Ok(()),
         }
     }
 
     /// Returns a line about the log itself.
-    fn note(&self, message: &str, count: u64) -> Vec<u8> {
+    fn meta_line(&self, message: &str, count: u64) -> Vec<u8> {
         let mut time = String::new();
         // A line without a time is better than none.
         SystemTime.format_time(&mut Writer::new(&mut time)).ok();

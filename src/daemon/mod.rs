@@ -33,7 +33,7 @@ use crate::runtime::descriptors;
 use crate::runtime::tasks::boxed;
 use quorate_cluster::agent::UNFOUNDED;
 use quorate_cluster::agent::event::SessionEvent;
-use quorate_cluster::agent::statements::noted;
+use quorate_cluster::agent::statements::no_alarm_name;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -183,7 +183,9 @@ fn reload(settings: &Settings, node: &RunningNode, log: &LogControl) {
 
 /// Lets the members compare the users of these settings from now on.
 fn restate_users(settings: &Settings, node: &RunningNode) {
-    let Some((name, value)) = settings.common().remove_entry(&noted("users")) else { return };
+    let Some((name, value)) = settings.common().remove_entry(&no_alarm_name("users")) else {
+        return;
+    };
     let agent = node.agent.clone();
     let event = SessionEvent::Setting { name, value };
     node.runtime.spawn(boxed(async move { drop(agent.request(event).await) }));

@@ -45,7 +45,7 @@ impl Handler {
         WaitingClient { reply, last_subscription, progress }: WaitingClient,
     ) -> Result<String, RequestError> {
         let mut pending = self.link.request("call", params);
-        self.link.note_reply(pending.id(), reply);
+        self.link.track_reply(pending.id(), reply);
         if let Some(progress) = progress {
             pending.report_to(progress);
         }
@@ -72,7 +72,7 @@ impl Handler {
                 Err(unanswered("quorate:outcome-unknown", "has disconnected"))
             }
             Err(_) => {
-                self.link.note_missed_deadline();
+                self.link.count_missed_deadline();
                 let what = format!("has not answered within {} ms", self.deadline_ms);
                 Err(unanswered("quorate:handler-timeout", &what))
             }
@@ -92,7 +92,7 @@ impl Handler {
 
     fn failed(&self, app_tag: &str, what: &str) -> RequestError {
         let application = self.link.name();
-        self.link.note_error(what);
+        self.link.set_last_error(what);
         tracing::warn!(target: LOG_TARGET, application, reason = what, "an operation has failed");
 
         let message = format!("the application {application} {what}");

@@ -102,7 +102,7 @@ impl ApplicationLink {
         self.0.outbox.closed().await;
     }
 
-    pub(crate) fn note_told_subscription(&self, number: u64) {
+    pub(crate) fn set_announced_subscription(&self, number: u64) {
         self.0.told.send_replace(Some(number));
     }
 
@@ -112,7 +112,7 @@ impl ApplicationLink {
     }
 
     /// Notes the reply that a client will get for the call with this id.
-    pub(crate) fn note_reply(&self, id: u64, reply: watch::Receiver<()>) {
+    pub(crate) fn track_reply(&self, id: u64, reply: watch::Receiver<()>) {
         let replies = &mut lock(&self.0.responses).replies;
         replies.retain(|_, reply| reply.has_changed().is_ok());
         replies.insert(id, reply);
@@ -140,13 +140,13 @@ impl ApplicationLink {
     }
 
     /// Counts a missed deadline, for operators.
-    pub(crate) fn note_missed_deadline(&self) {
-        self.0.record.note_missed_deadline();
+    pub(crate) fn count_missed_deadline(&self) {
+        self.0.record.count_missed_deadline();
     }
 
     /// Notes the last error, for operators.
-    pub(crate) fn note_error(&self, text: &str) {
-        self.0.record.note_error(text);
+    pub(crate) fn set_last_error(&self, text: &str) {
+        self.0.record.set_last_error(text);
     }
 
     /// Returns the id and the response of a request that the caller sends itself.

@@ -86,7 +86,7 @@ impl LoginChecker {
             Ok(ResponseChunk::Failed(_) | ResponseChunk::Part(_)) => Ok(None),
             Ok(ResponseChunk::Gone) => Err(CheckError::Disconnected),
             Err(_) => {
-                self.link.note_missed_deadline();
+                self.link.count_missed_deadline();
                 Err(CheckError::Timeout { deadline_ms: self.deadline_ms })
             }
         }

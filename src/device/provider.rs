@@ -190,7 +190,7 @@ impl Provider {
                 ReadError::Busy { deadline_ms }
             }
             Err(_) => {
-                self.link.note_missed_deadline();
+                self.link.count_missed_deadline();
                 ReadError::Timeout { deadline_ms }
             }
         };
@@ -200,7 +200,7 @@ impl Provider {
 
     /// Logs an error, and returns it in the form for a reply.
     pub(super) fn failure(&self, error: &ReadError) -> FailedProvider {
-        self.note_failure(&error.to_string());
+        self.record_failure(&error.to_string());
         self.error(error)
     }
 
@@ -231,12 +231,12 @@ impl Provider {
         self.link.hint("invalid", &params.to_string());
     }
 
-    fn note_failure(&self, reason: &str) {
+    fn record_failure(&self, reason: &str) {
         let application = self.link.name();
         let path = &self.worker.schema.masked_path_text(&self.offer.path.text);
 
         if self.is_connected() {
-            self.link.note_error(&format!("could not provide {path}: {reason}"));
+            self.link.set_last_error(&format!("could not provide {path}: {reason}"));
         }
         if let Some(suppressed) = lock(&self.log).admit(clock::now()) {
             tracing::warn!(target: LOG_TARGET, application, path, reason, suppressed, "a provider has failed");
@@ -374,7 +374,7 @@ impl Provider {
         let state = finished.map_err(|reason| self.reject(pending.id(), reason))?;
         if let Some(reason) = &state.loss {
             self.tell_invalid(pending.id(), reason);
-            self.note_failure(reason);
+            self.record_failure(reason);
         }
         Ok(state)
     }

@@ -68,7 +68,7 @@ impl AttendMemory {
         }
     }
 
-    fn note_permit(&mut self, report: &AttendReport, permit_ms: u64) {
+    fn record_permit(&mut self, report: &AttendReport, permit_ms: u64) {
         if let Some(addresses) =
             report.configured.as_ref().filter(|list| permit_ms > 0 && !list.is_empty())
         {
@@ -132,7 +132,7 @@ impl AttendService {
             } else {
                 None
             };
-            memory.note_permit(&report, permit_ms);
+            memory.record_permit(&report, permit_ms);
             last = Some((report, permit_ms));
             if permit_ms == 0 {
                 self.sessions.addresses.vacate(held).await;

@@ -5,7 +5,7 @@ use quorate_model::base::limits::MEMBERS_MAX;
 
 /// Members whose last connection error is remembered, so that each error is logged only once. There
 /// is one more place for all nodes that are not members.
-pub(crate) const PEER_NOTES_MAX: usize = MEMBERS_MAX + 1;
+pub(crate) const PEER_LAST_ERRORS_MAX: usize = MEMBERS_MAX + 1;
 /// Bytes of a message between members on the prompt connection, which carries short urgent
 /// messages.
 pub(crate) const PEER_PROMPT_BYTES_MAX: usize = 1 << 20;

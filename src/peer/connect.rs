@@ -193,7 +193,7 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
             let ended = async {
                 if link.reached(LinkStage::Announced).await == LinkStage::Announced {
                     backoff = RetryDelay::START;
-                    shared.forget_note(peer.incarnation);
+                    shared.clear_error(peer.incarnation);
                 }
                 link.reached(LinkStage::Over).await
             };
@@ -233,7 +233,7 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
                 {
                     shared.tell_refusal(member, error.to_string());
                 }
-                shared.note(member, text, is_expected);
+                shared.log_error(member, text, is_expected);
                 if error.is_lasting() {
                     backoff.longest();
                 }
@@ -267,7 +267,7 @@ async fn act_on(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError)
     if let DialError::OtherModels(served, _, mut stream) = error
         && let Err(error) = models::follow(shared, &mut stream, served).await
     {
-        shared.note(
+        shared.log_error(
             member,
             format!("cannot get the YANG modules of {}: {error}", peer.name),
             false,

@@ -1,16 +1,16 @@
 //! Remembers the last problem with each member, so that it is logged once and not at each attempt.
 
-use crate::limits::PEER_NOTES_MAX;
+use crate::limits::PEER_LAST_ERRORS_MAX;
 use quorate_model::base::ids::Incarnation;
 use std::collections::BTreeMap;
 
 /// The last two problems with each member. Both sides dial, so a lasting refusal has two texts.
 ///
-/// Invariant: there are at most `PEER_NOTES_MAX` notes.
+/// Invariant: there are at most `PEER_LAST_ERRORS_MAX` notes.
 #[derive(Debug, Default)]
-pub(super) struct Notes(BTreeMap<Incarnation, [String; 2]>);
+pub(super) struct LastErrors(BTreeMap<Incarnation, [String; 2]>);
 
-impl Notes {
+impl LastErrors {
     /// Remembers a problem with a member. Returns whether it differs from the last two. If
     /// there are too many notes, removes those about nodes that are not members, and then that
     /// about the oldest member. In the worst case, its problem is logged once more.
@@ -23,9 +23,9 @@ impl Notes {
         if self.0.get(&member).is_some_and(|known| known.iter().any(|known| known == text)) {
             return false;
         }
-        if self.0.len() >= PEER_NOTES_MAX && !self.0.contains_key(&member) {
+        if self.0.len() >= PEER_LAST_ERRORS_MAX && !self.0.contains_key(&member) {
             self.0.retain(|other, _| is_member(*other));
-            while self.0.len() >= PEER_NOTES_MAX {
+            while self.0.len() >= PEER_LAST_ERRORS_MAX {
                 self.0.pop_first();
             }
         }
@@ -42,30 +42,30 @@ impl Notes {
 
 #[cfg(test)]
 mod tests {
-    use super::Notes;
-    use crate::limits::PEER_NOTES_MAX;
+    use super::LastErrors;
+    use crate::limits::PEER_LAST_ERRORS_MAX;
     use quorate_model::base::ids::Incarnation;
 
     /// Members join and leave for years. The notes about current members are kept.
     #[test]
     fn a_problem_is_logged_once_and_notes_are_limited() {
-        let mut notes = Notes::default();
+        let mut errors = LastErrors::default();
         let is_member = |member: Incarnation| member.0 <= 3;
         for member in [1, 2, 3] {
-            assert!(notes.is_news(Incarnation(member), "silent", is_member));
+            assert!(errors.is_news(Incarnation(member), "silent", is_member));
         }
         for member in 4..=1000 {
-            assert!(notes.is_news(Incarnation(member), "silent", is_member));
-            assert!(notes.0.len() <= PEER_NOTES_MAX);
+            assert!(errors.is_news(Incarnation(member), "silent", is_member));
+            assert!(errors.0.len() <= PEER_LAST_ERRORS_MAX);
         }
-        assert!(!notes.is_news(Incarnation(2), "silent", is_member));
-        assert!(notes.is_news(Incarnation(2), "refused", is_member));
-        assert!(!notes.is_news(Incarnation(2), "silent", is_member));
-        notes.forget(Incarnation(2));
-        assert!(notes.is_news(Incarnation(2), "refused", is_member));
+        assert!(!errors.is_news(Incarnation(2), "silent", is_member));
+        assert!(errors.is_news(Incarnation(2), "refused", is_member));
+        assert!(!errors.is_news(Incarnation(2), "silent", is_member));
+        errors.forget(Incarnation(2));
+        assert!(errors.is_news(Incarnation(2), "refused", is_member));
         for member in 1001..=2000 {
-            assert!(notes.is_news(Incarnation(member), "silent", |_| true));
-            assert!(notes.0.len() <= PEER_NOTES_MAX);
+            assert!(errors.is_news(Incarnation(member), "silent", |_| true));
+            assert!(errors.0.len() <= PEER_LAST_ERRORS_MAX);
         }
     }
 }

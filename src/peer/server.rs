@@ -11,7 +11,7 @@ use super::greeting::{ConnectionPurpose, Greeting, LocalMember, Opening, PeerMis
 use super::link::{Declined, Link, LinkIdentity, Links};
 use super::lost_members::{receive_survivor, watch_lost_members};
 use super::meeting::{tell_of_takeover, watch_seeds};
-use super::notes::Notes;
+use super::notes::LastErrors;
 use super::roster::{Roster, Standing};
 use super::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, SEED_PROTOCOL, Tls, is_certificate_of};
 use super::transfers::{Receiving, receive_snapshot, send_snapshot};
@@ -99,7 +99,7 @@ pub(super) struct PeerContext {
     pub(super) terms: join::JoinTerms,
     pub(super) agent: AgentHandle,
     pub(super) receiving: Receiving,
-    notes: Mutex<Notes>,
+    last_errors: Mutex<LastErrors>,
     /// Limits the log lines about refused join requests.
     refusals: RareLine,
     /// Limits the log lines about nodes that did not prove that they are members.
@@ -166,7 +166,7 @@ impl PeerServer {
             terms: settings.terms,
             agent,
             receiving: Receiving::default(),
-            notes: Mutex::default(),
+            last_errors: Mutex::default(),
             refusals: RareLine::default(),
             strangers: RareLine::default(),
         });
@@ -292,9 +292,9 @@ impl PeerContext {
     }
 
     /// Logs a problem with a member, unless it is the same as the last one.
-    pub(super) fn note(&self, member: Incarnation, text: String, is_expected: bool) {
+    pub(super) fn log_error(&self, member: Incarnation, text: String, is_expected: bool) {
         let is_member = |member| matches!(self.roster.standing(member), Standing::Member(_));
-        if !lock(&self.notes).is_news(member, &text, is_member) {
+        if !lock(&self.last_errors).is_news(member, &text, is_member) {
             tracing::debug!("{text}");
         } else if is_expected {
             tracing::info!("{text}");
@@ -305,13 +305,13 @@ impl PeerContext {
 
     /// Logs why a greeting is refused. `from` is 0 for a node without the key of a member. Such a
     /// node can cause a new reason at each attempt, so its reasons are only logged once in a while.
-    fn note_greeting(&self, from: Incarnation, text: &str, is_expected: bool) {
+    fn log_refused_greeting(&self, from: Incarnation, text: &str, is_expected: bool) {
         let unproven = Incarnation(0);
         if from != unproven {
-            return self.note(from, text.to_owned(), is_expected);
+            return self.log_error(from, text.to_owned(), is_expected);
         }
         let is_member = |member| matches!(self.roster.standing(member), Standing::Member(_));
-        let is_news = lock(&self.notes).is_news(unproven, text, is_member);
+        let is_news = lock(&self.last_errors).is_news(unproven, text, is_member);
         let admitted = if is_news { self.strangers.admit(clock::now()) } else { None };
         match admitted {
             Some(suppressed) if is_expected => tracing::info!(suppressed, "{text}"),
@@ -319,7 +319,7 @@ impl PeerContext {
             None => {
                 if is_news {
                     // The reason was not logged, so it is still new at the next attempt.
-                    self.forget_note(unproven);
+                    self.clear_error(unproven);
                 }
                 tracing::debug!("{text}");
             }
@@ -333,8 +333,8 @@ impl PeerContext {
     }
 
     /// Forgets the problem with a member, because it is solved.
-    pub(super) fn forget_note(&self, member: Incarnation) {
-        lock(&self.notes).forget(member);
+    pub(super) fn clear_error(&self, member: Incarnation) {
+        lock(&self.last_errors).forget(member);
     }
 
     /// Returns the greeting for a member.
@@ -461,7 +461,7 @@ impl PeerContext {
                              copy of its disk. To use this process instead, end the other one and \
                              start this one again"
                         );
-                        self.note(from, text.clone(), false);
+                        self.log_error(from, text.clone(), false);
                         return Ok(write_opening(&mut stream, &Opening::Refused(text)).await?);
                     }
                 };
@@ -469,7 +469,7 @@ impl PeerContext {
                     link.close();
                     return Err(error.into());
                 }
-                self.forget_note(from);
+                self.clear_error(from);
                 self.run(&link, lane, stream);
             }
             ConnectionPurpose::Snapshot => receive_snapshot(self, stream, from, &answer).await?,
@@ -483,7 +483,7 @@ impl PeerContext {
         let is_former = then != self.own.name && is_certificate_of(&self.tls.certificate, &then);
         if is_former {
             let text = "refused a member from before the takeover";
-            self.note_greeting(Incarnation(0), text, true);
+            self.log_refused_greeting(Incarnation(0), text, true);
         }
         is_former
     }
@@ -503,7 +503,7 @@ impl PeerContext {
         let known = if is_known { from } else { Incarnation(0) };
         let is_expected =
             matches!(mismatch, PeerMismatch::Removed { .. } | PeerMismatch::Unknown { .. });
-        self.note_greeting(known, &text, is_expected);
+        self.log_refused_greeting(known, &text, is_expected);
         if !is_expected {
             self.tell_refusal(known, text.clone());
         }

@@ -348,7 +348,7 @@ impl ReadLease {
     }
 
     /// Records a read of a client of which the agent knows nothing.
-    pub(crate) fn note_sessionless_read(&self) {
+    pub(crate) fn record_sessionless_read(&self) {
         self.has_sessionless_read.store(true, Ordering::Relaxed);
     }
 

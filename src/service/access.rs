@@ -93,7 +93,9 @@ impl ClientSession {
         operation: &'static str,
     ) -> Result<Authorized, RequestError> {
         let access = Authorized { rights: self.rights(view).await, module, operation };
-        self.check_login(Some(operation)).await.map_err(|error| self.noted(&access, error))?;
+        self.check_login(Some(operation))
+            .await
+            .map_err(|error| self.log_if_denied(&access, error))?;
         self.also_permits(access, module, operation)
     }
 
@@ -107,7 +109,7 @@ impl ClientSession {
         if let Some(rights) = access.rights()
             && let Err(error) = check_operation(self.schema(), rights, module, operation)
         {
-            return Err(self.noted(&access, error));
+            return Err(self.log_if_denied(&access, error));
         }
         Ok(access)
     }
@@ -158,7 +160,7 @@ impl ClientSession {
         let reader = access.is_read_only().then_some(&*self.user);
         if !may_use_persist_id(request, reader, owner) {
             let denial = WriteDenied { path: InstancePath::default() };
-            return Err(self.noted(&access, denial.into()));
+            return Err(self.log_if_denied(&access, denial.into()));
         }
 
         if let Some(rights) = access.rights().filter(|rights| rights.are_read_only())
@@ -166,7 +168,7 @@ impl ClientSession {
         {
             let implied = implied_operation(request).map(|name| (BASE_MODULE, name));
             check_reader(self.schema(), rights, (access.module, access.operation), implied)
-                .map_err(|error| self.noted(&access, error))?;
+                .map_err(|error| self.log_if_denied(&access, error))?;
         }
 
         match implied_operation(request) {
@@ -181,7 +183,7 @@ impl ClientSession {
         let access = self.authorize(&view, BASE_MODULE, "edit-config").await?;
 
         if access.rights().is_some_and(|rights| rights.are_read_only_at(target)) {
-            return Err(self.noted(&access, WriteDenied { path: target.clone() }.into()));
+            return Err(self.log_if_denied(&access, WriteDenied { path: target.clone() }.into()));
         }
         Ok(())
     }
@@ -206,7 +208,7 @@ impl ClientSession {
         let is_rpc = call.instance.0.is_empty();
         let operation = if is_rpc { "rpc" } else { "action" };
         let access = Authorized { rights: self.rights(view).await, module: "", operation };
-        self.check_login(None).await.map_err(|error| self.noted(&access, error))?;
+        self.check_login(None).await.map_err(|error| self.log_if_denied(&access, error))?;
 
         let is_permitted = match access.rights() {
             None => true,
@@ -218,7 +220,7 @@ impl ClientSession {
         }
 
         let message = "the access rules do not permit this user to use this operation";
-        Err(self.noted(&access, operation_denied(None, message).at(call.path())))
+        Err(self.log_if_denied(&access, operation_denied(None, message).at(call.path())))
     }
 
     /// Returns the rights under the rules that this node has now, or `None` if everything is
@@ -291,7 +293,7 @@ impl ClientSession {
     }
 
     /// Logs who has requested an operation of the cluster.
-    pub(super) fn note_cluster_operation(&self, access: &Authorized) {
+    pub(super) fn log_cluster_operation(&self, access: &Authorized) {
         tracing::info!(
             user = self.client.identity.user.as_str(),
             source = self.client.source_host.as_deref().unwrap_or("local"),
@@ -313,13 +315,13 @@ impl ClientSession {
     }
 
     /// Counts and logs an error if it is a denial, and returns it.
-    pub(super) fn noted(&self, access: &Authorized, error: RequestError) -> RequestError {
-        self.note(access, std::slice::from_ref(&error));
+    pub(super) fn log_if_denied(&self, access: &Authorized, error: RequestError) -> RequestError {
+        self.log_denials(access, std::slice::from_ref(&error));
         error
     }
 
     /// Counts and logs a failed request if access was denied. The line never contains values.
-    pub(super) fn note(&self, access: &Authorized, errors: &[RequestError]) {
+    pub(super) fn log_denials(&self, access: &Authorized, errors: &[RequestError]) {
         let Some(error) = errors.iter().find(|error| error.tag == ErrorTag::AccessDenied) else {
             return;
         };
@@ -337,11 +339,11 @@ impl ClientSession {
             Some(path) if is_write || access.module.is_empty() => path.0.last(),
             _ => None,
         };
-        self.note_denial(access.operation, step.map(|step| step.node));
+        self.log_denial(access.operation, step.map(|step| step.node));
     }
 
     /// Writes the audit line of a denial, unless this user has had too many.
-    pub(crate) fn note_denial(&self, operation: &str, node: Option<NodeId>) {
+    pub(crate) fn log_denial(&self, operation: &str, node: Option<NodeId>) {
         self.logged_failures.fetch_add(1, Ordering::Relaxed);
 
         let user = &self.client.identity.user;

@@ -168,7 +168,7 @@ impl ClientSession {
     }
 
     /// Logs an operation that fails before it becomes a request. A denial has its own line.
-    pub(crate) fn note_refusal(&self, operation: &'static str, tag: ErrorTag) {
+    pub(crate) fn log_refusal(&self, operation: &'static str, tag: ErrorTag) {
         if tag != ErrorTag::AccessDenied {
             let error = RequestError::new(ErrorType::Protocol, tag, "");
             let record = self.record(operation).audited();
@@ -184,7 +184,7 @@ impl ClientSession {
 
     /// Logs a failure that a front end has answered, unless one was logged since `mark`. Without a
     /// mark, only a trace shows it. That is for reads.
-    pub(crate) fn note_failure(&self, mark: Option<u32>, operation: &str, errors: &[RequestError]) {
+    pub(crate) fn log_failure(&self, mark: Option<u32>, operation: &str, errors: &[RequestError]) {
         let mut record = match mark {
             Some(mark) if mark != self.failure_mark() => return,
             Some(_) => self.record(operation).audited(),
@@ -197,7 +197,7 @@ impl ClientSession {
     }
 
     /// Notes that a login has begun this session. The transports log logins over the network.
-    pub(crate) fn note_login(&self) {
+    pub(crate) fn log_login(&self) {
         self.ends_with_logout.store(true, Ordering::Relaxed);
         if self.client.transport.is_local() {
             tracing::info!(
@@ -213,7 +213,7 @@ impl ClientSession {
     }
 
     /// Logs the end of a session that began with a login, or that was ended by force.
-    pub(super) fn note_logout(&self, cause: EndCause) {
+    pub(super) fn log_logout(&self, cause: EndCause) {
         let is_forced = matches!(cause, EndCause::Killed(_) | EndCause::Revoked);
         if !is_forced && !self.ends_with_logout.load(Ordering::Relaxed) {
             return;

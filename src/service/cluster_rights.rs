@@ -79,7 +79,7 @@ impl ClientSession {
                        of the cluster, unless an access rule names the operation or the module \
                        quorate-cluster";
         let rpc = operation_node(self.schema(), MODULE, operation);
-        Err(self.noted(&access, operation_denied(rpc, message)))
+        Err(self.log_if_denied(&access, operation_denied(rpc, message)))
     }
 
     fn grants(&self, view: &View) -> Grants {

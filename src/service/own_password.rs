@@ -152,7 +152,7 @@ impl ClientSession {
 
         if let Err(refusal) = attempt.check(turn).await {
             let message = format!("the old password is not accepted: {refusal}");
-            return Err(self.noted(access, operation_denied(None, &message)));
+            return Err(self.log_if_denied(access, operation_denied(None, &message)));
         }
         Ok(())
     }

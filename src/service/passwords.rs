@@ -6,7 +6,7 @@ use super::{ClientSession, SessionService};
 use crate::credentials::password::PasswordHash;
 use crate::policy::passwords::{PasswordRules, UselessCredential, refusal};
 use crate::service::auth::hashing;
-use crate::service::secrets::note_sent_secrets;
+use crate::service::secrets::remember_sent_secrets;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::passwords::WrittenPassword;
@@ -70,7 +70,7 @@ impl ClientSession {
             *edit = Box::pin(self.with_hashes(std::mem::take(edit), checks)).await?;
         }
 
-        note_sent_secrets(self, edit).await;
+        remember_sent_secrets(self, edit).await;
         Ok(request)
     }
 

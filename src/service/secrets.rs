@@ -16,7 +16,7 @@ use quorate_model::yang::secrets::values::SecretValues;
 use std::sync::Arc;
 
 /// Remembers the secrets in an edit, for the reply to a veto. That may come with a later commit.
-pub(super) async fn note_sent_secrets(session: &ClientSession, edit: &mut Edit) {
+pub(super) async fn remember_sent_secrets(session: &ClientSession, edit: &mut Edit) {
     if edit.count(&Steps::only(SHORT_FILTER_STEPS)).is_ok() {
         let mut sent = lock(&session.sent_secrets);
         return edit.each_secret(session.schema(), &mut |value| sent.insert(value));
@@ -75,7 +75,7 @@ pub(crate) async fn restate(
 }
 
 /// Takes the request `discarded` of an application, without the secrets in its text. The alarm is then durable.
-pub(crate) async fn note_discarded(
+pub(crate) async fn record_discarded(
     session: &ClientSession,
     record: &ApplicationRecord,
     text: &str,
@@ -85,6 +85,6 @@ pub(crate) async fn note_discarded(
 
     let computations = &session.service.computations;
     let mask = ReasonMask { record, schema: session.schema(), computations };
-    record.note_discarded(&mask.reason(given, printable(text)).await);
+    record.record_discarded(&mask.reason(given, printable(text)).await);
     session.service.store_applications().await;
 }

@@ -214,7 +214,7 @@ impl ClientSession {
         let session = id.0;
         let user = &*self.user;
         tracing::debug!(session, user, source = self.client.source_host, "session opened");
-        self.note_login();
+        self.log_login();
 
         let drained = async {
             self.service.shutdown().requested().await;
@@ -299,7 +299,7 @@ impl ClientSession {
     pub(crate) async fn end(&self, cause: EndCause) {
         // A session that is still opening would otherwise stay open in the agent.
         let stage = self.stage_when(|stage| !matches!(stage, Stage::Opening)).await;
-        self.note_logout(cause);
+        self.log_logout(cause);
         let Stage::Open(session) = stage else { return };
 
         let killed_by = match cause {

@@ -44,7 +44,7 @@ impl ClientSession {
             return Ok(Trusted { session: self });
         }
 
-        self.note_denial(action, None);
+        self.log_denial(action, None);
         let message =
             format!("this account may not {action}: add it to accounts in [applications]");
         Err(RequestError::new(ErrorType::Protocol, ErrorTag::AccessDenied, message))

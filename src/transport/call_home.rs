@@ -64,7 +64,7 @@ impl CallRules {
     }
 
     /// Notes a call without a login, and returns the pause after it.
-    fn note_failure(&self, ended: &io::Result<()>, last_pause: Duration) -> Duration {
+    fn record_failure(&self, ended: &io::Result<()>, last_pause: Duration) -> Duration {
         let mut progress = lock(&self.progress);
         progress.failures = progress.failures.saturating_add(1);
         progress.last_error = Some(match ended {
@@ -207,7 +207,7 @@ impl HomeCall {
             // A login makes a call a success, because a manager may need only a moment.
             let last_pause = if is_established { Duration::ZERO } else { pause };
             pause =
-                if is_established { FIRST_PAUSE } else { plan.rules.note_failure(&ended, pause) };
+                if is_established { FIRST_PAUSE } else { plan.rules.record_failure(&ended, pause) };
             attempts += 1;
             if is_established {
                 plan.rules.begin(CallStatus::Calling);

@@ -82,7 +82,7 @@ async fn serve_one<S: Service>(service: S, arrival: Arrival, mut shutdown: Shutd
         }
         // A script that waits for the port only connects and closes.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
-        Err(error) => accounts.note_refusal(&error),
+        Err(error) => accounts.log_refusal(&error),
     }
 }
 

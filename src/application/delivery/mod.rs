@@ -109,7 +109,7 @@ impl Delivery {
                 return device.miss_deadline(revision).then_some(Remark::Overdue);
             }
             Event::Forgotten => device.forget(),
-            Event::Discarded(text) => device.note_discarded(text),
+            Event::Discarded(text) => device.record_discarded(text),
 
             Event::Recalled(recalled) => device.recalled(recalled),
             Event::Outlined(outline) => device.set_outline(outline),

@@ -407,7 +407,7 @@ impl Sequence {
         self.prepared.extend(reservation.map(|reservation| (call, reservation)));
 
         self.ready.push_back(Action::Tell(call, answer));
-        self.note_pace(now);
+        self.update_batching(now);
     }
 
     fn answered(&mut self, now: Timestamp, answer: CommitAnswer, device: &mut Convergence) {
@@ -425,7 +425,7 @@ impl Sequence {
     fn settle(&mut self, now: Timestamp, paths: ChangedPaths, device: &mut Convergence) {
         let Some((request, answer)) = self.unsettled.take() else { return };
         device.answered(now, &self.schema, answer.outcome(), paths);
-        self.note_pace(now);
+        self.update_batching(now);
         if let OpenRequest::Whole(_) = request {
             self.lost_due = now.plus_ms(now.ms_since(self.batch.began));
         }
@@ -441,7 +441,7 @@ impl Sequence {
     }
 
     /// While a commit waits for its turn in `after`, the answers to earlier requests would not be handled.
-    fn note_pace(&mut self, now: Timestamp) {
+    fn update_batching(&mut self, now: Timestamp) {
         let has_pipeline =
             self.kind.attach().is_some_and(|it| it.has_pipeline && it.after.is_empty());
         self.batch.is_growing = false;

@@ -168,7 +168,7 @@ pub(crate) fn run_as_helper() -> Option<Result<()>> {
 
     Some(match arguments.as_slice() {
         [] => Ok(()),
-        [event] => note_event(event, &file),
+        [event] => record_event(event, &file),
         [client, flags @ ..] => become_client(client, flags),
     })
 }
@@ -179,7 +179,7 @@ fn become_client(client: &str, flags: &[String]) -> Result<()> {
     Err(Command::new(client).args(flags).exec().into())
 }
 
-fn note_event(event: &str, file: &Path) -> Result<()> {
+fn record_event(event: &str, file: &Path) -> Result<()> {
     match event {
         "bound" | "renew" => store(file, &Lease::from_environment())?,
         "nak" => store(file, &None::<Lease>)?,

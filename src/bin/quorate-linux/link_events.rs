@@ -88,7 +88,7 @@ impl Job for LinkWatcher {
             }
             is_complete = events.drain(|event| match Link::parse(event.payload()) {
                 Some(link) if event.message_type() == RTM_DELLINK => self.forget(link.index),
-                Some(link) => self.note(&link),
+                Some(link) => self.record(&link),
                 None => {}
             })?;
         }
@@ -107,7 +107,7 @@ impl LinkWatcher {
             .collect::<Vec<_>>()
             .into_iter()
             .for_each(|index| self.forget(index));
-        links.values().for_each(|link| self.note(link));
+        links.values().for_each(|link| self.record(link));
         if is_start {
             self.changes.clear();
             self.known
@@ -117,7 +117,7 @@ impl LinkWatcher {
         Ok(())
     }
 
-    fn note(&mut self, link: &Link) {
+    fn record(&mut self, link: &Link) {
         if self.known.get(&link.index).is_some_and(|it| it.name != link.name) {
             self.forget(link.index);
         }

@@ -117,7 +117,7 @@ impl StaticRoutes {
                     .is_some_and(|desired| desired.is(present, &mut link_to))
                 {
                     self.changed.remove(&prefix);
-                    self.note_missing_links(prefix);
+                    self.record_missing_links(prefix);
                 } else {
                     self.changed.insert(prefix, Some(metric));
                 }
@@ -134,7 +134,7 @@ impl StaticRoutes {
                 Arc::make_mut(&mut self.missing).remove(&prefix);
             }
             self.out_of_reach.remove(&prefix);
-            self.note_missing_links(prefix);
+            self.record_missing_links(prefix);
 
             match (self.desired(prefix), earlier) {
                 // The kernel replaces only a route with the same metric.
@@ -198,7 +198,7 @@ impl StaticRoutes {
     }
 
     /// Notes a route that names a link which does not exist. The kernel never hears of that next hop.
-    fn note_missing_links(&mut self, prefix: Prefix) {
+    fn record_missing_links(&mut self, prefix: Prefix) {
         let Some(route) = self.configured.get(&prefix) else { return };
         if route.next_hop.all().iter().any(|next| !Hop::has_link(next, &self.links)) {
             self.out_of_reach.insert(prefix);

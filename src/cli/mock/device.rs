@@ -78,11 +78,11 @@ impl MockDevice {
         let configured = files.configure(&schema, &mut agent, datastore);
         let may_pass = matches!(&configured, Err(RequestError::Rejected(it)) if is_passing(it));
         self.retry_at = may_pass.then(|| clock::now().plus_ms(RETRY_MS));
-        note_refusal(files, "configuration", configured)?;
+        report_refusal(files, "configuration", configured)?;
 
         if self.version != Some(files.version) && !self.offers.0.is_empty() {
             let pushed = self.push_state(&mut agent, files.data.state_chunks(&schema));
-            note_refusal(files, "state", pushed)?;
+            report_refusal(files, "state", pushed)?;
         }
         self.connection = Some(agent);
         self.version = Some(files.version);
@@ -169,7 +169,7 @@ impl MockDevice {
 }
 
 /// Prints why the agent has not taken data, and passes on only the loss of the connection.
-fn note_refusal(
+fn report_refusal(
     files: &mut WatchedFiles<'_>,
     what: &str,
     outcome: Result<(), RequestError>,

@@ -9,7 +9,7 @@ use super::selection::{Selection, selection_of};
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
 use crate::daemon::startup::compiled;
-use crate::daemon::startup::mock_note::{MockNote, NOTE_FILE};
+use crate::daemon::startup::mock_note::{MockOptions, OPTIONS_FILE};
 use quorate_model::yang::libyang::compiled_file::CompiledFile;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tolerances::MockTolerances;
@@ -120,8 +120,8 @@ impl MockModels {
     }
 
     pub(super) fn tell_agents(&self, tolerances: MockTolerances) -> anyhow::Result<()> {
-        let note = MockNote { tolerances, selection: self.prepared.selection.clone() };
-        Ok(fs::write(self.repaired_dir.join(NOTE_FILE), serde_json::to_vec(&note)?)?)
+        let options = MockOptions { tolerances, selection: self.prepared.selection.clone() };
+        Ok(fs::write(self.repaired_dir.join(OPTIONS_FILE), serde_json::to_vec(&options)?)?)
     }
 
     /// Returns the schema of the start again.

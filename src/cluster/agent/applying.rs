@@ -174,7 +174,7 @@ impl Agent {
             self.session.candidate_follows(&self.ctx, committed_candidate);
             let end = if entry.body.confirms() { TrialEnd::Confirmed } else { TrialEnd::Undone };
             self.session.candidate_follows_trial(&self.ctx, end);
-            self.session.note_undone(&self.ctx, &entry.body);
+            self.session.track_rollback(&self.ctx, &entry.body);
             self.member.deliver_revision(&mut self.ctx, &before, &entry.body);
             logging::debug!(revision = revision.0, index = position.index.0, "revision committed");
         }
@@ -304,7 +304,7 @@ impl Agent {
             return;
         }
 
-        self.member.note_claim(&mut self.ctx, from, claim);
+        self.member.record_divergence_report(&mut self.ctx, from, claim);
         self.look_after_divergence();
         self.member.answer_claim(&mut self.ctx, from, claim);
     }

@@ -46,7 +46,7 @@ impl Core {
         if let (Some(shared), None) = (&before.candidate, &self.state.candidate)
             && let LostEdits::Unnoticed(cause) = self.state.lost_edits
         {
-            self.note_loss_of(&shared.editors, cause);
+            self.record_lost_edits(&shared.editors, cause);
         }
 
         // A client that knows of the loss may send its edits again through any member.
@@ -64,7 +64,7 @@ impl Core {
     }
 
     /// Records that the open sessions of this member among the editors have lost their edits.
-    pub(super) fn note_loss_of(&mut self, editors: &Editors, cause: LossCause) {
+    pub(super) fn record_lost_edits(&mut self, editors: &Editors, cause: LossCause) {
         let (own, boot) = (self.parameters.incarnation, self.parameters.boot.counter);
         for session in editors.sessions() {
             if session.is_of(own, boot) && self.origin.is_open(session.id) {

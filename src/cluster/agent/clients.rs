@@ -34,14 +34,14 @@ impl Agent {
                 conditions,
             } => {
                 logging::debug!(session = session.id.0, message_id, "request");
-                self.session.note_request(session, request.name(), message_id, transaction);
-                self.session.note_scope(session, scope, conditions);
+                self.session.set_request_info(session, request.name(), message_id, transaction);
+                self.session.set_request_scope(session, scope, conditions);
                 self.session.request(&mut self.ctx, Sender { reply, session }, request);
             }
             SessionEvent::Cluster { session, message_id, request, transaction, scope, fresh } => {
                 logging::debug!(session = session.id.0, message_id, "request");
-                self.session.note_request(session, request.name(), message_id, transaction);
-                self.session.note_scope(session, scope, Default::default());
+                self.session.set_request_info(session, request.name(), message_id, transaction);
+                self.session.set_request_scope(session, scope, Default::default());
                 self.session.cluster_request(
                     &mut self.ctx,
                     Sender { reply, session },

@@ -169,7 +169,7 @@ pub struct Effects {
     /// The task of the next start. The agent ends with these effects.
     pub(crate) next_start: Option<NextStart>,
     /// The models for the next start. The agent ends with these effects.
-    pub(crate) models: Option<ModelsNote>,
+    pub(crate) models: Option<ModelSwitchRecord>,
     /// The reason why the agent cannot continue, for the operator.
     pub(crate) fatal: Option<String>,
     /// True if the agent cannot continue because this node was removed from the cluster. A restart
@@ -205,7 +205,7 @@ pub struct RejoinOrder {
 
 /// The models with which a node starts again, and what it must remember from the switch (PROTOCOL K3, K4).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ModelsNote {
+pub struct ModelSwitchRecord {
     pub models: ServedModels,
     /// The latest term whose virtual addresses are gone for good.
     pub(crate) vacated: Option<Term>,
@@ -294,15 +294,15 @@ pub trait Environment {
     /// durable.
     fn write_beside(&mut self, write: Persist) -> Result<(), Self::End>;
     /// Writes the position of a committed entry beside the log, in the background.
-    fn note_commit(&mut self, committed: LogPosition) -> Result<(), Self::End>;
+    fn store_commit_index(&mut self, committed: LogPosition) -> Result<(), Self::End>;
     /// Stores durably how this node joins the cluster again.
     fn remember(&mut self, rejoin: Rejoin) -> Result<(), Self::End>;
     /// Stores the provisional change durably, for `Parameters::provisional` of the next boot.
     fn keep_provisional(&mut self, record: Vec<u8>) -> Result<(), Self::End>;
     /// Stores the task of the next start durably.
     fn plan_start(&mut self, next: NextStart) -> Result<(), Self::End>;
-    /// Stores the models for the next start durably, for `ModelParameters::note`.
-    fn plan_models(&mut self, note: ModelsNote) -> Result<(), Self::End>;
+    /// Stores the models for the next start durably, for `ModelParameters::switch_record`.
+    fn plan_models(&mut self, record: ModelSwitchRecord) -> Result<(), Self::End>;
     /// Publishes a new state for readers.
     fn publish(&mut self, view: Arc<View>) -> Result<(), Self::End>;
     /// Passes items of the feed on, without waiting.
@@ -483,11 +483,11 @@ impl Course {
                 _ => Ok(()),
             },
             Kind::LongWrite => once(&mut self.long_write, |write| world.write_beside(write)),
-            Kind::CommitIndex => once(&mut effects.committed, |one| world.note_commit(one)),
+            Kind::CommitIndex => once(&mut effects.committed, |one| world.store_commit_index(one)),
             Kind::OwnFiles => {
                 once(&mut effects.rejoin, |rejoin| world.remember(rejoin))?;
                 once(&mut effects.next_start, |next| world.plan_start(next))?;
-                once(&mut effects.models, |note| world.plan_models(note))?;
+                once(&mut effects.models, |record| world.plan_models(record))?;
                 once(&mut effects.provisional, |record| world.keep_provisional(record))
             }
             Kind::View => once(&mut effects.view, |view| world.publish(view)),

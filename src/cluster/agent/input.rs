@@ -1,7 +1,7 @@
 //! The inputs of the agent as plain data. The daemon and the simulator both use them, and
 //! `recording.rs` can store them.
 
-use crate::agent::effects::ModelsNote;
+use crate::agent::effects::ModelSwitchRecord;
 use crate::agent::event::{ReplyTo, SessionEvent};
 use crate::agent::member::overload::Measured;
 use crate::agent::member::start::Conversion;
@@ -115,12 +115,11 @@ impl Agent {
             }
             Input::PeerRefused { peer, why } => Peers::peer_refused(&mut self.ctx.core, peer, why),
             Input::TakenOver { by, fork, side } => self.was_taken_over(by, fork, side),
-            Input::OtherModels(models) => {
-                self.serve_other_models(ModelsNote { models, ..ModelsNote::default() })
-            }
+            Input::OtherModels(models) => self
+                .serve_other_models(ModelSwitchRecord { models, ..ModelSwitchRecord::default() }),
             Input::DryRun(result) => self.ctx.switchover.dry_run_ended(now.monotonic, result),
             Input::ForeignMember(address, side) => self.met_foreign_member(address, side),
-            Input::SessionlessRead => self.ctx.peers.note_sessionless_read(&self.ctx.core),
+            Input::SessionlessRead => self.ctx.peers.record_sessionless_read(&self.ctx.core),
             Input::Stranger(peer) => self.ctx.peers.stranger_came(&mut self.ctx.core, peer),
             Input::SnapshotSent(to, delivery) => self.snapshot_sent(now, to, delivery),
             Input::SnapshotProgress { arrived, of } => self.ctx.snapshot_progress(arrived, of),

@@ -52,10 +52,10 @@ impl Agent {
             return;
         }
 
-        self.ctx.peers.note_work(&mut self.ctx.core, from, &message);
+        self.ctx.peers.track_busy_leader(&mut self.ctx.core, from, &message);
         let own = self.member.condition(&self.ctx);
         self.ctx.peers.wake_up(&mut self.ctx.core, own, from);
-        self.ctx.peers.note_clients(from, &message);
+        self.ctx.peers.track_receipt_use(from, &message);
         self.dispatch_peer(from, message);
         self.ctx.peers.watch_rival(&self.ctx.core, &self.ctx.pair);
         self.pass_on();
@@ -240,7 +240,7 @@ impl Agent {
             self.member.may_give_leadership_away(&self.ctx);
         }
 
-        if !self.ctx.peers.note_keepalive(&mut self.ctx.core, from, keepalive) {
+        if !self.ctx.peers.record_keepalive(&mut self.ctx.core, from, keepalive) {
             return;
         }
 

@@ -166,7 +166,7 @@ impl Agent {
         self.member.look_after_shortage(&mut self.ctx);
         let own = self.member.condition(&self.ctx);
         if let Some(silent) = self.ctx.peers.poll_links(&mut self.ctx.core, own) {
-            self.leader.note_silent(now.monotonic, silent.into_iter());
+            self.leader.record_silent(now.monotonic, silent.into_iter());
         }
 
         self.member.fall_back_when_due(&mut self.ctx);

@@ -1,6 +1,6 @@
 //! The values that an agent gets at its start.
 
-use crate::agent::effects::ModelsNote;
+use crate::agent::effects::ModelSwitchRecord;
 use crate::agent::member::participants::LocalParticipant;
 use crate::agent::pair::KeptArming;
 use crate::agent::sharing::KeptCopy;
@@ -89,7 +89,7 @@ pub struct Parameters {
 pub struct ModelParameters {
     pub offer: Option<ModelOffer>,
     /// The last `Effects::models` of an earlier boot.
-    pub note: Option<ModelsNote>,
+    pub switch_record: Option<ModelSwitchRecord>,
     /// Models that this node should serve, but cannot compile.
     pub unusable: Option<Digest>,
     /// True if only a command may begin a switch.

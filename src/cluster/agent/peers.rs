@@ -204,7 +204,7 @@ impl Peers {
         self.missed.is_some()
     }
 
-    pub(super) fn note_stranger(&mut self) {
+    pub(super) fn record_unknown_member(&mut self) {
         self.strangers = true;
     }
 
@@ -233,7 +233,12 @@ impl Peers {
     }
 
     /// Notes whether the leader only computes. It keeps its office meanwhile, but no change succeeds.
-    pub(super) fn note_work(&mut self, core: &mut Core, from: Incarnation, message: &PeerMessage) {
+    pub(super) fn track_busy_leader(
+        &mut self,
+        core: &mut Core,
+        from: Incarnation,
+        message: &PeerMessage,
+    ) {
         let earlier = self.busy_leader.filter(|(member, _)| *member == from);
         let is_busy = matches!(message, PeerMessage::Working);
         if earlier.is_none() && !(is_busy && core.node.leader() == Some(from)) {
@@ -337,7 +342,7 @@ impl Peers {
 
     /// Handles a lost connection. This is a hint that a leader is gone, but never a proof.
     pub(super) fn lose(&mut self, core: &mut Core, pair: &mut Pairing, peer: Incarnation) {
-        pair.note_stop_of(core, self, peer);
+        pair.on_peer_disconnected(core, self, peer);
         self.connected.remove(&peer);
         core.view_is_stale = true;
         self.boots.remove(&peer);

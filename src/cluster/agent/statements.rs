@@ -5,7 +5,7 @@ use crate::replication::message::CommonSettings;
 use quorate_model::management::member_facts::MemberInfo;
 
 /// The prefix of the settings whose difference raises no alarm.
-pub const NOTED: &str = "noted ";
+pub const NO_ALARM_PREFIX: &str = "noted ";
 
 /// The prefix of the statements that are not compared.
 pub(crate) const INFO_PREFIX: &str = "fact ";
@@ -30,8 +30,8 @@ const CAN_HOLD: &str = "fact can hold addresses";
 const MISSES_ADDRESSES: &str = "fact misses addresses";
 
 /// Returns the name for a setting whose difference is only noted.
-pub fn noted(setting: &str) -> String {
-    format!("{NOTED}{setting}")
+pub fn no_alarm_name(setting: &str) -> String {
+    format!("{NO_ALARM_PREFIX}{setting}")
 }
 
 /// Returns the part of a text for `DATASTORES` that must be equal at this feature level.

@@ -23,7 +23,7 @@ impl AgentContext {
     /// # Errors
     /// If the log contradicts itself.
     pub(super) fn new(start: AgentStart) -> Result<Self, RaftStartError> {
-        let vacated = start.parameters.models.note.and_then(|note| note.vacated);
+        let vacated = start.parameters.models.switch_record.and_then(|record| record.vacated);
         let core = Core::new(start)?;
         Ok(Self { core, peers: Peers::new(vacated), pair: Pairing::default() })
     }

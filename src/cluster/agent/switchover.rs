@@ -11,7 +11,7 @@ mod plan;
 
 use crate::agent::asked::LeaderRequest;
 use crate::agent::context::Phase;
-use crate::agent::effects::ModelsNote;
+use crate::agent::effects::ModelSwitchRecord;
 use crate::agent::surroundings::AgentContext;
 use crate::agent::switchover::dry_runs::{DryRunInputs, DryRunSchedule};
 use crate::agent::switchover::offers::OfferExchange;
@@ -56,10 +56,10 @@ pub(super) struct Switchover {
 
 impl Switchover {
     pub(super) fn new(own: Incarnation, schema_id: Digest, parameters: &ModelParameters) -> Self {
-        let noted = parameters.note.filter(|it| it.models.schema_id == schema_id);
+        let own_record = parameters.switch_record.filter(|it| it.models.schema_id == schema_id);
         Self {
             own,
-            served: noted.map_or(ServedModels::at(schema_id, LogIndex(0)), |it| it.models),
+            served: own_record.map_or(ServedModels::at(schema_id, LogIndex(0)), |it| it.models),
             offer: parameters
                 .offer
                 .clone()
@@ -73,7 +73,7 @@ impl Switchover {
             held: Vec::new(),
             ordered: None,
             opens_at: None,
-            leads_again: noted.is_some_and(|it| it.was_leader),
+            leads_again: own_record.is_some_and(|it| it.was_leader),
         }
     }
 
@@ -235,19 +235,19 @@ impl Agent {
             self.session.settle_pending(&mut self.ctx, &fault::switching());
         }
         let on_loss = self.ctx.switchover.dry_runs.on_loss_at(last.index);
-        self.serve_other_models(ModelsNote { models, vacated, was_leader, on_loss });
+        self.serve_other_models(ModelSwitchRecord { models, vacated, was_leader, on_loss });
     }
 
     /// Ends this agent for a start with the models of the note, if they are later than the served ones (PROTOCOL K4).
-    pub(super) fn serve_other_models(&mut self, note: ModelsNote) {
+    pub(super) fn serve_other_models(&mut self, record: ModelSwitchRecord) {
         self.ctx.switchover.ordered = None;
-        let is_usable = self.ctx.switchover.unusable != Some(note.models.schema_id);
+        let is_usable = self.ctx.switchover.unusable != Some(record.models.schema_id);
         if is_usable
             && self.ctx.effects.fatal.is_none()
-            && self.ctx.switchover.served(&self.ctx.state, self.ctx.applied).yield_to(note.models)
+            && self.ctx.switchover.served(&self.ctx.state, self.ctx.applied).yield_to(record.models)
         {
             self.session.answer_pending(&mut self.ctx);
-            self.ctx.effects.models = Some(note);
+            self.ctx.effects.models = Some(record);
             self.ctx.give_up("the cluster uses other YANG modules from now on".to_owned());
         }
     }

@@ -300,7 +300,7 @@ impl RaftNode {
             return Ok(());
         }
         self.answer_heartbeat_without_log(&message);
-        self.note_arrival(&message, stated);
+        self.observe_message(&message, stated);
         let answers_begin = self.raw.raft.msgs.len();
         let outcome = self.raw.step(message);
         self.add_committed_to_votes(answers_begin);

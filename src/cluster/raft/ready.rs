@@ -131,7 +131,7 @@ impl RaftNode {
         };
         let (at_once, after_persist) = (outgoing(at_once), outgoing(after_persist));
         self.large.clear();
-        self.note_handed_out(snapshot.as_ref(), &committed);
+        self.record_handed_out(snapshot.as_ref(), &committed);
         self.outstanding.push_back(Outstanding { number, sync });
         self.complete_without_sync();
 
@@ -266,7 +266,7 @@ impl RaftNode {
         }
     }
 
-    fn note_handed_out(&mut self, snapshot: Option<&SnapshotMeta>, committed: &[EntryToApply]) {
+    fn record_handed_out(&mut self, snapshot: Option<&SnapshotMeta>, committed: &[EntryToApply]) {
         if let Some(snapshot) = snapshot {
             self.handed_out = snapshot.position.index;
         }

@@ -85,16 +85,16 @@ impl RaftNode {
     }
 
     /// Looks at a message before the crate does. `stated` is its commit index, if it comes from the leader.
-    pub(super) fn note_arrival(&mut self, message: &Message, stated: Option<u64>) {
+    pub(super) fn observe_message(&mut self, message: &Message, stated: Option<u64>) {
         if message.get_msg_type() == MessageType::MsgReadIndex {
             message.entries.iter().for_each(|context| self.record_read_request(&context.data));
         }
         if let Some(commit) = stated {
-            self.note_stated(commit.max(message.get_snapshot().get_metadata().index));
+            self.record_leader_commit(commit.max(message.get_snapshot().get_metadata().index));
         }
     }
 
-    fn note_stated(&mut self, commit: u64) {
+    fn record_leader_commit(&mut self, commit: u64) {
         self.announcements.stated = self.announcements.stated.max(commit);
     }
 
@@ -112,7 +112,7 @@ impl RaftNode {
     pub(super) fn hold_read_indexes(&mut self) {
         let committed = self.committed();
         if self.has_committed_as_leader(committed) {
-            self.note_stated(committed.0);
+            self.record_leader_commit(committed.0);
         }
 
         let is_valid = self.is_leader() && self.announced() > 0;

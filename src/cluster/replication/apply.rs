@@ -125,7 +125,7 @@ pub fn apply(
     if next.level < PARTIAL_LOCKS || matches!(entry.body, Body::Schema { .. }) {
         next.ages = Ages::since(next.revision);
     } else if next.revision != state.revision {
-        next.ages.note(
+        next.ages.record(
             state.models(knowledge.schema),
             next.revision,
             [&state.running, &next.running],
@@ -360,7 +360,7 @@ pub(super) fn note_from(
         comment: Some(comment),
         message_id: None,
     };
-    state.record(line);
+    state.push_history(line);
 }
 
 /// Returns true if the transaction has an outcome or is closed (A2). Otherwise raises the floor of
@@ -458,7 +458,7 @@ fn decide(
     // The history forgets its oldest lines, even if their origins have not closed the requests yet.
     // So `applied_requests` also has the txid, until the floor removes it.
     state.applied_requests.insert(request.txid);
-    state.record(Committed {
+    state.push_history(Committed {
         number: 0,
         revision: state.revision,
         txid: Some(request.txid),

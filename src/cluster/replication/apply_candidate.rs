@@ -73,7 +73,7 @@ fn apply_step(
 
     if let Some(shared) = edited.as_mut().filter(|_| state.level >= CONVERGENCE) {
         let pending = state.confirmed.as_ref().map(Trial::of);
-        shared.rollback.note_edit(schema, &shared.candidate, session, pending);
+        shared.rollback.record_edit(schema, &shared.candidate, session, pending);
     }
     if let Some(shared) = edited.as_mut().filter(|_| state.level >= ONE_CANDIDATE) {
         let member = origin_of(state, request);

@@ -184,7 +184,7 @@ pub(super) fn seat(
             }
 
             if let Some(site) = &mut state.voting_site {
-                Arc::make_mut(site).note_join(&joining);
+                Arc::make_mut(site).record_join(&joining);
             }
             state.members.push(Member { key: *key, ..joining });
             state.next_incarnation = state.incarnation_after(*incarnation);
@@ -207,7 +207,7 @@ pub(super) fn seat(
             let Some(member) = state.member(*incarnation).cloned() else { return Applied::Void };
             remove_member(state, request, *incarnation, &mut effect);
             if let Some(site) = &mut state.voting_site {
-                Arc::make_mut(site).note_removal(&member);
+                Arc::make_mut(site).record_removal(&member);
             }
             if !rules.hold(Rule::LocalByName) {
                 state.running.forget(&member.name);

@@ -73,7 +73,7 @@ pub(super) fn rename(state: &mut State, old: &str, new: &str) -> Effect {
     running.rename(old, new);
     let effect = set_running(state, running);
     state.kept.keep_newest(0);
-    state.record(Committed {
+    state.push_history(Committed {
         number: 0,
         revision: state.revision,
         txid: None,

@@ -132,7 +132,7 @@ pub(super) fn release(
         && let Some(pending) = state.take_back()
     {
         effect.revision = Some(state.next_revision(pending.base, 0));
-        state.record(Committed {
+        state.push_history(Committed {
             number: 0,
             revision: state.revision,
             txid: None,

@@ -156,7 +156,7 @@ impl CandidateStep {
         let base = from.base().clone();
         let mut candidate =
             Candidate::from_parts(from.base_revision(), base, tree, footprint, stated);
-        candidate.note_growth(from, self.bytes());
+        candidate.record_growth(from, self.bytes());
         Ok(SharedCandidate { candidate, ..before })
     }
 }

@@ -103,7 +103,7 @@ impl RollbackState {
     }
 
     /// Notes that `session` has edited the candidate that it was shown. The result is `edited`.
-    pub(crate) fn note_edit(
+    pub(crate) fn record_edit(
         &mut self,
         schema: &Schema,
         edited: &Candidate,

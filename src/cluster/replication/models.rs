@@ -86,7 +86,7 @@ fn take_data(
     state.kept.keep_newest(0);
     state.memory_bound = usize::MAX;
     state.revision = Revision(state.revision.0.saturating_add(1));
-    state.record(Committed {
+    state.push_history(Committed {
         number: 0,
         revision: state.revision,
         txid: None,

@@ -198,7 +198,7 @@ impl Token {
 /// A line of the commit history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Committed {
-    /// The number of the line, counted from 1. `State::record` sets it. Several lines can have the
+    /// The number of the line, counted from 1. `State::push_history` sets it. Several lines can have the
     /// same revision.
     pub number: u64,
     /// The revision that the commit made, or the current one if it made none.
@@ -544,7 +544,7 @@ impl State {
 
     /// Adds a line to the commit history. If the history then has more than `HISTORY_MAX` lines,
     /// removes the oldest line, and removes the outcome of its transaction from `outcomes`.
-    pub(crate) fn record(&mut self, mut line: Committed) {
+    pub(crate) fn push_history(&mut self, mut line: Committed) {
         line.number = self.last_line().saturating_add(1);
         if let Some(txid) = line.txid {
             self.outcomes.insert(txid, line.revision);

@@ -81,7 +81,7 @@ impl Takeover {
         }
         state.ages = Ages::since(state.revision);
         state.event_time = state.event_time.followed_by(self.at);
-        state.record(Committed {
+        state.push_history(Committed {
             number: 0,
             revision: state.revision,
             txid: None,

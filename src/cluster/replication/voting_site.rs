@@ -29,7 +29,7 @@ impl VotingSite {
             || self.vacancies.iter().any(|(name, address)| is_same_node(name, address))
     }
 
-    pub(super) fn note_removal(&mut self, member: &Member) {
+    pub(super) fn record_removal(&mut self, member: &Member) {
         if member.role.stays_learner {
             return;
         }
@@ -39,7 +39,7 @@ impl VotingSite {
         self.vacancies.push((member.name.as_str().into(), member.address.as_str().into()));
     }
 
-    pub(super) fn note_join(&mut self, member: &Member) {
+    pub(super) fn record_join(&mut self, member: &Member) {
         self.vacancies
             .retain(|(name, address)| *name != *member.name && *address != *member.address);
     }

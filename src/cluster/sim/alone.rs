@@ -39,7 +39,7 @@ impl Life {
 
 impl Node {
     /// Notes the time at which the node has applied its latest entries.
-    fn note_applied(&mut self, time: u64) {
+    fn record_applied(&mut self, time: u64) {
         let Some(life) = &self.life else { return };
         let applied = life.agent.inspect().applied.index;
         if self.applied_at.back().is_none_or(|(_, last)| *last < applied) {
@@ -75,7 +75,7 @@ impl World {
         effects: &Effects,
     ) -> Result<(), Violation> {
         let time = self.time;
-        self.nodes[n].note_applied(time);
+        self.nodes[n].record_applied(time);
         let Some(life) = &mut self.nodes[n].life else { return Ok(()) };
         let seen = life.agent.inspect();
         if let (Some(known), Some(term)) = (life.unconfirmed, seen.leads) {
@@ -100,7 +100,7 @@ impl World {
     }
 
     /// After a power failure, notes the lowest commit index that the disk may have.
-    pub(super) fn note_end(&mut self, n: usize) {
+    pub(super) fn record_end(&mut self, n: usize) {
         let (time, node) = (self.time, &mut self.nodes[n]);
         let known = node.applied_at.iter().rev().find(|(at, _)| at + KNOWN_US < time);
         node.known = node.known.max(known.map_or(LogIndex(0), |(_, index)| *index));

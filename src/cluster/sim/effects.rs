@@ -5,7 +5,7 @@ use super::oracle::Violation;
 use super::world::{MS, World, WorldEvent};
 use crate::agent::effects::SnapshotPurpose;
 use crate::agent::effects::{
-    DivergedData, Lease, MemberList, ModelsNote, NextStart, Persist, Rejoin, SendSnapshot,
+    DivergedData, Lease, MemberList, ModelSwitchRecord, NextStart, Persist, Rejoin, SendSnapshot,
     StartedEvaluation, ToPeer,
 };
 use crate::agent::evaluation::queue::EvaluationId;
@@ -85,7 +85,7 @@ impl crate::agent::effects::Environment for Host<'_> {
         Ok(())
     }
 
-    fn note_commit(&mut self, committed: LogPosition) -> Result<(), Self::End> {
+    fn store_commit_index(&mut self, committed: LogPosition) -> Result<(), Self::End> {
         self.world.for_life(self.n, 20 * MS, |node, life| WorldEvent::Committed {
             node,
             life,
@@ -109,7 +109,7 @@ impl crate::agent::effects::Environment for Host<'_> {
         Ok(())
     }
 
-    fn plan_models(&mut self, note: ModelsNote) -> Result<(), Self::End> {
+    fn plan_models(&mut self, note: ModelSwitchRecord) -> Result<(), Self::End> {
         Ok(self.world.note_models(self.n, note)?)
     }
 

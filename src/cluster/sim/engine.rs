@@ -535,7 +535,7 @@ impl World {
     pub(super) fn kill(&mut self, n: usize, death: Death) -> Result<(), Violation> {
         self.nodes[n].models.kept = Default::default();
         let Some(life) = self.nodes[n].life.take() else { return Ok(()) };
-        self.note_end(n);
+        self.record_end(n);
         self.oracle.counts.crashes += 1;
         let number = life.number;
         drop(life);

@@ -221,7 +221,7 @@ impl World {
 
     /// Remembers the members to which a leader was connected all the time while it created these
     /// entries.
-    pub(super) fn note_reach(&mut self, n: usize, effects: &Effects) {
+    pub(super) fn record_reach(&mut self, n: usize, effects: &Effects) {
         let own = self.nodes[n].incarnation;
         let Some(life) = &mut self.nodes[n].life else { return };
         let new = std::mem::take(&mut life.new_peers);

@@ -6,7 +6,7 @@ use super::node::{Death, NodeInput};
 use super::oracle::{Violation, ensure};
 use super::plans::Action;
 use super::world::{MS, World, WorldEvent, WorldPhase};
-use crate::agent::effects::ModelsNote;
+use crate::agent::effects::ModelSwitchRecord;
 use crate::agent::member::start::Conversion;
 use crate::agent::replay::replay;
 use crate::agent::{KeptAcrossSwitch, ModelParameters};
@@ -33,7 +33,7 @@ const REBOOT_US: u64 = 1_500 * MS;
 pub(super) struct SimModels {
     /// True if its files have the new ones.
     pub(super) is_upgraded: bool,
-    note: Option<ModelsNote>,
+    note: Option<ModelSwitchRecord>,
     /// True if the operator has accepted a loss.
     may_lose: bool,
     /// True if its agent ends for a start with other models.
@@ -117,7 +117,7 @@ impl World {
             prospect: None,
         });
         let kept = self.nodes[n].models.kept.clone();
-        ModelParameters { offer, note, kept, ..ModelParameters::default() }
+        ModelParameters { offer, switch_record: note, kept, ..ModelParameters::default() }
     }
 
     /// Returns the conversion of a node that has switched. All data fit both models.
@@ -134,7 +134,11 @@ impl World {
 
     /// Stores the note of a node. If it has ordered a switch, checks that all members have the models, and
     /// that nothing is lost (S33).
-    pub(super) fn note_models(&mut self, n: usize, note: ModelsNote) -> Result<(), Violation> {
+    pub(super) fn note_models(
+        &mut self,
+        n: usize,
+        note: ModelSwitchRecord,
+    ) -> Result<(), Violation> {
         self.say(format_args!("{n} will start with {note:?}"));
         (self.nodes[n].models.note, self.nodes[n].models.resumes) = (Some(note), true);
         if !note.was_leader {

@@ -35,7 +35,7 @@ impl World {
             return Ok(());
         }
 
-        self.note_reach(n, effects);
+        self.record_reach(n, effects);
         self.check_confirmed_in_time(n, effects)?;
         self.check_witness(n)?;
         if effects.removed {

@@ -41,7 +41,10 @@ pub fn write_commit_index(disk: &dyn Disk, committed: LogPosition) -> Result<(),
 
 /// Writes the position without waiting for the disk. It outlasts the process, but perhaps not a loss
 /// of power. The file must exist.
-pub fn note_commit_index(disk: &dyn Disk, committed: LogPosition) -> Result<(), DiskError> {
+pub fn write_commit_index_unsynced(
+    disk: &dyn Disk,
+    committed: LogPosition,
+) -> Result<(), DiskError> {
     disk.write(FILE, 2 * SLOT_BYTES, &encode(committed))
 }
 
@@ -103,7 +106,7 @@ mod tests {
     fn a_noted_position_counts_until_the_power_fails() {
         let disk = SimulatedDisk::new();
         write_commit_index(&disk, position(7)).unwrap();
-        note_commit_index(&disk, position(9)).unwrap();
+        write_commit_index_unsynced(&disk, position(9)).unwrap();
         assert_eq!(read_commit_index(&disk), position(9));
 
         disk.restart(Unsynced::Lost);

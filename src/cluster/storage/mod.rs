@@ -46,7 +46,7 @@ mod log_tests;
 pub mod simulated_disk;
 
 pub use cipher::{Cipher, StorageKey};
-pub use commit_index::{create_commit_index, note_commit_index, write_commit_index};
+pub use commit_index::{create_commit_index, write_commit_index, write_commit_index_unsynced};
 pub use disk::{Disk, DiskError, FileContent, replace_file, replace_long_file};
 pub use encryption::{FILE as ENCRYPTION_FILE, apply_key};
 pub use events::{EventCursor, EventFiles, EventLog, EventRecord, verify_events};

@@ -1,7 +1,7 @@
 //! Finds the values that members compare, by the classes in `classes.toml`.
 
 use super::{CommonSettings, fingerprint};
-use quorate_cluster::agent::statements::noted;
+use quorate_cluster::agent::statements::no_alarm_name;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -34,10 +34,11 @@ pub(super) fn compared(path: &Path, text: &str) -> CommonSettings {
             let value = value.filter(|value| !is_empty_list(value));
             values.extend(match &*class {
                 "equal" => Some((name, shown(value))),
-                "noted" => Some((noted(&name), shown(value))),
-                "noted-if-off" => {
-                    Some((noted(&name), set_or_not(value.is_some_and(|value| value != "off"))))
-                }
+                "noted" => Some((no_alarm_name(&name), shown(value))),
+                "noted-if-off" => Some((
+                    no_alarm_name(&name),
+                    set_or_not(value.is_some_and(|value| value != "off")),
+                )),
                 _ => None,
             });
         }

@@ -1,7 +1,9 @@
 //! The settings that all members of a cluster should have in common.
 
 use super::{CommonSettings, Settings, fingerprint};
-use quorate_cluster::agent::statements::{DATASTORES, NOTED, noted, statements_of};
+use quorate_cluster::agent::statements::{
+    DATASTORES, NO_ALARM_PREFIX, no_alarm_name, statements_of,
+};
 use quorate_model::management::member_facts::MemberInfo;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -13,14 +15,17 @@ impl Settings {
 
         // These also depend on flags, or on other settings.
         let minority_reads = format!("{:?}", self.cluster.minority_reads).to_lowercase();
-        all.insert(noted("ssh.listen"), ports(&self.ssh.listen));
+        all.insert(no_alarm_name("ssh.listen"), ports(&self.ssh.listen));
         for (name, table) in [("tls.listen", &self.tls), ("http.listen", &self.http)] {
-            all.insert(noted(name), ports(table.as_ref().map_or(&[], |table| &table.listen)));
+            all.insert(
+                no_alarm_name(name),
+                ports(table.as_ref().map_or(&[], |table| &table.listen)),
+            );
         }
-        all.insert(noted("cluster.minority-reads"), minority_reads);
+        all.insert(no_alarm_name("cluster.minority-reads"), minority_reads);
 
         // No failover leads a client to a witness.
-        all.retain(|name, _| self.cluster.leads || !name.starts_with(NOTED));
+        all.retain(|name, _| self.cluster.leads || !name.starts_with(NO_ALARM_PREFIX));
 
         let info = MemberInfo {
             site: self.cluster.site.clone(),

@@ -5,7 +5,7 @@ use crate::daemon::migration::set_aside::forget_served_again;
 use crate::daemon::recovery::{diverged, rejoin};
 use crate::runtime::lone_start;
 use quorate_cluster::agent::effects::{
-    DivergedData, Environment, Lease, MemberList, ModelsNote, NextStart, Persist, Rejoin,
+    DivergedData, Environment, Lease, MemberList, ModelSwitchRecord, NextStart, Persist, Rejoin,
     SendSnapshot, SnapshotPurpose, StartedEvaluation, ToPeer,
 };
 use quorate_cluster::agent::evaluation::queue::EvaluationId;
@@ -74,7 +74,7 @@ impl Environment for Engine {
         self.begin_long_write(write)
     }
 
-    fn note_commit(&mut self, committed: LogPosition) -> Result<(), EngineError> {
+    fn store_commit_index(&mut self, committed: LogPosition) -> Result<(), EngineError> {
         self.commit_index.write(committed);
         Ok(())
     }
@@ -93,7 +93,7 @@ impl Environment for Engine {
         Ok(crate::daemon::recovery::next_start::write(&*self.disk, &next)?)
     }
 
-    fn plan_models(&mut self, note: ModelsNote) -> Result<(), EngineError> {
+    fn plan_models(&mut self, note: ModelSwitchRecord) -> Result<(), EngineError> {
         self.resumes = true;
         Ok(crate::daemon::startup::served::write_note(&*self.disk, note)?)
     }

@@ -215,7 +215,7 @@ impl Engine {
                 self.usage.snapshot_written(index);
                 self.has_snapshot(index, bytes)?;
             }
-            SnapshotOutcome::Deleted => self.note_older_snapshots()?,
+            SnapshotOutcome::Deleted => self.mark_obsolete_snapshots()?,
             SnapshotOutcome::Failed => self.schedule.failed(clock::now()),
         }
         Ok(())
@@ -224,7 +224,7 @@ impl Engine {
     /// Handles a new snapshot with `bytes` bytes: deletes the log before it, and adapts the sizes
     /// of the other files.
     fn has_snapshot(&mut self, index: LogIndex, bytes: u64) -> Result<(), EngineError> {
-        self.note_older_snapshots()?;
+        self.mark_obsolete_snapshots()?;
         self.log.prune(index)?;
         self.resize(bytes);
         self.schedule.snapshot_exists(index, bytes, self.log.bytes());
@@ -233,7 +233,7 @@ impl Engine {
 
     /// Notes which snapshots can be deleted. No new transfer of an older one begins, because this
     /// member offers only the newest.
-    pub(super) fn note_older_snapshots(&mut self) -> Result<(), EngineError> {
+    pub(super) fn mark_obsolete_snapshots(&mut self) -> Result<(), EngineError> {
         let older = snapshots_before(&*self.disk, self.agent.snapshot_index())?;
         self.schedule.older_exist(older, &self.peers.sent_snapshots());
         Ok(())

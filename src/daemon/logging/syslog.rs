@@ -65,7 +65,7 @@ struct SyslogLink {
 }
 
 impl SyslogLink {
-    fn note_delivery(&mut self, batch: &str) {
+    fn record_delivery(&mut self, batch: &str) {
         self.repeated = String::new();
         self.delivered.push_back(batch.to_owned());
         self.delivered_bytes += batch.len();
@@ -212,7 +212,7 @@ impl SyslogReceiver {
             while let Some(open) = &mut link.connection {
                 let Err(error) = open.flush() else {
                     if self.address.is_stream() {
-                        link.note_delivery(batch);
+                        link.record_delivery(batch);
                     }
                     self.clear_error();
                     return true;

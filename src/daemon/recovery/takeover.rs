@@ -11,7 +11,7 @@ use crate::daemon::startup::member::name_of;
 use crate::daemon::startup::models;
 use crate::daemon::startup::previous::PreviousModels;
 use crate::daemon::startup::replay::recovered_state;
-use crate::device::delivery::remembered::{Replacement, note_replacement};
+use crate::device::delivery::remembered::{Replacement, record_replacement};
 use crate::peer::authority::MemberKey;
 use crate::peer::snapshot_files::{make_room, write_snapshot};
 use crate::peer::{forks, read_credentials, write_credentials};
@@ -92,7 +92,7 @@ fn take_over(disk: &Arc<dyn Disk>, schema: &Schema, takeover: &Takeover) -> anyh
     forks::record(&**disk, forks::StoredFork { fork, members })?;
     if let Ok(last) = last {
         // A full disk must not stop a takeover. Without this note, an alarm may suspect leftovers.
-        drop(note_replacement(&**disk, Replacement::Fork { lineage: identity.lineage, last }));
+        drop(record_replacement(&**disk, Replacement::Fork { lineage: identity.lineage, last }));
     }
     if let Some(partner) = &takeover.absent_partner {
         lone_start::write_alarm(&**disk, partner)?;
@@ -216,7 +216,7 @@ fn fill(
             &MemberKey::generate()?.certified_by(&cluster.authority, &name_of(identity))?,
         )?;
     }
-    note_replacement(&*disk, Replacement::LostDirectory)?;
+    record_replacement(&*disk, Replacement::LostDirectory)?;
 
     // Without this file, no node starts with the snapshot.
     Ok(identity.write(&*disk)?)

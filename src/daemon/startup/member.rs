@@ -11,7 +11,7 @@ use crate::daemon::kept_files::FileSeries;
 use crate::daemon::kept_files::delete_oldest;
 use crate::daemon::readiness::Supervisor;
 use crate::daemon::recovery::{next_start, rejoin};
-use crate::device::delivery::remembered::{Replacement, note_replacement};
+use crate::device::delivery::remembered::{Replacement, record_replacement};
 use crate::limits::{DISCARDED_FILES_MAX, FOLLOW_WAIT_S, JOIN_TIMEOUT_S};
 use crate::peer::authority::{Credentials, MemberName, fingerprint};
 use crate::peer::join::{JoinSettings, Joined, join};
@@ -286,7 +286,7 @@ impl MembershipSetup<'_> {
         erase(disk)?;
         introduction::write(disk, &members)?;
         if let Some(replacement) = replacement {
-            note_replacement(disk, replacement)?;
+            record_replacement(disk, replacement)?;
         }
 
         // From here on, the directory belongs to the new member.

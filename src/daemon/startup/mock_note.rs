@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-pub(crate) const NOTE_FILE: &str = ".quorate-mock.json";
+pub(crate) const OPTIONS_FILE: &str = ".quorate-mock.json";
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct MockNote {
+pub(crate) struct MockOptions {
     pub(crate) tolerances: MockTolerances,
     /// It replaces the settings, if the mock does not serve all that they select.
     pub(crate) selection: Option<ModuleSelection>,
@@ -26,10 +26,10 @@ pub(crate) struct ModuleSelection {
 
 /// Follows the note in the first directory, if there is one.
 pub(super) fn apply(yang_dirs: &[PathBuf], options: &mut CompileOptions) -> serde_json::Result<()> {
-    let text = yang_dirs.first().and_then(|dir| std::fs::read(dir.join(NOTE_FILE)).ok());
+    let text = yang_dirs.first().and_then(|dir| std::fs::read(dir.join(OPTIONS_FILE)).ok());
     let Some(text) = text else { return Ok(()) };
 
-    let MockNote { tolerances, selection } = serde_json::from_slice(&text)?;
+    let MockOptions { tolerances, selection } = serde_json::from_slice(&text)?;
     options.mock = Some(tolerances);
     if let Some(selection) = selection {
         options.modules = selection.modules;

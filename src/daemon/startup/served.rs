@@ -12,7 +12,7 @@ use crate::daemon::migration::handover::Handover;
 use crate::limits::OFFER_NAMES_MAX;
 use crate::runtime::{allocator, memory};
 use quorate_cluster::agent::ModelParameters;
-use quorate_cluster::agent::effects::ModelsNote;
+use quorate_cluster::agent::effects::ModelSwitchRecord;
 use quorate_cluster::replication::entry::{Body, Entry};
 use quorate_cluster::storage::{Disk, DiskError, MemberIdentity, verify};
 use quorate_model::base::ids::{Digest, LogIndex};
@@ -22,7 +22,7 @@ use quorate_model::yang::validate::rules::ValidationRules;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The file in the data directory with the last `ModelsNote`.
+/// The file in the data directory with the last `ModelSwitchRecord`.
 const FILE: &str = "served-models";
 
 /// The compiled models of one start.
@@ -108,7 +108,7 @@ impl NodeModels {
         });
         ModelParameters {
             offer,
-            note: read_note(disk),
+            switch_record: read_note(disk),
             unusable: self.unusable,
             ..ModelParameters::default()
         }
@@ -212,13 +212,16 @@ fn differing(served: &Schema, offered: &Schema) -> String {
 }
 
 /// Writes the note durably.
-pub(in crate::daemon) fn write_note(disk: &dyn Disk, note: ModelsNote) -> Result<(), DiskError> {
+pub(in crate::daemon) fn write_note(
+    disk: &dyn Disk,
+    note: ModelSwitchRecord,
+) -> Result<(), DiskError> {
     // The type has nothing that JSON cannot express.
     replace_file_with_reserve(disk, FILE, &serde_json::to_vec(&note).unwrap_or_default())
 }
 
 /// Reads the note. Without it, the log says which models are in force, or the other members do.
-fn read_note(disk: &dyn Disk) -> Option<ModelsNote> {
+fn read_note(disk: &dyn Disk) -> Option<ModelSwitchRecord> {
     let bytes = disk.read(FILE, 0, usize::try_from(disk.size(FILE).ok()?).ok()?).ok()?;
     serde_json::from_slice(&bytes).ok()
 }

@@ -73,7 +73,7 @@ impl Registry {
             Hook::Abort { of } => drop(record.handle(Event::Aborted(of))),
             Hook::Decided { of } => drop(record.handle(Event::Decided(of))),
             Hook::Validating => drop(record.handle(Event::Admitted)),
-            Hook::Late { of } => note_late(record, of),
+            Hook::Late { of } => record_late(record, of),
             Hook::Refused => record.update(|shown| shown.refusals += 1),
             Hook::Role(order) => give_order(record, order),
             // All applications get these together.
@@ -216,9 +216,9 @@ fn give_order(record: &ApplicationRecord, order: RoleOrder) {
     record.handle(Event::Role(order));
 }
 
-fn note_late(record: &ApplicationRecord, call: CallId) {
-    record.note_missed_deadline();
-    record.note_error(if record.handle(Event::Late(call)) == Some(Remark::NotSentYet) {
+fn record_late(record: &ApplicationRecord, call: CallId) {
+    record.count_missed_deadline();
+    record.set_last_error(if record.handle(Event::Late(call)) == Some(Remark::NotSentYet) {
         "missed the deadline of a vote, because it had not answered an earlier request"
     } else {
         "missed the deadline of a vote"

@@ -196,7 +196,7 @@ impl Enrolment {
     ///
     /// # Errors
     /// A parameter is wrong.
-    pub(crate) fn note_loss(&self, schema: &Schema, params: &str) -> Result<(), RequestError> {
+    pub(crate) fn record_loss(&self, schema: &Schema, params: &str) -> Result<(), RequestError> {
         let losses = Losses::of(schema, &self.attach, &parameters(params)?)?;
         self.record.handle(Event::Lost(losses));
         Ok(())

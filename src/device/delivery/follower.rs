@@ -189,7 +189,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         if let ChangeSubject::Revision(_) = subject {
             self.end_probation(&answer).await?;
         }
-        self.note_outcome(subject, &answer);
+        self.log_outcome(subject, &answer);
         Ok(Event::Answered(match answer {
             ChangeAnswer::NotSent => CommitAnswer::Skipped,
             ChangeAnswer::Accepted(..) => CommitAnswer::Applied,
@@ -231,11 +231,11 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     }
 
     /// A repair that fails is no news, and may come every minute.
-    fn note_outcome(&self, subject: ChangeSubject, answer: &ChangeAnswer) {
+    fn log_outcome(&self, subject: ChangeSubject, answer: &ChangeAnswer) {
         if let ChangeSubject::Revision(revision) | ChangeSubject::Repair(revision) = subject
             && let ChangeAnswer::Failed(error) = answer
         {
-            self.enrolment.record.note_failure(revision, &error.message);
+            self.enrolment.record.record_failure(revision, &error.message);
         }
 
         let application = &self.enrolment.attach.name;
@@ -291,7 +291,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         let ignored = ignored.map(|it| format!(" (applications cannot use the tag {it})"));
         let masked = self.mask().reason(given, reason.clone()).await;
         let note = format!("refused a change: {masked}{}", ignored.unwrap_or_default());
-        self.enrolment.record.note_error(&note);
+        self.enrolment.record.set_last_error(&note);
 
         // Nobody has written the text of an exception for a client. Only the models decide whether it is
         // withheld, because a decision from the values would confirm a guess.
@@ -319,7 +319,9 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
             Err(error) => {
                 let reason =
                     format!("its amendment is not valid: {}", message::printable(&error.message));
-                self.enrolment.record.note_error(&self.mask().reason(given, reason.clone()).await);
+                self.enrolment
+                    .record
+                    .set_last_error(&self.mask().reason(given, reason.clone()).await);
                 HookAnswer::Refuses { reason, tag: None, app_tag: None, path: error.path }
             }
         }

@@ -241,7 +241,7 @@ impl Worker {
         };
 
         if let HookAnswer::No(reason) = &answer {
-            self.record.note_error(&format!("refused a change: {}", self.mask(reason, &sides)));
+            self.record.set_last_error(&format!("refused a change: {}", self.mask(reason, &sides)));
         }
         Event::Verdict { answer, reservation: Some(Reservation::default()) }
     }
@@ -280,7 +280,7 @@ impl Worker {
             Some(Err(Alarm(error))) => printable(&error),
             None => PANICKED.to_owned(),
         };
-        self.record.note_failure(revision, &reason);
+        self.record.record_failure(revision, &reason);
         Event::Answered(CommitAnswer::Failed { reason, named: None })
     }
 

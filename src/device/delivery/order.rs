@@ -31,7 +31,7 @@ impl CommitOrder {
 
                 registry.hurry(name);
                 if timeout_at(deadline, progress).await.is_err() {
-                    record.note_error(&format!(
+                    record.set_last_error(&format!(
                         "got revision {} before {name}, which is absent or late",
                         revision.0
                     ));

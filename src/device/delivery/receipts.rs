@@ -126,8 +126,8 @@ impl Registry {
             let is_applied = match self.await_progress(limit.cut(began + deadline), outcome).await {
                 Some(is_applied) => is_applied,
                 None if is_overdue() => {
-                    record.note_missed_deadline();
-                    record.note_error("did not apply a change within its deadline");
+                    record.count_missed_deadline();
+                    record.set_last_error("did not apply a change within its deadline");
                     false
                 }
                 None => record.device(|it, _| it.has_applied(revision)),

@@ -171,31 +171,31 @@ impl ApplicationRecord {
     }
 
     /// Notes an error. The text may come from the application.
-    pub(crate) fn note_error(&self, text: &str) {
+    pub(crate) fn set_last_error(&self, text: &str) {
         self.update(|shown| shown.last_error = Some((clock::wall(), printable(text))));
     }
 
     /// Counts a missed deadline.
-    pub(crate) fn note_missed_deadline(&self) {
+    pub(crate) fn count_missed_deadline(&self) {
         self.update(|shown| shown.missed_deadlines += 1);
     }
 
     /// Takes the request `applied`.
     pub(crate) fn restate(&self, revision: Revision, error: Option<String>) {
         let error = error.as_deref().map(printable);
-        error.iter().for_each(|reason| self.note_failure(revision, reason));
+        error.iter().for_each(|reason| self.record_failure(revision, reason));
         self.handle(Event::Restated(revision, error));
     }
 
     /// Takes the request `discarded`.
-    pub(crate) fn note_discarded(&self, text: &str) {
-        self.note_error(text);
+    pub(crate) fn record_discarded(&self, text: &str) {
+        self.set_last_error(text);
         self.handle(Event::Discarded(printable(text)));
     }
 
     /// Notes why the hooks could not apply a revision.
-    pub(super) fn note_failure(&self, revision: Revision, reason: &str) {
-        self.note_error(&format!("could not apply revision {revision}: {reason}"));
+    pub(super) fn record_failure(&self, revision: Revision, reason: &str) {
+        self.set_last_error(&format!("could not apply revision {revision}: {reason}"));
     }
 }
 

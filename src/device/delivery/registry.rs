@@ -160,15 +160,15 @@ impl Registry {
     }
 
     /// Notes why an application of this name could not attach, if it is known and absent.
-    pub(crate) fn note_refused_attach(&self, name: &str, reason: &str) {
+    pub(crate) fn record_refused_attach(&self, name: &str, reason: &str) {
         if let Some(known) = lock(&self.state).known.get(name).filter(|it| it.mailbox.is_none()) {
-            known.shown_record().note_error(&format!("could not attach: {reason}"));
+            known.shown_record().set_last_error(&format!("could not attach: {reason}"));
         }
     }
 
     /// Raises an alarm for an application that would follow the configuration, if its generated code
     /// fitted. The node may have forgotten it, because the new models lack its paths.
-    pub(crate) fn note_misfit(&self, name: &str, reason: &str) {
+    pub(crate) fn record_mismatch(&self, name: &str, reason: &str) {
         let mut state = lock(&self.state);
         if !state.records().any(|it| it.name == name && !it.is_absent()) {
             state.make_room();

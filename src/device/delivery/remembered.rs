@@ -81,7 +81,10 @@ pub(crate) enum Replacement {
 ///
 /// # Errors
 /// The file could not be written.
-pub(crate) fn note_replacement(disk: &dyn Disk, replacement: Replacement) -> Result<(), DiskError> {
+pub(crate) fn record_replacement(
+    disk: &dyn Disk,
+    replacement: Replacement,
+) -> Result<(), DiskError> {
     let mut content = match read(disk) {
         Ok(None) if replacement != Replacement::LostDirectory => return Ok(()),
         Ok(content) => content.unwrap_or_default(),

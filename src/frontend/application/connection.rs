@@ -101,7 +101,7 @@ impl ApplicationConnection<'_> {
             },
         };
         let user = Arc::clone(&attached.user);
-        let mut gone = std::pin::pin!(async { gone.await.noted(&user.link) });
+        let mut gone = std::pin::pin!(async { gone.await.recorded(&user.link) });
         // The application gets the revisions that wait for it, if it is fast enough.
         let stopping = async {
             shutdown.requested().await;
@@ -119,7 +119,7 @@ impl ApplicationConnection<'_> {
                 parting = self.follow(&attached) => parting,
                 parting = Box::pin(attached.listen()) => parting,
             };
-            let parting = parting.noted(&user.link);
+            let parting = parting.recorded(&user.link);
             drop(attached);
             parting
         };
@@ -167,7 +167,7 @@ impl ApplicationConnection<'_> {
                 continue;
             };
             let attached = if method == "attach" {
-                trace::note_attach(&reader.tap, &id, &params);
+                trace::record_attach(&reader.tap, &id, &params);
                 self.admit(&params).await
             } else {
                 Err(invalid("the first request must be attach"))
@@ -217,9 +217,9 @@ impl ApplicationConnection<'_> {
         let (mut enrolment, mut offers, protocol) = (None, None, attach.protocol);
         session.follows_changes = !attach.subscriptions.is_empty();
         let takes_part = rules.admit(&attach, &self.client.identity).inspect_err(|error| {
-            sessions.applications().note_refused_attach(&name, &error.message);
+            sessions.applications().record_refused_attach(&name, &error.message);
             if error.tag == ErrorTag::AccessDenied {
-                session.note_denial("attach", None);
+                session.log_denial("attach", None);
             }
         })?;
         let listening = Listening::begin(&session, &attach.notifications).await?;
@@ -260,7 +260,7 @@ impl ApplicationConnection<'_> {
             let (account, process) = (self.client.identity.user.as_str(), self.process);
             tracing::info!(application = name, account, process, "application attached");
         }
-        user.session.note_login();
+        user.session.log_login();
         Ok(AttachedApplication {
             user: Arc::new(user),
             offered,
@@ -299,9 +299,9 @@ impl ApplicationConnection<'_> {
             Err(error) => {
                 let applications = self.service.sessions.applications();
                 if has_subscriptions(params) && self.service.rules.trusts(&self.client.identity) {
-                    applications.note_misfit(&application, &error.message);
+                    applications.record_mismatch(&application, &error.message);
                 }
-                applications.note_refused_attach(&application, &error.message);
+                applications.record_refused_attach(&application, &error.message);
             }
         }
         checked
@@ -451,9 +451,9 @@ async fn respond_to_push(
 
 impl Parting {
     /// Shows a fault as the last error of the application.
-    fn noted(self, link: &ApplicationLink) -> Self {
+    fn recorded(self, link: &ApplicationLink) -> Self {
         if let Self::Violation(_) = self {
-            link.note_error(&format!("lost its connection: {self}"));
+            link.set_last_error(&format!("lost its connection: {self}"));
         }
         self
     }

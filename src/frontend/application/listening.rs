@@ -134,7 +134,7 @@ pub(super) async fn tell_of_subscribers(
 
     let mut watch = SubscriberWatch::new(session.service(), filters.to_vec());
     loop {
-        link.note_told_subscription(watch.last_number);
+        link.set_announced_subscription(watch.last_number);
         for (method, news) in watch.next().await {
             if link.send(message::notification(method, &json!(news).to_string())).await.is_err() {
                 return Parting::Closed;

@@ -18,7 +18,7 @@ use crate::policy::startup::Save;
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::read::reads::{Answered, ReadOptions};
-use crate::service::secrets::{note_discarded, restate};
+use crate::service::secrets::{record_discarded, restate};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use portable_atomic::{AtomicU64, Ordering};
 use quorate_cluster::limits::OWN_VERDICT_WAIT_MS;
@@ -113,11 +113,11 @@ pub(super) async fn report_of_device(
     let schema = user.session.schema();
     let noted = match enrolment {
         Some(enrolment) if method == "lost" => {
-            enrolment.note_loss(&user.server_of_changes().schema, params)
+            enrolment.record_loss(&user.server_of_changes().schema, params)
         }
         Some(enrolment) if method == "discarded" => match parameters(params) {
             Ok(DiscardedChange { message }) => {
-                note_discarded(&user.session, &enrolment.record, &message).await;
+                record_discarded(&user.session, &enrolment.record, &message).await;
                 Ok(())
             }
             Err(error) => Err(error),
@@ -163,7 +163,7 @@ impl ApplicationUser {
             _ => Ok(QueuedMessage::Line(message::unknown_method(&id))),
         };
         if let Err(error) = &answer {
-            self.session.note_failure(mark, &method, std::slice::from_ref(error));
+            self.session.log_failure(mark, &method, std::slice::from_ref(error));
         }
 
         let schema = self.session.schema();

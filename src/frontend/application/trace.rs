@@ -13,7 +13,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 /// Gives a connection the name in its `attach`, so that a trace also shows why it is refused.
-pub(super) fn note_attach(tap: &Tap, id: &str, params: &str) {
+pub(super) fn record_attach(tap: &Tap, id: &str, params: &str) {
     if let Ok(name) = name_in(params) {
         tap.name(&name);
         tap.received(format!(r#"{{"id":{id},"method":"attach","params":{params}}}"#).as_bytes());

@@ -197,9 +197,9 @@ async fn answer_restconf(
 
     let method = head.method.as_str();
     match &result {
-        Err(error) => session.note_failure(mark, method, &error.errors),
+        Err(error) => session.log_failure(mark, method, &error.errors),
         // Some errors have a reply of their own, such as the status of a YANG Patch.
-        Ok(reply) if reply.status.as_u16() >= 400 => session.note_failure(mark, method, &[]),
+        Ok(reply) if reply.status.as_u16() >= 400 => session.log_failure(mark, method, &[]),
         Ok(_) => {}
     }
     result

@@ -78,7 +78,7 @@ impl<'a> Conversation<'a> {
         let (session, step) = (self.session, ConfirmationStep::from_request(&request));
         if let Err(error) = self.confirmation.check(session, step).await {
             drop(self.machine.take_txid());
-            session.note_refusal("commit", error.tag);
+            session.log_refusal("commit", error.tag);
             return Err(error.into());
         }
 

@@ -247,7 +247,7 @@ impl Conversation<'_> {
             let is_read = matches!(name, "get" | "get-config" | "get-data" | "get-schema");
 
             let mark = (!is_read).then(|| self.session.failure_mark());
-            self.session.note_failure(mark, if is_known { name } else { "message" }, &[error]);
+            self.session.log_failure(mark, if is_known { name } else { "message" }, &[error]);
         }
         self.write(reply).await
     }

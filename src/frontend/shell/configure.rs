@@ -55,7 +55,7 @@ impl<'a> ShellSession<'a> {
             let pending = cluster.confirmed.as_ref();
             if let Some(pending) = pending.filter(|it| Some(it.owner.session) != self.session.id())
             {
-                self.session.note_refusal("lock", ErrorTag::LockDenied);
+                self.session.log_refusal("lock", ErrorTag::LockDenied);
                 return Err(ShellError::new(pending_text(pending)).into());
             }
             self.request(Request::Lock { target: Datastore::Running }).await?;
@@ -206,7 +206,7 @@ impl<'a> ShellSession<'a> {
             && cluster.confirmed.is_none()
             && self.awaited.take().is_some()
         {
-            self.session.note_refusal(kind.operation(), ErrorTag::OperationFailed);
+            self.session.log_refusal(kind.operation(), ErrorTag::OperationFailed);
             return Err(self.too_late().into());
         }
         let has_edits = self.candidate()?.bytes() > 0 || self.has_edits_of_driver;

@@ -332,10 +332,10 @@ impl<'a> ShellSession<'a> {
             let line = &*line;
             // An export can be pasted as commands, without `load`.
             self.candidate.announce(ExportMarks { member: marked_member(line), partial: None })?;
-            let words = split(line).inspect_err(|_| self.note_wrong_syntax())?;
+            let words = split(line).inspect_err(|_| self.record_syntax_error())?;
             for words in words.split(|word| word.is(";")).filter(|words| !words.is_empty()) {
                 let command = command::parse(self.schema, self.own, self.level(), words);
-                let command = command.inspect_err(|_| self.note_wrong_syntax())?;
+                let command = command.inspect_err(|_| self.record_syntax_error())?;
                 let held = self.candidate.bytes();
                 // A script that cancels its commit can leave without a `discard`.
                 if self.console.screen.is_some() || !matches!(command, ShellCommand::Exit) {
@@ -363,7 +363,7 @@ impl<'a> ShellSession<'a> {
         Ok(())
     }
 
-    fn note_wrong_syntax(&mut self) {
+    fn record_syntax_error(&mut self) {
         if self.speaks_junos {
             self.console.print(junos::SYNTAX_ERROR);
         }

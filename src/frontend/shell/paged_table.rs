@@ -46,7 +46,7 @@ impl PagedTable {
             lines.push(layout.heading());
             self.layout = Some(layout);
         } else if let Some(layout) = &mut self.layout {
-            layout.note_further_columns(self.node, &rows, &self.requested_columns);
+            layout.record_further_columns(self.node, &rows, &self.requested_columns);
         }
 
         if let Some(layout) = &self.layout {

@@ -56,7 +56,7 @@ impl Items {
     }
 
     /// Counts the values that a merge of `later` would change.
-    pub(super) fn note_overridden(&self, later: &Self, found: &mut Overridden) {
+    pub(super) fn count_overridden(&self, later: &Self, found: &mut Overridden) {
         for (step, new) in &later.0 {
             let Some(old) = self.0.get(step) else { continue };
             if old.value != new.value {
@@ -64,7 +64,7 @@ impl Items {
                     .entry((Rc::clone(&old.origin.file), Rc::clone(&new.origin.file)))
                     .or_default() += 1;
             }
-            old.children.note_overridden(&new.children, found);
+            old.children.count_overridden(&new.children, found);
         }
     }
 

@@ -57,10 +57,10 @@ pub(crate) fn merged<'a>(
                 "{name}: its configuration is ignored, because running is saved too"
             ));
         } else {
-            all.configuration.note_overridden(&configuration, &mut overridden);
+            all.configuration.count_overridden(&configuration, &mut overridden);
             all.configuration.merge(configuration);
         }
-        all.state.note_overridden(&state, &mut overridden);
+        all.state.count_overridden(&state, &mut overridden);
         all.state.merge(state);
 
         if replies.keys().any(|operation| all.replies.contains_key(operation)) {

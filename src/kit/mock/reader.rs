@@ -81,7 +81,7 @@ impl<'a> FileReader<'a> {
                 Event::Text if xml.text().trim().is_empty() => continue,
                 Event::Text => {
                     let offset = xml.position().saturating_sub(xml.text().trim_start().len());
-                    self.note(offset, "text", "it stands between elements");
+                    self.report(offset, "text", "it stands between elements");
                     continue;
                 }
                 Event::Start => {}
@@ -115,7 +115,7 @@ impl<'a> FileReader<'a> {
                     xml.skip()?
                 }
                 None => {
-                    self.note_unknown(offset, parent, name);
+                    self.report_unknown(offset, parent, name);
                     xml.skip()?;
                 }
             }
@@ -164,7 +164,7 @@ impl<'a> FileReader<'a> {
                     items.merge(self.members(parent, value.get())?);
                 }
                 None if is_of_protocol(module) => {}
-                None => self.note_unknown(self.offset(value), parent, name),
+                None => self.report_unknown(self.offset(value), parent, name),
             }
         }
         Ok(items)
@@ -195,13 +195,13 @@ impl<'a> FileReader<'a> {
         let info = self.schema.node(node);
         let (value, children) = match parsed {
             Ok(parsed) => parsed,
-            Err(reason) => return self.note(offset, &info.name, &reason),
+            Err(reason) => return self.report(offset, &info.name, &reason),
         };
 
         let keys = self.schema.keys(node).iter().map(|key| children.text(*key).map(Text::new));
         let selector = match (keys.collect::<Option<Vec<_>>>(), &value) {
             _ if info.elements().is_none() => Selector::None,
-            (None, _) => return self.note(offset, &info.name, "the entry lacks a key"),
+            (None, _) => return self.report(offset, &info.name, "the entry lacks a key"),
             (Some(keys), _) if !keys.is_empty() => Selector::Keys(keys),
             (_, Some(Value::String(text))) if info.config => Selector::Value(Text::new(text)),
             // State can repeat a value, or an entry without keys.
@@ -268,16 +268,16 @@ impl<'a> FileReader<'a> {
             && !std::mem::replace(&mut self.is_wrapped, true)
     }
 
-    fn note_unknown(&mut self, offset: usize, parent: Option<NodeId>, name: &str) {
+    fn report_unknown(&mut self, offset: usize, parent: Option<NodeId>, name: &str) {
         let reason = self.schema.why_no_node(parent, name);
         let general = match parent {
             Some(_) => "the models have no such node here",
             None => "its module is not served, or the file lacks the nodes around it",
         };
-        self.note(offset, name, reason.as_deref().unwrap_or(general));
+        self.report(offset, name, reason.as_deref().unwrap_or(general));
     }
 
-    fn note(&mut self, offset: usize, name: &str, reason: &str) {
+    fn report(&mut self, offset: usize, name: &str, reason: &str) {
         let error =
             format!("{}: line {}: {name} is left out: {reason}", self.file, self.line(offset));
         self.errors.insert(offset, error);

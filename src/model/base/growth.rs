@@ -4,7 +4,7 @@
 //! threads for requests use. So the agent, the simulator and the start of a node are never refused.
 
 use super::limits::GROWTH_BYTES_PER_LOOK;
-use super::steps::{Steps, note_step};
+use super::steps::{Steps, record_step};
 use std::cell::RefCell;
 
 const STEPS_PER_LOOK: u64 = 4 << 10;
@@ -53,7 +53,7 @@ pub fn watched<T>(has_room: impl Fn(usize) -> bool + 'static, work: impl FnOnce(
 /// # Errors
 /// They do not fit. All later calls for this work fail too, so that no caller can skip a part of it.
 pub fn take(bytes: usize) -> Result<(), NoMemory> {
-    note_step();
+    record_step();
 
     WATCH.with_borrow_mut(|watch| {
         let Some(watch) = watch else { return Ok(()) };

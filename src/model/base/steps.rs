@@ -17,7 +17,7 @@ pub fn watch_this_thread() -> &'static AtomicBool {
 
 /// Notes a step for `watch_this_thread`.
 #[inline]
-pub(crate) fn note_step() {
+pub(crate) fn record_step() {
     if let Some(flag) = HAS_STEPPED.get() {
         flag.store(true, Ordering::Relaxed);
     }
@@ -59,7 +59,7 @@ impl<'a> Steps<'a> {
     /// # Errors
     /// Fewer steps are left. After this error, the computation must end as soon as it can.
     pub fn take(&self, steps: u64) -> Result<(), Stopped> {
-        note_step();
+        record_step();
 
         let mut left = self.left.get();
         while left < steps {

@@ -69,20 +69,24 @@ impl Ages {
     }
 
     /// Records the differences between a new revision and the one before it.
-    pub fn note(&mut self, schema: &Schema, revision: Revision, sides: [&Running; 2]) {
+    pub fn record(&mut self, schema: &Schema, revision: Revision, sides: [&Running; 2]) {
         let owners: BTreeSet<_> = sides.iter().flat_map(|it| it.owners()).collect();
         let local = owners.into_iter().map(|owner| sides.map(|it| it.local(owner)));
         for trees in local.chain([sides.map(|it| it.shared.clone())]) {
             // With digests, `known_equal` is exact. So all members get the same result.
             let [before, after] = trees.each_ref().map(|it: &Tree| it.digest(schema));
             if before != after {
-                self.note_below(None, revision, trees.each_ref().map(|it| Some(it.root.as_ref())));
+                self.record_below(
+                    None,
+                    revision,
+                    trees.each_ref().map(|it| Some(it.root.as_ref())),
+                );
             }
         }
     }
 
     /// The recursion is as deep as the schema.
-    fn note_below(
+    fn record_below(
         &mut self,
         node: VersionedNode,
         revision: Revision,
@@ -94,7 +98,7 @@ impl Ages {
         self.changed.insert(node, revision);
         let [before, after] = sides;
         for (id, new) in after.into_iter().flat_map(ContainerRef::containers) {
-            self.note_below(
+            self.record_below(
                 Some(id),
                 revision,
                 [before.and_then(|it| it.container(id)), Some(new)],
@@ -102,7 +106,7 @@ impl Ages {
         }
         for (id, old) in before.into_iter().flat_map(ContainerRef::containers) {
             if after.and_then(|it| it.container(id)).is_none() {
-                self.note_below(Some(id), revision, [Some(old), None]);
+                self.record_below(Some(id), revision, [Some(old), None]);
             }
         }
     }

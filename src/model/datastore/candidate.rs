@@ -169,7 +169,7 @@ impl Candidate {
     }
 
     /// Notes that a change of so many bytes has made this candidate from `earlier`.
-    pub fn note_growth(&mut self, earlier: &Self, bytes: usize) {
+    pub fn record_growth(&mut self, earlier: &Self, bytes: usize) {
         self.memory_bound =
             earlier.memory_bound.saturating_add(bytes.saturating_mul(MEMORY_PER_EDITED_BYTE));
     }

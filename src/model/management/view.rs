@@ -397,7 +397,7 @@ pub struct MemberState {
     /// The settings in which the member differs from this node, with both values.
     pub other_settings: Option<String>,
     /// The differences that raise no alarm.
-    pub noted_settings: Option<String>,
+    pub harmless_differences: Option<String>,
     /// `None` if this node has not heard from the member since its own start.
     pub info: Option<MemberInfo>,
     /// The models in its files, if it serves others and is connected.

@@ -94,22 +94,22 @@ impl<'a> ContentCopy<'a> {
         for (prefix, namespace) in reader.declarations() {
             self.declare(prefix, namespace);
         }
-        self.note(reader, prefix);
+        self.record_prefix(reader, prefix);
         for attribute in reader.attributes() {
             self.out.push(' ');
             self.push_name(attribute.prefix, attribute.name);
             self.push_value(attribute.value);
             if !attribute.prefix.is_empty() {
-                self.note(reader, attribute.prefix);
+                self.record_prefix(reader, attribute.prefix);
             }
-            self.note_in_text(reader, attribute.value);
+            self.record_prefixes_in(reader, attribute.value);
         }
         self.open = true;
     }
 
     fn text(&mut self, reader: &Reader<'a>) {
         self.close_tag();
-        self.note_in_text(reader, reader.text());
+        self.record_prefixes_in(reader, reader.text());
         escape(reader.text(), Escaping::Content, |part| self.out.push_str(part));
     }
 
@@ -181,7 +181,7 @@ impl<'a> ContentCopy<'a> {
     }
 
     /// Records that a name with this prefix is used here.
-    fn note(&mut self, reader: &Reader<'a>, prefix: &str) {
+    fn record_prefix(&mut self, reader: &Reader<'a>, prefix: &str) {
         match reader.scope().find(prefix) {
             Some(at) if at < self.outside => {
                 if let Some((prefix, _)) = reader.scope().declaration(at) {
@@ -194,13 +194,13 @@ impl<'a> ContentCopy<'a> {
     }
 
     /// Records every word before a colon as a prefix, because the text may contain qualified names.
-    fn note_in_text(&mut self, reader: &Reader<'a>, text: &str) {
+    fn record_prefixes_in(&mut self, reader: &Reader<'a>, text: &str) {
         let mut pieces = text.split(':');
         pieces.next_back();
         for piece in pieces {
             let word = piece.rsplit(|character| !characters::is_in_name(character)).next();
             if let Some(word) = word.filter(|word| !word.is_empty()) {
-                self.note(reader, word);
+                self.record_prefix(reader, word);
             }
         }
     }

@@ -56,7 +56,7 @@ impl<'a> SetValue<'a> {
 
     /// Returns the paths of the empty leaf-lists in the parsed value, whose node is in `parent`.
     pub(super) fn emptied(&self, parent: &InstancePath) -> Vec<InstancePath> {
-        let paths = self.parser.notes.take().emptied.into_iter();
+        let paths = self.parser.extras.take().emptied.into_iter();
         paths.map(|path| InstancePath(parent.0.iter().cloned().chain(path.0).collect())).collect()
     }
 

@@ -181,7 +181,12 @@ impl Table {
     }
 
     /// Notes the data in a later page of `list` for which the table has no column.
-    pub fn note_further_columns(&mut self, list: NodeId, rows: &[TableRow], requested: &[String]) {
+    pub fn record_further_columns(
+        &mut self,
+        list: NodeId,
+        rows: &[TableRow],
+        requested: &[String],
+    ) {
         let schema = &*self.schema;
         for column in measured(schema, chosen_paths(schema, list, rows, requested), rows) {
             let mut known = self.columns.iter().chain(&self.left_out);

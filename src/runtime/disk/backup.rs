@@ -101,7 +101,7 @@ impl<T> Hashed<T> {
         Self { inner, digest: Sha256::new(), bytes: 0 }
     }
 
-    fn note(&mut self, buffer: &[u8], count: usize) -> usize {
+    fn record(&mut self, buffer: &[u8], count: usize) -> usize {
         pace::rest();
         self.digest.update(buffer.get(..count).unwrap_or_default());
         self.bytes = self.bytes.saturating_add(u64::try_from(count).unwrap_or(u64::MAX));
@@ -118,13 +118,13 @@ impl<T: Read> Hashed<T> {
 
 impl<T: Read> Read for Hashed<T> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.inner.read(buffer).map(|count| self.note(buffer, count))
+        self.inner.read(buffer).map(|count| self.record(buffer, count))
     }
 }
 
 impl<T: Write> Write for Hashed<T> {
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
-        self.inner.write(buffer).map(|count| self.note(buffer, count))
+        self.inner.write(buffer).map(|count| self.record(buffer, count))
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -52,7 +52,7 @@ impl DeviceLogins {
             Ok(Some(groups)) => Ok(groups),
             Ok(None) => Err(PasswordRefusal::ByApplication),
             Err(error) => {
-                checker.link.note_error(&format!("could not check a login: {error}"));
+                checker.link.set_last_error(&format!("could not check a login: {error}"));
                 Err(self.failed(&error))
             }
         }

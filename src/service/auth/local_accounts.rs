@@ -54,11 +54,11 @@ impl LocalAccounts {
     /// because it would escape the rules that deny something to its groups.
     pub(crate) async fn identify(&self, stream: &UnixStream) -> Option<Identity> {
         let look_up = async { self.look_up(stream.peer_cred()?.into()).await };
-        look_up.await.inspect_err(|error| self.note_refusal(error)).ok()
+        look_up.await.inspect_err(|error| self.log_refusal(error)).ok()
     }
 
     /// Logs why a local connection gets no session.
-    pub(crate) fn note_refusal(&self, error: &io::Error) {
+    pub(crate) fn log_refusal(&self, error: &io::Error) {
         if let Some(suppressed) = self.failures.admit(clock::now()) {
             tracing::warn!(
                 %error,

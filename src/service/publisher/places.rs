@@ -107,7 +107,7 @@ impl SubscriptionSlots {
         }
     }
 
-    fn note_contact(&mut self) {
+    fn record_contact(&mut self) {
         for occupant in self.by_id.values_mut() {
             occupant.had_contact = true;
         }
@@ -263,7 +263,7 @@ pub(super) async fn watch_contact(service: &SessionService) {
         let is_idle = lock(slots).by_id.is_empty();
         if is_idle || service.agent.view_with_lease(service.limits.reads.wait).await.is_ok() {
             contact_at = clock::now();
-            lock(slots).note_contact();
+            lock(slots).record_contact();
             continue;
         }
 

@@ -27,7 +27,7 @@ impl ClientSession {
         consistency: Option<Consistency>,
     ) -> Result<ReadView, RequestError> {
         if self.id().is_none() && !self.is_probe {
-            self.service.agent.lease().note_sessionless_read();
+            self.service.agent.lease().record_sessionless_read();
         }
 
         // The state belongs to this node, but the rules for it do not.

@@ -501,8 +501,9 @@ impl PrivateCandidate<'_> {
             let result = edited(make, &before.candidate, &edit, rights.as_deref(), steps)?;
             Ok(result.map(sized))
         });
-        let result =
-            task.await.map_err(|error| without_hidden_data(session.noted(&access, error), &access));
+        let result = task
+            .await
+            .map_err(|error| without_hidden_data(session.log_if_denied(&access, error), &access));
 
         let share = memory::shares().candidate().max(self.rollback_bytes);
         let bytes_max = self.bytes_max.min(share);

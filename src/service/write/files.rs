@@ -119,7 +119,7 @@ impl ClientSession {
             written.map_err(failed)
         };
 
-        self.work(write).await.map_err(|error| self.noted(access, error))
+        self.work(write).await.map_err(|error| self.log_if_denied(access, error))
     }
 
     /// Deletes a file.

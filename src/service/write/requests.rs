@@ -245,7 +245,7 @@ impl ClientSession {
 
         // Log the request and not its answer, because the operation may take effect without one.
         if !matches!(request, ClusterRequest::Outcome { .. }) {
-            self.note_cluster_operation(&access);
+            self.log_cluster_operation(&access);
         }
 
         match &request {
@@ -329,7 +329,7 @@ impl ClientSession {
             Some(Answer::Refused(why)) => return Err(not_ready(why).into()),
             Some(Answer::Errors(mut errors)) => {
                 self.name_operation(&access, &mut errors);
-                self.note(&access, &errors);
+                self.log_denials(&access, &errors);
                 mask_vetoes(self, &mut errors);
                 if let [error] = &mut *errors
                     && error.is(AppTag::ConfirmedCommitPending)

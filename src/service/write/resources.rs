@@ -218,7 +218,7 @@ impl ClientSession {
                 Err(_) if attempts.is_first() && may_repeat => continue,
                 Err(refusal) if options.transaction.is_none() => {
                     if let Some(error) = refusal.errors.first() {
-                        self.note_failure(
+                        self.log_failure(
                             Some(self.failure_mark()),
                             "edit-config",
                             std::slice::from_ref(error),

@@ -248,7 +248,7 @@ impl ClientSession {
             if let Some(rights) = access.rights() {
                 conceal(&mut error, rights);
             }
-            self.noted(access, error)
+            self.log_if_denied(access, error)
         })?;
 
         let content = self.replacing_edit(after.tree().clone()).await;

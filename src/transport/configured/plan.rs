@@ -138,11 +138,11 @@ impl<'a, S: Service> Planner<'a, S> {
         for endpoint in root.entries("netconf-server/listen/endpoints/endpoint") {
             let added = planner
                 .add_listeners(endpoint, root.number("netconf-server/listen/idle-timeout", 180));
-            planner.note(endpoint, added);
+            planner.record_error(endpoint, added);
         }
         for client in root.entries("netconf-server/call-home/netconf-client") {
             let added = planner.add_manager(client);
-            planner.note(client, added);
+            planner.record_error(client, added);
         }
         for (name, removed) in std::mem::take(&mut planner.earlier) {
             // Clients and handshakes in progress have the other references.
@@ -158,7 +158,7 @@ impl<'a, S: Service> Planner<'a, S> {
         planner.plan
     }
 
-    fn note(&mut self, config: ConfigNode<'_>, result: Result<(), String>) {
+    fn record_error(&mut self, config: ConfigNode<'_>, result: Result<(), String>) {
         self.plan.state.errors.extend(result.err().map(|why| format!("{}: {why}", config.name())));
     }
 
@@ -206,7 +206,7 @@ impl<'a, S: Service> Planner<'a, S> {
                     protocol,
                 ));
             });
-            self.note(client, added.map_err(|why| format!("{}: {why}", endpoint.name())));
+            self.record_error(client, added.map_err(|why| format!("{}: {why}", endpoint.name())));
         }
         let anchor = |text| {
             u64::try_from(OffsetDateTime::parse(text, &Rfc3339).ok()?.unix_timestamp())
@@ -248,7 +248,7 @@ impl<'a, S: Service> Planner<'a, S> {
     ) -> Result<PlannedEndpoint<'a>, String> {
         // Edits refuse such a setting, but stored data can have it. To close the endpoint could lock its users out.
         if let Some(name) = endpoint.schema.lacking_setting_in(endpoint.content) {
-            self.note(
+            self.record_error(
                 endpoint,
                 Err(format!("{name} is not supported and has no effect: remove it")),
             );

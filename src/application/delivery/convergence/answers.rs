@@ -256,14 +256,14 @@ impl Convergence {
             CommitOutcome::Skipped => {}
             CommitOutcome::Failed(error) => {
                 self.unapplied.commit_failed(&self.terms, revision, error, paths);
-                self.repairs.note_failed_change();
+                self.repairs.on_failed_change();
             }
             CommitOutcome::Applied if is_planted(Bug::SuccessEndsAlarm) => self.end_failure(),
             CommitOutcome::Applied => {
                 let Some(failure) = &mut self.failure else { return };
                 failure.is_stated = false;
                 self.unapplied.drop_repeated(&self.terms, |_| true);
-                self.repairs.note_applied_change();
+                self.repairs.on_applied_change();
                 // Only the proof is missing, and that takes the hooks little time.
                 if self.terms.lets_failures_wait && !self.unapplied.has_failures() {
                     self.repairs.end_rest();

@@ -71,7 +71,7 @@ impl Convergence {
             self.unapplied.add_deletion(terms, OpenDeletion { is_inherited, ..open });
         }
 
-        self.versions.note_attempt(revision);
+        self.versions.mark_attempted(revision);
     }
 
     /// Returns whether the open whole content tries a deletion. The disk must know that before it is sent.

@@ -456,7 +456,7 @@ impl Convergence {
     }
 
     /// Takes the request `discarded`.
-    pub(super) fn note_discarded(&mut self, text: String) {
+    pub(super) fn record_discarded(&mut self, text: String) {
         self.discarded = Some(text);
     }
 

@@ -81,13 +81,13 @@ impl RepairSchedule {
         self.next.take().map(|(_, occasion)| occasion)
     }
 
-    pub(super) fn note_failed_change(&mut self) {
+    pub(super) fn on_failed_change(&mut self) {
         self.has_failed_change = true;
     }
 
     /// The first success after a failed change ends the rest, because it has probably removed the cause.
     /// The next rest is complete, or changes that fail in turn would leave the hooks no other work.
-    pub(super) fn note_applied_change(&mut self) {
+    pub(super) fn on_applied_change(&mut self) {
         if std::mem::take(&mut self.has_failed_change) && !self.was_rest_cut {
             self.end_rest();
         }

@@ -159,7 +159,7 @@ impl DeviceVersions {
     }
 
     /// Notes that the deletions of all earlier versions are listed, and come with this revision.
-    pub(super) fn note_attempt(&mut self, revision: Revision) {
+    pub(super) fn mark_attempted(&mut self, revision: Revision) {
         (self.tried_before, self.tried_count) = (Some(revision), self.earlier.len());
     }
 

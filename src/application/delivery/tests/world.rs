@@ -323,7 +323,7 @@ impl World {
                 let sides = [&Tree::empty(Seed(1)), &whole.content.tree];
                 let mut text = self.print(sides, Some(&whole.additions));
                 text["params"]["lost"] = json!(whole.additions.lost.number);
-                self.note_attempts(&text, whole.content.revision);
+                self.record_attempts(&text, whole.content.revision);
 
                 let is_linked_start = self.linked.is_some() && !whole.is_repair;
                 let hides_failure = is_linked_start && self.driver.starts_without_result;
@@ -333,7 +333,7 @@ impl World {
         self.open.push_back(request);
     }
 
-    fn note_attempts(&mut self, request: &Value, revision: Revision) {
+    fn record_attempts(&mut self, request: &Value, revision: Revision) {
         let revision = usize::try_from(revision.0).unwrap();
         let changes = request["params"]["changes"].as_array().unwrap().iter();
         for entry in changes.filter_map(|it| it["entries"].as_array()).flatten() {

@@ -51,12 +51,12 @@ impl LeaderRole {
     }
 
     /// Records the members that nobody reaches now.
-    pub(super) fn note_silent(
+    pub(super) fn record_silent(
         &mut self,
         now: Timestamp,
         members: impl Iterator<Item = Incarnation>,
     ) {
-        self.silence.note(now, members);
+        self.silence.update(now, members);
     }
 
     /// Forgets a request, because its entry is applied.

@@ -22,7 +22,7 @@ pub(super) enum NameStatus {
 }
 
 impl Silence {
-    pub(super) fn note(&mut self, now: Timestamp, members: impl Iterator<Item = Incarnation>) {
+    pub(super) fn update(&mut self, now: Timestamp, members: impl Iterator<Item = Incarnation>) {
         self.0 = members.map(|it| (it, self.0.get(&it).copied().unwrap_or(now))).collect();
     }
 
@@ -67,7 +67,7 @@ mod tests {
         };
         for (ms, silent) in [(0, Some(voter)), (400, None), (500, Some(voter)), (900, Some(voter))]
         {
-            silence.note(Timestamp(ms), silent.into_iter());
+            silence.update(Timestamp(ms), silent.into_iter());
         }
         assert!(matches!(status(&silence, 1499, "a", "b:1", true), NameStatus::Taken(_)));
         assert!(matches!(status(&silence, 1500, "a", "b:1", false), NameStatus::Taken(_)));

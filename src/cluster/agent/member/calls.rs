@@ -67,7 +67,7 @@ impl Participants {
     }
 
     /// Records the answer to a call, if it was in the pipeline of a linked participant.
-    fn note_pace(&mut self, now: Now, call: OpenCall) {
+    fn record_pace(&mut self, now: Now, call: OpenCall) {
         if self.linked(call.validator).is_some_and(|it| it.has_pipeline) {
             let is_quick = now.monotonic.ms_since(self.turn_of(call)) <= VALIDATOR_QUICK_MS;
             self.paces.insert(call.validator, Pace { answered_at: now.monotonic, is_quick });
@@ -276,7 +276,7 @@ impl MemberRole {
         });
         participants.applications.record_answer(ctx.now, call, answered.map(|_| call));
         if let Some((slot, open @ OpenCall { validator, .. })) = answered {
-            participants.note_pace(ctx.now, open);
+            participants.record_pace(ctx.now, open);
             if participants.failures.late_linked.remove(&validator) {
                 ctx.notices.push(Notice::LinkedRecovered);
             }

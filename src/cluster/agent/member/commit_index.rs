@@ -44,7 +44,7 @@ impl MemberRole {
     }
 
     /// Notes whether the commit index becomes durable with this write to the log.
-    pub(in crate::agent) fn note_commit_index(
+    pub(in crate::agent) fn track_commit_index(
         &mut self,
         now: Now,
         write: &LogWrite,

@@ -103,7 +103,7 @@ impl MemberRole {
     }
 
     /// Records the report of another member that it has diverged.
-    pub(in crate::agent) fn note_claim(
+    pub(in crate::agent) fn record_divergence_report(
         &self,
         ctx: &mut AgentContext,
         from: Incarnation,

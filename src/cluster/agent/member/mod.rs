@@ -211,13 +211,13 @@ mod tests {
     fn a_commit_index_in_memory_is_due_since_the_first_write_without_sync() {
         let mut member = MemberRole::new(Participants::new(Vec::new(), Vec::new()), None);
         let write = LogWrite { hard_state: Some(HardState::default()), ..LogWrite::default() };
-        let mut note = |ms, sync| {
+        let mut record = |ms, sync| {
             let now = Now { monotonic: Timestamp(ms), wall: WallTime(0) };
-            member.note_commit_index(now, &write, sync);
+            member.track_commit_index(now, &write, sync);
             member.commit_index.in_memory_since
         };
-        assert_eq!(note(10, WaitForSync::No), Some(Timestamp(10)));
-        assert_eq!(note(20, WaitForSync::No), Some(Timestamp(10)));
-        assert_eq!(note(30, WaitForSync::Yes), None);
+        assert_eq!(record(10, WaitForSync::No), Some(Timestamp(10)));
+        assert_eq!(record(20, WaitForSync::No), Some(Timestamp(10)));
+        assert_eq!(record(30, WaitForSync::Yes), None);
     }
 }

@@ -1,6 +1,6 @@
 //! Checks that the stored data fit the YANG modules of this node, or converts them (PROTOCOL M3).
 
-use crate::agent::effects::ModelsNote;
+use crate::agent::effects::ModelSwitchRecord;
 use crate::agent::member::MemberRole;
 use crate::agent::surroundings::AgentContext;
 use crate::replication::entry::{Body, Entry, NewData};
@@ -59,8 +59,8 @@ impl MemberRole {
             Err(why) => {
                 // The conversion is outdated, so the next start has a better one.
                 let models = ctx.switchover.served(&ctx.state, ctx.applied);
-                let on_loss = ctx.parameters.models.note.unwrap_or_default().on_loss;
-                let note = ModelsNote { models, on_loss, ..ModelsNote::default() };
+                let on_loss = ctx.parameters.models.switch_record.unwrap_or_default().on_loss;
+                let note = ModelSwitchRecord { models, on_loss, ..ModelSwitchRecord::default() };
                 ctx.effects.models = self.conversion.as_ref().map(|_| note);
                 ctx.give_up(why);
                 None

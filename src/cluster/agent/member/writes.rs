@@ -39,7 +39,7 @@ impl MemberRole {
         let Persist { number, sync, is_long, .. } = persist;
         // The commit index must not be only in memory for as long as this write takes.
         let contains_commit_index = if is_long { WaitForSync::No } else { sync };
-        self.note_commit_index(ctx.now, &persist.write, contains_commit_index);
+        self.track_commit_index(ctx.now, &persist.write, contains_commit_index);
 
         let writes = &mut self.writes;
         writes.is_awaited |= persist.write.reset.is_some() || !ctx.node.has_durable_term();

@@ -191,7 +191,7 @@ impl Pairing {
         match self.fence.take_outcome(core.now.monotonic) {
             None => {}
             Some(Ok(())) => {
-                self.fence.note_success();
+                self.fence.record_success();
                 self.failover.stage = FailoverStage::Fenced;
                 self.go_on_alone(core, peers);
             }

@@ -58,12 +58,12 @@ impl Fence {
     }
 
     /// Counts a run after which the partner has not answered.
-    pub(super) fn note_success(&mut self) {
+    pub(super) fn record_success(&mut self) {
         self.succeeded = self.succeeded.saturating_add(1);
     }
 
     /// Counts a run that the partner has survived.
-    pub(super) fn note_lie(&mut self) {
+    pub(super) fn record_false_success(&mut self) {
         self.failed = self.failed.saturating_add(1);
         self.failure = Some("it reported success, but the partner kept running".into());
     }

@@ -102,7 +102,7 @@ impl Pairing {
             FenceTestStage::Listens(until) => match &self.fence.failure {
                 Some(why) => Err(format!("the fence is not safe: {why}")),
                 None if now >= until => {
-                    self.fence.note_success();
+                    self.fence.record_success();
                     self.lose_tested_boot();
                     Ok(FenceTestStage::Passed)
                 }

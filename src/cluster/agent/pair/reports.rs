@@ -150,7 +150,7 @@ impl Pairing {
         let was_known = earlier.is_some_and(|earlier| earlier.card.has_survived_fence);
         if report.card.has_survived_fence && !was_known {
             logging::error!("the fence has reported success, but the partner has kept running");
-            self.fence.note_lie();
+            self.fence.record_false_success();
         }
     }
 

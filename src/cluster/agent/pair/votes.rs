@@ -84,7 +84,12 @@ impl Pairing {
 
     /// Handles the end of a connection. The locks of a card that has stopped need not wait for the
     /// session lease.
-    pub(in crate::agent) fn note_stop_of(&mut self, core: &Core, peers: &Peers, peer: Incarnation) {
+    pub(in crate::agent) fn on_peer_disconnected(
+        &mut self,
+        core: &Core,
+        peers: &Peers,
+        peer: Incarnation,
+    ) {
         if self.partner == Some(peer) && self.lets_partner_stop(core, peers) {
             self.failover.lost = self.reports.heard.map(|report| (peer, report.serial.boot));
         }

@@ -62,7 +62,7 @@ impl Peers {
     }
 
     /// Records the state that a member reports. Returns whether this node may give it a lease.
-    pub(in crate::agent) fn note_keepalive(
+    pub(in crate::agent) fn record_keepalive(
         &mut self,
         core: &mut Core,
         from: Incarnation,

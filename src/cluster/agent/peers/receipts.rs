@@ -43,7 +43,7 @@ impl Receipts {
 
 impl Peers {
     /// Notes a read through RESTCONF, gNMI or the socket for applications. These open no session.
-    pub(in crate::agent) fn note_sessionless_read(&mut self, core: &Core) {
+    pub(in crate::agent) fn record_sessionless_read(&mut self, core: &Core) {
         self.receipts.read_until = core.now.monotonic.plus_ms(READER_STAYS_MS);
     }
 

@@ -38,7 +38,7 @@ impl Peers {
             );
         }
 
-        self.note_stranger();
+        self.record_unknown_member();
         core.view_is_stale = true;
         logging::debug!(%stranger, "refused a connection from an unknown member");
     }

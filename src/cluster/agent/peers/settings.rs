@@ -3,7 +3,7 @@
 use crate::agent::context::{Core, Phase};
 use crate::agent::effects::ToPeer;
 use crate::agent::statements::{
-    DATASTORES, INFO_PREFIX, NOTED, compared_datastores, decode_member_info,
+    DATASTORES, INFO_PREFIX, NO_ALARM_PREFIX, compared_datastores, decode_member_info,
 };
 use crate::level::FeatureLevel;
 use crate::replication::message::{CommonSettings, PeerMessage};
@@ -42,7 +42,7 @@ pub(in crate::agent) struct SettingsExchange {
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(in crate::agent) struct SettingDifferences {
     pub(in crate::agent) alarming: Option<String>,
-    pub(in crate::agent) noted: Option<String>,
+    pub(in crate::agent) minor: Option<String>,
 }
 
 impl SettingsExchange {
@@ -179,7 +179,7 @@ fn difference(
     level: FeatureLevel,
 ) -> Option<SettingDifferences> {
     let mut alarming = Vec::new();
-    let mut noted = Vec::new();
+    let mut minor = Vec::new();
     for (name, here) in own.iter().filter(|(name, _)| !name.starts_with(INFO_PREFIX)) {
         let Some(there) = other.get(name).filter(|there| *there != here) else { continue };
         let [here, there] = [here, there].map(|value| match name == DATASTORES {
@@ -191,15 +191,15 @@ fn difference(
         }
 
         let text = format!("{name} ({there} there, {here} here)");
-        match text.strip_prefix(NOTED) {
-            Some(text) => noted.push(text.to_owned()),
+        match text.strip_prefix(NO_ALARM_PREFIX) {
+            Some(text) => minor.push(text.to_owned()),
             None => alarming.push(text),
         }
     }
 
-    let [alarming, noted] =
-        [alarming, noted].map(|texts| (!texts.is_empty()).then(|| texts.join("; ")));
-    (alarming.is_some() || noted.is_some()).then_some(SettingDifferences { alarming, noted })
+    let [alarming, minor] =
+        [alarming, minor].map(|texts| (!texts.is_empty()).then(|| texts.join("; ")));
+    (alarming.is_some() || minor.is_some()).then_some(SettingDifferences { alarming, minor })
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use quorate_model::base::policy::Policy;
 
 impl Peers {
     /// Notes whether a member gives receipts. One that does needs no `Stored`, which would only wake it.
-    pub(in crate::agent) fn note_clients(&mut self, from: Incarnation, message: &PeerMessage) {
+    pub(in crate::agent) fn track_receipt_use(&mut self, from: Incarnation, message: &PeerMessage) {
         let Some(contact) = self.contacts.get_mut(&from) else { return };
         contact.gives_receipts = match message {
             PeerMessage::Received(_) => true,

@@ -78,7 +78,7 @@ impl Trials {
         let lacks = devices.lacks(leader);
         if now.ms_since(self.office.1) >= LEADER_PROVEN_MS {
             let others = self.tried.iter_mut().filter(|(member, _)| **member != leader);
-            others.for_each(|(_, it)| it.note_successor(&lacks));
+            others.for_each(|(_, it)| it.compare_with_successor(&lacks));
         }
 
         if is_stuck {
@@ -124,7 +124,7 @@ impl Trial {
     }
 
     /// Takes the lacks of a leader that has had the time to meet the same trouble.
-    fn note_successor(&mut self, leader: &DeviceLacks) {
+    fn compare_with_successor(&mut self, leader: &DeviceLacks) {
         let is_less = |one: &DeviceLacks, other: &DeviceLacks| {
             compare(one.into(), other.into()).is_clearly_better()
         };

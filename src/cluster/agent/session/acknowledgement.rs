@@ -63,7 +63,7 @@ impl SessionRole {
     }
 
     /// Starts the time of F21 for the requests that this node has committed before any leader (PROTOCOL ST).
-    pub(super) fn note_stated_commits(&mut self, ctx: &AgentContext) {
+    pub(super) fn start_ack_timers(&mut self, ctx: &AgentContext) {
         let now = ctx.now.monotonic;
         for pending in self.pending.values_mut().filter(|it| it.stated_at.is_none()) {
             if let PendingStage::Applied(index, until) = &mut pending.stage

@@ -103,7 +103,7 @@ impl NodeCandidate {
         let trial = trial.or(ctx.state.confirmed.as_ref().map(Trial::of));
         self.candidate = edited;
         self.editor = Some(session);
-        self.rollback_state.note_edit(&ctx.schema, &self.candidate, session, trial);
+        self.rollback_state.record_edit(&ctx.schema, &self.candidate, session, trial);
 
         if let Some(undoing) = &self.undoing {
             self.rollback_state.undo(&ctx.schema, &mut self.candidate, undoing);
@@ -161,7 +161,7 @@ impl SessionRole {
             || own.rollback_state.is_modified(&own.candidate, own.rollback_state.author())
         {
             logging::warn!("{}", cause.explanation());
-            ctx.note_loss_of(&own.editors, cause);
+            ctx.record_lost_edits(&own.editors, cause);
             ctx.losses.own_edits = LostEdits::Unnoticed(cause);
         }
         own.reset(ctx);

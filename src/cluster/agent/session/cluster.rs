@@ -260,7 +260,7 @@ impl SessionRole {
         invitee: Invitee,
     ) {
         let refusal = if ctx.phase != Phase::Ready || ctx.node.leader().is_none() {
-            note_empty_member(ctx, &invitee);
+            record_empty_member(ctx, &invitee);
             "this member is not ready, or has no leader"
         } else if !invitee.is_seed
             && ctx.parameters.seeds.are_awaited(&ctx.state, &ctx.node.conf_state())
@@ -445,7 +445,7 @@ fn outcome_of(
 }
 
 /// Records for the status that a node waits to replace the member with its name or address (G2).
-fn note_empty_member(core: &mut Core, invitee: &Invitee) {
+fn record_empty_member(core: &mut Core, invitee: &Invitee) {
     let Core { state, info: facts, .. } = core;
     facts.empty.retain(|member, _| state.member(*member).is_some());
 

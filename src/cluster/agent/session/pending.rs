@@ -128,14 +128,14 @@ impl SessionRole {
             stated_at: None,
         };
         self.pending.insert(txid, pending);
-        self.note_oldest_pending(ctx);
+        self.update_oldest_pending(ctx);
         self.give(ctx, txid);
     }
 
     /// Removes a request that is finished.
     fn take_pending(&mut self, ctx: &mut AgentContext, txid: TxId) -> Option<Pending> {
         let pending = self.pending.remove(&txid)?;
-        self.note_oldest_pending(ctx);
+        self.update_oldest_pending(ctx);
         Some(pending)
     }
 
@@ -147,11 +147,11 @@ impl SessionRole {
         is_done: impl Fn(&RequestContent) -> bool,
     ) {
         self.pending.retain(|_, pending| !is_done(&pending.request.content));
-        self.note_oldest_pending(ctx);
+        self.update_oldest_pending(ctx);
     }
 
     /// Call this after each change of the set of pending requests.
-    fn note_oldest_pending(&self, ctx: &mut AgentContext) {
+    fn update_oldest_pending(&self, ctx: &mut AgentContext) {
         ctx.origin.oldest_pending = self.pending.keys().next().map(|oldest| oldest.seq);
     }
 

@@ -102,8 +102,8 @@ impl SessionRole {
     }
 
     /// Notes whether the entry that has made the current revision undoes a confirmed commit.
-    pub(in crate::agent) fn note_undone(&mut self, ctx: &AgentContext, body: &Body) {
-        self.undone.note(body, ctx.state.revision, ctx.state.confirmed.as_ref());
+    pub(in crate::agent) fn track_rollback(&mut self, ctx: &AgentContext, body: &Body) {
+        self.undone.record(body, ctx.state.revision, ctx.state.confirmed.as_ref());
     }
 
     /// Answers with the data of all members at an earlier revision.

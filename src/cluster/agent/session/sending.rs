@@ -156,7 +156,7 @@ impl SessionRole {
     /// Sends requests again that may be lost. Answers requests that have waited too long for a
     /// leader or for space on the disk.
     pub(in crate::agent) fn look_after_pending(&mut self, ctx: &mut AgentContext) {
-        self.note_stated_commits(ctx);
+        self.start_ack_timers(ctx);
 
         let now = ctx.now.monotonic;
         let full_since = ctx.node.lacks_room().then_some(Timestamp::default());

@@ -288,7 +288,7 @@ impl SessionRole {
     }
 
     /// Records the operation, the message-id, the name and the age of the session's current request.
-    pub(in crate::agent) fn note_request(
+    pub(in crate::agent) fn set_request_info(
         &mut self,
         session: SessionKey,
         operation: &'static str,
@@ -307,7 +307,7 @@ impl SessionRole {
     }
 
     /// Records the view that the next request of a session is for, and the ids on which it depends.
-    pub(in crate::agent) fn note_scope(
+    pub(in crate::agent) fn set_request_scope(
         &mut self,
         session: SessionKey,
         scope: ViewScope,

@@ -18,7 +18,7 @@ pub(super) struct UndoneCommits {
 
 impl UndoneCommits {
     /// Notes the entry that has made `revision`, and the commit that is pending after it.
-    pub(super) fn note(
+    pub(super) fn record(
         &mut self,
         body: &Body,
         revision: Revision,

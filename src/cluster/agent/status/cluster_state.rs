@@ -353,7 +353,7 @@ impl Snapshot {
             active: own || connected && heard.is_none_or(|ms| ms <= ACTIVE_MS),
             last_contact_ms: heard,
             other_settings: differences.alarming,
-            noted_settings: differences.noted,
+            harmless_differences: differences.minor,
             info: self.member_info.get(&member.incarnation).cloned(),
             offer: self.offers.get(&member.incarnation).cloned(),
             disk_full: self.disks_full.contains(&member.incarnation),

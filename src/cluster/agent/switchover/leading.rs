@@ -1,6 +1,6 @@
 //! The part of the leader in a switch to new models (PROTOCOL K2, K3, K5).
 
-use crate::agent::effects::{ModelsNote, ToPeer};
+use crate::agent::effects::{ModelSwitchRecord, ToPeer};
 use crate::agent::status::pending_commit;
 use crate::agent::surroundings::AgentContext;
 use crate::agent::switchover::plan::SwitchInputs;
@@ -176,7 +176,7 @@ impl AgentContext {
     pub(in crate::agent) fn take_switch_back(&mut self) {
         let served = self.switchover.served(&self.state, self.applied);
         let models = served.followed_by(self.state.schema_id);
-        self.effects.models = Some(ModelsNote { models, ..ModelsNote::default() });
+        self.effects.models = Some(ModelSwitchRecord { models, ..ModelSwitchRecord::default() });
         self.give_up(
             "the data cannot be converted, and the earlier YANG modules stay in force".to_owned(),
         );

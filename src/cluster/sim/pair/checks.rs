@@ -28,7 +28,7 @@ impl World {
             return Ok(());
         }
 
-        let mut is_step = self.note_standing(n);
+        let mut is_step = self.record_status(n);
         let mut goes_on_alone = false;
         for entry in effects.persist.iter().flat_map(|persist| &persist.write.entries) {
             is_step |= entry.kind == EntryKind::Membership;
@@ -59,7 +59,7 @@ impl World {
     }
 
     /// Returns whether the standing of the card has changed.
-    fn note_standing(&mut self, n: usize) -> bool {
+    fn record_status(&mut self, n: usize) -> bool {
         let node = &mut self.nodes[n];
         let Some(life) = &node.life else { return false };
 

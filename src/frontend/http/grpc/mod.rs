@@ -184,7 +184,7 @@ impl GnmiCall {
             Err(status) => {
                 self.session.service().web_requests.gnmi.add_error();
                 if method == Method::Set {
-                    self.session.note_failure(Some(mark), "set", cause_of(&status).as_slice());
+                    self.session.log_failure(Some(mark), "set", cause_of(&status).as_slice());
                 }
                 self.session.record("grpc").end(status.code().description());
                 shortened(&status)

@@ -125,7 +125,7 @@ impl GnmiCall {
         let is_pending = cluster.confirmed.is_some();
         let names_pending = plan.commit.persist_id.is_some();
         if is_pending && !names_pending {
-            session.note_refusal("commit", ErrorTag::InUse);
+            session.log_refusal("commit", ErrorTag::InUse);
             let seconds = cluster.confirmed.as_ref().and_then(|pending| pending.remaining_s);
             let time = seconds.map(|seconds| format!(" in {seconds} s")).unwrap_or_default();
             return Err(Status::failed_precondition(format!(
@@ -133,7 +133,7 @@ impl GnmiCall {
             )));
         }
         if names_pending && !is_pending {
-            session.note_refusal("commit", ErrorTag::InvalidValue);
+            session.log_refusal("commit", ErrorTag::InvalidValue);
             return Err(Status::failed_precondition(
                 "no confirmed commit is pending: it may have been rolled back",
             ));
@@ -158,7 +158,7 @@ impl GnmiCall {
 
         let mut candidate = self.session.candidate(PRIVATE_CANDIDATE_BYTES_MAX);
         let refusal = |error: RequestError| {
-            self.session.note_refusal("commit", error.tag);
+            self.session.log_refusal("commit", error.tag);
             self.status(for_writer(error))
         };
 

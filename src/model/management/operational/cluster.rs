@@ -242,7 +242,7 @@ fn member(entry: &mut Grow<'_>, member: &MemberState) {
     entry.leaf_if("incarnation", number(member.incarnation));
     entry.leaf_if("address", stated(&member.address));
     entry.leaf_if("site", member.site());
-    entry.leaf_if("different-settings", member.noted_settings.as_deref());
+    entry.leaf_if("different-settings", member.harmless_differences.as_deref());
     entry.leaf("voting", truth(member.voter)).leaf("active", truth(member.active));
     entry.leaf_if("stays-learner", member.stays_learner.then_some(truth(true)));
     entry.leaf_if("witness", member.is_witness.then_some(truth(true)));

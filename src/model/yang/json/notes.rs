@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 /// The paths begin at the node that was parsed.
 #[derive(Debug, Default)]
-pub struct StateNotes {
+pub struct StateExtras {
     pub marks: Vec<(InstancePath, DeviceMark)>,
     /// The leaf-lists with an empty array, for which a tree has no place.
     pub emptied: Vec<InstancePath>,
@@ -24,7 +24,7 @@ struct StateMetadata {
     applied: Option<bool>,
 }
 
-impl StateNotes {
+impl StateExtras {
     /// Returns whether there is nothing to note.
     pub(super) fn is_empty(&self) -> bool {
         self.marks.is_empty() && self.emptied.is_empty() && self.dropped.is_none()

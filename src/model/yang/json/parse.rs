@@ -10,7 +10,7 @@
 
 mod value;
 
-use super::notes::{StateNotes, mark_of};
+use super::notes::{StateExtras, mark_of};
 use super::scalar::{lenient_scalar_of, scalar_of};
 use super::without_position;
 use crate::yang::build::{
@@ -54,8 +54,8 @@ pub struct JsonParser<'s> {
     allows_short_values: bool,
     /// True if a union takes the name of an identity for that identity rather than for a string.
     prefers_identities: bool,
-    /// True if `notes` get the leaf-lists whose array is empty.
-    notes_emptied: bool,
+    /// True if `extras` get the leaf-lists whose array is empty.
+    records_emptied: bool,
     /// The error in the data, while serde returns from the nested calls.
     data_error: Cell<Option<DataError>>,
     /// True if metadata are skipped, and a name needs no module if only one node has it.
@@ -67,7 +67,7 @@ pub struct JsonParser<'s> {
     /// If it exists, a member with an error is skipped, and the error is added here with its address.
     skipped: Option<&'s SkippedMembers>,
     /// The notes in the innermost open object. In the end, they are those of the text.
-    pub notes: RefCell<StateNotes>,
+    pub extras: RefCell<StateExtras>,
     loss: Cell<ErrorCost>,
 }
 
@@ -96,11 +96,11 @@ impl<'s> JsonParser<'s> {
             is_file: false,
             allows_short_values: false,
             prefers_identities: false,
-            notes_emptied: false,
+            records_emptied: false,
             unsets_tagged: false,
             last_address: Cell::new(0),
             skipped: None,
-            notes: RefCell::default(),
+            extras: RefCell::default(),
             loss: Cell::new(ErrorCost::Everything),
         }
     }
@@ -121,7 +121,7 @@ impl<'s> JsonParser<'s> {
             is_file: true,
             allows_short_values: true,
             prefers_identities: true,
-            notes_emptied: true,
+            records_emptied: true,
             ..Self::new(schema, Seed::default(), content)
         }
     }
@@ -176,7 +176,7 @@ impl<'s> JsonParser<'s> {
     }
 
     /// Does the same, but leaves out invalid entries, and invalid members outside of lists. They are
-    /// counted in `notes`.
+    /// counted in `extras`.
     pub fn add_valid(
         &self,
         node: NodeId,
@@ -188,7 +188,7 @@ impl<'s> JsonParser<'s> {
         self.add(node, data, text).or_else(|_| {
             data.truncate(entries);
             data.child.clone_from(&child);
-            self.notes.take();
+            self.extras.take();
             self.loss.set(ErrorCost::Member);
             let added = self.add(node, data, text).inspect_err(|_| data.child = child);
             self.loss.set(ErrorCost::Everything);
@@ -198,11 +198,11 @@ impl<'s> JsonParser<'s> {
 
     /// Parses a part of the text. If it is not valid, it is noted instead of its marks.
     fn attempt(&self, loss: ErrorCost, parse: impl FnOnce() -> Result<(), DataError>) {
-        let (outer, marks) = (self.loss.replace(loss), self.notes.borrow().marks.len());
+        let (outer, marks) = (self.loss.replace(loss), self.extras.borrow().marks.len());
         if let Err(error) = parse() {
-            let mut notes = self.notes.borrow_mut();
-            notes.marks.truncate(marks);
-            notes.count_dropped(1, error);
+            let mut extras = self.extras.borrow_mut();
+            extras.marks.truncate(marks);
+            extras.count_dropped(1, error);
         }
         self.loss.set(outer);
     }
@@ -407,7 +407,7 @@ impl Object<'_, '_> {
             let message = format!("the metadata of {} belong in its entries", info.name);
             return Err(DataError::new(DataErrorKind::InvalidValue, message));
         }
-        self.parser.notes.borrow_mut().marks.extend(mark_of(info, text)?.map(|mark| (path, mark)));
+        self.parser.extras.borrow_mut().marks.extend(mark_of(info, text)?.map(|mark| (path, mark)));
         Ok(())
     }
 
@@ -481,16 +481,16 @@ impl<'de> Visitor<'de> for Object<'_, '_> {
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Container, A::Error> {
         let parser = self.parser;
         let mut siblings = ParsedSiblings::default();
-        let outer = parser.notes.take();
+        let outer = parser.extras.take();
         let mut tagged = BTreeSet::new();
         let read = self.members(map, &mut siblings, &mut tagged);
         let content = siblings.finish();
-        let inner = parser.notes.replace(outer);
+        let inner = parser.extras.replace(outer);
         if let Some(node) = self.node.filter(|_| read.is_ok() && !inner.is_empty()) {
             let own = InstancePath::default().child(node, self.selector(node, content.as_ref()));
-            parser.notes.borrow_mut().add_below(&own, inner);
+            parser.extras.borrow_mut().add_below(&own, inner);
         } else if self.node.is_none() {
-            parser.notes.borrow_mut().emptied.extend(inner.emptied);
+            parser.extras.borrow_mut().emptied.extend(inner.emptied);
         }
         if read.is_ok() && self.keys.is_empty() && tagged.is_empty() {
             return Ok(content);

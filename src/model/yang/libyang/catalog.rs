@@ -138,7 +138,7 @@ impl Catalog {
         in_memory.chain(files.filter_map(|path| {
             Some(CandidateText::new(
                 path.display().to_string(),
-                self.noted(self.read(path))?.into(),
+                self.record_error(self.read(path))?.into(),
             ))
         }))
     }
@@ -150,10 +150,10 @@ impl Catalog {
             let mut files = ModuleFiles::new();
             for dir in &self.dirs {
                 let mut own = ModuleFiles::new();
-                let listed = self.noted(list(dir, is_deep, &mut own));
+                let listed = self.record_error(list(dir, is_deep, &mut own));
                 if let Some(readings) = &self.readings {
                     let digest = listed.map(|()| names_digest(dir, &own));
-                    readings.note(ModuleInput::Listing { is_deep }, dir, digest);
+                    readings.record(ModuleInput::Listing { is_deep }, dir, digest);
                 }
 
                 for (name, paths) in own {
@@ -167,7 +167,7 @@ impl Catalog {
     fn read(&self, path: &Path) -> Result<String, CompileError> {
         let bytes = read_bytes(path);
         if let Some(readings) = &self.readings {
-            readings.note_file(path, bytes.as_deref().ok());
+            readings.record_file(path, bytes.as_deref().ok());
         }
 
         let bytes = bytes?;
@@ -192,7 +192,7 @@ impl Catalog {
         self.stray_bytes.borrow().get(origin).cloned()
     }
 
-    fn noted<T>(&self, result: Result<T, CompileError>) -> Option<T> {
+    fn record_error<T>(&self, result: Result<T, CompileError>) -> Option<T> {
         result.map_err(|error| self.unreadable.get_or_init(|| error)).ok()
     }
 }

@@ -83,7 +83,7 @@ pub(super) fn schema(
     mark_secrets(&mut schema, options);
     let index = std::cell::LazyCell::new(|| StatementIndex::new(sources));
     schema.warnings.extend(draft.unapplied.iter().map(|path| {
-        index.note("annotate", path, "tailf:annotate has no effect: there is no such node")
+        index.finding_at("annotate", path, "tailf:annotate has no effect: there is no such node")
     }));
     for (context, selector) in draft.selectors {
         let Some((id, must)) = selector.as_must(&schema, context) else {
@@ -91,7 +91,7 @@ pub(super) fn schema(
                 "tailf:unique-selector \"{}\" has no effect: it and its leafs must be paths to existing nodes, without predicates",
                 selector.path
             );
-            schema.warnings.push(index.note("unique-selector", &selector.path, &reason));
+            schema.warnings.push(index.finding_at("unique-selector", &selector.path, &reason));
             continue;
         };
         if let Some(node) = usize::try_from(id.0).ok().and_then(|at| schema.nodes.get_mut(at)) {

@@ -73,10 +73,10 @@ impl ModelError {
             missing_module(message).and_then(|name| Some((name, sources.missing(name)?)))
         {
             let import = index.with(name).rfind(|it| matches!(&*it.keyword, "import" | "include"));
-            return unrepaired(
-                import
-                    .map_or_else(|| CompileError::without_location(&reason), |it| it.note(&reason)),
-            );
+            return unrepaired(import.map_or_else(
+                || CompileError::without_location(&reason),
+                |it| it.finding(&reason),
+            ));
         }
         if let (Some(source), Ok(line @ 1..)) = (sources.served.last(), usize::try_from(first.line))
         {
@@ -106,7 +106,7 @@ impl ModelError {
         };
         let error = cause.map_or_else(
             || CompileError { file: file(), ..CompileError::without_location(&reason) },
-            |it| it.note(&reason),
+            |it| it.finding(&reason),
         );
         Box::new(Self {
             tolerated: cause
@@ -173,14 +173,14 @@ fn tolerated<'s>(
 ) -> Option<(CompileError, TextRepair)> {
     if let Some(action) = index.outwards(cause).find(|it| it.keyword.ends_with(":action")) {
         return Some((
-            cause.note(&format!("the action {} is left out: {message}", action.argument)),
+            cause.finding(&format!("the action {} is left out: {message}", action.argument)),
             replaced(action, ""),
         ));
     }
     if message.starts_with("When condition cyclic dependency") {
         let when = index.children(cause).chain([cause]).find(|it| it.keyword == "when")?;
         let warning =
-            when.note("this when depends on itself through other nodes, which RFC 7950 forbids");
+            when.finding("this when depends on itself through other nodes, which RFC 7950 forbids");
         return Some((warning, replaced(when, &super::circles::hidden(&when.argument))));
     }
     // RFC 6020 leaves open to which module a name without a prefix in a typedef belongs.
@@ -198,7 +198,7 @@ fn tolerated<'s>(
         .split_inclusive(['/', '[', ']', '='])
         .map(|it| if is_bare(it) { format!("{prefix}:{it}") } else { it.to_owned() })
         .collect();
-    let warning = cause.note(&format!(
+    let warning = cause.finding(&format!(
         "the path of this typedef has names without a prefix; it is read as \"{path}\""
     ));
     (is_open && path != written && message.starts_with("Not found node"))
@@ -224,7 +224,7 @@ fn without_extension<'s>(
         index.all.iter().filter(is_structure).find(|it| Some(&*it.source.name) == module)
     })?;
     Some((
-        extension.note(&format!("{} is left out: {reason}", extension.keyword)),
+        extension.finding(&format!("{} is left out: {reason}", extension.keyword)),
         replaced(extension, ""),
     ))
 }

@@ -10,7 +10,7 @@ use crate::yang::mounts;
 use crate::yang::schema::TELEMETRY_ATOMIC;
 use crate::yang::schema::{ACCESS_CONTROL, Schema};
 use crate::yang::secrets::{HASHED_VALUE, OPENCONFIG_EXTENSIONS};
-use crate::yang::validate::growth::{NotedConstraint, growing_constraints, misspelt_constraints};
+use crate::yang::validate::growth::{FlaggedConstraint, growing_constraints, misspelt_constraints};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// libyang stops at an error, so each one needs another compilation. The search ends after this many, or when
@@ -103,10 +103,10 @@ pub fn unusable_modules(mut options: CompileOptions) -> Vec<(String, CompileErro
 fn located(
     schema: &Schema,
     index: &StatementIndex<'_>,
-    constraints: Vec<NotedConstraint<'_>>,
+    constraints: Vec<FlaggedConstraint<'_>>,
 ) -> BTreeSet<CompileError> {
     let mut found = BTreeMap::new();
-    for NotedConstraint { node, keyword, expression, reason } in constraints {
+    for FlaggedConstraint { node, keyword, expression, reason } in constraints {
         let path = schema.path_names(node);
         let statement = index.nearest(
             if expression.is_empty() { &schema.node(node).name } else { expression },
@@ -116,8 +116,10 @@ fn located(
             .entry(statement.map(|it| (&it.source.origin, it.range.start)).ok_or(node))
             .or_insert_with(|| {
                 let reason = format!("{keyword} of {path}: {reason}");
-                statement
-                    .map_or_else(|| CompileError::without_location(&reason), |it| it.note(&reason))
+                statement.map_or_else(
+                    || CompileError::without_location(&reason),
+                    |it| it.finding(&reason),
+                )
             });
     }
     found.into_values().collect()

@@ -202,14 +202,18 @@ fn convert(
         .refused
         .iter()
         .map(|(text, error)| {
-            index.note("", text, &format!("the expression \"{text}\" is not supported: {error}"))
+            index.finding_at(
+                "",
+                text,
+                &format!("the expression \"{text}\" is not supported: {error}"),
+            )
         })
         .collect();
     let repaired: Vec<_> = expressions
         .repaired
         .iter()
         .map(|(text, error)| {
-            index.note("", text, &format!("{error}; it is read as libyang reads it"))
+            index.finding_at("", text, &format!("{error}; it is read as libyang reads it"))
         })
         .collect();
     schema.warnings.extend(tolerated.into_iter().chain(repaired).chain(sources.misnamed()));

@@ -14,10 +14,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 ///
 /// An input that changes between two readings has both digests, so it is never found unchanged.
 #[derive(Debug, Clone, Default)]
-pub struct ReadingLog(Arc<Mutex<NotedReadings>>);
+pub struct ReadingLog(Arc<Mutex<RecordedInputs>>);
 
 #[derive(Debug, Default)]
-struct NotedReadings {
+struct RecordedInputs {
     all: BTreeSet<Reading>,
     /// The files with their CRC. Each is read several times, and a digest takes much longer.
     hashed: BTreeSet<(PathBuf, u32)>,
@@ -46,29 +46,30 @@ struct Reading {
 pub(super) struct StoredReadings(Vec<Vec<Reading>>);
 
 impl ReadingLog {
-    pub(super) fn note(&self, input: ModuleInput, path: &Path, digest: Option<Digest>) {
-        self.noted().all.insert(Reading { input, path: path.to_owned(), digest });
+    pub(super) fn record(&self, input: ModuleInput, path: &Path, digest: Option<Digest>) {
+        self.recorded().all.insert(Reading { input, path: path.to_owned(), digest });
     }
 
     /// Notes the content of a file, or that it cannot be read.
-    pub(super) fn note_file(&self, path: &Path, bytes: Option<&[u8]>) {
-        let is_new = |bytes| self.noted().hashed.insert((path.to_owned(), crc32fast::hash(bytes)));
+    pub(super) fn record_file(&self, path: &Path, bytes: Option<&[u8]>) {
+        let is_new =
+            |bytes| self.recorded().hashed.insert((path.to_owned(), crc32fast::hash(bytes)));
         if bytes.is_none_or(is_new) {
-            self.note(ModuleInput::File, path, bytes.map(Digest::of));
+            self.record(ModuleInput::File, path, bytes.map(Digest::of));
         }
     }
 
-    fn noted(&self) -> MutexGuard<'_, NotedReadings> {
+    fn recorded(&self) -> MutexGuard<'_, RecordedInputs> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn stored(&self, dirs: &[PathBuf]) -> StoredReadings {
-        let noted = self.noted();
+        let recorded = self.recorded();
         let within = |dir: &PathBuf| {
             let relative = |reading: &Reading| {
                 Some(Reading { path: reading.path.strip_prefix(dir).ok()?.to_owned(), ..*reading })
             };
-            noted.all.iter().filter_map(relative).collect()
+            recorded.all.iter().filter_map(relative).collect()
         };
         StoredReadings(dirs.iter().map(within).collect())
     }

@@ -28,7 +28,7 @@ pub(super) struct LocatedStatement<'s> {
 }
 
 impl LocatedStatement<'_> {
-    pub(super) fn note(&self, reason: &str) -> CompileError {
+    pub(super) fn finding(&self, reason: &str) -> CompileError {
         CompileError::at(&self.source.origin, line_at(&self.source.text, self.range.start), reason)
     }
 }
@@ -99,10 +99,10 @@ impl<'s> StatementIndex<'s> {
     }
 
     /// Returns a message at the first statement with this argument whose keyword has this ending.
-    pub(super) fn note(&self, keyword: &str, argument: &str, reason: &str) -> CompileError {
+    pub(super) fn finding_at(&self, keyword: &str, argument: &str, reason: &str) -> CompileError {
         self.with(argument)
             .find(|it| it.keyword.ends_with(keyword))
-            .map_or_else(|| CompileError::without_location(reason), |it| it.note(reason))
+            .map_or_else(|| CompileError::without_location(reason), |it| it.finding(reason))
     }
 
     /// Returns the statement with this argument that stands nearest to the node at a schema path.

@@ -29,7 +29,7 @@ impl<'a> Checker<'_, 'a> {
             (RuleKind::When, Some(id)) => self.when(evaluator, id, node),
             (RuleKind::Reference(type_id), _) => self.reference(evaluator, node, type_id),
             (RuleKind::Unique(number), Some(list)) => {
-                self.note_unique(evaluator, node, UniqueStatement { rule: id, list, number })
+                self.record_unique(evaluator, node, UniqueStatement { rule: id, list, number })
             }
             (RuleKind::Mandatory(child), _) => self.mandatory(evaluator, node, child),
             (RuleKind::Elements(child), _) => self.elements(evaluator, node, child),
@@ -223,7 +223,7 @@ impl<'a> Checker<'_, 'a> {
 
     /// Records the values of the `unique` leafs of an entry. If one of them does not exist, the
     /// entry is exempt (7.8.3).
-    fn note_unique(
+    fn record_unique(
         &mut self,
         evaluator: &mut Evaluator<'a>,
         entry: XpathNode,

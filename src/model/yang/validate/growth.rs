@@ -11,7 +11,7 @@ use crate::yang::xpath::trails::Trails;
 const SHORT_LIST_MAX: u32 = 64;
 
 /// A constraint that its author should look at.
-pub(crate) struct NotedConstraint<'a> {
+pub(crate) struct FlaggedConstraint<'a> {
     pub(crate) node: NodeId,
     /// `must`, `when` or `type`.
     pub(crate) keyword: &'static str,
@@ -21,13 +21,13 @@ pub(crate) struct NotedConstraint<'a> {
 }
 
 /// Returns the constraints that search a list, or that are checked where their result cannot have changed.
-pub(crate) fn growing_constraints(schema: &Schema) -> Vec<NotedConstraint<'_>> {
-    noted(schema, &|node, trails| why_growing(schema, node, trails))
+pub(crate) fn growing_constraints(schema: &Schema) -> Vec<FlaggedConstraint<'_>> {
+    flagged_constraints(schema, &|node, trails| why_growing(schema, node, trails))
 }
 
 /// Returns the constraints with a name that the modules do not define. After `*`, that is usual.
-pub(crate) fn misspelt_constraints(schema: &Schema) -> Vec<NotedConstraint<'_>> {
-    let mut all = noted(schema, &|_, trails| {
+pub(crate) fn misspelt_constraints(schema: &Schema) -> Vec<FlaggedConstraint<'_>> {
+    let mut all = flagged_constraints(schema, &|_, trails| {
         Some(format!("there is no {} where it looks", trails?.unknown.first()?))
     });
     all.retain(|it| !it.expression.contains('*'));
@@ -55,10 +55,10 @@ fn why_growing(schema: &Schema, node: NodeId, trails: Option<&Trails>) -> Option
     ))
 }
 
-fn noted<'a>(
+fn flagged_constraints<'a>(
     schema: &'a Schema,
     why: &dyn Fn(NodeId, Option<&Trails>) -> Option<String>,
-) -> Vec<NotedConstraint<'a>> {
+) -> Vec<FlaggedConstraint<'a>> {
     let ValidationRules { whens, constraints, .. } = ValidationRules::of(schema);
     let rules = whens.iter().chain([constraints]).flat_map(|set| {
         set.numbered().map(|(id, rule)| (rule, set.unbounded.binary_search(&id).is_err()))
@@ -84,7 +84,7 @@ fn noted<'a>(
             | RuleKind::Elements(_)
             | RuleKind::Choice(_) => return None,
         };
-        Some(NotedConstraint {
+        Some(FlaggedConstraint {
             node,
             keyword,
             expression,

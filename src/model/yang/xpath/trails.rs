@@ -435,7 +435,7 @@ impl<'a> Tracer<'a> {
                 }
             }
             if is_list && (needs_all || !step.predicates.is_empty() || !rest.is_empty()) {
-                self.note_search(
+                self.record_search(
                     id,
                     if matches!(step.test, NodeTest::Name(..)) { &conditions } else { &[] },
                     &trails,
@@ -451,7 +451,12 @@ impl<'a> Tracer<'a> {
     }
 
     /// Records how an evaluation finds the entries of a list.
-    fn note_search(&mut self, list: NodeId, conditions: &[ValueCondition<'_>], entries: &[Trail]) {
+    fn record_search(
+        &mut self,
+        list: NodeId,
+        conditions: &[ValueCondition<'_>],
+        entries: &[Trail],
+    ) {
         let tests = || conditions.iter().flatten();
         if conditions.is_empty() {
             self.found.scanned.insert(list);

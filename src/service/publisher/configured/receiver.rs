@@ -167,7 +167,7 @@ impl ReceiverTask {
                     if let End::Denied(_) = end {
                         Box::pin(self.settle_removed_owner(&order)).await;
                     }
-                    self.note(&order, end)
+                    self.record_end(&order, end)
                 }
                 None => Duration::MAX,
             };
@@ -221,7 +221,7 @@ impl ReceiverTask {
     }
 
     /// Shows why a stream has ended, and returns the time until the next attempt.
-    fn note(&mut self, order: &Order, end: End) -> Duration {
+    fn record_end(&mut self, order: &Order, end: End) -> Duration {
         let (subscription, receiver) = (order.definition.id, &*order.receiver.name);
         let mut status = lock(&self.shared.status);
         let (phase, error) = match end {

@@ -18,7 +18,7 @@ fn xml(cluster: &ClusterState) -> String {
 fn member(name: &str, incarnation: u64, progress: Option<MemberProgress>) -> MemberState {
     MemberState {
         other_settings: None,
-        noted_settings: Some("users".to_owned()),
+        harmless_differences: Some("users".to_owned()),
         info: Some(MemberInfo { site: Some("east".to_owned()), ..MemberInfo::default() }),
         offer: None,
         version: None,

@@ -119,9 +119,9 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
                     .and_then(|value| add_value(schema, seed, node, &mut data.child, value))
                     .map_err(|error| parser.fail(error))?;
             }
-            if parser.notes_emptied && data.child.is_none() {
+            if parser.records_emptied && data.child.is_none() {
                 let path = InstancePath::default().child(node, Selector::None);
-                parser.notes.borrow_mut().emptied.push(path);
+                parser.extras.borrow_mut().emptied.push(path);
             }
         }
         Ok(())

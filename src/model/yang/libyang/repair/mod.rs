@@ -37,7 +37,7 @@ pub struct RepairedModels {
 }
 
 /// A patch with its reason.
-type NotedRepair = (CompileError, TextRepair);
+type ExplainedRepair = (CompileError, TextRepair);
 
 struct Repairer<'a> {
     options: CompileOptions,
@@ -92,7 +92,7 @@ impl Repairer<'_> {
             let mut repairs = Vec::new();
             for (text, error) in &schema.expressions().refused {
                 let reason = format!("this expression is not supported: {error}");
-                repairs.extend(index.with(text).map(|it| (it.note(&reason), replaced(it, ""))));
+                repairs.extend(index.with(text).map(|it| (it.finding(&reason), replaced(it, ""))));
             }
             if !self.apply(repairs) {
                 return Err(first);
@@ -162,7 +162,7 @@ impl Repairer<'_> {
     }
 
     /// Returns whether a patch was new. The modules of the agent stay as they are.
-    fn apply(&mut self, repairs: impl IntoIterator<Item = NotedRepair>) -> bool {
+    fn apply(&mut self, repairs: impl IntoIterator<Item = ExplainedRepair>) -> bool {
         let mut is_new = false;
         for (note, (origin, patch)) in repairs {
             let is_file = self.sources.served.iter().all(|text| text.name != origin);

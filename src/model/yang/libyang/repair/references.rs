@@ -1,7 +1,7 @@
 //! Finds all leafrefs without a target at once. For one compilation, each becomes a string whose
 //! maximum length marks its statement. The schema then shows where each statement is used.
 
-use super::NotedRepair;
+use super::ExplainedRepair;
 use crate::base::text::line_at;
 use crate::yang::libyang::CompileError;
 use crate::yang::libyang::outline::{OutlineStatement, TextPatch, local_name};
@@ -41,7 +41,7 @@ pub(super) fn as_marks(origin: &str, text: &str) -> Vec<TextPatch> {
 }
 
 /// Returns the repairs that make strings of the leafrefs that lack their target somewhere.
-pub(super) fn without_target(marked: &Schema, sources: &Sources) -> Vec<NotedRepair> {
+pub(super) fn without_target(marked: &Schema, sources: &Sources) -> Vec<ExplainedRepair> {
     let mut uses = BTreeMap::new();
     for node in (0..).map(NodeId).take(marked.nodes.len()) {
         if let Some(type_id) = marked.type_of(node) {

@@ -1,6 +1,6 @@
 //! The errors of libyang that name their statements, or that have a better repair than a removal.
 
-use super::{NotedRepair, quoted};
+use super::{ExplainedRepair, quoted};
 use crate::base::text::line_at;
 use crate::yang::libyang::CompileError;
 use crate::yang::libyang::errors::{ModelError, removal, replaced};
@@ -9,7 +9,7 @@ use crate::yang::libyang::sources::Sources;
 use crate::yang::libyang::statements::{LocatedStatement, StatementIndex};
 use std::cell::LazyCell;
 
-pub(super) fn repairs(error: &ModelError, sources: &Sources) -> Vec<NotedRepair> {
+pub(super) fn repairs(error: &ModelError, sources: &Sources) -> Vec<ExplainedRepair> {
     let index = LazyCell::new(|| StatementIndex::new(sources));
     let (_, path) =
         error.error.reason.trim_end_matches(')').rsplit_once(" (at ").unwrap_or_default();
@@ -18,7 +18,7 @@ pub(super) fn repairs(error: &ModelError, sources: &Sources) -> Vec<NotedRepair>
     for message in &error.messages {
         let names = Vec::from_iter(message.split('"').skip(1).step_by(2));
         let change = |statement: &LocatedStatement<'_>, text: &str| {
-            (statement.note(message), replaced(statement, text))
+            (statement.finding(message), replaced(statement, text))
         };
         let remove = |statement| change(statement, "");
 
@@ -74,7 +74,7 @@ pub(super) fn repairs(error: &ModelError, sources: &Sources) -> Vec<NotedRepair>
 }
 
 /// Takes out the includes of missing submodules that libyang has not complained about.
-pub(super) fn of_missing_includes(sources: &Sources) -> Vec<NotedRepair> {
+pub(super) fn of_missing_includes(sources: &Sources) -> Vec<ExplainedRepair> {
     let mut repairs = Vec::new();
     for source in sources.served.iter().filter(|source| source.text.contains("belongs-to")) {
         let header =
@@ -98,13 +98,13 @@ fn of_imports(
     name: &str,
     is_missing: bool,
     message: &str,
-) -> Vec<NotedRepair> {
+) -> Vec<ExplainedRepair> {
     let mut repairs = Vec::new();
     for statement in index.with(name).filter(|it| matches!(&*it.keyword, "import" | "include")) {
         if let Some(date) = index.children(statement).find(|it| it.keyword == "revision-date") {
-            repairs.push((date.note(message), replaced(date, "")));
+            repairs.push((date.finding(message), replaced(date, "")));
         } else if is_missing {
-            let note = statement.note(&format!("{name} was not found, so its uses are ignored"));
+            let note = statement.finding(&format!("{name} was not found, so its uses are ignored"));
             let uses = uses_of(index, statement).filter_map(|it| removal(index, it));
             repairs
                 .extend(uses.chain([replaced(statement, "")]).map(|repair| (note.clone(), repair)));

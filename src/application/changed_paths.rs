@@ -1,7 +1,7 @@
 //! The paths of a change, for the list of what an application has not applied.
 
 use super::attach::{Attach, ChangeForm, Subscription};
-use super::changes::{ChangeRequest, WholeAdditions, last_line};
+use super::changes::{ChangeRequest, FullSyncExtras, last_line};
 use crate::limits::{CHANGED_NODES_MAX, UNAPPLIED_PATHS_MAX};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::unapplied::UnappliedChange;
@@ -137,7 +137,7 @@ impl PathQuery {
             }
             Self::Deleted { versions, after, .. } => {
                 let of_versions = versions.clone();
-                (after, after, Some(WholeAdditions { of_versions, ..WholeAdditions::default() }))
+                (after, after, Some(FullSyncExtras { of_versions, ..FullSyncExtras::default() }))
             }
         };
 
@@ -175,12 +175,12 @@ fn each_element(
     schema: &Schema,
     attach: &Attach,
     [before, after]: [&Tree; 2],
-    whole: Option<&WholeAdditions>,
+    full_sync: Option<&FullSyncExtras>,
     visit: &mut dyn FnMut(&str, &str) -> Result<(), Stopped>,
 ) -> Result<(), Stopped> {
     let attach = &attach.clone().with_newest_protocol();
     let (id, method, members) = (0, "commit", "");
-    let request = ChangeRequest { schema, attach, id, method, members, before, after, whole };
+    let request = ChangeRequest { schema, attach, id, method, members, before, after, full_sync };
 
     let mut read = |line: Vec<u8>| {
         let PrintedLine { params } = serde_json::from_slice(&line).map_err(|_invalid| Stopped)?;

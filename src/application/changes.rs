@@ -34,12 +34,12 @@ pub(crate) struct ChangeRequest<'a> {
     pub(crate) before: &'a Tree,
     pub(crate) after: &'a Tree,
     /// Set for the whole content. Before it, not even defaults exist.
-    pub(crate) whole: Option<&'a WholeAdditions>,
+    pub(crate) full_sync: Option<&'a FullSyncExtras>,
 }
 
 /// The deletions and the marks that come with the whole content.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct WholeAdditions {
+pub(crate) struct FullSyncExtras {
     /// The nodes of these versions that are no longer configured.
     pub(crate) of_versions: Vec<Tree>,
     /// True if only their items count, because the library deletes the entries itself.
@@ -106,9 +106,10 @@ impl ChangeRequest<'_> {
         let difference = diff_within(self.before, self.after, steps)?;
         let change = ComparedVersion { tree: self.before, difference };
         let missed = self.missed_versions(steps)?;
-        let deleting = if self.whole.is_some() { &*missed } else { std::slice::from_ref(&change) };
+        let deleting =
+            if self.full_sync.is_some() { &*missed } else { std::slice::from_ref(&change) };
 
-        let may_repeat = self.whole.is_some_and(|it| missed.len() + it.repeated.len() > 1);
+        let may_repeat = self.full_sync.is_some_and(|it| missed.len() + it.repeated.len() > 1);
         let deleted = may_repeat.then(BTreeSet::new);
         let mut parts = PartWriter { request: self, sink, text: Vec::new(), open: None, deleted };
         for (pass, at) in self.order() {
@@ -127,7 +128,7 @@ impl ChangeRequest<'_> {
     /// Compares the versions whose deletions come with the whole content. After a long absence, their whole
     /// differences would take as much memory as running.
     fn missed_versions(&self, steps: &Steps<'_>) -> Result<Vec<ComparedVersion<'_>>, Stopped> {
-        let Some(whole) = self.whole.filter(|it| !it.of_versions.is_empty()) else {
+        let Some(full_sync) = self.full_sync.filter(|it| !it.of_versions.is_empty()) else {
             return Ok(Vec::new());
         };
 
@@ -143,7 +144,7 @@ impl ChangeRequest<'_> {
 
         let is_plain = |node| are_known && !influential.contains(&node);
         let mut versions = Vec::new();
-        for tree in &whole.of_versions {
+        for tree in &full_sync.of_versions {
             let difference = diff_for_deletions([tree, self.after], &is_plain, steps)?;
             versions.push(ComparedVersion { tree, difference });
         }
@@ -185,13 +186,13 @@ impl PartWriter<'_> {
         before: &ComparedVersion<'_>,
         steps: &Steps<'_>,
     ) -> Result<(), Stopped> {
-        let ChangeRequest { schema, attach, after, whole, .. } = *self.request;
+        let ChangeRequest { schema, attach, after, full_sync, .. } = *self.request;
         let Some(subscription) = attach.subscriptions.get(at) else { return Ok(()) };
         if subscription.form == ChangeForm::Items {
             return self.items((at, subscription), pass, before, steps);
         }
 
-        if pass == Pass::Deletions && whole.is_some_and(|it| it.lacks_entries) {
+        if pass == Pass::Deletions && full_sync.is_some_and(|it| it.lacks_entries) {
             return Ok(());
         }
 
@@ -200,7 +201,7 @@ impl PartWriter<'_> {
         let sides =
             trees.map(|it| ReportedTree::new(schema, it, RetrievalMode::ReportAll, None, steps));
         let mut roots = sides.each_ref().map(|side| Some(side.root()));
-        roots[0].take_if(|_| whole.is_some() && pass == Pass::Others);
+        roots[0].take_if(|_| full_sync.is_some() && pass == Pass::Others);
 
         let mut entries = EntryWriter {
             parts: self,
@@ -266,12 +267,12 @@ impl PartWriter<'_> {
 
     /// Writes the deletions of a subscription that the application gets once more.
     fn repeat_deletions(&mut self, at: usize) -> Result<(), Stopped> {
-        let ChangeRequest { attach, whole, .. } = *self.request;
-        let Some((subscription, whole)) = attach.subscriptions.get(at).zip(whole) else {
+        let ChangeRequest { attach, full_sync, .. } = *self.request;
+        let Some((subscription, full_sync)) = attach.subscriptions.get(at).zip(full_sync) else {
             return Ok(());
         };
 
-        for deletion in whole.repeated.iter().filter(|it| it.is_of(subscription)) {
+        for deletion in full_sync.repeated.iter().filter(|it| it.is_of(subscription)) {
             if self.is_new_deletion(at, &deletion.path) {
                 self.separate(at)?;
                 self.text.extend_from_slice(deletion.text.as_bytes());
@@ -483,8 +484,8 @@ impl<'a> EntryWriter<'a, '_, '_> {
         }
         self.parts.write_previous(&self.path, previous);
         let (schema, out) = (self.parts.request.schema, &mut self.parts.text);
-        let is_lost = |whole: &WholeAdditions| whole.lost.include(schema, &self.path);
-        if self.pass == Pass::Others && self.parts.request.whole.is_some_and(is_lost) {
+        let is_lost = |full_sync: &FullSyncExtras| full_sync.lost.include(schema, &self.path);
+        if self.pass == Pass::Others && self.parts.request.full_sync.is_some_and(is_lost) {
             out.extend_from_slice(b",\"lost\":true");
         }
         let Some((own, enclosing)) = self.path.0.split_last() else { return Ok(()) };

@@ -36,7 +36,7 @@ fn check(path: &str, before: Value, after: Value, expected: Value) {
     let mut attach = Attach::parse(schema, &params.to_string()).unwrap();
     attach.find_influences(schema);
     let request = ChangeRequest {
-        whole: None,
+        full_sync: None,
         schema,
         attach: &attach,
         id: 1,

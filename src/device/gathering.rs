@@ -117,7 +117,7 @@ impl Device {
         for provider in lock(&self.table).providers.iter().filter(|provider| is_queried(provider)) {
             let path = provider.offer.path.clone();
             let Some(keys) = keys_for(&self.worker.schema, &path, demand) else { continue };
-            let query = ProviderQuery { keys, part: ListPart::Whole };
+            let query = ProviderQuery { keys, part: ListPart::All };
 
             let user = Arc::from(user);
             let provider = Arc::clone(provider);

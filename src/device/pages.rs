@@ -182,7 +182,7 @@ impl PagedList {
                 let page = self.page(worker, reader, parent).await?;
                 return self.finish(worker, parent, page);
             }
-            Some(_) => ListPart::Whole,
+            Some(_) => ListPart::All,
             None => ListPart::Beginnings(self.request.limit),
         };
 

@@ -64,7 +64,7 @@ pub(super) struct ProviderQuery {
 /// The entries with those keys that are wanted.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ListPart {
-    Whole,
+    All,
     Chunk(ListChunk),
     /// So many entries of each instance of the list are enough.
     Beginnings(usize),
@@ -262,7 +262,7 @@ impl Provider {
     }
 
     fn cached(&self, query: &ProviderQuery) -> Option<ProvidedState> {
-        let ProviderQuery { keys, part: ListPart::Whole | ListPart::Beginnings(_) } = query else {
+        let ProviderQuery { keys, part: ListPart::All | ListPart::Beginnings(_) } = query else {
             return None;
         };
         let cache = lock(&self.cache);
@@ -315,7 +315,7 @@ impl Provider {
         }
 
         let tree = self.send_read(query, deadline, turn).await?;
-        if self.offer.cache_ms > 0 && query.part == ListPart::Whole && self.is_connected() {
+        if self.offer.cache_ms > 0 && query.part == ListPart::All && self.is_connected() {
             let expires = Instant::now() + Duration::from_millis(self.offer.cache_ms);
             let cached = CachedAnswer { keys: query.keys.clone(), expires, state: tree.clone() };
             let old = lock(&self.cache).replace(cached);
@@ -336,7 +336,7 @@ impl Provider {
 
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
         let (paging, chunk) = match &query.part {
-            ListPart::Whole => (String::new(), None),
+            ListPart::All => (String::new(), None),
             ListPart::Chunk(chunk) => (chunk.parameters(), Some(chunk.clone())),
             ListPart::Beginnings(limit) => (format!(",\"limit-each\":{limit}"), None),
         };

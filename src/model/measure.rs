@@ -70,7 +70,7 @@ pub fn tree(entries: u32, part: Benchmark) -> Vec<Figure> {
         Benchmark::PlainMaps => plain_maps(&mut figures, &rows),
         Benchmark::ByKey => {
             let tree = by_key(&mut figures, &rows);
-            whole(&mut figures, &rows, &tree);
+            measure_full_tree(&mut figures, &rows, &tree);
         }
         Benchmark::ByUser => by_user(&mut figures, &rows),
     }
@@ -235,7 +235,7 @@ fn by_key(figures: &mut Figures, rows: &Rows) -> Tree {
 }
 
 /// Measures the operations that read the whole tree, and those that are necessary after an edit.
-fn whole(figures: &mut Figures, rows: &Rows, tree: &Tree) {
+fn measure_full_tree(figures: &mut Figures, rows: &Rows, tree: &Tree) {
     let mut encoded = Vec::new();
     encode_tree(tree, &*rows.schema, &mut |chunk| encoded.extend_from_slice(chunk));
     let began = Instant::now();

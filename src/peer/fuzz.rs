@@ -45,10 +45,10 @@ async fn frames(input: &[u8], first: usize) -> (Vec<(bool, Vec<u8>)>, String) {
 
 fn check(runtime: &Runtime, input: &[u8], chance: &mut Chance) -> bool {
     let at = chance.below(input.len() + 1);
-    let whole = runtime.block_on(frames(input, 0));
-    assert_eq!(runtime.block_on(frames(input, at)), whole, "divided at {at}");
+    let unsplit = runtime.block_on(frames(input, 0));
+    assert_eq!(runtime.block_on(frames(input, at)), unsplit, "divided at {at}");
     let mut good = false;
-    for (_, frame) in &whole.0 {
+    for (_, frame) in &unsplit.0 {
         assert!(frame.len() <= LIMIT);
         if let Ok(message) = PeerMessage::decode(frame, Vec::new()) {
             let bytes = message.encode().unwrap();

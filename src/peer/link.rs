@@ -44,7 +44,7 @@ pub(super) enum LinkStage {
     /// The prompt connection is open.
     Half,
     /// Both connections are open.
-    Whole,
+    BothOpen,
     /// The agent knows that the member is connected. Messages are accepted.
     Announced,
     /// The connections are being closed.
@@ -319,7 +319,7 @@ impl Links {
         let completes = link.stage.send_if_modified(|stage| {
             let half = *stage == LinkStage::Half;
             if half {
-                *stage = LinkStage::Whole;
+                *stage = LinkStage::BothOpen;
             }
             half
         });
@@ -342,12 +342,12 @@ impl Links {
     async fn supervise(self: Arc<Self>, link: Arc<Link>, previous: Option<Arc<Link>>) {
         let peer = link.identity.peer;
         let in_time =
-            timeout(Duration::from_millis(PEER_HANDSHAKE_MS), link.reached(LinkStage::Whole));
-        let whole = in_time.await == Ok(LinkStage::Whole);
+            timeout(Duration::from_millis(PEER_HANDSHAKE_MS), link.reached(LinkStage::BothOpen));
+        let is_open = in_time.await == Ok(LinkStage::BothOpen);
         if let Some(previous) = previous {
             previous.reached(LinkStage::Over).await;
         }
-        let is_confirmed = whole
+        let is_confirmed = is_open
             && tokio::select! {
                 biased;
                 _ = link.reached(LinkStage::Closed) => false,

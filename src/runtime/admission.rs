@@ -272,13 +272,13 @@ impl AdmissionState {
 impl MemoryAccount {
     /// Records how many received bytes are not processed yet, and whether they are a complete
     /// message. If all accounts together use too much memory, an unfinished message is refused.
-    pub(crate) fn hold(&mut self, bytes: usize, is_whole: bool) {
-        let received = Received { bytes, is_whole };
+    pub(crate) fn hold(&mut self, bytes: usize, is_complete: bool) {
+        let received = Received { bytes, is_complete };
         let previous = std::mem::replace(&mut self.received, received);
         if previous == received || previous.bytes.max(bytes) <= RECEIVED_FREE_BYTES {
             return;
         }
-        let is_short = !is_whole && bytes > previous.bytes && super::memory::is_short();
+        let is_short = !is_complete && bytes > previous.bytes && super::memory::is_short();
         let shortage = &self.reservation.0;
         let mut state = shortage.admission.lock();
         let now = clock::now();

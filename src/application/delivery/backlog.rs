@@ -36,7 +36,7 @@ pub(crate) enum HookKind {
 #[derive(Debug)]
 pub(super) enum ChangeTask {
     /// A linked participant answers the call when it has started.
-    First(WholeContent, Option<CallId>),
+    First(FullConfig, Option<CallId>),
     Commit(NewRevision),
     Validation {
         phase: ChangePhase,
@@ -54,7 +54,7 @@ pub(super) enum ChangeTask {
 
 /// The whole configuration at a revision.
 #[derive(Debug, Clone)]
-pub(crate) struct WholeContent {
+pub(crate) struct FullConfig {
     pub(crate) revision: Revision,
     pub(crate) tree: Tree,
     /// True if the node has started without a leader.
@@ -86,7 +86,7 @@ impl HookKind {
     }
 }
 
-impl WholeContent {
+impl FullConfig {
     pub(crate) fn version(&self) -> Version {
         Version { revision: self.revision, tree: self.tree.clone() }
     }
@@ -155,7 +155,7 @@ impl Backlog {
 
         self.bytes = self.bytes.saturating_add(new.bytes);
         let is_too_far = self.is_full() || self.revisions > 0 && self.bytes > self.bytes_max;
-        let whole = is_too_far.then(|| WholeContent {
+        let full_sync = is_too_far.then(|| FullConfig {
             revision: new.revision,
             tree: new.change.after.clone(),
             is_stale: false,
@@ -168,7 +168,7 @@ impl Backlog {
         self.tasks.insert(self.tasks.len() - overtaken, ChangeTask::Commit(new));
         self.revisions += 1;
 
-        whole.into_iter().for_each(|content| self.start_again(content));
+        full_sync.into_iter().for_each(|content| self.start_again(content));
         !is_too_far
     }
 
@@ -182,7 +182,7 @@ impl Backlog {
     /// Replaces all revisions by the whole configuration. Votes that wait are about changes of the
     /// left-out revisions, or of this one, so they come after it. An abort comes before it, because
     /// the application would otherwise release what it has just applied.
-    fn start_again(&mut self, content: WholeContent) {
+    fn start_again(&mut self, content: FullConfig) {
         let (mut ends, mut rest, mut start) = (VecDeque::new(), Vec::new(), None);
         for task in std::mem::take(&mut self.tasks) {
             match task {
@@ -227,7 +227,7 @@ impl Backlog {
     }
 
     /// Returns whether the whole configuration waits.
-    pub(super) fn has_whole(&self) -> bool {
+    pub(super) fn has_full_sync(&self) -> bool {
         self.tasks.iter().any(|task| matches!(task, ChangeTask::First(..)))
     }
 
@@ -276,7 +276,7 @@ impl Backlog {
 #[cfg(test)]
 mod tests {
 
-    use super::{Backlog, ChangeTask, HookKind, NewRevision, WholeContent};
+    use super::{Backlog, ChangeTask, FullConfig, HookKind, NewRevision};
     use crate::limits::APPLICATION_BACKLOG_REVISIONS_MAX;
     use quorate_model::api::hook::{CallId, Proposed};
     use quorate_model::base::ids::Revision;
@@ -348,7 +348,7 @@ mod tests {
         let mut backlog = backlog();
         backlog.push(ChangeTask::Abort(CallId(1)));
         let (revision, tree) = (Revision(1), Tree::default());
-        backlog.push(ChangeTask::First(WholeContent { revision, tree, is_stale: false }, None));
+        backlog.push(ChangeTask::First(FullConfig { revision, tree, is_stale: false }, None));
         assert!(matches!(backlog.pop(), Some(ChangeTask::Abort(_))));
     }
 

@@ -1,13 +1,13 @@
 //! The inputs and outputs of `Delivery`.
 
-use super::backlog::{NewRevision, WholeContent};
+use super::backlog::{FullConfig, NewRevision};
 use super::convergence::{
     CommitError, CommitOutcome, Occasion, PendingMark, RevisionSpan, Terms, Version,
 };
 use super::sequence::Sequence;
 use crate::application::attach::ChangePhase;
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
-use crate::application::changes::WholeAdditions;
+use crate::application::changes::FullSyncExtras;
 use crate::application::losses::Losses;
 use crate::application::message::NamedFailures;
 use crate::application::outline::Outline;
@@ -19,7 +19,7 @@ use quorate_model::yang::tree::Tree;
 pub(crate) enum Event {
     /// The node hands out the whole configuration. A linked participant answers the call.
     Content {
-        content: WholeContent,
+        content: FullConfig,
         call: Option<CallId>,
         is_concerned: bool,
     },
@@ -69,7 +69,7 @@ pub(crate) enum Event {
         sequence: Box<Sequence>,
         terms: Terms,
         instance: Option<String>,
-        running: Option<WholeContent>,
+        running: Option<FullConfig>,
     },
     /// The generated code of the absent application does not fit the models.
     Misfit(String),
@@ -147,7 +147,7 @@ pub(crate) enum Action {
 
 /// A request that needs an answer.
 pub(crate) enum HookRequest {
-    Whole(WholeRequest),
+    FullSync(FullSyncRequest),
     /// The reservation is that of its `prepare`.
     Commit(NewRevision, Option<Reservation>),
     Validation {
@@ -158,10 +158,10 @@ pub(crate) enum HookRequest {
 }
 
 /// The whole configuration for the hooks.
-pub(crate) struct WholeRequest {
-    pub(crate) content: WholeContent,
+pub(crate) struct FullSyncRequest {
+    pub(crate) content: FullConfig,
     pub(crate) is_repair: bool,
-    pub(crate) additions: WholeAdditions,
+    pub(crate) additions: FullSyncExtras,
 }
 
 /// A change that the hooks have prepared.

@@ -11,13 +11,13 @@ mod sequence;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::backlog::{HookKind, NewRevision, WholeContent};
+pub(crate) use self::backlog::{FullConfig, HookKind, NewRevision};
 pub(crate) use self::convergence::{
     Convergence, Occasion, RevisionSpan, StoredConvergence, Terms, Version,
 };
 pub(crate) use self::event::{
-    Action, CommitAnswer, Event, HookRequest, Inquiry, PrintedChange, Recall, Recalled, Remark,
-    Reservation, WholeRequest,
+    Action, CommitAnswer, Event, FullSyncRequest, HookRequest, Inquiry, PrintedChange, Recall,
+    Recalled, Remark, Reservation,
 };
 pub(crate) use self::role::{Role, ShownRole};
 pub(crate) use self::sequence::Sequence;
@@ -35,7 +35,7 @@ use quorate_model::management::view::ApplicationPresence;
 pub(crate) struct Delivery {
     convergence: Convergence,
     /// `None` until the node has a configuration that it may hand out.
-    running: Option<WholeContent>,
+    running: Option<FullConfig>,
     /// `None` while the application is absent.
     sequence: Option<Box<Sequence>>,
     /// The memory for the earlier versions of an absent application.
@@ -192,7 +192,7 @@ impl Delivery {
     }
 
     /// Lets new hooks begin with the whole content.
-    fn begin_sequence(&mut self, sequence: Box<Sequence>, running: Option<WholeContent>) {
+    fn begin_sequence(&mut self, sequence: Box<Sequence>, running: Option<FullConfig>) {
         self.role.forget_orders();
         self.sequence = Some(sequence);
         self.running.clone_from(&running);
@@ -236,13 +236,13 @@ impl Delivery {
         match (self.role.is_responsible(), self.convergence.is_standby()) {
             (false, false) => self.convergence.stand_by(),
             (true, true) => {
-                self.convergence.take_over(self.running.as_ref().map(WholeContent::version))
+                self.convergence.take_over(self.running.as_ref().map(FullConfig::version))
             }
             (true, false) | (false, true) => {}
         }
     }
 
-    fn replace_content(&mut self, content: WholeContent, call: Option<CallId>, is_concerned: bool) {
+    fn replace_content(&mut self, content: FullConfig, call: Option<CallId>, is_concerned: bool) {
         let before = self.running.replace(content.clone());
         let is_replaced = before.as_ref().is_some_and(|it| !it.tree.root.same(&content.tree.root));
         if is_concerned || self.role.is_active_only && before.is_none() {
@@ -291,7 +291,7 @@ impl Delivery {
     /// Makes a version running, and returns the one before.
     fn move_on(&mut self, Version { revision, tree }: Version) -> Option<Version> {
         let is_stale = self.running.as_ref().is_some_and(|running| running.is_stale);
-        let before = self.running.replace(WholeContent { revision, tree, is_stale })?;
+        let before = self.running.replace(FullConfig { revision, tree, is_stale })?;
         Some(Version { revision: before.revision, tree: before.tree })
     }
 }

@@ -1,9 +1,11 @@
 //! The order of the requests to the hooks, during one connection of an application or one run of a
 //! linked participant.
 
-use super::backlog::{Backlog, ChangeTask, HookKind, NewRevision, WholeContent};
-use super::convergence::{Convergence, Freshness, Version, WholeOccasion, WholePurpose};
-use super::event::{Action, CommitAnswer, Event, HookRequest, Remark, Reservation, WholeRequest};
+use super::backlog::{Backlog, ChangeTask, FullConfig, HookKind, NewRevision};
+use super::convergence::{Convergence, Freshness, FullSyncContext, FullSyncPurpose, Version};
+use super::event::{
+    Action, CommitAnswer, Event, FullSyncRequest, HookRequest, Remark, Reservation,
+};
 use crate::application::attach::ChangePhase;
 use crate::application::changed_paths::ChangedPaths;
 use crate::application::losses::Losses;
@@ -53,7 +55,7 @@ pub(crate) struct Sequence {
 #[derive(Clone, Copy)]
 pub(super) enum OpenRequest {
     /// A linked participant answers this call with its start.
-    Whole(Option<CallId>),
+    FullSync(Option<CallId>),
     Commit,
     Validation(ChangePhase, CallId),
 }
@@ -219,7 +221,7 @@ impl Sequence {
         &mut self,
         now: Timestamp,
         device: &mut Convergence,
-        running: Option<&WholeContent>,
+        running: Option<&FullConfig>,
     ) -> Option<Action> {
         if let Some(action) = self.ready.pop_front() {
             return Some(action);
@@ -261,7 +263,7 @@ impl Sequence {
         &mut self,
         now: Timestamp,
         device: &mut Convergence,
-        running: Option<&WholeContent>,
+        running: Option<&FullConfig>,
     ) -> Action {
         // If an ok waits for the application, its `commit` must not queue up behind many votes.
         let is_awaited = self.kind.attach().is_some_and(|attach| attach.is_awaited);
@@ -282,25 +284,25 @@ impl Sequence {
         &mut self,
         now: Timestamp,
         device: &mut Convergence,
-        running: Option<&WholeContent>,
+        running: Option<&FullConfig>,
     ) -> Option<Action> {
         let is_due = self.repair_due(device).is_some_and(|due| due <= now);
-        if !is_due || !self.prepared.is_empty() || self.is_closed || self.backlog.has_whole() {
+        if !is_due || !self.prepared.is_empty() || self.is_closed || self.backlog.has_full_sync() {
             return None;
         }
 
         let Version { revision, tree } = device.version_for_repair(running?.version())?;
-        let content = WholeContent { revision, tree, is_stale: running?.is_stale };
+        let content = FullConfig { revision, tree, is_stale: running?.is_stale };
 
-        self.open.push_back(OpenRequest::Whole(None));
-        Some(self.whole(now, content, WholePurpose::Repair, device))
+        self.open.push_back(OpenRequest::FullSync(None));
+        Some(self.request_full_sync(now, content, FullSyncPurpose::Repair, device))
     }
 
     /// Returns what must happen before the next task.
     fn precondition(
         &mut self,
         device: &Convergence,
-        running: Option<&WholeContent>,
+        running: Option<&FullConfig>,
     ) -> Option<Action> {
         let oldest = self.prepared.front().map(|(call, _)| *call);
         let needs_empty_pipeline = match self.backlog.next()? {
@@ -327,7 +329,7 @@ impl Sequence {
         now: Timestamp,
         task: ChangeTask,
         device: &mut Convergence,
-        running: Option<&WholeContent>,
+        running: Option<&FullConfig>,
     ) -> Option<Action> {
         match task {
             ChangeTask::First(mut content, call) => {
@@ -335,8 +337,8 @@ impl Sequence {
                 content.is_stale &=
                     running.is_none_or(|it| it.is_stale || it.revision != content.revision);
                 self.end_single_reservation();
-                self.open.push_back(OpenRequest::Whole(call));
-                Some(self.whole(now, content, WholePurpose::Start, device))
+                self.open.push_back(OpenRequest::FullSync(call));
+                Some(self.request_full_sync(now, content, FullSyncPurpose::Start, device))
             }
             ChangeTask::Commit(new) => {
                 let reservation = new.prepared.and_then(|call| self.take_reservation(call));
@@ -366,11 +368,11 @@ impl Sequence {
         }
     }
 
-    fn whole(
+    fn request_full_sync(
         &mut self,
         now: Timestamp,
-        content: WholeContent,
-        purpose: WholePurpose,
+        content: FullConfig,
+        purpose: FullSyncPurpose,
         device: &mut Convergence,
     ) -> Action {
         // A linked participant gets no repair only because its start had stale data.
@@ -378,11 +380,14 @@ impl Sequence {
         let freshness = if is_stale { Freshness::Stale } else { Freshness::Current };
 
         let lost = (!is_planted(Bug::LossUnmarked)).then_some(std::mem::take(&mut self.lost));
-        let occasion = WholeOccasion { purpose, freshness, lost: lost.unwrap_or_default() };
-        let additions = device.begin_whole(now, &self.schema, content.version(), occasion);
-        let is_repair = purpose == WholePurpose::Repair;
-        let request =
-            Action::Request(HookRequest::Whole(WholeRequest { content, is_repair, additions }));
+        let occasion = FullSyncContext { purpose, freshness, lost: lost.unwrap_or_default() };
+        let additions = device.begin_full_sync(now, &self.schema, content.version(), occasion);
+        let is_repair = purpose == FullSyncPurpose::Repair;
+        let request = Action::Request(HookRequest::FullSync(FullSyncRequest {
+            content,
+            is_repair,
+            additions,
+        }));
 
         let Some(query) = device.attempts_needed() else { return request };
         self.ready.push_front(request);
@@ -426,17 +431,17 @@ impl Sequence {
         let Some((request, answer)) = self.unsettled.take() else { return };
         device.answered(now, &self.schema, answer.outcome(), paths);
         self.update_batching(now);
-        if let OpenRequest::Whole(_) = request {
+        if let OpenRequest::FullSync(_) = request {
             self.lost_due = now.plus_ms(now.ms_since(self.batch.began));
         }
 
         match request {
-            OpenRequest::Whole(Some(call)) => {
+            OpenRequest::FullSync(Some(call)) => {
                 self.ready.push_back(Action::Tell(call, HookAnswer::Yes));
             }
-            OpenRequest::Whole(None) if !self.kind.is_linked() => self.announce(),
+            OpenRequest::FullSync(None) if !self.kind.is_linked() => self.announce(),
             OpenRequest::Commit if !matches!(answer, CommitAnswer::Skipped) => self.pause(now),
-            OpenRequest::Whole(None) | OpenRequest::Commit | OpenRequest::Validation(..) => {}
+            OpenRequest::FullSync(None) | OpenRequest::Commit | OpenRequest::Validation(..) => {}
         }
     }
 

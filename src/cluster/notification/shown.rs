@@ -24,7 +24,7 @@ pub struct SharedEvent {
     pub event: StreamEvent,
     /// `None` inside if the event does not fit the YANG modules, because they have changed.
     parsed: OnceLock<Option<ParsedEvent>>,
-    whole: OnceLock<Arc<ShownEvent>>,
+    unrestricted: OnceLock<Arc<ShownEvent>>,
 }
 
 /// An event as a subscriber may see it. Subscribers that may see all of it share one value.
@@ -68,7 +68,7 @@ pub enum EventDelivery {
 
 impl SharedEvent {
     pub fn new(event: StreamEvent) -> Self {
-        Self { event, parsed: OnceLock::new(), whole: OnceLock::new() }
+        Self { event, parsed: OnceLock::new(), unrestricted: OnceLock::new() }
     }
 
     /// Decides what a subscriber gets. The filter sees only what `rights` permit to read.
@@ -125,7 +125,7 @@ impl SharedEvent {
         Ok(EventDelivery::Send(if shown.is_some() {
             show()
         } else {
-            Arc::clone(self.whole.get_or_init(show))
+            Arc::clone(self.unrestricted.get_or_init(show))
         }))
     }
 }

@@ -106,7 +106,7 @@ impl RaftNode {
         let persist = LogWrite {
             hard_state,
             reset: snapshot.as_ref().map(|snapshot| snapshot.position),
-            entries: self.whole(ready.take_entries()),
+            entries: self.with_payloads(ready.take_entries()),
         };
         let at_once = batch::join_appends(ready.take_messages());
         let after_persist = batch::join_appends(ready.take_persisted_messages());
@@ -125,7 +125,7 @@ impl RaftNode {
         self.update_storage(&persist, snapshot.clone());
         self.raw.advance_append_async(ready);
         let committed: Vec<EntryToApply> =
-            self.whole(committed).into_iter().map(committed_entry).collect();
+            self.with_payloads(committed).into_iter().map(committed_entry).collect();
         let outgoing = |messages: Vec<Message>| {
             messages.into_iter().filter_map(|it| self.outgoing(it)).collect()
         };
@@ -181,15 +181,15 @@ impl RaftNode {
     }
 
     /// Converts entries of the crate, and adds the data of the large ones.
-    fn whole(&self, entries: Vec<Entry>) -> Vec<LogEntry> {
-        let whole = |entry: Entry| {
+    fn with_payloads(&self, entries: Vec<Entry>) -> Vec<LogEntry> {
+        let with_payload = |entry: Entry| {
             let payload = large::length(&entry).map(|_| self.payload_of(&entry));
             // Invariant: the data of a large entry is in `large` until it is stored in the log in
             // memory.
             assert!(payload != Some(None), "the data of entry {} is missing", entry.index);
             entry_from_crate(entry, payload.flatten())
         };
-        entries.into_iter().map(whole).collect()
+        entries.into_iter().map(with_payload).collect()
     }
 
     /// Converts a message, and adds the data of its large entries, and the mark of the entry before

@@ -7,7 +7,7 @@ use super::record::ApplicationRecord;
 use super::registry::{KnownApplication, Registry, RegistryState};
 use super::trial::TrialRecord;
 use crate::application::attach::{Attach, ChangePhase};
-use crate::application::delivery::{Event, NewRevision, Remark, Version, WholeContent};
+use crate::application::delivery::{Event, FullConfig, NewRevision, Remark, Version};
 use crate::runtime::lock;
 use quorate_cluster::agent::input::Input;
 use quorate_model::api::hook::{
@@ -32,7 +32,7 @@ impl Registry {
 
         match call {
             Hook::Start { revision, tree, stale: is_stale, .. } => {
-                state.start(&WholeContent { revision, tree, is_stale });
+                state.start(&FullConfig { revision, tree, is_stale });
                 self.signals.progress.notify_waiters();
                 self.signals.news.notify_one();
             }
@@ -90,7 +90,7 @@ impl RegistryState {
 
         let event = match call {
             Hook::Start { id, revision, tree, stale: is_stale } => {
-                let content = WholeContent { revision, tree, is_stale };
+                let content = FullConfig { revision, tree, is_stale };
                 Event::Content { content, call: Some(id), is_concerned: true }
             }
             Hook::Commit { revision, change, bytes } => {
@@ -112,10 +112,10 @@ impl RegistryState {
         record.handle(event);
     }
 
-    fn start(&mut self, content: &WholeContent) {
+    fn start(&mut self, content: &FullConfig) {
         let before = self.newest.replace(content.clone());
         for KnownApplication { record, attach, mailbox, .. } in self.known.values() {
-            let differs = |(attach, before): (&Attach, &WholeContent)| {
+            let differs = |(attach, before): (&Attach, &FullConfig)| {
                 needs_commit(attach, [&before.tree, &content.tree])
             };
             let is_concerned =
@@ -126,7 +126,7 @@ impl RegistryState {
 
     fn commit(&mut self, revision: Revision, change: Proposed, bytes: u64) {
         let is_stale = self.newest.as_ref().is_some_and(|newest| newest.is_stale);
-        self.newest = Some(WholeContent { revision, tree: change.after.clone(), is_stale });
+        self.newest = Some(FullConfig { revision, tree: change.after.clone(), is_stale });
 
         let request = change.session.and_then(|session| self.requests.get_mut(&session));
         // The confirmation of a confirmed commit changes nothing, so it counts as a repetition.

@@ -5,8 +5,8 @@ use super::record::ApplicationRecord;
 use super::registry::Registry;
 use crate::application::attach::{Attach, ChangePhase, configuration_path};
 use crate::application::delivery::{
-    Action, CommitAnswer, Event, HookKind, HookRequest, NewRevision, Reservation, Sequence, Terms,
-    WholeContent, WholeRequest,
+    Action, CommitAnswer, Event, FullConfig, FullSyncRequest, HookKind, HookRequest, NewRevision,
+    Reservation, Sequence, Terms,
 };
 use crate::application::message::printable;
 use crate::application::reasons::GivenData;
@@ -175,7 +175,9 @@ impl Worker {
     fn run(&self) {
         loop {
             let event = match self.record.next_action_blocking() {
-                Action::Request(HookRequest::Whole(whole)) => self.apply_whole(whole),
+                Action::Request(HookRequest::FullSync(full_sync)) => {
+                    self.apply_full_sync(full_sync)
+                }
                 Action::Request(HookRequest::Commit(revision, _)) => self.commit(&revision),
                 Action::Request(HookRequest::Validation { phase, change, .. }) => {
                     self.validate(phase, &change)
@@ -204,8 +206,11 @@ impl Worker {
         }
     }
 
-    fn apply_whole(&self, WholeRequest { content, is_repair, .. }: WholeRequest) -> Event {
-        let WholeContent { revision, tree, is_stale } = content;
+    fn apply_full_sync(
+        &self,
+        FullSyncRequest { content, is_repair, .. }: FullSyncRequest,
+    ) -> Event {
+        let FullConfig { revision, tree, is_stale } = content;
         let configuration = self.configuration(tree.clone(), revision);
         let configuration = if is_stale { marked_stale(configuration) } else { configuration };
 

@@ -6,7 +6,7 @@ use super::record::{ApplicationRecord, RecordSignals};
 use super::remembered::ApplicationsFile;
 use super::trial::{TrialCopy, TrialRecord};
 use crate::application::attach::Attach;
-use crate::application::delivery::{Delivery, Event, StoredConvergence, Terms, WholeContent};
+use crate::application::delivery::{Delivery, Event, FullConfig, StoredConvergence, Terms};
 use crate::device::awaited::ProviderPaths;
 use crate::limits::APPLICATION_RECORDS_MAX;
 use crate::runtime::lock;
@@ -36,7 +36,7 @@ pub(crate) struct Registry {
 pub(super) struct RegistryState {
     /// `None` until the node has a configuration that it may hand out. It is stale from a start
     /// without a leader until `become_current`.
-    pub(super) newest: Option<WholeContent>,
+    pub(super) newest: Option<FullConfig>,
     /// The required applications, and those that have been connected, by their names.
     pub(super) known: BTreeMap<String, KnownApplication>,
     /// The mailboxes of the connected ones.

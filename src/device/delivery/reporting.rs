@@ -90,12 +90,12 @@ impl Registry {
         let reported = reported.map(|it| Tree { root: it.root.clone(), ..Tree::default() });
         let reported: Vec<Tree> = reported.collect();
         // The items below such a node are applied one by one.
-        let is_whole =
+        let is_applied_as_unit =
             |node| !schema.node(node).is_non_presence_container() && !schema.node(node).is_key();
         paths
             .iter()
             .filter_map(|path| path_text::parse(schema, path))
-            .filter(|path| path.0.last().is_some_and(|step| is_whole(step.node)))
+            .filter(|path| path.0.last().is_some_and(|step| is_applied_as_unit(step.node)))
             .map(|path| key_path(schema, &path))
             .filter(|path| !reported.iter().any(|tree| tree.has(path)))
             .map(|path| (path, DeviceMark::NotApplied))

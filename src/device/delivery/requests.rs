@@ -4,9 +4,9 @@ use super::enrolment::Enrolment;
 use super::order::CommitOrder;
 use super::roles::{RoleTeller, office};
 use crate::application::attach::ChangePhase;
-use crate::application::changes::{ChangeRequest, ChunkSink, WholeAdditions, last_line};
+use crate::application::changes::{ChangeRequest, ChunkSink, FullSyncExtras, last_line};
 use crate::application::delivery::{
-    HookRequest, NewRevision, PrintedChange, Reservation, WholeContent, WholeRequest,
+    FullConfig, FullSyncRequest, HookRequest, NewRevision, PrintedChange, Reservation,
 };
 use crate::application::reasons::GivenData;
 use crate::device::link::{ApplicationLink, Disconnected, OpenChange, PendingRequest};
@@ -58,7 +58,7 @@ pub(super) enum ChangeSubject {
 /// Whether a change that touches no subscription is sent.
 enum IfEmpty {
     /// It is the whole content, and these deletions come with it.
-    SendAsFirst(WholeAdditions),
+    SendAsFirst(FullSyncExtras),
     Send,
     Skip,
 }
@@ -87,7 +87,7 @@ impl<'a> RequestSender<'a> {
         }
 
         match request {
-            HookRequest::Whole(whole) => Box::pin(self.whole(whole)).await,
+            HookRequest::FullSync(full_sync) => Box::pin(self.send_full_sync(full_sync)).await,
             HookRequest::Commit(revision, reservation) => self.commit(revision, reservation).await,
             HookRequest::Validation { phase, call, change } => {
                 self.send_validation(phase, call, *change).await
@@ -101,9 +101,12 @@ impl<'a> RequestSender<'a> {
         if names.is_empty() { String::new() } else { format!("\"overtaken\":{},", json!(names)) }
     }
 
-    async fn whole(&mut self, whole: WholeRequest) -> Result<SentChange, Disconnected> {
-        let WholeRequest { content, is_repair, additions } = whole;
-        let WholeContent { revision, tree, is_stale } = content;
+    async fn send_full_sync(
+        &mut self,
+        full_sync: FullSyncRequest,
+    ) -> Result<SentChange, Disconnected> {
+        let FullSyncRequest { content, is_repair, additions } = full_sync;
+        let FullConfig { revision, tree, is_stale } = content;
         let subject = match is_repair {
             // Unlike a repetition, a failure after a loss is news.
             true if additions.lost.is_empty() => ChangeSubject::Repair(revision),
@@ -201,12 +204,14 @@ impl<'a> RequestSender<'a> {
         let (attach, [before, after]) = (Arc::clone(&self.enrolment.attach), sides.clone());
         let repeated = members.clone();
         let may_skip = matches!(if_empty, IfEmpty::Skip);
-        let whole = if let IfEmpty::SendAsFirst(missed) = if_empty { Some(missed) } else { None };
-        let given = given_data(&sides, whole.as_ref());
+        let full_sync =
+            if let IfEmpty::SendAsFirst(missed) = if_empty { Some(missed) } else { None };
+        let given = given_data(&sides, full_sync.as_ref());
         let mut printing = Printing::start(move |steps: &Steps<'_>, sink: ChunkSink<'_>| {
             let (schema, attach, method) = (&*schema, &*attach, phase.name());
-            let (members, before, after, whole) = (&repeated, &before, &after, whole.as_ref());
-            ChangeRequest { schema, attach, id, method, members, before, after, whole }
+            let (members, before, after, full_sync) =
+                (&repeated, &before, &after, full_sync.as_ref());
+            ChangeRequest { schema, attach, id, method, members, before, after, full_sync }
                 .write(steps, sink)
         });
 
@@ -231,17 +236,17 @@ impl<'a> RequestSender<'a> {
             return Ok(SentChange::not_sent(subject));
         }
         self.link.send(last_line(id, phase.name(), &members, &changes)).await?;
-        let is_whole = matches!(printing, Printing::Short(_));
-        let printed = is_whole.then_some(PrintedChange { sides, changes });
+        let is_unsplit = matches!(printing, Printing::Short(_));
+        let printed = is_unsplit.then_some(PrintedChange { sides, changes });
         Ok(SentChange { subject, pending: Some(pending), printed, given })
     }
 }
 
-fn given_data(sides: &[Tree; 2], whole: Option<&WholeAdditions>) -> GivenData {
-    let earlier = whole.into_iter().flat_map(|it| &it.of_versions);
+fn given_data(sides: &[Tree; 2], full_sync: Option<&FullSyncExtras>) -> GivenData {
+    let earlier = full_sync.into_iter().flat_map(|it| &it.of_versions);
     GivenData {
         trees: sides.iter().chain(earlier).cloned().collect(),
-        deletions: whole.map(|it| it.repeated.clone()).unwrap_or_default(),
+        deletions: full_sync.map(|it| it.repeated.clone()).unwrap_or_default(),
     }
 }
 

@@ -3,7 +3,7 @@
 use super::record::ApplicationRecord;
 use super::registry::{Registry, RegistryState};
 use crate::application::attach::Attach;
-use crate::application::delivery::{Event, NewRevision, Version, WholeContent};
+use crate::application::delivery::{Event, FullConfig, NewRevision, Version};
 use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{lock, memory};
 use quorate_cluster::replication::models::renumbered;
@@ -53,7 +53,7 @@ impl TrialRecord {
         let Version { revision, tree } = version.clone();
         match self.given.replace(version.clone()) {
             None => {
-                let content = WholeContent { revision, tree, is_stale };
+                let content = FullConfig { revision, tree, is_stale };
                 self.record.handle(Event::Content { content, call: None, is_concerned: true });
             }
             Some(given) if given.revision != revision || !given.tree.root.same(&tree.root) => {

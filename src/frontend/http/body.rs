@@ -29,7 +29,7 @@ const BODY_WEIGHT: usize = 2;
 
 /// The body of a reply.
 pub(super) enum ReplyBody {
-    Whole(Bytes),
+    Full(Bytes),
     /// An empty piece is the end. Without it, the client learns that the body is incomplete.
     Streamed(mpsc::Receiver<Bytes>),
     #[cfg(feature = "gnmi")]
@@ -71,7 +71,7 @@ impl ReplyBody {
             session.give_back();
         }
 
-        Self::Whole(chunks.next().unwrap_or_default().into())
+        Self::Full(chunks.next().unwrap_or_default().into())
     }
 }
 
@@ -116,7 +116,7 @@ impl Body for ReplyBody {
             Self::Grpc(body) => {
                 return Pin::new(body).poll_frame(context).map_err(io::Error::other);
             }
-            Self::Whole(bytes) => std::mem::take(bytes),
+            Self::Full(bytes) => std::mem::take(bytes),
             Self::Streamed(chunks) => {
                 ready!(chunks.poll_recv(context)).ok_or(io::ErrorKind::ConnectionAborted)?
             }
@@ -130,7 +130,7 @@ impl Body for ReplyBody {
 
     fn is_end_stream(&self) -> bool {
         match self {
-            Self::Whole(bytes) => bytes.is_empty(),
+            Self::Full(bytes) => bytes.is_empty(),
             Self::Streamed(_) => false,
             #[cfg(feature = "gnmi")]
             Self::Grpc(body) => body.is_end_stream(),
@@ -139,7 +139,7 @@ impl Body for ReplyBody {
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            Self::Whole(bytes) => {
+            Self::Full(bytes) => {
                 bytes.len().try_into().map(SizeHint::with_exact).unwrap_or_default()
             }
             _ => SizeHint::default(),

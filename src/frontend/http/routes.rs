@@ -100,7 +100,7 @@ pub(super) fn response(
         if let Some(length @ 1..) = body.size_hint().exact() {
             headers.insert(CONTENT_LENGTH, HeaderValue::from(length));
         }
-        body = ReplyBody::Whole(Bytes::new());
+        body = ReplyBody::Full(Bytes::new());
     }
 
     // Data can change at any time (RFC 8040, 5.5), and depend on the rights of the user.

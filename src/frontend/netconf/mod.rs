@@ -274,7 +274,7 @@ impl Conversation<'_> {
     }
 
     async fn read(&mut self, read: Read) -> Result<(), Ending> {
-        let extent = if read.filter().is_none() { Extent::Whole } else { Extent::Part };
+        let extent = if read.filter().is_none() { Extent::Full } else { Extent::Part };
         let private = match self
             .private_content(read.datastore() == Some(Datastore::Candidate), extent)
             .await

@@ -24,7 +24,7 @@ use quorate_protocols::shell::show::{
 use quorate_protocols::shell::table::{table_bytes, table_lines};
 use std::sync::Arc;
 
-fn whole_running() -> Read {
+fn full_running_read() -> Read {
     Read::GetConfig { source: Datastore::Running, filter: None, mode: RetrievalMode::Explicit }
 }
 
@@ -53,7 +53,7 @@ impl ShellSession<'_> {
         Ok(match printed {
             OutputSource::Running(path) => self.running_lines(None, path, pipes).await?,
             OutputSource::Candidate(path) => {
-                let extent = if path.0.is_empty() { Extent::Whole } else { Extent::Part };
+                let extent = if path.0.is_empty() { Extent::Full } else { Extent::Part };
                 let candidate = self.candidate()?.show(extent).await?;
                 // The user may stay in the pager.
                 self.candidate.park();
@@ -115,7 +115,7 @@ impl ShellSession<'_> {
         pipes: &Pipes,
     ) -> ShellResult<Lines> {
         let scope = ViewScope { member: member.map(Into::into), is_local: false };
-        let running = self.read(whole_running(), scope).await?;
+        let running = self.read(full_running_read(), scope).await?;
         let (is_whole, is_empty) = (path.0.is_empty(), running.is_empty());
 
         let is_partial = is_whole && self.session.exports_partly().await;
@@ -241,7 +241,8 @@ impl ShellSession<'_> {
             }
             // A warning would break the line that the user completes.
             None => {
-                let answered = self.session.read(whole_running(), ReadOptions::default()).await?;
+                let answered =
+                    self.session.read(full_running_read(), ReadOptions::default()).await?;
                 Ok(tree_of(answered.output))
             }
         }

@@ -42,7 +42,7 @@ impl fmt::Display for Owner {
 pub struct Received {
     pub bytes: usize,
     /// True if the message is complete. It is then being processed and cannot be refused.
-    pub is_whole: bool,
+    pub is_complete: bool,
 }
 
 /// A message that must be refused.
@@ -101,7 +101,7 @@ impl Holder {
     }
 
     fn can_be_refused(&self) -> bool {
-        !self.received.is_whole && self.counted() > 0
+        !self.received.is_complete && self.counted() > 0
     }
 
     /// Returns the received bytes, multiplied by the milliseconds for which they have used the
@@ -148,7 +148,7 @@ impl MemoryBudget {
             }
             // A refused message can still grow for a moment. If it becomes complete, it is
             // processed after all.
-            holder.is_refused &= received.bytes >= before && !received.is_whole;
+            holder.is_refused &= received.bytes >= before && !received.is_complete;
             holder.received = received;
         });
         self.next_refusal(now)
@@ -253,9 +253,9 @@ mod tests {
         }
     }
 
-    /// The index of a holder, its received MiB, and `WHOLE` if the message is complete.
+    /// The index of a holder, its received MiB, and `COMPLETE` if the message is complete.
     type Holding = (u64, usize, bool);
-    const WHOLE: bool = true;
+    const COMPLETE: bool = true;
     const PART: bool = false;
 
     /// Receives messages for holders with these owners, one after the other. Each step has a pause
@@ -268,9 +268,9 @@ mod tests {
         let holders: Vec<_> = owners.chars().map(|name| memory.enter(owner(name))).collect();
         let mut now = Timestamp(0);
         let mut all = Vec::new();
-        for (pause_ms, (holder, mib, is_whole)) in steps {
+        for (pause_ms, (holder, mib, is_complete)) in steps {
             now = now.plus_ms(*pause_ms);
-            let received = Received { bytes: mib * MIB, is_whole: *is_whole };
+            let received = Received { bytes: mib * MIB, is_complete: *is_complete };
             let id = holders[usize::try_from(*holder).unwrap()];
             let mut next = memory.hold(now, id, received);
             while let Some(refuse) = next {
@@ -300,7 +300,7 @@ mod tests {
         steps.extend((0..30).map(|turn| (2_000, (turn % 3, 29, PART))));
         steps.extend([(0, (3, 10, PART)), (5_000, (3, 60, PART)), (5_000, (3, 80, PART))]);
         check("abcd", &steps, &[2, 1, 0]);
-        steps.push((0, (3, 80, WHOLE)));
+        steps.push((0, (3, 80, COMPLETE)));
         check("abcd", &steps, &[2, 1, 0]);
     }
 
@@ -323,13 +323,13 @@ mod tests {
 
     #[test]
     fn a_complete_message_is_never_refused() {
-        check("abc", &[(0, (0, 80, WHOLE)), (9, (1, 5, PART)), (0, (2, 6, PART))], &[2]);
-        check("ab", &[(0, (0, 89, WHOLE)), (0, (1, 5, WHOLE))], &[]);
+        check("abc", &[(0, (0, 80, COMPLETE)), (9, (1, 5, PART)), (0, (2, 6, PART))], &[2]);
+        check("ab", &[(0, (0, 89, COMPLETE)), (0, (1, 5, COMPLETE))], &[]);
     }
 
     #[test]
     fn a_part_of_the_memory_is_reserved_for_administrators() {
-        let users = [(0, (0, 45, WHOLE)), (0, (1, 45, WHOLE))];
+        let users = [(0, (0, 45, COMPLETE)), (0, (1, 45, COMPLETE))];
         check("abA", &[&users[..], &[(0, (2, 30, PART))]].concat(), &[]);
         check("abA", &[&users[..], &[(0, (2, 31, PART))]].concat(), &[2]);
         check("abc", &[&users[..], &[(0, (2, 1, PART))]].concat(), &[2]);
@@ -340,23 +340,23 @@ mod tests {
         let steps =
             [(0, (0, 45, PART)), (0, (1, 10, PART)), (0, (2, 80, PART)), (0, (2, 115, PART))];
         check("abA", &steps, &[0, 1]);
-        check("MbA", &[(0, (0, 40, WHOLE)), (0, (1, 1, PART)), (0, (2, 81, PART))], &[1, 2]);
+        check("MbA", &[(0, (0, 40, COMPLETE)), (0, (1, 1, PART)), (0, (2, 81, PART))], &[1, 2]);
     }
 
     #[test]
     fn a_refused_message_that_still_grows_is_not_refused_twice() {
         check("ab", &[(0, (0, 91, PART)), (0, (0, 92, PART)), (0, (1, 89, PART))], &[0]);
-        check("ab", &[(0, (0, 91, PART)), (0, (0, 92, WHOLE)), (0, (1, 1, PART))], &[0, 1]);
+        check("ab", &[(0, (0, 91, PART)), (0, (0, 92, COMPLETE)), (0, (1, 1, PART))], &[0, 1]);
         check("a", &[(0, (0, 91, PART)), (0, (0, 1, PART)), (0, (0, 91, PART))], &[0, 0]);
     }
 
     /// The age of a message counts from its own start, even if the same client sent others before.
     #[test]
     fn a_processed_message_frees_its_memory() {
-        check("ab", &[(0, (0, 80, WHOLE)), (0, (0, 0, PART)), (0, (1, 80, PART))], &[]);
-        let next = [(0, (0, 80, WHOLE)), (9_000, (0, 20, PART)), (0, (1, 30, PART))];
+        check("ab", &[(0, (0, 80, COMPLETE)), (0, (0, 0, PART)), (0, (1, 80, PART))], &[]);
+        let next = [(0, (0, 80, COMPLETE)), (9_000, (0, 20, PART)), (0, (1, 30, PART))];
         check("ab", &[&next[..], &[(0, (1, 71, PART))]].concat(), &[1]);
-        let idle = [(0, (0, 80, WHOLE)), (0, (0, 0, PART)), (9_000, (0, 20, PART))];
+        let idle = [(0, (0, 80, COMPLETE)), (0, (0, 0, PART)), (9_000, (0, 20, PART))];
         check("ab", &[&idle[..], &[(0, (1, 71, PART))]].concat(), &[1]);
     }
 
@@ -365,11 +365,11 @@ mod tests {
         let mut memory = MemoryBudget::new(0);
         for _ in 0..1000 {
             let id = memory.enter(owner('a'));
-            let received = Received { bytes: RECEIVED_FREE_BYTES, is_whole: false };
+            let received = Received { bytes: RECEIVED_FREE_BYTES, is_complete: false };
             assert_eq!(memory.hold(Timestamp(0), id, received), None);
         }
         let id = memory.enter(owner('b'));
-        let received = Received { bytes: RECEIVED_FREE_BYTES + 1, is_whole: false };
+        let received = Received { bytes: RECEIVED_FREE_BYTES + 1, is_complete: false };
         assert!(memory.hold(Timestamp(0), id, received).is_some_and(|refuse| refuse.id == id));
     }
 }

@@ -56,7 +56,7 @@ pub fn apply_as_written(schema: &Schema, tree: &Tree, edit: &Edit) -> Result<Edi
     applier.keys_bytes_max = LIST_KEYS_BYTES_MAX;
     let start = match edit.default_operation {
         DefaultOperation::Replace => {
-            applier.footprint = Footprint::whole();
+            applier.footprint = Footprint::everything();
             applier.covered = true;
             Container::default()
         }

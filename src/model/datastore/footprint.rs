@@ -41,7 +41,7 @@ pub struct Footprint {
 impl Footprint {
     /// Returns the footprint of a change of the whole datastore, such as copy-config and the
     /// default operation `replace`.
-    pub fn whole() -> Self {
+    pub fn everything() -> Self {
         Self { roots: OrdMap::unit(Vec::new(), None) }
     }
 

@@ -59,7 +59,7 @@ fn a_non_presence_container_is_a_root_only_if_it_is_replaced() {
     check("c{x=1}", "replace:c{d=1}", "", "/c/x /c/d");
     let schema = schema();
     let whole = apply_edit(&schema, &tree(""), &edit("replace:c{d=1}")).unwrap().footprint;
-    assert_eq!(whole, Footprint::whole());
+    assert_eq!(whole, Footprint::everything());
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn beyond_the_limit_the_deepest_roots_are_replaced_by_their_parents() {
     for number in 0..=u32::try_from(FOOTPRINT_ROOTS_MAX).unwrap() {
         footprint.add(vec![(NodeId(number), None)]);
     }
-    assert_eq!(footprint, Footprint::whole());
+    assert_eq!(footprint, Footprint::everything());
 }
 
 #[test]
@@ -125,8 +125,8 @@ fn no_root_contains_another() {
     assert_eq!(footprint.roots().collect::<Vec<_>>(), [KeyPath(vec![(top, None), (list, None)])]);
     footprint.add(vec![(top, None), (list, key("c"))]);
     assert_eq!(footprint.roots().count(), 1);
-    footprint.union(&Footprint::whole());
-    assert_eq!(footprint, Footprint::whole());
+    footprint.union(&Footprint::everything());
+    assert_eq!(footprint, Footprint::everything());
 }
 
 #[test]

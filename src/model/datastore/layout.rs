@@ -249,7 +249,7 @@ impl Layout {
                 }
                 None => "data that can be node-local".to_owned(),
             };
-            let nearest = nearest_whole(schema, &schema.path_to(Some(id)));
+            let nearest = nearest_indivisible(schema, &schema.path_to(Some(id)));
             let (node, whole) = (schema.path_names(id), text_of(schema, &nearest));
             let message = format!(
                 "the when expression of the shared node {node} reads {read}. Make {whole} node-local, too"
@@ -267,7 +267,10 @@ impl Layout {
                 .children(above.last().copied())
                 .iter()
                 .filter(|it| choice(it) == choice(&last));
-            let why = match above.iter().find_map(|node| Some((why_whole(schema, *node)?, *node))) {
+            let why = match above
+                .iter()
+                .find_map(|node| Some((why_indivisible(schema, *node)?, *node)))
+            {
                 Some((what, node)) => format!("it is inside {}, {what}", schema.path_names(node)),
                 None if choice(&last).is_none() => continue,
                 None if rivals
@@ -277,7 +280,7 @@ impl Layout {
                 }
                 None => "it is in a choice, and all cases must be of one kind".to_owned(),
             };
-            let nearest = nearest_whole(schema, &path);
+            let nearest = nearest_indivisible(schema, &path);
             let (text, class, whole) =
                 (text_of(schema, &path), class.name(), text_of(schema, &nearest));
             let message = format!(
@@ -441,7 +444,7 @@ fn text_of(schema: &Schema, path: &[NodeId]) -> String {
 }
 
 /// Describes a node that cannot be mixed.
-fn why_whole(schema: &Schema, id: NodeId) -> Option<&'static str> {
+fn why_indivisible(schema: &Schema, id: NodeId) -> Option<&'static str> {
     let node = schema.node(id);
     let reasons = [
         (node.list().is_some(), "which is a list"),
@@ -453,8 +456,8 @@ fn why_whole(schema: &Schema, id: NodeId) -> Option<&'static str> {
 }
 
 /// Returns the longest beginning of a path that can have a class of its own.
-fn nearest_whole(schema: &Schema, path: &[NodeId]) -> Vec<NodeId> {
-    let mixed = path.iter().take_while(|node| why_whole(schema, **node).is_none()).count();
+fn nearest_indivisible(schema: &Schema, path: &[NodeId]) -> Vec<NodeId> {
+    let mixed = path.iter().take_while(|node| why_indivisible(schema, **node).is_none()).count();
     let whole = path.iter().take(mixed + 1).take_while(|node| schema.node(**node).cases.is_empty());
     whole.copied().collect()
 }

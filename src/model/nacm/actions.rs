@@ -107,7 +107,7 @@ impl Rights {
         if above().any(|node| cursor.hides(node)) {
             Some(false)
         } else {
-            cursor.whole(Access::Read, node)
+            cursor.uniform(Access::Read, node)
         }
     }
 }

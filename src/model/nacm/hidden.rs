@@ -32,7 +32,7 @@ impl Rights {
 impl HiddenSearch<'_> {
     /// `is_hidden` states whether a rule hides an ancestor with everything in it.
     fn may_hide(&self, node: NodeId, is_hidden: bool) -> bool {
-        is_hidden || self.cursor.whole(Access::Read, node) != Some(true)
+        is_hidden || self.cursor.uniform(Access::Read, node) != Some(true)
     }
 
     fn has_lost(&mut self, content: ChangedContent<'_>, is_hidden: bool) -> Result<bool, Stopped> {

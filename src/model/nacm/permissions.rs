@@ -53,9 +53,9 @@ impl Rights {
 
         let somewhere = |access| {
             let whole = if is_entry {
-                cursor.whole_entry(access, node)
+                cursor.uniform_in_entry(access, node)
             } else {
-                cursor.whole(access, node)
+                cursor.uniform(access, node)
             };
             whole != Some(false)
         };

@@ -129,14 +129,14 @@ impl<'r> RuleCursor<'r> {
 
     /// Returns the result for all instances of `node` at this place and their descendants, if it is
     /// known to be the same.
-    pub(super) fn whole(&self, access: Access, node: NodeId) -> Option<bool> {
-        self.rights.on_node(access, node).whole.filter(|result| self.agree(access, node, *result))
+    pub(super) fn uniform(&self, access: Access, node: NodeId) -> Option<bool> {
+        self.rights.on_node(access, node).uniform.filter(|result| self.agree(access, node, *result))
     }
 
     /// Returns the same for the instance that was entered.
-    pub(super) fn whole_entry(&self, access: Access, node: NodeId) -> Option<bool> {
-        let whole = self.rights.on_node(access, node).whole_entry;
-        whole.filter(|result| self.agree(access, node, *result))
+    pub(super) fn uniform_in_entry(&self, access: Access, node: NodeId) -> Option<bool> {
+        let uniform = self.rights.on_node(access, node).uniform_in_entry;
+        uniform.filter(|result| self.agree(access, node, *result))
     }
 
     fn agree(&self, access: Access, node: NodeId, result: bool) -> bool {

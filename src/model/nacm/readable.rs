@@ -159,7 +159,7 @@ impl Pruner<'_> {
         data: ChildRef<'_>,
         since: Since<'_, ContainerRef<'_>, NodeChange>,
     ) -> Result<Option<Child>, Stopped> {
-        if let Some(is_readable) = self.cursor.whole(Access::Read, node) {
+        if let Some(is_readable) = self.cursor.uniform(Access::Read, node) {
             return Ok(is_readable.then(|| data.to_owned()));
         }
         Ok(match data {
@@ -213,7 +213,7 @@ impl Pruner<'_> {
         since: Since<'_, ContainerRef<'_>, Diff>,
     ) -> Result<Option<Container>, Stopped> {
         let outside = self.cursor.enter(list, key_values(self.schema, list, data));
-        let entry = match self.cursor.whole_entry(Access::Read, list) {
+        let entry = match self.cursor.uniform_in_entry(Access::Read, list) {
             Some(is_readable) => Ok(is_readable.then(|| data.to_owned())),
             None => self.instance(list, data, since),
         };

@@ -66,9 +66,9 @@ struct RuleScope {
 pub(super) struct NodeRights {
     pub(super) own: Ruling,
     /// The result for the node and all its descendants, if it is the same for all instances.
-    pub(super) whole: Option<bool>,
+    pub(super) uniform: Option<bool>,
     /// The same for one entry of this list, apart from the rules for this entry.
-    pub(super) whole_entry: Option<bool>,
+    pub(super) uniform_in_entry: Option<bool>,
 }
 
 /// A class of users. Its members have the same rights.
@@ -204,13 +204,14 @@ impl Rights {
             let children = self.schema.children(Some(id)).iter();
             let mut below = children.filter_map(|child| nodes.get(index(*child)));
             let own = nodes.get(index(id)).map(|node| node.own.permits());
-            let whole_entry = own.filter(|_| below.all(|child| child.whole == own));
+            let uniform_in_entry = own.filter(|_| below.all(|child| child.uniform == own));
             let by_values = self.entry_rules.get(&id).into_iter().flat_map(BTreeMap::values);
             let rules = by_values.flat_map(BTreeMap::values).flatten();
             let mut rules = rules.filter(|rule| *access.among(&rule.accesses));
-            let whole = whole_entry.filter(|own| rules.all(|rule| rule.ruling.permits() == *own));
+            let uniform =
+                uniform_in_entry.filter(|own| rules.all(|rule| rule.ruling.permits() == *own));
             if let Some(node) = nodes.get_mut(index(id)) {
-                (node.whole, node.whole_entry) = (whole, whole_entry);
+                (node.uniform, node.uniform_in_entry) = (uniform, uniform_in_entry);
             }
         }
     }
@@ -220,7 +221,7 @@ impl Rights {
             let permits = self.are_unlimited();
             let own =
                 Ruling::last(if permits { Permission::Permitted } else { Permission::Denied });
-            NodeRights { own, whole: Some(permits), whole_entry: Some(permits) }
+            NodeRights { own, uniform: Some(permits), uniform_in_entry: Some(permits) }
         })
     }
 
@@ -252,8 +253,9 @@ impl Rights {
     pub fn reads_whens_of(&self, node: NodeId) -> bool {
         let (mut pending, mut seen) = (vec![node], BTreeSet::new());
         while let Some(id) = pending.pop().filter(|_| !self.are_unlimited()) {
-            let NodeRights { own, whole, .. } = self.on_node(Access::Read, id);
-            let is_readable = whole.unwrap_or(own.permits() && !self.entry_rules.contains_key(&id));
+            let NodeRights { own, uniform, .. } = self.on_node(Access::Read, id);
+            let is_readable =
+                uniform.unwrap_or(own.permits() && !self.entry_rules.contains_key(&id));
             let Some(reads) = ReadSet::of_whens(&self.schema, id).filter(|_| is_readable) else {
                 return false;
             };
@@ -284,7 +286,7 @@ impl Rights {
             || decisive.or(path.0.last()).is_some_and(|step| {
                 Access::WRITES
                     .iter()
-                    .all(|access| self.on_node(*access, step.node).whole == Some(false))
+                    .all(|access| self.on_node(*access, step.node).uniform == Some(false))
             })
     }
 
@@ -317,7 +319,10 @@ fn index(node: NodeId) -> usize {
 }
 
 fn permit_all_data(schema: &Schema, nodes: &[NodeRights]) -> bool {
-    schema.top.iter().all(|top| nodes.get(index(*top)).is_some_and(|node| node.whole == Some(true)))
+    schema
+        .top
+        .iter()
+        .all(|top| nodes.get(index(*top)).is_some_and(|node| node.uniform == Some(true)))
 }
 
 /// Denies the filters in `/subscriptions`, because they can contain any keys and values.
@@ -371,7 +376,7 @@ fn own_rights(nacm: Nacm<'_>, access: Access, first: &FirstRules) -> Vec<NodeRig
     let rights = |(rule, is_protected): (Option<Ruling>, bool)| {
         let own =
             rule.unwrap_or(Ruling::last(if is_protected { Permission::Denied } else { default }));
-        NodeRights { own, whole: None, whole_entry: None }
+        NodeRights { own, uniform: None, uniform_in_entry: None }
     };
     found.into_iter().map(rights).collect()
 }

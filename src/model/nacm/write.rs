@@ -124,12 +124,14 @@ impl<'a> WriteCheck<'a> {
     }
 
     fn may_write_all(&self, node: NodeId) -> bool {
-        Access::WRITES.iter().all(|access| self.cursor.whole(*access, node) == Some(true))
+        Access::WRITES.iter().all(|access| self.cursor.uniform(*access, node) == Some(true))
     }
 
     /// Returns the same for the instance that was entered.
     fn may_write_instance(&self, node: NodeId) -> bool {
-        Access::WRITES.iter().all(|access| self.cursor.whole_entry(*access, node) == Some(true))
+        Access::WRITES
+            .iter()
+            .all(|access| self.cursor.uniform_in_entry(*access, node) == Some(true))
     }
 
     fn need(&self, access: Access, node: NodeId) -> Result<(), WriteStop> {
@@ -193,7 +195,7 @@ impl<'a> WriteCheck<'a> {
         });
         let may_be_hidden = selector.is_none()
             && self.cursor.has_entry_rules(list)
-            && self.cursor.whole(Access::Read, list) != Some(true);
+            && self.cursor.uniform(Access::Read, list) != Some(true);
         let outside = self.cursor.enter_selected(list, &selector.unwrap_or(Selector::None));
         let is_readable =
             !is_hidden && !self.cursor.hides(list) && self.cursor.may(Access::Read, list);
@@ -227,7 +229,7 @@ impl<'a> WriteCheck<'a> {
                 && !data.map_or(Ok(false), |data| self.shows_instance(node, data))?;
         let edit = edit.opened();
         let is_last = edit.children().iter().all(|child| self.schema.node(child.node).is_key());
-        let never = |access: Access| self.cursor.whole_entry(access, node) == Some(false);
+        let never = |access: Access| self.cursor.uniform_in_entry(access, node) == Some(false);
         let has_value = matches!(edit.value, EditValue::Leaf(_) | EditValue::Any(_));
         let is_update = has_value && parent.is_some_and(|parent| parent.get(node).is_some());
         let needed = match edit.operation {
@@ -236,7 +238,7 @@ impl<'a> WriteCheck<'a> {
                 (is_unknown && never(Access::Delete)).then_some(Access::Delete)
             }
             EditOperation::Create if is_implied && is_last => {
-                let has_hidden = is_hidden || self.cursor.whole(Access::Read, node) != Some(true);
+                let has_hidden = is_hidden || self.cursor.uniform(Access::Read, node) != Some(true);
                 has_hidden.then_some(Access::Create)
             }
             _ if is_implied => (is_unknown && is_last && Access::WRITES.into_iter().all(never))
@@ -277,7 +279,7 @@ impl<'a> WriteCheck<'a> {
 
     /// Returns whether a read shows any instance of a child.
     fn shows(&mut self, node: NodeId, data: ChildRef<'_>) -> Result<bool, WriteStop> {
-        if let Some(shows_all) = self.cursor.whole(Access::Read, node) {
+        if let Some(shows_all) = self.cursor.uniform(Access::Read, node) {
             return Ok(shows_all);
         }
         let may_read = |this: &mut Self| Ok(this.cursor.may(Access::Read, node));
@@ -392,7 +394,7 @@ impl<'a> WriteCheck<'a> {
         new: EntriesRef<'_, V>,
         selector: impl Fn(V::Ref<'_>) -> Selector,
     ) -> Result<(), WriteStop> {
-        if self.cursor.whole(Access::Update, list) == Some(true) {
+        if self.cursor.uniform(Access::Update, list) == Some(true) {
             return Ok(());
         }
         let mut fixed =
@@ -422,7 +424,7 @@ impl<'a> WriteCheck<'a> {
         node: NodeId,
         data: ChildRef<'_>,
     ) -> Result<(), WriteStop> {
-        if self.cursor.whole(access, node) == Some(true) {
+        if self.cursor.uniform(access, node) == Some(true) {
             return Ok(());
         }
         match data {

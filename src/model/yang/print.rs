@@ -33,9 +33,9 @@ pub(crate) const DEFAULT_ATTRIBUTE_NAMESPACE: &str = "urn:ietf:params:xml:ns:net
 /// whatever follows that tag, even another tag.
 pub const AFTER_ANY: &str = "\n";
 /// The maximum size in bytes of a container, entry or value that is written in one piece.
-const WHOLE_BYTES_MAX: usize = 8 << 10;
+const AT_ONCE_BYTES_MAX: usize = 8 << 10;
 /// The maximum number of entries of a leaf-list that is written in one piece.
-const WHOLE_ITEMS_MAX: usize = 256;
+const AT_ONCE_ITEMS_MAX: usize = 256;
 
 /// A printer that writes a tree piece by piece. Between the pieces, it keeps references to the
 /// tree, but none of the text that it has written.
@@ -91,7 +91,7 @@ enum Stop {
     End,
     /// Enough text was written. This is the last written entry.
     Behind(Key),
-    /// This entry is longer than `WHOLE_BYTES_MAX`. Its start tag is written, and its children
+    /// This entry is longer than `AT_ONCE_BYTES_MAX`. Its start tag is written, and its children
     /// follow in further pieces.
     Inside(Key, Container),
 }
@@ -126,7 +126,7 @@ impl Printer {
     /// Appends text to `out` until `out` has at least `until` bytes or everything is written.
     ///
     /// `out` can become longer than `until`, because small parts of the tree are written in one
-    /// piece (see `WHOLE_BYTES_MAX` and `WHOLE_ITEMS_MAX`). A value that contains prefixes is also
+    /// piece (see `AT_ONCE_BYTES_MAX` and `AT_ONCE_ITEMS_MAX`). A value that contains prefixes is also
     /// written in one piece, whatever its length.
     pub fn fill(&mut self, out: &mut Vec<u8>, until: usize) -> PrintProgress {
         let (schema, late) = (&*self.schema, &self.late);
@@ -235,7 +235,7 @@ impl NodeWriter<'_> {
                     OpenNode::Entries { node: id, list: list.to_owned(), after: None }
                 }
                 ChildRef::LeafList(items)
-                    if items.len() > WHOLE_ITEMS_MAX
+                    if items.len() > AT_ONCE_ITEMS_MAX
                         || items.iter().any(|(_, value)| self.is_long(id, value)) =>
                 {
                     OpenNode::Items { node: id, items: items.to_owned(), after: None }
@@ -257,7 +257,7 @@ impl NodeWriter<'_> {
                     })
                 }
                 ChildRef::Container(inner) => {
-                    if self.try_whole(id, inner, out) {
+                    if self.try_write_at_once(id, inner, out) {
                         continue;
                     }
                     self.start(id, inner, out);
@@ -293,7 +293,7 @@ impl NodeWriter<'_> {
         until: usize,
     ) -> Stop {
         for (key, entry) in entries {
-            if !self.try_whole(node, entry, out) {
+            if !self.try_write_at_once(node, entry, out) {
                 self.start(node, entry, out);
                 return Stop::Inside(key.clone(), entry.to_owned());
             }
@@ -329,11 +329,11 @@ impl NodeWriter<'_> {
         None
     }
 
-    /// Writes a container or entry, unless it exceeds `WHOLE_BYTES_MAX`. In this case, nothing is
+    /// Writes a container or entry, unless it exceeds `AT_ONCE_BYTES_MAX`. In this case, nothing is
     /// written.
-    fn try_whole(&self, id: NodeId, data: ContainerRef<'_>, out: &mut Vec<u8>) -> bool {
+    fn try_write_at_once(&self, id: NodeId, data: ContainerRef<'_>, out: &mut Vec<u8>) -> bool {
         let before = out.len();
-        let written = self.whole(id, data, out, before.saturating_add(WHOLE_BYTES_MAX));
+        let written = self.write_subtree(id, data, out, before.saturating_add(AT_ONCE_BYTES_MAX));
         if !written {
             out.truncate(before);
         }
@@ -342,7 +342,13 @@ impl NodeWriter<'_> {
 
     /// Writes a container or entry with all its content. The recursion is not deeper than the
     /// schema. Returns `false` if `out` would exceed `limit`. Then the text in `out` is incomplete.
-    fn whole(&self, id: NodeId, data: ContainerRef<'_>, out: &mut Vec<u8>, limit: usize) -> bool {
+    fn write_subtree(
+        &self,
+        id: NodeId,
+        data: ContainerRef<'_>,
+        out: &mut Vec<u8>,
+        limit: usize,
+    ) -> bool {
         let tag = self.tag(id);
         self.start(id, data, out);
         let written = match (self.defaults_in(id), data.leafs_alone()) {
@@ -365,17 +371,17 @@ impl NodeWriter<'_> {
     }
 
     /// Writes a child, or all entries of a list or leaf-list. Returns `false` in the same case as
-    /// `whole`.
+    /// `write_subtree`.
     fn child(&self, id: NodeId, child: ChildRef<'_>, out: &mut Vec<u8>, limit: usize) -> bool {
         match child {
             ChildRef::Leaf(value) if value.len() > limit => return false,
             ChildRef::Any(xml) if xml.len() > limit => return false,
             ChildRef::Leaf(value) => self.leaf(id, value, out),
-            ChildRef::Container(inner) => return self.whole(id, inner, out, limit),
+            ChildRef::Container(inner) => return self.write_subtree(id, inner, out, limit),
             ChildRef::List(list) => {
                 let adds_defaults = self.adds_defaults || self.late.are_for(list);
                 let pen = Self { adds_defaults, ..*self };
-                return list.iter().all(|(_, entry)| pen.whole(id, entry, out, limit));
+                return list.iter().all(|(_, entry)| pen.write_subtree(id, entry, out, limit));
             }
             ChildRef::LeafList(items) => {
                 return items.iter().all(|(_, value)| {

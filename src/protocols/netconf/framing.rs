@@ -184,8 +184,8 @@ impl Decoder {
             self.at = 0;
             self.message = BlockBuffer::default();
         }
-        result.map(|whole| {
-            whole.then(|| {
+        result.map(|is_complete| {
+            is_complete.then(|| {
                 if self.framing == Framing::EndOfMessage {
                     self.message.remove_end(DELIMITER.len());
                 }

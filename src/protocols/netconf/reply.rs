@@ -157,7 +157,7 @@ impl DataReply {
     }
 
     /// Returns a reply that is complete and already has its framing.
-    pub(super) fn whole(message: Vec<u8>) -> Self {
+    pub(super) fn complete(message: Vec<u8>) -> Self {
         let encoder = Encoder::new(super::framing::Framing::EndOfMessage);
         Self {
             encoder,

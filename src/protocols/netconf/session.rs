@@ -430,7 +430,7 @@ impl Session {
             Ok(output) => {
                 DataReply::new(self.encoder.clone(), &attributes, output, &self.server.schema)
             }
-            Err(error) => DataReply::whole(self.errors(&attributes, &[error])),
+            Err(error) => DataReply::complete(self.errors(&attributes, &[error])),
         }
     }
 

@@ -79,8 +79,8 @@ pub(super) fn contents(file: &File) -> io::Result<BackupContents> {
             contents.insert(name, start..input.bytes);
         }
         let expected = input.digest.clone().finalize();
-        let is_whole = input.array::<32>()? == expected[..] && input.array::<1>().is_err();
-        Ok::<_, io::Error>(is_whole.then_some(contents))
+        let is_complete = input.array::<32>()? == expected[..] && input.array::<1>().is_err();
+        Ok::<_, io::Error>(is_complete.then_some(contents))
     };
     match read() {
         Ok(Some(contents)) => Ok(contents),
@@ -151,11 +151,11 @@ mod tests {
         assert_eq!(disk.list().unwrap(), ["a", "b"]);
         assert_eq!((disk.size("b").unwrap(), disk.read("b", 1, 2).unwrap()), (3, b"ne".to_vec()));
         assert!(disk.read("b", 1, 3).is_err() && disk.size("c").is_err());
-        let whole = fs::read(&path).unwrap();
-        for at in 0..whole.len() {
-            let mut flipped = whole.clone();
+        let intact = fs::read(&path).unwrap();
+        for at in 0..intact.len() {
+            let mut flipped = intact.clone();
             flipped[at] ^= 0x41;
-            for damaged in [flipped, whole[..at].to_vec(), [&whole[..], &[0]].concat()] {
+            for damaged in [flipped, intact[..at].to_vec(), [&intact[..], &[0]].concat()] {
                 fs::write(&path, damaged).unwrap();
                 assert!(ReadOnlyDisk::open(&path).is_err(), "{at}");
             }

@@ -1,7 +1,7 @@
 //! Limits the memory that slow readers hold: the bytes of their updates, and their trees.
 
 use super::watch::SharedUpdate;
-use crate::limits::WHOLE_UPDATE_BYTES_MAX;
+use crate::limits::BUFFERED_UPDATE_BYTES_MAX;
 use crate::runtime::lock;
 use crate::service::ClientSession;
 use crate::service::read::copies::copied_bytes;
@@ -84,7 +84,7 @@ pub(super) fn try_keep(
     total_bytes: usize,
     budget: Option<&Arc<Semaphore>>,
 ) -> Option<Bytes> {
-    if total_bytes <= WHOLE_UPDATE_BYTES_MAX {
+    if total_bytes <= BUFFERED_UPDATE_BYTES_MAX {
         return Some(bytes.into());
     }
 

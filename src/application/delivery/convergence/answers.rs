@@ -1,7 +1,7 @@
 //! The meaning of an answer to a commit or to a whole content.
 
 use super::schedule::RepairSchedule;
-use super::unapplied::{FoundDeletions, WholeOutcome};
+use super::unapplied::{FoundDeletions, FullSyncOutcome};
 use super::versions::DeviceVersions;
 use super::{
     CommitError, CommitKind, CommitOutcome, Convergence, Failure, Link, Occasion, OpenCommit,
@@ -48,7 +48,7 @@ impl Convergence {
         };
         let versions = match kind {
             CommitKind::Change { before } => vec![before.clone()],
-            CommitKind::Whole { .. } => self.versions.other_than(&after.tree),
+            CommitKind::FullSync { .. } => self.versions.other_than(&after.tree),
         };
         if versions.is_empty() {
             return other;
@@ -79,7 +79,7 @@ impl Convergence {
                 };
                 Some(PathQuery::Deleted { versions: vec![before.clone()], after, only })
             }
-            CommitKind::Whole { is_stale, .. } => {
+            CommitKind::FullSync { is_stale, .. } => {
                 let versions = self.missed_versions(&after);
                 if versions.is_empty() || *is_stale && self.terms.removes_leftovers() {
                     return None;
@@ -104,11 +104,12 @@ impl Convergence {
         outcome: CommitOutcome<'_>,
         mut paths: ChangedPaths,
     ) {
-        let is_whole =
-            self.open.front().is_some_and(|it| matches!(it.kind, CommitKind::Whole { .. }));
-        let has_attempts = is_whole && self.has_open_attempt();
-        let rest = outcome.error().and_then(|it| it.named).map(|it| self.unexcused(it, is_whole));
-        if is_whole {
+        let is_full_sync =
+            self.open.front().is_some_and(|it| matches!(it.kind, CommitKind::FullSync { .. }));
+        let has_attempts = is_full_sync && self.has_open_attempt();
+        let rest =
+            outcome.error().and_then(|it| it.named).map(|it| self.unexcused(it, is_full_sync));
+        if is_full_sync {
             self.settle_attempts(outcome.error());
         }
 
@@ -147,14 +148,14 @@ impl Convergence {
         let Some(OpenCommit { since, after, kind }) = self.open.pop_front() else { return };
         // The application works on one commit at a time.
         self.open.front_mut().into_iter().for_each(|next| next.since = now);
-        let is_repair = matches!(kind, CommitKind::Whole { repair: Some(_), .. });
+        let is_repair = matches!(kind, CommitKind::FullSync { repair: Some(_), .. });
         let listed = self.unapplied.len();
         let touched = paths.touched.take();
         let is_own_failure = outcome.error().is_some_and(|error| !self.only_repeats(schema, error));
         let is_stated = self.failure.as_ref().is_some_and(|it| it.is_stated);
         // A whole content stands for all revisions since the last answer.
         let first = match (&kind, self.answered) {
-            (CommitKind::Whole { repair: None, .. }, Some(last)) => {
+            (CommitKind::FullSync { repair: None, .. }, Some(last)) => {
                 Revision(last.0.saturating_add(1))
             }
             _ => after.revision,
@@ -168,16 +169,16 @@ impl Convergence {
                 }
                 self.change_answered(now, after.revision, outcome, paths);
             }
-            CommitKind::Whole { repair: None, .. } if self.outlasts_start(outcome) => {
+            CommitKind::FullSync { repair: None, .. } if self.outlasts_start(outcome) => {
                 self.link = Link::Following;
                 self.versions = DeviceVersions::default();
                 self.repairs.plan(now, Occasion::Pause);
             }
-            CommitKind::Whole { is_stale, loss, .. } => {
+            CommitKind::FullSync { is_stale, loss, .. } => {
                 let (terms, revision) = (&self.terms.clone(), after.revision);
                 let error = outcome.error();
-                self.whole_answered(
-                    WholeOutcome { terms, revision, is_stale, is_repair, loss, error },
+                self.full_sync_answered(
+                    FullSyncOutcome { terms, revision, is_stale, is_repair, loss, error },
                     paths,
                 );
             }
@@ -280,8 +281,8 @@ impl Convergence {
         needs_repair && self.failure.is_some() && outcome.error().is_none()
     }
 
-    fn whole_answered(&mut self, outcome: WholeOutcome<'_>, paths: ChangedPaths) {
-        let WholeOutcome { is_stale, error, .. } = outcome;
+    fn full_sync_answered(&mut self, outcome: FullSyncOutcome<'_>, paths: ChangedPaths) {
+        let FullSyncOutcome { is_stale, error, .. } = outcome;
         self.link = Link::Following;
         let has_deletions = !paths.deletions.is_empty() || self.has_untried_deletions();
         let is_owed =
@@ -296,7 +297,7 @@ impl Convergence {
             found.has_gap = versions.has_gap() && self.terms.applies;
             found.is_inherited = versions.is_inherited();
         }
-        self.unapplied.whole_answered(outcome, found);
+        self.unapplied.full_sync_answered(outcome, found);
 
         if error.is_none() {
             self.failure.take_if(|it| !(it.is_stated && self.terms.remembers_entries));

@@ -15,7 +15,7 @@ use quorate_model::yang::tree::Tree;
 impl Convergence {
     /// Returns the question for the deletions that must be recorded before the open whole content is sent.
     pub(in crate::application::delivery) fn attempts_needed(&self) -> Option<PathQuery> {
-        let OpenCommit { after, kind: CommitKind::Whole { is_stale: false, .. }, .. } =
+        let OpenCommit { after, kind: CommitKind::FullSync { is_stale: false, .. }, .. } =
             self.open.back()?
         else {
             return None;
@@ -96,10 +96,10 @@ impl Convergence {
     }
 
     /// Returns the named failures without the missed deletions that were only tried.
-    pub(super) fn unexcused(&self, named: &NamedFailures, is_whole: bool) -> NamedFailures {
+    pub(super) fn unexcused(&self, named: &NamedFailures, is_full_sync: bool) -> NamedFailures {
         let deletions = &self.unapplied.deletions;
         let has_unlisted =
-            is_whole && deletions.iter().any(|open| open.is_unknown && open.is_excused());
+            is_full_sync && deletions.iter().any(|open| open.is_unknown && open.is_excused());
         let is_excused = |path: &str| {
             let listed = deletions.iter().find(|open| open.deletion.path == path);
             listed.map_or(has_unlisted, OpenDeletion::is_excused)

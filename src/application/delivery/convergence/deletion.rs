@@ -1,7 +1,7 @@
 //! A deletion that the device may lack, and the ways in which it ends.
 
 use super::terms::Terms;
-use super::unapplied::{CommitError, WholeOutcome};
+use super::unapplied::{CommitError, FullSyncOutcome};
 use crate::application::attach::Leftovers;
 use crate::application::changed_paths::Deletion;
 use crate::application::planted::{Bug, is_planted};
@@ -102,7 +102,7 @@ impl OpenDeletion {
     /// Returns whether the node is gone if the application has applied the whole content.
     pub(super) fn is_covered(
         &self,
-        WholeOutcome { terms, is_stale, .. }: WholeOutcome<'_>,
+        FullSyncOutcome { terms, is_stale, .. }: FullSyncOutcome<'_>,
     ) -> bool {
         self.is_remembered(terms)
             || terms.leftovers == Leftovers::None && self.is_inherited

@@ -31,7 +31,7 @@ use self::versions::DeviceVersions;
 use super::event::{Recall, Recalled};
 use crate::application::attach::Leftovers;
 use crate::application::changed_paths::ChangedPaths;
-use crate::application::changes::WholeAdditions;
+use crate::application::changes::FullSyncExtras;
 use crate::application::losses::{LossExtent, Losses};
 use crate::application::outline::Outline;
 use crate::limits::REPAIR_PATIENCE_MS;
@@ -128,7 +128,7 @@ struct OpenCommit {
 #[derive(Debug)]
 enum CommitKind {
     Change { before: Tree },
-    Whole { is_stale: bool, repair: Option<Occasion>, loss: LossExtent },
+    FullSync { is_stale: bool, repair: Option<Occasion>, loss: LossExtent },
 }
 
 /// The failures since the device was last known to equal running.
@@ -156,15 +156,15 @@ pub(super) enum CommitOutcome<'a> {
 }
 
 /// The circumstances of a whole content.
-pub(super) struct WholeOccasion {
-    pub(super) purpose: WholePurpose,
+pub(super) struct FullSyncContext {
+    pub(super) purpose: FullSyncPurpose,
     pub(super) freshness: Freshness,
     pub(super) lost: Losses,
 }
 
 /// The reason for a whole content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum WholePurpose {
+pub(super) enum FullSyncPurpose {
     /// The hooks are new, or it stands for revisions.
     Start,
     Repair,
@@ -343,21 +343,21 @@ impl Convergence {
     }
 
     /// Notes that the whole content is on its way. Returns the deletions that come with it.
-    pub(super) fn begin_whole(
+    pub(super) fn begin_full_sync(
         &mut self,
         now: Timestamp,
         schema: &Schema,
         after: Version,
-        WholeOccasion { purpose, freshness, lost }: WholeOccasion,
-    ) -> WholeAdditions {
+        FullSyncContext { purpose, freshness, lost }: FullSyncContext,
+    ) -> FullSyncExtras {
         let occasion = self.repairs.take().unwrap_or(Occasion::Pause);
-        let repair = (purpose == WholePurpose::Repair).then_some(occasion);
+        let repair = (purpose == FullSyncPurpose::Repair).then_some(occasion);
         let is_stale = freshness == Freshness::Stale;
         self.versions.interrupt();
         self.versions.outline = None;
 
         let loss = lost.extent();
-        let mut missed = WholeAdditions { lost, ..WholeAdditions::default() };
+        let mut missed = FullSyncExtras { lost, ..FullSyncExtras::default() };
         self.unapplied.end_attempts();
         if !is_stale {
             let repeated = self.unapplied.to_repeat(&self.terms);
@@ -374,7 +374,7 @@ impl Convergence {
         self.open.push_back(OpenCommit {
             since: now,
             after,
-            kind: CommitKind::Whole { is_stale, repair, loss },
+            kind: CommitKind::FullSync { is_stale, repair, loss },
         });
         missed
     }

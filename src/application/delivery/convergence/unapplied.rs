@@ -41,7 +41,7 @@ pub(crate) struct CommitError<'a> {
 
 /// The answer to a whole content, with the facts that give it its meaning.
 #[derive(Clone, Copy)]
-pub(super) struct WholeOutcome<'a> {
+pub(super) struct FullSyncOutcome<'a> {
     pub(super) terms: &'a Terms,
     pub(super) revision: Revision,
     pub(super) is_stale: bool,
@@ -187,8 +187,12 @@ impl UnappliedList {
     }
 
     /// Takes the answer to a whole content.
-    pub(super) fn whole_answered(&mut self, outcome: WholeOutcome<'_>, found: FoundDeletions) {
-        let WholeOutcome { terms, revision, error, .. } = outcome;
+    pub(super) fn full_sync_answered(
+        &mut self,
+        outcome: FullSyncOutcome<'_>,
+        found: FoundDeletions,
+    ) {
+        let FullSyncOutcome { terms, revision, error, .. } = outcome;
         let absent = self.failed.iter().filter(|(_, it)| it.is_uncreated() && !it.may_exist);
         let absent: BTreeSet<String> = absent.map(|(path, _)| path.clone()).collect();
 

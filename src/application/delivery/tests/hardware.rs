@@ -136,7 +136,7 @@ impl Driver {
     fn with_retries(
         &mut self,
         mut entries: Vec<Value>,
-        is_whole: bool,
+        is_full_sync: bool,
         attach: &Attach,
     ) -> Vec<Value> {
         for entry in entries.iter().filter(|it| it["lost"] == true) {
@@ -144,7 +144,7 @@ impl Driver {
         }
         entries.retain(|it| {
             let path = it["path"].as_str().unwrap();
-            !is_whole
+            !is_full_sync
                 || self.failed.contains_key(path)
                 || self.memory.get(path) != Some(&it["after"])
         });
@@ -158,11 +158,11 @@ impl Driver {
             let skips = is_unknown && leftovers != Leftovers::Send;
             if entries.iter().any(|it| it["path"] == path) {
                 entries.retain(|it| !(skips && it["path"] == path && is_deletion(it)));
-            } else if !is_whole && attach.lets_failures_wait() {
+            } else if !is_full_sync && attach.lets_failures_wait() {
                 self.failed.insert(path, failed);
             } else if is_deletion(&failed) {
                 deletions.push(failed);
-            } else if !is_whole {
+            } else if !is_full_sync {
                 others.push(failed);
             }
         }

@@ -2,7 +2,7 @@
 
 use super::hardware::Driver;
 use super::world::{World, schema};
-use crate::application::delivery::{Event, Occasion, Version, WholeContent};
+use crate::application::delivery::{Event, FullConfig, Occasion, Version};
 use crate::limits::{DEVICE_VERSIONS_MAX, UNAPPLIED_PATHS_MAX};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::unapplied::{Fitness, UnappliedCause, UnappliedChange};
@@ -143,7 +143,7 @@ fn stale_content_comes_without_deletions_and_is_followed_by_a_repair() {
     world.run_for(0);
     world.disconnect(false);
     world.commit(ports([]));
-    world.connect_with(WholeContent { is_stale: true, ..world.running() });
+    world.connect_with(FullConfig { is_stale: true, ..world.running() });
     world.run_for(100);
     assert_eq!(world.driver.differences(&ports([])).len(), 1);
 
@@ -366,7 +366,7 @@ fn missing_a_deletion(driver: Driver) -> World {
 fn a_missed_deletion_arrives_without_an_option_and_after_stale_content() {
     for is_stale in [false, true] {
         let mut world = missing_a_deletion(Driver::new(true, true));
-        world.connect_with(WholeContent { is_stale, ..world.running() });
+        world.connect_with(FullConfig { is_stale, ..world.running() });
         world.run_for(10);
         assert_eq!(world.driver.differences(&ports([2])).len(), usize::from(is_stale));
 
@@ -381,7 +381,7 @@ fn stale_content_without_missed_deletions_is_not_repeated() {
     let mut world = world(json!({}), Driver::default());
     world.disconnect(false);
     world.commit(ports([1]));
-    world.connect_with(WholeContent { is_stale: true, ..world.running() });
+    world.connect_with(FullConfig { is_stale: true, ..world.running() });
     world.run_for(0);
 
     world.handle(Event::BecameCurrent);

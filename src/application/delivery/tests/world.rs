@@ -2,10 +2,10 @@
 
 use super::hardware::{Driver, MODULE, entries};
 use crate::application::attach::{Attach, ChangePhase, Leftovers};
-use crate::application::changes::{ChangeRequest, WholeAdditions, last_line};
+use crate::application::changes::{ChangeRequest, FullSyncExtras, last_line};
 use crate::application::delivery::{
-    Action, CommitAnswer, Delivery, Event, HookKind, HookRequest, Inquiry, NewRevision, Recall,
-    Recalled, Reservation, RevisionSpan, Sequence, Terms, Version, WholeContent,
+    Action, CommitAnswer, Delivery, Event, FullConfig, HookKind, HookRequest, Inquiry, NewRevision,
+    Recall, Recalled, Reservation, RevisionSpan, Sequence, Terms, Version,
 };
 use crate::application::losses::Losses;
 use quorate_model::api::hook::{CallId, HookAnswer, Proposed};
@@ -111,9 +111,9 @@ impl World {
         self.version(self.history.len() - 1)
     }
 
-    pub(super) fn running(&self) -> WholeContent {
+    pub(super) fn running(&self) -> FullConfig {
         let Version { revision, tree } = self.newest();
-        WholeContent { revision, tree, is_stale: false }
+        FullConfig { revision, tree, is_stale: false }
     }
 
     fn change_to(&self, content: &Value) -> Proposed {
@@ -180,7 +180,7 @@ impl World {
         self.connect_with(self.running());
     }
 
-    pub(super) fn connect_with(&mut self, running: WholeContent) {
+    pub(super) fn connect_with(&mut self, running: FullConfig) {
         if std::mem::replace(&mut self.is_connected, true) {
             return;
         }
@@ -317,15 +317,18 @@ impl World {
                 let text = self.print([new.before(), &new.change.after], None);
                 OpenRequest::Commit { text, hides_failure: false }
             }
-            HookRequest::Whole(whole) => {
-                assert!(!whole.is_repair || self.reserved.is_empty(), "a repair ends no change");
-                self.repairs += u64::from(whole.is_repair);
-                let sides = [&Tree::empty(Seed(1)), &whole.content.tree];
-                let mut text = self.print(sides, Some(&whole.additions));
-                text["params"]["lost"] = json!(whole.additions.lost.number);
-                self.record_attempts(&text, whole.content.revision);
+            HookRequest::FullSync(full_sync) => {
+                assert!(
+                    !full_sync.is_repair || self.reserved.is_empty(),
+                    "a repair ends no change"
+                );
+                self.repairs += u64::from(full_sync.is_repair);
+                let sides = [&Tree::empty(Seed(1)), &full_sync.content.tree];
+                let mut text = self.print(sides, Some(&full_sync.additions));
+                text["params"]["lost"] = json!(full_sync.additions.lost.number);
+                self.record_attempts(&text, full_sync.content.revision);
 
-                let is_linked_start = self.linked.is_some() && !whole.is_repair;
+                let is_linked_start = self.linked.is_some() && !full_sync.is_repair;
                 let hides_failure = is_linked_start && self.driver.starts_without_result;
                 OpenRequest::Commit { text, hides_failure }
             }
@@ -348,11 +351,12 @@ impl World {
         }
     }
 
-    fn print(&self, [before, after]: [&Tree; 2], whole: Option<&WholeAdditions>) -> Value {
+    fn print(&self, [before, after]: [&Tree; 2], full_sync: Option<&FullSyncExtras>) -> Value {
         let (schema, attach) = (&*self.schema, &self.attach);
         let (id, method, members) =
-            (1, "commit", if whole.is_some() { "\"first\":true," } else { "" });
-        let request = ChangeRequest { schema, attach, id, method, members, before, after, whole };
+            (1, "commit", if full_sync.is_some() { "\"first\":true," } else { "" });
+        let request =
+            ChangeRequest { schema, attach, id, method, members, before, after, full_sync };
         let changes = request.write(&Steps::only(u64::MAX), &mut |_| panic!("a part")).unwrap();
         serde_json::from_slice(&last_line(id, method, members, &changes)).unwrap()
     }

@@ -341,9 +341,9 @@ impl Evaluation {
                     Err(error) => return Ok(Err(fault::of_data(vec![error]))),
                 }
             }
-            RequestedChange::Replace(tree, _) => (tree.clone(), Some(Footprint::whole())),
+            RequestedChange::Replace(tree, _) => (tree.clone(), Some(Footprint::everything())),
             RequestedChange::Validate(content) => match content.tree(schema, before, steps)? {
-                Ok(tree) => (tree, Some(Footprint::whole())),
+                Ok(tree) => (tree, Some(Footprint::everything())),
                 Err(errors) => return Ok(Err(errors)),
             },
             RequestedChange::Candidate { candidate, .. } => {
@@ -366,7 +366,7 @@ impl Evaluation {
                 if let Err(error) = check_values(schema, restored.root.as_ref(), steps)? {
                     return Ok(Err(fault::of_data(vec![error])));
                 }
-                (restored, Some(Footprint::whole()))
+                (restored, Some(Footprint::everything()))
             }
             // These changes are not evaluated.
             RequestedChange::Cancel { .. } | RequestedChange::Rollback(_) => (before.clone(), None),

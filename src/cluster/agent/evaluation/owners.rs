@@ -64,7 +64,9 @@ impl Evaluation {
 
         let kind = match limits {
             Some(_) => ChangeKind::Restricted,
-            None if footprint == Some(Footprint::whole()) => ChangeKind::WholeByAdministrator,
+            None if footprint == Some(Footprint::everything()) => {
+                ChangeKind::ReplaceByAdministrator
+            }
             None => ChangeKind::ByAdministrator,
         };
         match author {

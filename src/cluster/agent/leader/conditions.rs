@@ -228,7 +228,8 @@ pub(super) fn nobody_blocks(
         return Err(fault::locked_by("running", &lock_holder(head, lock)));
     }
 
-    partial::whole_is_free(head, requester).map_err(|error| fault::in_use(error.message))?;
+    partial::check_no_partial_lock(head, requester)
+        .map_err(|error| fault::in_use(error.message))?;
     pending_commit(head)
         .map_or(Ok(()), |it| Err(fault::in_use(fault::pending_commit(&it, requester))))
 }

@@ -121,7 +121,7 @@ fn may_lock(
     if target != LockTarget::Running {
         return Ok(());
     }
-    partial::whole_is_free(head, None)?;
+    partial::check_no_partial_lock(head, None)?;
     match &head.confirmed {
         Some(pending) if pending.owner != session => {
             // 0 stands for no session: the session that started a persistent confirmed commit

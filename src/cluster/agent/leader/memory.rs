@@ -31,10 +31,9 @@ pub(super) fn check_memory(
     let growth = after.memory_bound.saturating_sub(before.measure_memory());
     let is_small = growth <= ACCESS_CHANGE_BYTES_MAX;
     // The pages of lists depend on the seed, so the export of a full device can be a little larger here.
-    let is_whole_import =
-        growth > bytes_max / 2 && after.memory_bound - bytes_max <= bytes_max / 64;
+    let is_full_import = growth > bytes_max / 2 && after.memory_bound - bytes_max <= bytes_max / 64;
     if growth == 0
-        || is_whole_import
+        || is_full_import
         || before.kept.is_restored_by(&before.running, &after.running, schema)
         || is_small && fits_access_reserve(schema, before, after, bytes_max)
     {

@@ -71,7 +71,10 @@ pub(super) fn step_for(
 }
 
 /// Returns the error for a lock on all of running, if a session other than `except` has locked a part of it.
-pub(super) fn whole_is_free(head: &State, except: Option<SessionKey>) -> Result<(), RequestError> {
+pub(super) fn check_no_partial_lock(
+    head: &State,
+    except: Option<SessionKey>,
+) -> Result<(), RequestError> {
     let other =
         head.partial_locks.iter().map(|(_, it)| &it.grant).find(|it| Some(it.session) != except);
     other.map_or(Ok(()), |it| {

@@ -100,10 +100,10 @@ impl ProvisionalRecord {
     }
 
     fn decode(bytes: &[u8]) -> Self {
-        let whole = bytes
+        let verified = bytes
             .split_last_chunk::<32>()
             .filter(|(bytes, digest)| Sha256::digest(bytes)[..] == digest[..]);
-        let record = whole.and_then(|(bytes, _)| postcard::from_bytes(bytes).ok());
+        let record = verified.and_then(|(bytes, _)| postcard::from_bytes(bytes).ok());
         record.unwrap_or_else(|| Self::TakenBack("its file is damaged".to_owned()))
     }
 }

@@ -65,16 +65,16 @@ fn damaged_snapshots_and_entries_are_errors_and_never_a_panic() {
         .encode()
         .unwrap();
     log.done(decide(decision));
-    let whole = bytes(&log.state);
-    for end in 0..whole.len() {
-        assert!(snapshot::decode(&whole[..end], &schema()).is_err(), "cut at {end}");
+    let full = bytes(&log.state);
+    for end in 0..full.len() {
+        assert!(snapshot::decode(&full[..end], &schema()).is_err(), "cut at {end}");
     }
-    let mut longer = whole.clone();
+    let mut longer = full.clone();
     longer.push(0);
     assert!(snapshot::decode(&longer, &schema()).is_err());
-    for at in 0..whole.len() {
+    for at in 0..full.len() {
         for bit in [1, 16, 128] {
-            let mut damaged = whole.clone();
+            let mut damaged = full.clone();
             damaged[at] ^= bit;
             drop(snapshot::decode(&damaged, &schema()));
         }

@@ -28,10 +28,10 @@ pub(super) struct SimDriver {
     life: Option<u64>,
     /// The number of its tenure, and the end of its permit.
     tenure: Option<(u64, Timestamp)>,
-    owes_whole: bool,
+    owes_full: bool,
     owes_release: bool,
     hook: Option<RunningHook>,
-    whole_began_at: Option<u64>,
+    full_began_at: Option<u64>,
     last_hook_ended_at: u64,
 }
 
@@ -40,7 +40,7 @@ struct RunningHook {
     ends_at: u64,
     is_late: bool,
     /// The tenure whose whole content it applies.
-    whole_of: Option<u64>,
+    full_of: Option<u64>,
 }
 
 impl SimDriver {
@@ -64,10 +64,10 @@ impl World {
             RoleStep::Standby => driver.owes_release |= driver.tenure.take().is_some(),
             RoleStep::Activate { tenure, until } => {
                 driver.tenure = Some((tenure, until));
-                driver.owes_whole = true;
+                driver.owes_full = true;
             }
             RoleStep::Extend(until) => driver.tenure = driver.tenure.map(|(it, _)| (it, until)),
-            RoleStep::Repeat => driver.owes_whole = true,
+            RoleStep::Repeat => driver.owes_full = true,
         }
     }
 
@@ -95,14 +95,14 @@ impl World {
             return Ok(());
         }
 
-        let ready = ended.and_then(|hook| hook.whole_of).map(ValidatorEvent::Ready);
+        let ready = ended.and_then(|hook| hook.full_of).map(ValidatorEvent::Ready);
         let released = std::mem::take(&mut driver.owes_release).then_some(ValidatorEvent::Released);
-        let owes_whole = driver.owes_whole;
+        let owes_full = driver.owes_full;
         for event in ready.into_iter().chain(released) {
             self.give(n, NodeInput::Validator(DRIVER, event));
         }
 
-        if !self.may_program(n) || !owes_whole && self.chance.below(4) != 0 {
+        if !self.may_program(n) || !owes_full && self.chance.below(4) != 0 {
             return Ok(());
         }
         let hangs = self.phase == WorldPhase::Faults && self.chance.below(20) == 0;
@@ -132,14 +132,14 @@ impl World {
         }
 
         let driver = &mut self.nodes[n].card.driver;
-        let is_whole = std::mem::take(&mut driver.owes_whole);
-        if is_whole {
-            driver.whole_began_at = Some(self.time);
+        let is_full = std::mem::take(&mut driver.owes_full);
+        if is_full {
+            driver.full_began_at = Some(self.time);
         }
         driver.hook = Some(RunningHook {
             ends_at: self.time + takes_us,
             is_late: takes_us > DEADLINE_MS * MS,
-            whole_of: driver.tenure.filter(|_| is_whole).map(|(number, _)| number),
+            full_of: driver.tenure.filter(|_| is_full).map(|(number, _)| number),
         });
         Ok(())
     }
@@ -149,7 +149,7 @@ impl World {
         self.await_that("V29", "one driver has the last word", QUIET_US, |world| {
             let has_last_word = |n: usize| {
                 let mut others = (0..world.nodes.len()).filter(|other| *other != n);
-                let began_at = world.nodes[n].card.driver.whole_began_at;
+                let began_at = world.nodes[n].card.driver.full_began_at;
                 others.all(|other| {
                     let driver = &world.nodes[other].card.driver;
                     let rests = driver.hook.is_none() && !world.may_program(other);

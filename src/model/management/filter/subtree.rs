@@ -52,7 +52,7 @@ struct Siblings {
     /// True if one of the content matches can never hold.
     never: bool,
     /// True if there are only content matches. Then their complete parent is selected.
-    whole: bool,
+    selects_parent: bool,
 }
 
 /// A content match node: one of these schema nodes must have the given value. There are several
@@ -83,7 +83,7 @@ impl Subtree {
     /// Returns false if the filter selects nothing in the top-level node `node`, whatever data it
     /// contains.
     pub(crate) fn can_select(&self, node: NodeId) -> bool {
-        self.top.whole || self.named.contains(&node)
+        self.top.selects_parent || self.named.contains(&node)
     }
 
     /// Returns the nodes that the filter can select or read.
@@ -91,7 +91,7 @@ impl Subtree {
         let mut demand = Demand::default();
         let mut pending = vec![(None, &self.top)];
         while let Some((parent, siblings)) = pending.pop() {
-            demand.selected.extend(siblings.whole.then_some(parent));
+            demand.selected.extend(siblings.selects_parent.then_some(parent));
             // An element can name nodes of several modules, each with children of its own.
             let is_child = |id: &NodeId| schema.node(*id).parent == parent;
             let opaque = siblings.opaque.iter().map(|(id, _)| id);
@@ -226,7 +226,7 @@ impl<'s> SubtreeBuilder<'s> {
     pub fn finish(self) -> Subtree {
         let FilterElement { inside: mut top, has_elements, .. } = self.current;
         top.finish();
-        top.whole &= has_elements;
+        top.selects_parent &= has_elements;
         let matched = top.matches.iter().flat_map(|part| part.0.iter().map(|(id, _)| *id));
         let around = top.contained.iter().flat_map(|part| part.nodes.iter().map(|(id, _)| *id));
         let around = around.chain(top.opaque.iter().map(|(id, _)| *id));
@@ -260,7 +260,7 @@ impl Siblings {
 
     /// Completes the siblings after their last element.
     fn finish(&mut self) {
-        self.whole = self.selected.is_empty()
+        self.selects_parent = self.selected.is_empty()
             && self.contained.is_empty()
             && self.opaque.is_empty()
             && !self.idle;
@@ -357,11 +357,11 @@ impl<'s> Selection<'_, 's> {
         if live.is_empty() {
             return Ok(None);
         }
-        if !live.iter().any(|filter| filter.whole) {
+        if !live.iter().any(|filter| filter.selects_parent) {
             return self.parts(parent, node, &live);
         }
         let own = self.tree.select_content(node)?;
-        live.retain(|filter| !filter.whole);
+        live.retain(|filter| !filter.selects_parent);
         let below = if self.tree.limits_depth() { self.parts(parent, node, &live)? } else { None };
         Ok(Container::union(own, below, self.tree.steps)?)
     }

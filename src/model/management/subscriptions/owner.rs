@@ -37,7 +37,7 @@ pub enum ChangeKind {
     Restricted,
     ByAdministrator,
     /// It replaces the whole configuration.
-    WholeByAdministrator,
+    ReplaceByAdministrator,
 }
 
 /// Writes owners into a datastore.
@@ -153,7 +153,7 @@ impl<'s> OwnerWriter<'s> {
         let Some(owner) = Owner::of(self.nodes.schema, changed) else { return false };
         match kind {
             ChangeKind::Restricted => false,
-            ChangeKind::WholeByAdministrator => true,
+            ChangeKind::ReplaceByAdministrator => true,
             ChangeKind::ByAdministrator => {
                 self.nodes.find(&before.root, changed.id).is_none_or(|old| {
                     old.entry == changed.entry || Owner::of(self.nodes.schema, &old) != Some(owner)

@@ -101,7 +101,7 @@ fn deviated_parameters(served: &[ServedText]) -> Vec<(&ServedText, TextPatch)> {
 
     let mut patches = Vec::new();
     for text in served.iter().filter(|it| it.signs.deviates_parameters) {
-        let module = OutlineStatement::whole(&text.text).unwrap_or_default();
+        let module = OutlineStatement::parse_all(&text.text).unwrap_or_default();
         let header = module.all("belongs-to").next().unwrap_or(&module);
         let prefix = header.first("prefix").unwrap_or_default();
 

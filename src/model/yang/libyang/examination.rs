@@ -129,8 +129,8 @@ fn ignored(sources: &Sources, options: &CompileOptions) -> Vec<CompileError> {
     let mut found = BTreeMap::new();
     // A text in memory belongs to the agent.
     for source in sources.served.iter().filter(|it| it.origin != it.name) {
-        let Some(module) =
-            OutlineStatement::whole(&source.text).filter(|it| it.module_of("") != confd::MODULE)
+        let Some(module) = OutlineStatement::parse_all(&source.text)
+            .filter(|it| it.module_of("") != confd::MODULE)
         else {
             continue;
         };

@@ -137,7 +137,7 @@ impl CopyFor<'_> {
 }
 
 fn outline(text: &str) -> OutlineStatement {
-    OutlineStatement::whole(text).unwrap_or_default()
+    OutlineStatement::parse_all(text).unwrap_or_default()
 }
 
 /// Returns the grouping that a `uses` or a `grouping` names.

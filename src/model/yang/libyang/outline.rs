@@ -40,7 +40,7 @@ impl OutlineStatement {
     }
 
     /// Does the same for all statements except documentation.
-    pub(super) fn whole(text: &str) -> Option<Self> {
+    pub(super) fn parse_all(text: &str) -> Option<Self> {
         Self::read(text, &|keyword, _| !matches!(keyword, "description" | "reference" | "contact"))
     }
 

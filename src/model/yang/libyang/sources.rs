@@ -58,7 +58,7 @@ pub(super) struct Adaptation {
 pub(super) fn adaptation(name: &str, text: &str) -> Adaptation {
     let mut found = Adaptation::default();
     if (text.contains(confd::MODULE) || typedefs::may_concern(name, text))
-        && let Some(module) = OutlineStatement::whole(text)
+        && let Some(module) = OutlineStatement::parse_all(text)
     {
         confd::adapt(&module, &mut found);
         typedefs::adapt(text, &module, &mut found.patches);

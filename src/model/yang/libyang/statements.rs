@@ -44,7 +44,7 @@ impl<'s> StatementIndex<'s> {
         for source in &sources.served {
             let repairs = sources.repairs.get(&source.origin).map_or(&[][..], Vec::as_slice);
             let mut open =
-                Vec::from_iter(OutlineStatement::whole(&source.text).map(|it| (it, None)));
+                Vec::from_iter(OutlineStatement::parse_all(&source.text).map(|it| (it, None)));
             while let Some((OutlineStatement { keyword, argument, children, range }, parent)) =
                 open.pop()
             {

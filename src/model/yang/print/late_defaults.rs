@@ -78,7 +78,7 @@ impl LateDefaults {
     }
 
     pub(in crate::yang) fn are_for(&self, list: ListRef<'_>) -> bool {
-        list.whole().is_some_and(|list| self.lists.contains(&list.address()))
+        list.as_unpacked().is_some_and(|list| self.lists.contains(&list.address()))
     }
 
     pub(in crate::yang) fn of(&self, node: NodeId) -> Option<ContainerRef<'_>> {

@@ -1,7 +1,7 @@
 //! Writes long values in parts, so that a reply needs little memory.
 
 use super::annotations::is_annotated;
-use super::{NodeWriter, ValueForm, WHOLE_BYTES_MAX};
+use super::{AT_ONCE_BYTES_MAX, NodeWriter, ValueForm};
 use crate::xml::writer::push_text;
 use crate::yang::schema::NodeId;
 use crate::yang::tree::{Container, Text};
@@ -34,11 +34,11 @@ impl LongValue {
 }
 
 impl NodeWriter<'_> {
-    /// Returns whether the value is written in parts, because it exceeds `WHOLE_BYTES_MAX`. A value
+    /// Returns whether the value is written in parts, because it exceeds `AT_ONCE_BYTES_MAX`. A value
     /// with prefixes is always written in one piece, because its start tag depends on the whole
     /// value. So is a value with attributes.
     pub(super) fn is_long(&self, node: NodeId, value: &str) -> bool {
-        value.len() > WHOLE_BYTES_MAX
+        value.len() > AT_ONCE_BYTES_MAX
             && self.tag(node).value != ValueForm::Prefixed
             && !is_annotated(value)
     }

@@ -197,7 +197,7 @@ fn change_child<'a>(
                 let content = current.unwrap_or_else(|| no_entries(placed, seed));
                 return Ok(Some(ApplyFrame::List { content, rest: entries.iter(), placed, node }));
             }
-            put_value(parent, node, change_whole(current, change)?.map(Child::List));
+            put_value(parent, node, change_all_entries(current, change)?.map(Child::List));
         }
         NodeChange::LeafList(change) => {
             let current = match current {
@@ -219,7 +219,7 @@ fn change_leaf_list(
     seed: Seed,
 ) -> Result<Option<LeafListEntries>, MismatchKind> {
     let EntriesChange::Changed { entries, placed } = change else {
-        return change_whole(current, change);
+        return change_all_entries(current, change);
     };
     let mut items = current.unwrap_or_else(|| no_entries(placed, seed));
     for (key, change) in entries {
@@ -256,7 +256,7 @@ fn no_entries<V: EntryValue>(placed: &[Placed], seed: Seed) -> Entries<V> {
 
 /// Creates or removes all entries that the diff contains. Other entries stay. A decoded diff that
 /// removes a list does not contain the entries, so all entries are removed.
-fn change_whole<V: EntryValue, D>(
+fn change_all_entries<V: EntryValue, D>(
     current: Option<Entries<V>>,
     change: &EntriesChange<V, D>,
 ) -> Result<Option<Entries<V>>, MismatchKind> {

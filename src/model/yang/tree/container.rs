@@ -104,7 +104,7 @@ impl Container {
     /// Returns a packed container for a tree with this seed. It is copied if it has lists with another one.
     pub(crate) fn packed_for(&self, seed: Seed) -> Self {
         match self.mixed().map(|mixed| &mixed.body) {
-            Some(Body::Packed(tree)) if !tree.keys.is_empty() && tree.whole().seed() != seed => {
+            Some(Body::Packed(tree)) if !tree.keys.is_empty() && tree.root().seed() != seed => {
                 Self::of_body(Body::Packed(PackedTree {
                     seed: seed.0.to_le_bytes(),
                     ..tree.clone()

@@ -13,7 +13,7 @@ pub struct ContainerRef<'a>(ContainerStorage<'a>);
 
 #[derive(Clone, Copy)]
 enum ContainerStorage<'a> {
-    Whole(&'a Container),
+    Unpacked(&'a Container),
     Part(PackedPart<'a>),
 }
 
@@ -21,7 +21,7 @@ impl Container {
     /// Borrows the content.
     #[inline]
     pub fn as_ref(&self) -> ContainerRef<'_> {
-        ContainerRef(ContainerStorage::Whole(self))
+        ContainerRef(ContainerStorage::Unpacked(self))
     }
 }
 
@@ -33,7 +33,7 @@ impl<'a> ContainerRef<'a> {
     /// Returns a container with this content. Only a part of a packed entry is copied for that.
     pub fn to_owned(self) -> Container {
         match self.0 {
-            ContainerStorage::Whole(container) => container.clone(),
+            ContainerStorage::Unpacked(container) => container.clone(),
             ContainerStorage::Part(part) => Container::of_part(part),
         }
     }
@@ -118,7 +118,7 @@ impl<'a> ContainerRef<'a> {
 
     /// Returns whether one could have come from the other by `to_owned`, so that they are equal.
     pub fn same(self, other: ContainerRef<'_>) -> bool {
-        match (self.whole(), other.whole()) {
+        match (self.as_unpacked(), other.as_unpacked()) {
             (Some(own), Some(other)) => own.same(other),
             _ => self.known_equal(other),
         }
@@ -144,14 +144,14 @@ impl<'a> ContainerRef<'a> {
 
     /// Returns the container, unless this is a part of a packed entry.
     #[inline]
-    pub(super) fn whole(self) -> Option<&'a Container> {
-        if let ContainerStorage::Whole(container) = self.0 { Some(container) } else { None }
+    pub(super) fn as_unpacked(self) -> Option<&'a Container> {
+        if let ContainerStorage::Unpacked(container) = self.0 { Some(container) } else { None }
     }
 
     /// Returns the allocation that can keep the digest of this container, if it has one.
     #[inline]
     pub(super) fn mixed(self) -> Option<&'a Mixed> {
-        self.whole()?.mixed()
+        self.as_unpacked()?.mixed()
     }
 
     /// Returns the text with the leafs, and the other children.
@@ -159,12 +159,13 @@ impl<'a> ContainerRef<'a> {
     pub(super) fn split(self) -> (&'a str, InnerChildren<'a>) {
         let mut part = match self.0 {
             ContainerStorage::Part(part) => part,
-            ContainerStorage::Whole(Container(ContainerRepr::Leafs(leafs))) => {
+            ContainerStorage::Unpacked(Container(ContainerRepr::Leafs(leafs))) => {
                 return (leafs, InnerChildren::Open(&[]));
             }
-            ContainerStorage::Whole(Container(ContainerRepr::Mixed(mixed))) => match &mixed.body {
+            ContainerStorage::Unpacked(Container(ContainerRepr::Mixed(mixed))) => match &mixed.body
+            {
                 Body::Open(open) => return (&open.leafs, InnerChildren::Open(&open.inner)),
-                Body::Packed(tree) => tree.whole(),
+                Body::Packed(tree) => tree.root(),
             },
         };
         (part.take_leafs(), InnerChildren::Packed(part))

@@ -349,7 +349,9 @@ impl<'a> TreeComparison<'a> {
                     PendingEntryChange::Plain(EntryChange::Changed(Diff { changes }))
                 }
                 // The pending form of a change takes several times the memory of the finished one.
-                (Some(before), Some(after)) if after.whole().is_some_and(Container::is_packed) => {
+                (Some(before), Some(after))
+                    if after.as_unpacked().is_some_and(Container::is_packed) =>
+                {
                     let scope = DiffScope { entries_max: usize::MAX, ..self.scope };
                     let inner = compare_containers([before, after], scope, self.steps)?;
                     if inner.is_empty() {

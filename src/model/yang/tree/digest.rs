@@ -228,7 +228,7 @@ type PageDigest<'f, V> = dyn for<'r> FnMut(&[(&'r Key, <V as TreeValue>::Ref<'r>
 
 /// Returns the digest of the root node that these entries have in pages.
 fn root_digest<V: TreeValue>(entries: EntriesRef<'_, V>, page: &mut PageDigest<'_, V>) -> Digest {
-    let Some(paged) = entries.whole() else {
+    let Some(paged) = entries.as_unpacked() else {
         let rows = Vec::from_iter(entries.iter());
         let is_one_page =
             !rows.is_empty() && rows.iter().skip(1).all(|(key, _)| level(entries.seed(), key) == 0);

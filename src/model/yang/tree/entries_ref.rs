@@ -16,14 +16,14 @@ const ROWS_PER_SEARCH: usize = 16;
 pub struct EntriesRef<'a, V>(EntriesStorage<'a, V>);
 
 enum EntriesStorage<'a, V> {
-    Whole(&'a Entries<V>),
+    Unpacked(&'a Entries<V>),
     Part(PackedPart<'a>),
 }
 
 impl<V> Entries<V> {
     /// Borrows the entries.
     pub fn as_ref(&self) -> EntriesRef<'_, V> {
-        EntriesRef(EntriesStorage::Whole(self))
+        EntriesRef(EntriesStorage::Unpacked(self))
     }
 }
 
@@ -34,7 +34,7 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
 
     /// Returns the same entries in pages. Only those inside a packed entry are copied for that.
     pub fn to_owned(self) -> Entries<V> {
-        if let Some(entries) = self.whole() {
+        if let Some(entries) = self.as_unpacked() {
             return entries.clone();
         }
 
@@ -48,14 +48,14 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
     /// Returns whether the system or the user orders the entries.
     pub fn order(self) -> OrderedBy {
         match self.0 {
-            EntriesStorage::Whole(entries) => entries.order(),
+            EntriesStorage::Unpacked(entries) => entries.order(),
             EntriesStorage::Part(mut part) => part.take_order(),
         }
     }
 
     /// Returns the number of entries.
     pub fn len(self) -> usize {
-        self.whole().map_or_else(|| self.iter().count(), Entries::len)
+        self.as_unpacked().map_or_else(|| self.iter().count(), Entries::len)
     }
 
     /// Returns whether there are no entries.
@@ -65,7 +65,7 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
 
     /// Returns the entry with `key`.
     pub fn get(self, key: &Key) -> Option<V::Ref<'a>> {
-        match self.whole() {
+        match self.as_unpacked() {
             Some(entries) => entries.get(key).map(V::borrowed),
             None => self.locate(key).map(|(_, _, value)| value),
         }
@@ -74,7 +74,7 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
     /// Returns the number of entries before the one with `key`, and the stored key and value of
     /// this entry.
     pub fn locate(self, key: &Key) -> Option<(usize, &'a Key, V::Ref<'a>)> {
-        if let Some(entries) = self.whole() {
+        if let Some(entries) = self.as_unpacked() {
             return entries.locate(key).map(|(rank, key, value)| (rank, key, value.borrowed()));
         }
 
@@ -97,7 +97,7 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
     /// Returns all entries in order.
     pub fn iter(self) -> EntryRefs<'a, V> {
         match self.0 {
-            EntriesStorage::Whole(entries) => EntryRefs::Paged(entries.iter()),
+            EntriesStorage::Unpacked(entries) => EntryRefs::Paged(entries.iter()),
             EntriesStorage::Part(mut part) => {
                 part.take_order();
                 EntryRefs::Packed(part)
@@ -108,7 +108,7 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
     /// Returns the entries after the one with `key`, in order. If there is no such entry, returns
     /// those with greater keys (ordered by system) or none (ordered by user).
     pub fn iter_after(self, key: &Key) -> EntryRefs<'a, V> {
-        if let Some(entries) = self.whole() {
+        if let Some(entries) = self.as_unpacked() {
             return EntryRefs::Paged(entries.iter_after(key));
         }
 
@@ -125,26 +125,28 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
     /// differs.
     pub fn known_equal(self, other: EntriesRef<'_, V>) -> bool {
         match (self.0, other.0) {
-            (EntriesStorage::Whole(own), EntriesStorage::Whole(other)) => own.known_equal(other),
+            (EntriesStorage::Unpacked(own), EntriesStorage::Unpacked(other)) => {
+                own.known_equal(other)
+            }
             (EntriesStorage::Part(own), EntriesStorage::Part(other)) => own == other,
             _ => false,
         }
     }
 
     /// Returns the entries, unless they lie inside a packed entry.
-    pub(crate) fn whole(self) -> Option<&'a Entries<V>> {
-        if let EntriesStorage::Whole(entries) = self.0 { Some(entries) } else { None }
+    pub(crate) fn as_unpacked(self) -> Option<&'a Entries<V>> {
+        if let EntriesStorage::Unpacked(entries) = self.0 { Some(entries) } else { None }
     }
 
     pub(super) fn seed(self) -> Seed {
         match self.0 {
-            EntriesStorage::Whole(entries) => entries.seed(),
+            EntriesStorage::Unpacked(entries) => entries.seed(),
             EntriesStorage::Part(part) => part.seed(),
         }
     }
 
     pub(super) fn is_pinned(self) -> bool {
-        self.whole().is_some_and(|entries| entries.is_pinned)
+        self.as_unpacked().is_some_and(|entries| entries.is_pinned)
     }
 
     /// Returns the differences from `new`, as `Entries::difference` does.
@@ -157,7 +159,7 @@ impl<'a, V: TreeValue> EntriesRef<'a, V> {
         if self.known_equal(new) {
             return Ok((Box::new(std::iter::empty()), Vec::new()));
         }
-        if let (Some(old), Some(new)) = (self.whole(), new.whole()) {
+        if let (Some(old), Some(new)) = (self.as_unpacked(), new.as_unpacked()) {
             let EntriesDifference { entries, placed, .. } = old.difference(new, is_same, steps)?;
             let borrowed = |RowOfBoth { key, before, after }| {
                 (key, before.map(V::borrowed), after.map(V::borrowed))

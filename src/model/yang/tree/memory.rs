@@ -77,15 +77,17 @@ impl<'a> MemoryCount<'a> {
         for (node, child) in &own.inner {
             match child {
                 Child::Container(own) => {
-                    self.container(own, other.and_then(|it| it.container(*node)?.whole()))
+                    self.container(own, other.and_then(|it| it.container(*node)?.as_unpacked()))
                 }
-                Child::List(own) => {
-                    self.entries(own, other.and_then(|it| it.list(*node)?.whole()), Self::container)
-                }
+                Child::List(own) => self.entries(
+                    own,
+                    other.and_then(|it| it.list(*node)?.as_unpacked()),
+                    Self::container,
+                ),
                 Child::LeafList(own) => {
                     self.entries(
                         own,
-                        other.and_then(|it| it.leaf_list(*node)?.whole()),
+                        other.and_then(|it| it.leaf_list(*node)?.as_unpacked()),
                         |count, own, other| {
                             if own.is_heap_allocated() {
                                 count.text(own, other.map(|it| &**it));

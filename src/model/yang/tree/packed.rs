@@ -41,7 +41,7 @@ impl PackedTree {
 
     /// Returns the outermost container.
     #[inline]
-    pub(super) fn whole(&self) -> PackedPart<'_> {
+    pub(super) fn root(&self) -> PackedPart<'_> {
         let end = u16::try_from(self.text.len()).unwrap_or_default();
         let keys_end = u16::try_from(self.keys.len()).unwrap_or_default();
         PackedPart { tree: self, start: 0, end, keys_start: 0, keys_end }

@@ -48,7 +48,7 @@ pub fn valid_part(
 ) -> Result<ValidPart, String> {
     let fitting = Fitting {
         schema,
-        whole: tree,
+        original: tree,
         initial,
         steps,
         half: steps.left() / 2,
@@ -65,7 +65,7 @@ pub fn valid_part(
 struct Fitting<'a> {
     schema: &'a Schema,
     /// The configuration as it was.
-    whole: &'a Tree,
+    original: &'a Tree,
     initial: &'a Tree,
     steps: &'a Steps<'a>,
     half: u64,
@@ -204,7 +204,7 @@ impl Fitting<'_> {
         if let Some(RemovedPart { part, .. }) = self.removed.get(&location)
             && put(
                 &mut self.tree.root,
-                Some(self.whole.root.as_ref()),
+                Some(self.original.root.as_ref()),
                 &location,
                 part.root.as_ref(),
             )
@@ -250,11 +250,11 @@ impl Fitting<'_> {
             return;
         }
         self.returns = returns;
-        let (removed, whole, mut with) = (&self.removed, &self.whole.root, self.tree.clone());
+        let (removed, original, mut with) = (&self.removed, &self.original.root, self.tree.clone());
         let are_put = locations.iter().all(|location| {
             let removed = removed.get(location);
             removed.is_some_and(|it| {
-                put(&mut with.root, Some(whole.as_ref()), location, it.part.root.as_ref())
+                put(&mut with.root, Some(original.as_ref()), location, it.part.root.as_ref())
             })
         });
         if are_put {
@@ -298,11 +298,11 @@ impl Fitting<'_> {
             .get(location)
             .map(|removed| pieces_of(self.schema, location, &removed.part));
         let Some(pieces) = pieces.filter(|pieces| !pieces.is_empty()) else { return false };
-        let Some(whole) = self.removed.remove(location) else { return false };
+        let Some(original) = self.removed.remove(location) else { return false };
         let locations: Vec<Vec<NodeStep>> =
             pieces.iter().map(|(location, _)| location.clone()).collect();
         for (location, part) in pieces {
-            let (reason, lacks) = (whole.reason.clone(), whole.lacks);
+            let (reason, lacks) = (original.reason.clone(), original.lacks);
             self.removed.insert(location, RemovedPart { reason, lacks, part });
         }
         self.put_back(&locations, index, least);
@@ -313,7 +313,7 @@ impl Fitting<'_> {
         }
         if !is_put {
             locations.iter().for_each(|location| drop(self.removed.remove(location)));
-            self.removed.insert(location.to_vec(), whole);
+            self.removed.insert(location.to_vec(), original);
         }
         is_put
     }
@@ -329,9 +329,9 @@ impl Fitting<'_> {
             if let Some(outer) = outer {
                 let parent = outer.path.0.len().saturating_sub(1);
                 let above = outer.path.0.get(..parent).unwrap_or_default();
-                let whole = container_at(self.whole.root.as_ref(), above);
+                let original = container_at(self.original.root.as_ref(), above);
                 let inside = path.get(parent..).unwrap_or_default();
-                if put(&mut outer.part.root, whole, inside, removed.part.root.as_ref()) {
+                if put(&mut outer.part.root, original, inside, removed.part.root.as_ref()) {
                     if std::mem::take(&mut lacks) {
                         // It was removed only because it lacks this part.
                         outer.reason = removed.reason;
@@ -508,8 +508,8 @@ fn more_than_allowed(
 ) -> Option<Vec<Vec<NodeStep>>> {
     let ((id, None), above) = location.split_last()? else { return None };
     let most = usize::try_from(schema.node(*id).elements()?.max?).ok()?;
-    let whole = extract(tree.root.as_ref(), location, tree.seed)?;
-    let keys: Vec<_> = match whole.get(*id)? {
+    let original = extract(tree.root.as_ref(), location, tree.seed)?;
+    let keys: Vec<_> = match original.get(*id)? {
         ChildRef::List(list) => list.iter().skip(most).map(|(key, _)| key.clone()).collect(),
         ChildRef::LeafList(list) => list.iter().skip(most).map(|(key, _)| key.clone()).collect(),
         ChildRef::Leaf(_) | ChildRef::Container(_) | ChildRef::Any(_) => return None,

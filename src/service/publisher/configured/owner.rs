@@ -125,7 +125,7 @@ impl ClientSession {
             let identity = self.service.identity_for_changes(&self.client);
             let author = Owner::new(&identity, self.service.accounts.login_epoch(&self.user));
             let kind = match access.rights().is_none_or(|rights| rights.are_unlimited()) {
-                true => ChangeKind::WholeByAdministrator,
+                true => ChangeKind::ReplaceByAdministrator,
                 false => ChangeKind::Restricted,
             };
 

@@ -31,7 +31,7 @@ pub(super) enum Overwritten {
 /// How much of a candidate a client reads.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Extent {
-    Whole,
+    Full,
     Part,
 }
 
@@ -57,7 +57,7 @@ impl PrivateCandidate<'_> {
         extent: Extent,
     ) -> Result<Tree, RequestError> {
         let overwritten = match extent {
-            Extent::Whole => Overwritten::Yield,
+            Extent::Full => Overwritten::Yield,
             Extent::Part => Overwritten::Keep,
         };
         self.follow(view, overwritten).await?;

@@ -39,7 +39,9 @@ impl Siblings {
         if !self.match_in(data) {
             return Ok(false);
         }
-        if self.whole || self.selected.iter().any(|id| instances(data, *id).next().is_some()) {
+        if self.selects_parent
+            || self.selected.iter().any(|id| instances(data, *id).next().is_some())
+        {
             return Ok(true);
         }
         any(&self.contained, |part| {

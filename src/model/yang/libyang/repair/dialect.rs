@@ -5,7 +5,7 @@ use crate::yang::libyang::outline::{OutlineStatement, TextPatch};
 
 pub(super) fn patches(_origin: &str, text: &str) -> Vec<TextPatch> {
     let may_concern = text.contains(".[") || text.contains('^');
-    let module = may_concern.then(|| OutlineStatement::whole(text)).flatten();
+    let module = may_concern.then(|| OutlineStatement::parse_all(text)).flatten();
 
     let mut patches = Vec::new();
     for statement in module.iter().flat_map(OutlineStatement::flattened) {

@@ -20,7 +20,7 @@ fn mark(origin: &str, statement: &OutlineStatement) -> u64 {
 
 fn outline(text: &str) -> Option<OutlineStatement> {
     let may_have_some = text.contains("leafref") || text.contains("require-instance");
-    may_have_some.then(|| OutlineStatement::whole(text))?
+    may_have_some.then(|| OutlineStatement::parse_all(text))?
 }
 
 fn is_leafref(statement: &OutlineStatement) -> bool {
@@ -102,7 +102,7 @@ fn optional_typedefs(sources: &Sources) -> BTreeSet<SmolStr> {
     let mut bases: BTreeMap<SmolStr, Vec<SmolStr>> = BTreeMap::new();
     for source in sources.served.iter().filter(|it| !open.is_empty() && it.text.contains("typedef"))
     {
-        let module = OutlineStatement::whole(&source.text).unwrap_or_default();
+        let module = OutlineStatement::parse_all(&source.text).unwrap_or_default();
         for typedef in module.flattened().filter(|it| it.keyword == "typedef") {
             let base = typedef.first("type").map(|name| local_name(name).into());
             bases.entry(typedef.argument.clone()).or_default().extend(base);

@@ -57,7 +57,7 @@ impl<'a> EncodedComparison<'a, '_> {
         if old.known_equal(new) {
             return Ok(());
         }
-        if sides.iter().all(|side| side.whole().is_none_or(Container::is_packed)) {
+        if sides.iter().all(|side| side.as_unpacked().is_none_or(Container::is_packed)) {
             return self.by_diff(parent, sides);
         }
 

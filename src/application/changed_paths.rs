@@ -292,13 +292,13 @@ fn missed(schema: &Schema, attach: &Attach, versions: &[Tree], after: &Tree) -> 
         let is_leaf = |it: &InstanceStep| matches!(schema.node(it.node).kind, NodeKind::Leaf(_));
         as_items.subscriptions.iter().any(is_below) && !steps.last().is_some_and(is_leaf)
     };
-    let is_stated = |item: &Deletion| {
-        let mut stated = paths.deletions.iter().map(|it| &it.path);
-        stated.any(|it| lies_in(it, &item.path) || lies_in(&item.path, it))
+    let is_listed = |item: &Deletion| {
+        let mut listed = paths.deletions.iter().map(|it| &it.path);
+        listed.any(|it| lies_in(it, &item.path) || lies_in(&item.path, it))
     };
 
     let items = query.run(schema, &as_items).deletions.into_iter();
-    let inner = items.filter(|it| is_inner(it) && !is_stated(it));
+    let inner = items.filter(|it| is_inner(it) && !is_listed(it));
     paths.inner = inner.map(|it| Deletion { text: String::new(), ..it }).collect();
     paths
 }

@@ -22,8 +22,8 @@ impl Capacity {
     /// Checks that running fits. The error is a text for the operator of the new node.
     pub(super) async fn check(self, agent: &AgentHandle) -> Result<(), String> {
         // A cluster that is full must still be able to replace a member by an equal one.
-        let stated = self.bytes.and_then(|bytes| usize::try_from(bytes).ok());
-        let smaller = stated.filter(|bytes| *bytes < memory::shares().configuration());
+        let reported = self.bytes.and_then(|bytes| usize::try_from(bytes).ok());
+        let smaller = reported.filter(|bytes| *bytes < memory::shares().configuration());
         let Some(capacity) = smaller else { return Ok(()) };
 
         let view = agent.view();

@@ -72,9 +72,9 @@ pub(super) async fn read_header<R: AsyncRead + Unpin>(
     let mut header = Vec::with_capacity(HEADER_BYTES);
     fill(reader, &mut header, HEADER_BYTES, silence).await?;
     let header = header.first_chunk::<HEADER_BYTES>().copied().unwrap_or_default();
-    let stated = u32::from_be_bytes(header);
-    let length = usize::try_from(stated & !ATTACHMENT).unwrap_or(usize::MAX);
-    let is_attachment = stated & ATTACHMENT != 0;
+    let length_field = u32::from_be_bytes(header);
+    let length = usize::try_from(length_field & !ATTACHMENT).unwrap_or(usize::MAX);
+    let is_attachment = length_field & ATTACHMENT != 0;
     Ok(if is_attachment { FrameHeader::Attachment(length) } else { FrameHeader::Message(length) })
 }
 

@@ -284,8 +284,8 @@ mod tests {
     }
 
     /// Returns the refusal of a sender that states these levels, by a node whose data have the level `ours`.
-    fn refusal(stated: [FeatureLevel; 2], ours: FeatureLevel) -> Option<PeerMismatch> {
-        let [feature_level_min, feature_level] = stated;
+    fn refusal(levels: [FeatureLevel; 2], ours: FeatureLevel) -> Option<PeerMismatch> {
+        let [feature_level_min, feature_level] = levels;
         let greeting =
             own(1).greeting(Incarnation(2), ConnectionPurpose::Snapshot, MemberList::default());
         own(2).check(&Greeting { feature_level, feature_level_min, ..greeting }, ours).err()

@@ -30,7 +30,7 @@ pub(super) struct KnownMembers {
     reported: Vec<(Incarnation, Vec<PeerAddress>)>,
     /// The addresses that members have stated for themselves. A new address gets into the log only
     /// when a majority works, but the member may need a snapshot at this address before that.
-    stated: BTreeMap<Incarnation, String>,
+    advertised: BTreeMap<Incarnation, String>,
 }
 
 /// The membership of a node that claims to be a member.
@@ -57,8 +57,8 @@ impl KnownMembers {
     pub(super) fn members(&self) -> Vec<PeerAddress> {
         let mut members = self.log.members.clone();
         for member in &mut members {
-            if let Some(stated) = self.stated.get(&member.incarnation) {
-                member.address.clone_from(stated);
+            if let Some(advertised) = self.advertised.get(&member.incarnation) {
+                member.address.clone_from(advertised);
             }
         }
         for member in self.reported.iter().flat_map(|(_, joined)| joined) {
@@ -108,10 +108,10 @@ impl Roster {
             if is_news {
                 // If the log changes the record of a member, the address in it is newer than the
                 // stated one.
-                let KnownMembers { log, stated, .. } = known;
+                let KnownMembers { log, advertised, .. } = known;
                 let has_moved = |member: &&PeerAddress| !log.members.contains(member);
                 for member in list.members.iter().filter(has_moved) {
-                    stated.remove(&member.incarnation);
+                    advertised.remove(&member.incarnation);
                 }
                 known.log = list;
                 known.tidy();
@@ -129,7 +129,7 @@ impl Roster {
             if let Some(member) = greeted.filter(|member| !member.address.is_empty())
                 && known.log.members.iter().any(|other| other.incarnation == greeter)
             {
-                known.stated.insert(greeter, member.address.clone());
+                known.advertised.insert(greeter, member.address.clone());
             }
             if list.members.len() <= MEMBERS_MAX {
                 known.reported.push((greeter, list.members));

@@ -207,10 +207,10 @@ impl Member {
             }
         };
         let PeerEvent::Message { from, message, .. } = event else { panic!("{event:?}") };
-        let PeerMessage::Consensus { frame, lane: stated, .. } = message else {
+        let PeerMessage::Consensus { frame, lane: sent_lane, .. } = message else {
             panic!("{message:?}")
         };
-        assert_eq!(stated, lane);
+        assert_eq!(sent_lane, lane);
         (from, frame)
     }
 

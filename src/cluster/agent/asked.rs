@@ -9,7 +9,7 @@ use crate::replication::candidate::SharedRequest;
 use crate::replication::confirmed::{CommitParameters, ConfirmedStep};
 use crate::replication::entry::{Author, RequestHead, Task};
 use crate::replication::message::{
-    Age, CandidateChange, Control, RequestBody, StatedNodes, TxRequest,
+    Age, CandidateChange, Control, ExplicitNodes, RequestBody, TxRequest,
 };
 use crate::replication::state::{LockTarget, State};
 use crate::replication::validators::ValidatorChange;
@@ -24,7 +24,7 @@ use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::conditions::ChangeConditions;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::new_values::with_final_values;
-use quorate_model::datastore::stated::Stated;
+use quorate_model::datastore::stated::ExplicitData;
 use quorate_model::management::error::RequestError;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{
@@ -154,7 +154,7 @@ pub enum RequestedChange {
     /// An initial configuration. It takes effect only if running is still empty.
     Initial(Arc<Edit>),
     /// Replaces running with this content. The second part is the data that the request contains.
-    Replace(Tree, Stated),
+    Replace(Tree, ExplicitData),
     /// A commit of the candidate as it was at the time of the request.
     Candidate {
         candidate: Box<Candidate>,
@@ -178,7 +178,7 @@ pub enum RequestedChange {
 /// The source of a `<validate>`.
 #[derive(Debug, Clone)]
 pub enum ValidatedContent {
-    Tree(Tree, Stated),
+    Tree(Tree, ExplicitData),
     /// The content of the request. It can be too long to become a tree on the agent's thread.
     Inline(Edit),
 }
@@ -205,8 +205,8 @@ impl ValidatedContent {
         })
     }
 
-    pub(super) fn stated(&self) -> Stated {
-        if let Self::Tree(_, stated) = self { stated.clone() } else { Stated::Everything }
+    pub(super) fn explicit_nodes(&self) -> ExplicitData {
+        if let Self::Tree(_, explicit) = self { explicit.clone() } else { ExplicitData::Everything }
     }
 }
 
@@ -446,30 +446,30 @@ pub(super) fn read_body(
     Ok(Some(match body {
         RequestBody::Edit(edit) => RequestContent::of(RequestedChange::Edit(edit)),
         RequestBody::Initial(edit) => RequestContent::of(RequestedChange::Initial(edit)),
-        RequestBody::Replace(bytes, stated) => {
-            let stated = decode_stated(stated, schema, seed)?;
+        RequestBody::Replace(bytes, explicit) => {
+            let explicit = decode_explicit(explicit, schema, seed)?;
             let tree = decode_tree(&bytes, schema, seed)?;
-            RequestContent::of(RequestedChange::Replace(tree, stated))
+            RequestContent::of(RequestedChange::Replace(tree, explicit))
         }
-        RequestBody::Validate(bytes, stated) => {
-            let stated = decode_stated(stated, schema, seed)?;
+        RequestBody::Validate(bytes, explicit) => {
+            let explicit = decode_explicit(explicit, schema, seed)?;
             let tree = decode_tree(&bytes, schema, seed)?;
-            RequestContent::of(RequestedChange::Validate(ValidatedContent::Tree(tree, stated)))
+            RequestContent::of(RequestedChange::Validate(ValidatedContent::Tree(tree, explicit)))
         }
-        RequestBody::ValidateChange(_, diff, stated) => {
+        RequestBody::ValidateChange(_, diff, explicit) => {
             let Some(base) = base else { return Ok(None) };
-            let stated = decode_stated(stated, schema, seed)?;
+            let explicit = decode_explicit(explicit, schema, seed)?;
             let tree = apply_encoded(&diff, schema, &base).map_err(|error| error.to_string())?;
-            RequestContent::of(RequestedChange::Validate(ValidatedContent::Tree(tree, stated)))
+            RequestContent::of(RequestedChange::Validate(ValidatedContent::Tree(tree, explicit)))
         }
         RequestBody::Candidate(change) => {
-            let CandidateChange { base: revision, diff, footprint, stated, .. } = *change;
+            let CandidateChange { base: revision, diff, footprint, explicit, .. } = *change;
             let (parameters, confirms) = (change.parameters, change.confirms);
             let Some(tree) = base else { return Ok(None) };
             let changed = apply_encoded(&diff, schema, &tree).map_err(|error| error.to_string())?;
-            let stated = decode_stated(stated, schema, seed)?;
+            let explicit = decode_explicit(explicit, schema, seed)?;
             let candidate =
-                Box::new(Candidate::from_parts(revision, tree, changed, footprint, stated));
+                Box::new(Candidate::from_parts(revision, tree, changed, footprint, explicit));
             RequestContent::of(RequestedChange::Candidate { candidate, parameters, confirms })
         }
         RequestBody::Cancel { persist_id } => {
@@ -503,15 +503,15 @@ fn change_to_wire(
             edit.count(steps)?;
             RequestBody::Initial(Arc::clone(edit))
         }
-        RequestedChange::Replace(tree, stated) => RequestBody::Replace(
+        RequestedChange::Replace(tree, explicit) => RequestBody::Replace(
             encode_tree_within(tree, schema, steps)?,
-            encode_stated(stated, schema, steps)?,
+            encode_explicit(explicit, schema, steps)?,
         ),
         RequestedChange::Validate(content) => match content.tree(schema, running, steps)? {
             Ok(tree) => RequestBody::ValidateChange(
                 revision,
                 encode_difference_within(running, &tree, schema, steps)?,
-                encode_stated(&content.stated(), schema, steps)?,
+                encode_explicit(&content.explicit_nodes(), schema, steps)?,
             ),
             Err(errors) => return Ok(Err(errors)),
         },
@@ -530,7 +530,7 @@ fn change_to_wire(
                 conflicts: rebased.is_err(),
                 diff: encode_difference_within(before, after, schema, steps)?,
                 footprint: candidate.footprint().clone(),
-                stated: encode_stated(candidate.stated(), schema, steps)?,
+                explicit: encode_explicit(candidate.explicit(), schema, steps)?,
                 parameters: parameters.clone(),
                 confirms: *confirms,
             }))
@@ -543,21 +543,25 @@ fn change_to_wire(
     })))
 }
 
-fn encode_stated(
-    stated: &Stated,
+fn encode_explicit(
+    explicit: &ExplicitData,
     schema: &Schema,
     steps: &Steps<'_>,
-) -> Result<StatedNodes, Stopped> {
-    Ok(match stated {
-        Stated::Everything => StatedNodes::Everything,
-        Stated::Nodes(tree) => StatedNodes::Nodes(encode_tree_within(tree, schema, steps)?),
+) -> Result<ExplicitNodes, Stopped> {
+    Ok(match explicit {
+        ExplicitData::Everything => ExplicitNodes::Everything,
+        ExplicitData::Nodes(tree) => ExplicitNodes::Nodes(encode_tree_within(tree, schema, steps)?),
     })
 }
 
-fn decode_stated(stated: StatedNodes, schema: &Schema, seed: Seed) -> Result<Stated, String> {
-    Ok(match stated {
-        StatedNodes::Everything => Stated::Everything,
-        StatedNodes::Nodes(bytes) => Stated::Nodes(decode_tree(&bytes, schema, seed)?),
+fn decode_explicit(
+    explicit: ExplicitNodes,
+    schema: &Schema,
+    seed: Seed,
+) -> Result<ExplicitData, String> {
+    Ok(match explicit {
+        ExplicitNodes::Everything => ExplicitData::Everything,
+        ExplicitNodes::Nodes(bytes) => ExplicitData::Nodes(decode_tree(&bytes, schema, seed)?),
     })
 }
 

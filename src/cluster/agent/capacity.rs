@@ -54,8 +54,8 @@ pub(super) fn smallest_capacity(ctx: &AgentContext, state: &State) -> (usize, In
 /// Returns the least memory that a member has for replicated state.
 pub(super) fn smallest_state_capacity(ctx: &AgentContext) -> usize {
     let members = ctx.state.members.iter().map(|member| member.incarnation);
-    let stated = members.filter_map(|member| ctx.peers.settings.state_capacity_of(member));
-    stated.fold(ctx.parameters.memory.replicated_state(), Ord::min)
+    let reported = members.filter_map(|member| ctx.peers.settings.state_capacity_of(member));
+    reported.fold(ctx.parameters.memory.replicated_state(), Ord::min)
 }
 
 /// Returns roughly how much memory a member needs to receive a request.

@@ -232,7 +232,7 @@ pub struct DivergedData {
     pub index: LogIndex,
     /// The revision of these data.
     pub revision: Revision,
-    pub stated: Digest,
+    pub expected: Digest,
     pub found: Digest,
     pub running: Tree,
 }

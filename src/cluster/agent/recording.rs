@@ -21,7 +21,7 @@ use quorate_model::base::time::Now;
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::footprint::Footprint;
 use quorate_model::datastore::running::{LocalDifference, Running};
-use quorate_model::datastore::stated::Stated;
+use quorate_model::datastore::stated::ExplicitData;
 use quorate_model::management::request::Request;
 use quorate_model::yang::libyang::ModelTexts;
 use quorate_model::yang::schema::Schema;
@@ -87,19 +87,20 @@ pub struct CandidateRecord {
     base_revision: Revision,
     base: Vec<u8>,
     tree: Vec<u8>,
-    stated: Option<Vec<u8>>,
+    explicit: Option<Vec<u8>>,
     footprint: Footprint,
     seed: Seed,
 }
 
 impl CandidateRecord {
     fn of(candidate: &Candidate, schema: &Schema) -> Self {
-        let stated = if let Stated::Nodes(tree) = candidate.stated() { Some(tree) } else { None };
+        let explicit =
+            if let ExplicitData::Nodes(tree) = candidate.explicit() { Some(tree) } else { None };
         Self {
             base_revision: candidate.base_revision(),
             base: tree_bytes(candidate.base(), schema),
             tree: tree_bytes(candidate.tree(), schema),
-            stated: stated.map(|tree| tree_bytes(tree, schema)),
+            explicit: explicit.map(|tree| tree_bytes(tree, schema)),
             footprint: candidate.footprint().clone(),
             seed: candidate.tree().seed,
         }

@@ -37,9 +37,9 @@ pub fn replay(mut state: State, entries: &[LogEntry], schema: &Schema) -> Result
         match applied {
             Applied::Void | Applied::Known | Applied::Done(_) => state = next,
             Applied::Unreadable(reason) => return Err(unreadable(index, &reason)),
-            Applied::Diverged { stated, found } => {
+            Applied::Diverged { expected, found } => {
                 return Err(format!(
-                    "log entry {index} should result in data with the digest {stated}, but the digest \
+                    "log entry {index} should result in data with the digest {expected}, but the digest \
                  is {found}"
                 ));
             }

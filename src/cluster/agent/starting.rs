@@ -18,7 +18,7 @@ use quorate_model::base::ids::{Revision, TxId};
 use quorate_model::base::time::Now;
 use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::datastore::stated::Stated;
+use quorate_model::datastore::stated::ExplicitData;
 use quorate_model::datastore::store::Datastore;
 
 impl Agent {
@@ -133,8 +133,10 @@ impl Agent {
 
         match tree {
             Ok(tree) => {
-                let content =
-                    RequestContent::of(asked::RequestedChange::Replace(tree, Stated::Everything));
+                let content = RequestContent::of(asked::RequestedChange::Replace(
+                    tree,
+                    ExplicitData::Everything,
+                ));
                 let order = Order::of_agent(self.ctx.now, Task::InitialConfiguration, content);
                 self.session.order(
                     &mut self.ctx,

@@ -147,7 +147,7 @@ impl FeedPosition {
         Some(item.events(
             schema,
             entry,
-            &LogEntryInfo { revision, transaction, origin: stated(&line.origin) },
+            &LogEntryInfo { revision, transaction, origin: non_empty(&line.origin) },
         ))
     }
 }
@@ -225,7 +225,8 @@ impl FeedItem {
             events.push(self.event(CONFIRMED_SLOT, path, &WithLogEntry { content, log_entry }));
         }
         if entry.changes_cluster {
-            let content = serde_json::json!({ "user": stated(&line.user), "text": line.comment });
+            let content =
+                serde_json::json!({ "user": non_empty(&line.user), "text": line.comment });
             events.push(self.event(
                 CLUSTER_SLOT,
                 CLUSTER_CHANGE,
@@ -237,7 +238,7 @@ impl FeedItem {
 
     fn changed_by(&self) -> ChangedBy<'_> {
         let Committed { txid, user, session, .. } = &*self.line;
-        match stated(user).filter(|_| txid.is_some()) {
+        match non_empty(user).filter(|_| txid.is_some()) {
             Some(username) => {
                 ChangedBy::User { username, session_id: session.map_or(0, |session| session.0) }
             }
@@ -262,6 +263,6 @@ impl<'a> ConfigChange<'a> {
     }
 }
 
-fn stated(text: &str) -> Option<&str> {
+fn non_empty(text: &str) -> Option<&str> {
     (!text.is_empty()).then_some(text)
 }

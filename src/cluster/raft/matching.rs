@@ -36,7 +36,7 @@ pub(super) type OwnMark<'a> = &'a dyn Fn(LogPosition) -> Option<Mark>;
 
 /// Returns whether this member has the entry at `message.index`, or cannot know it.
 pub(super) fn matches_at_index(message: &Message, own: OwnMark<'_>) -> bool {
-    matches(message.index, message.log_term, stated_mark(message), own)
+    matches(message.index, message.log_term, claimed_checksum(message), own)
 }
 
 /// Checks the entries of the leader that are already known here, and the one before them. `large`
@@ -49,7 +49,7 @@ pub(super) fn check_matching(
     if !matches_at_index(message, own) {
         return Err(StepError::TwoLeaders { index: LogIndex(message.index) });
     }
-    let mut before = stated_mark(message);
+    let mut before = claimed_checksum(message);
     let mut large = large.iter();
     for entry in &message.entries {
         let payload = large::length(entry).and_then(|_| large.next());
@@ -62,13 +62,13 @@ pub(super) fn check_matching(
     Ok(())
 }
 
-fn matches(index: u64, term: u64, stated: Option<Mark>, own: OwnMark<'_>) -> bool {
-    let known = stated.and_then(|_| own(LogPosition { index: LogIndex(index), term: Term(term) }));
-    known.is_none() || known == stated
+fn matches(index: u64, term: u64, claimed: Option<Mark>, own: OwnMark<'_>) -> bool {
+    let known = claimed.and_then(|_| own(LogPosition { index: LogIndex(index), term: Term(term) }));
+    known.is_none() || known == claimed
 }
 
 /// Returns the mark in a message. There is none if the sender does not know it.
-fn stated_mark(message: &Message) -> Option<Mark> {
+fn claimed_checksum(message: &Message) -> Option<Mark> {
     message.context.as_slice().try_into().ok().map(Mark::from_le_bytes)
 }
 

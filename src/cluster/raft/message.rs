@@ -328,8 +328,8 @@ fn check_append(
     if message.term < receiver.term.0 {
         return Ok(());
     }
-    let stated = message.entries.iter().map(|entry| (entry.index, entry.term));
-    let conflict = stated.chain([(message.index, message.log_term)]).find(|(index, term)| {
+    let claimed = message.entries.iter().map(|entry| (entry.index, entry.term));
+    let conflict = claimed.chain([(message.index, message.log_term)]).find(|(index, term)| {
         let known = (receiver.term_at)(*index);
         *index <= receiver.committed.0 && known != 0 && known != *term
     });
@@ -353,8 +353,8 @@ fn check_entry(entry: &Entry) -> Result<(), &'static str> {
 
 /// Checks that the data beside the frame belongs to the large entries in it.
 fn check_large(message: &Message, large: &[EntryPayload]) -> Result<(), &'static str> {
-    let stated = message.entries.iter().filter_map(large::length);
-    if !stated.eq(large.iter().map(|payload| payload.len())) {
+    let claimed = message.entries.iter().filter_map(large::length);
+    if !claimed.eq(large.iter().map(|payload| payload.len())) {
         return Err("the data beside it does not match its entries");
     }
     Ok(())

@@ -289,7 +289,7 @@ impl RaftNode {
             MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
         );
         let term = self.term();
-        let stated = (is_of_leader && message.term >= term.0).then_some(message.commit);
+        let leader_commit = (is_of_leader && message.term >= term.0).then_some(message.commit);
         if is_of_leader && message.term > term.0 {
             // The next leader may need the acknowledgements of this node.
             self.raw.raft.pending_request_snapshot = 0;
@@ -300,7 +300,7 @@ impl RaftNode {
             return Ok(());
         }
         self.answer_heartbeat_without_log(&message);
-        self.observe_message(&message, stated);
+        self.observe_message(&message, leader_commit);
         let answers_begin = self.raw.raft.msgs.len();
         let outcome = self.raw.step(message);
         self.add_committed_to_votes(answers_begin);
@@ -312,7 +312,7 @@ impl RaftNode {
             self.raw.raft.pending_request_snapshot = 0;
             self.committed_by_leader = 0;
         }
-        self.committed_by_leader = self.committed_by_leader.max(stated.unwrap_or(0));
+        self.committed_by_leader = self.committed_by_leader.max(leader_commit.unwrap_or(0));
         self.renew_timeout();
         match outcome {
             Err(raft::Error::StepPeerNotFound) => Err(StepError::NotAMember { from }),

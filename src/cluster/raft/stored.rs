@@ -21,7 +21,7 @@ pub(super) struct Announcements {
     /// True if this node has sent it. It then proves no second disk, also after the node has stepped down.
     is_own: bool,
     /// The highest commit index that any leader has stated, this node included.
-    stated: u64,
+    leader_commit: u64,
     /// The context of each question for a read index, with the last announcement before it. They are kept
     /// until that is committed.
     read_requests: Vec<(Vec<u8>, u64)>,
@@ -66,8 +66,8 @@ impl RaftNode {
     }
 
     /// Returns whether a leader has committed this entry, and not only a follower.
-    pub(crate) fn is_stated(&self, index: LogIndex) -> bool {
-        index.0 <= self.announcements.stated || self.has_committed_as_leader(index)
+    pub(crate) fn is_committed_by_leader(&self, index: LogIndex) -> bool {
+        index.0 <= self.announcements.leader_commit || self.has_committed_as_leader(index)
     }
 
     /// Commits what is on the disks of this follower and of its leader.
@@ -84,18 +84,18 @@ impl RaftNode {
         }
     }
 
-    /// Looks at a message before the crate does. `stated` is its commit index, if it comes from the leader.
-    pub(super) fn observe_message(&mut self, message: &Message, stated: Option<u64>) {
+    /// Looks at a message before the crate does. `leader_commit` is its commit index, if it comes from the leader.
+    pub(super) fn observe_message(&mut self, message: &Message, leader_commit: Option<u64>) {
         if message.get_msg_type() == MessageType::MsgReadIndex {
             message.entries.iter().for_each(|context| self.record_read_request(&context.data));
         }
-        if let Some(commit) = stated {
+        if let Some(commit) = leader_commit {
             self.record_leader_commit(commit.max(message.get_snapshot().get_metadata().index));
         }
     }
 
     fn record_leader_commit(&mut self, commit: u64) {
-        self.announcements.stated = self.announcements.stated.max(commit);
+        self.announcements.leader_commit = self.announcements.leader_commit.max(commit);
     }
 
     /// Notes a question for a read index that has reached this node.

@@ -52,7 +52,7 @@ pub enum Applied {
     Done(Effect),
     /// The data before or after the entry do not have the digest that the entry states. This member
     /// has diverged and must not answer reads any more.
-    Diverged { stated: Digest, found: Digest },
+    Diverged { expected: Digest, found: Digest },
     /// The diff cannot be read or applied under the schema in use. Contains the reason.
     Unreadable(String),
 }
@@ -430,7 +430,7 @@ fn decide(
         if knowledge.settled == Some(found) {
             return Applied::Void;
         }
-        return Applied::Diverged { stated: decision.base_digest, found };
+        return Applied::Diverged { expected: decision.base_digest, found };
     }
     let running = match result(state, decision, knowledge) {
         Ok(running) => running,
@@ -441,7 +441,7 @@ fn decide(
         && rules.hold(Rule::ResultDigest)
         && knowledge.settled != Some(found)
     {
-        return Applied::Diverged { stated: decision.result_digest, found };
+        return Applied::Diverged { expected: decision.result_digest, found };
     }
     let base_revision = state.revision;
     let (revision, before) =

@@ -2,7 +2,7 @@
 
 use super::apply::{Applied, Effect, is_closed, origin_of};
 use super::candidate::{CandidateAtRaise, CandidateUpdate};
-use super::candidate_step::{CandidateStep, StatedForm, StepBase};
+use super::candidate_step::{CandidateStep, ExplicitForm, StepBase};
 use super::confirmed::ConfirmedCommit;
 use super::editors::Editor;
 use super::entry::RequestHead;
@@ -23,7 +23,7 @@ pub(super) fn edit_candidate(
     step: Option<&CandidateStep>,
     own: &Schema,
 ) -> Applied {
-    apply_step(state, request, step, StatedForm::Tree, own)
+    apply_step(state, request, step, ExplicitForm::Tree, own)
 }
 
 /// Applies `Body::CandidateUpdate`. `LostEdits::follow` does the rest.
@@ -36,7 +36,7 @@ pub(super) fn update_candidate(
     if let CandidateUpdate::Edit { member, step } = update {
         let moved = state.candidate.as_ref().map(|shared| shared.moved_to(&state.running, member));
         state.candidate = moved.map(Arc::new);
-        return apply_step(state, request, Some(step), StatedForm::Difference, own);
+        return apply_step(state, request, Some(step), ExplicitForm::Difference, own);
     }
 
     if is_closed(state, request) {
@@ -53,7 +53,7 @@ fn apply_step(
     state: &mut State,
     request: &RequestHead,
     step: Option<&CandidateStep>,
-    form: StatedForm,
+    form: ExplicitForm,
     own: &Schema,
 ) -> Applied {
     if is_closed(state, request) {

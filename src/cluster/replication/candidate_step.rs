@@ -7,7 +7,7 @@ use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::named_footprint::NamedFootprint;
 use quorate_model::datastore::running::Running;
-use quorate_model::datastore::stated::Stated;
+use quorate_model::datastore::stated::ExplicitData;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{Tree, TreeDecoder, apply_encoded, encode_difference, encode_tree};
 use serde::{Deserialize, Serialize};
@@ -21,9 +21,9 @@ pub struct CandidateStep {
     #[serde(with = "serde_bytes")]
     diff: Vec<u8>,
     touched: NamedFootprint,
-    /// The stated nodes, in the `StatedForm` that the entry implies. `None` stands for everything.
+    /// The stated nodes, in the `ExplicitForm` that the entry implies. `None` stands for everything.
     #[serde(with = "serde_bytes")]
-    stated: Option<Vec<u8>>,
+    explicit: Option<Vec<u8>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +37,7 @@ struct CandidateStart {
 
 /// The encoding of the stated nodes in a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StatedForm {
+pub(crate) enum ExplicitForm {
     /// Those of all edits, as in a snapshot and in `Body::Candidate`.
     Tree,
     /// The difference from those of the earlier edits, as in `CandidateUpdate::Edit`.
@@ -51,13 +51,13 @@ pub(crate) struct StepBase<'a> {
     pub(crate) running: &'a Running,
     /// `None` if the step has all edits.
     pub(crate) earlier: Option<&'a SharedCandidate>,
-    pub(crate) form: StatedForm,
+    pub(crate) form: ExplicitForm,
 }
 
 impl<'a> StepBase<'a> {
     /// Returns the base for the step in a snapshot.
     pub(super) fn for_snapshot(schema: &'a Schema, running: &'a Running) -> Self {
-        Self { schema, running, earlier: None, form: StatedForm::Tree }
+        Self { schema, running, earlier: None, form: ExplicitForm::Tree }
     }
 }
 
@@ -75,12 +75,12 @@ impl CandidateStep {
             back: encode_difference(&running.view(member), later.base(), schema),
         });
 
-        let stated = match (later.stated(), form) {
-            (Stated::Everything, _) => None,
-            (Stated::Nodes(tree), StatedForm::Difference) => {
-                Some(encode_difference(&stated_nodes(from), tree, schema))
+        let explicit = match (later.explicit(), form) {
+            (ExplicitData::Everything, _) => None,
+            (ExplicitData::Nodes(tree), ExplicitForm::Difference) => {
+                Some(encode_difference(&explicit_nodes(from), tree, schema))
             }
-            (Stated::Nodes(tree), StatedForm::Tree) => {
+            (ExplicitData::Nodes(tree), ExplicitForm::Tree) => {
                 let mut bytes = Vec::new();
                 encode_tree(tree, schema, &mut |chunk| bytes.extend_from_slice(chunk));
                 Some(bytes)
@@ -90,13 +90,13 @@ impl CandidateStep {
             start,
             diff: encode_difference(from.tree(), later.tree(), schema),
             touched: NamedFootprint::added(schema, from.footprint(), later.footprint()),
-            stated,
+            explicit,
         }
     }
 
     /// Returns about how many bytes it has in the log.
     pub(crate) fn bytes(&self) -> usize {
-        self.diff.len() + self.stated.as_ref().map_or(0, Vec::len)
+        self.diff.len() + self.explicit.as_ref().map_or(0, Vec::len)
     }
 
     /// Returns the bytes that count against the limit for one entry. Each member builds the changed data
@@ -104,16 +104,16 @@ impl CandidateStep {
     pub(crate) fn weight(&self, base: StepBase<'_>, later: &SharedCandidate) -> usize {
         let later = &later.candidate;
         let earlier = base.earlier.map(|shared| &shared.candidate);
-        let known_stated =
-            earlier.filter(|_| base.form == StatedForm::Difference).map(stated_nodes);
+        let known_explicit =
+            earlier.filter(|_| base.form == ExplicitForm::Difference).map(explicit_nodes);
 
         let data =
             later.tree().bytes_beside(earlier.map_or(later.base(), Candidate::tree), usize::MAX);
-        let stated =
-            stated_nodes(later).bytes_beside(&known_stated.unwrap_or_default(), usize::MAX);
+        let explicit =
+            explicit_nodes(later).bytes_beside(&known_explicit.unwrap_or_default(), usize::MAX);
 
         // The limit is five eighths of the memory for running.
-        self.bytes().max((data + stated) / 8 * 5)
+        self.bytes().max((data + explicit) / 8 * 5)
     }
 
     /// Returns the candidate after this step.
@@ -141,31 +141,31 @@ impl CandidateStep {
         self.touched
             .add_to(schema, &mut footprint)
             .ok_or("the models lack a node of the candidate")?;
-        let stated = match (&self.stated, form) {
-            (None, _) => Stated::Everything,
-            (Some(bytes), StatedForm::Difference) => {
-                Stated::Nodes(changed(&stated_nodes(from), bytes)?)
+        let explicit = match (&self.explicit, form) {
+            (None, _) => ExplicitData::Everything,
+            (Some(bytes), ExplicitForm::Difference) => {
+                ExplicitData::Nodes(changed(&explicit_nodes(from), bytes)?)
             }
-            (Some(bytes), StatedForm::Tree) => {
+            (Some(bytes), ExplicitForm::Tree) => {
                 let mut decoder = TreeDecoder::new(schema, tree.seed);
                 let decoded = decoder.push(bytes).and_then(|()| decoder.finish());
-                Stated::Nodes(decoded.map_err(|error| error.to_string())?)
+                ExplicitData::Nodes(decoded.map_err(|error| error.to_string())?)
             }
         };
 
         let base = from.base().clone();
         let mut candidate =
-            Candidate::from_parts(from.base_revision(), base, tree, footprint, stated);
+            Candidate::from_parts(from.base_revision(), base, tree, footprint, explicit);
         candidate.record_growth(from, self.bytes());
         Ok(SharedCandidate { candidate, ..before })
     }
 }
 
 /// Returns the stated nodes that a candidate lists.
-fn stated_nodes(candidate: &Candidate) -> Tree {
-    match candidate.stated() {
-        Stated::Everything => Tree::empty(candidate.tree().seed),
-        Stated::Nodes(tree) => tree.clone(),
+fn explicit_nodes(candidate: &Candidate) -> Tree {
+    match candidate.explicit() {
+        ExplicitData::Everything => Tree::empty(candidate.tree().seed),
+        ExplicitData::Nodes(tree) => tree.clone(),
     }
 }
 
@@ -235,7 +235,7 @@ mod tests {
 
     /// Checks that the edits arrive one by one and all at once. Returns the bytes of each single step.
     #[track_caller]
-    fn check(form: StatedForm, edits: &[String]) -> Vec<usize> {
+    fn check(form: ExplicitForm, edits: &[String]) -> Vec<usize> {
         let schema = compile_for_test(&[("m", MODEL)]);
         let edit = |xml: &str| {
             let operations = "xmlns:n='urn:ietf:params:xml:ns:netconf:base:1.0'";
@@ -246,7 +246,7 @@ mod tests {
             (
                 candidate.base().clone(),
                 candidate.footprint().clone(),
-                stated_nodes(candidate).digest(&*schema),
+                explicit_nodes(candidate).digest(&*schema),
             )
         };
 
@@ -291,7 +291,7 @@ mod tests {
             "<u n:operation='delete'><k>1</k></u><o n:operation='delete'>b</o><p><d><z/></d></p>",
             "<e n:operation='delete'><k>k</k></e><p n:operation='delete'/>",
         ];
-        for form in [StatedForm::Tree, StatedForm::Difference] {
+        for form in [ExplicitForm::Tree, ExplicitForm::Difference] {
             check(form, &edits.map(str::to_owned));
         }
     }
@@ -299,7 +299,7 @@ mod tests {
     #[test]
     fn an_edit_below_a_when_does_not_repeat_the_earlier_ones() {
         let edits = Vec::from_iter((100..200).map(|key| format!("<e><k>{key}</k><v>1</v></e>")));
-        let bytes = check(StatedForm::Difference, &edits);
+        let bytes = check(ExplicitForm::Difference, &edits);
         assert_eq!(bytes[99], bytes[1]);
     }
 }

@@ -260,9 +260,9 @@ pub(crate) enum RequestBody {
     /// The same, but only if running is still empty.
     Initial(Arc<Edit>),
     /// The whole new running, encoded by `yang::tree`.
-    Replace(#[serde(with = "serde_bytes")] Vec<u8>, StatedNodes),
+    Replace(#[serde(with = "serde_bytes")] Vec<u8>, ExplicitNodes),
     /// A configuration to validate, encoded by `yang::tree`.
-    Validate(#[serde(with = "serde_bytes")] Vec<u8>, StatedNodes),
+    Validate(#[serde(with = "serde_bytes")] Vec<u8>, ExplicitNodes),
     Candidate(Box<CandidateChange>),
     Cancel {
         persist_id: Option<String>,
@@ -275,7 +275,7 @@ pub(crate) enum RequestBody {
     Control(Box<Control>),
     Shared(SharedRequest),
     /// Like `Validate`, as the difference from a revision.
-    ValidateChange(Revision, #[serde(with = "serde_bytes")] Vec<u8>, StatedNodes),
+    ValidateChange(Revision, #[serde(with = "serde_bytes")] Vec<u8>, ExplicitNodes),
 }
 
 impl RequestBody {
@@ -294,15 +294,15 @@ impl RequestBody {
 
     /// Returns the size of the encoded data, which must be decoded to use the request.
     pub(crate) fn encoded_bytes(&self) -> usize {
-        let of = |stated: &StatedNodes| match stated {
-            StatedNodes::Everything => 0,
-            StatedNodes::Nodes(bytes) => bytes.len(),
+        let of = |explicit: &ExplicitNodes| match explicit {
+            ExplicitNodes::Everything => 0,
+            ExplicitNodes::Nodes(bytes) => bytes.len(),
         };
         match self {
-            Self::Replace(bytes, stated)
-            | Self::Validate(bytes, stated)
-            | Self::ValidateChange(_, bytes, stated) => bytes.len().saturating_add(of(stated)),
-            Self::Candidate(change) => change.diff.len().saturating_add(of(&change.stated)),
+            Self::Replace(bytes, explicit)
+            | Self::Validate(bytes, explicit)
+            | Self::ValidateChange(_, bytes, explicit) => bytes.len().saturating_add(of(explicit)),
+            Self::Candidate(change) => change.diff.len().saturating_add(of(&change.explicit)),
             Self::Edit(_)
             | Self::Initial(_)
             | Self::Cancel { .. }
@@ -403,16 +403,16 @@ pub(crate) struct CandidateChange {
     #[serde(with = "serde_bytes")]
     pub(crate) diff: Vec<u8>,
     pub(crate) footprint: Footprint,
-    pub(crate) stated: StatedNodes,
+    pub(crate) explicit: ExplicitNodes,
     pub(crate) parameters: CommitParameters,
     /// True if a confirmed commit was pending when the client sent this commit, and this commit may
     /// confirm it.
     pub(crate) confirms: bool,
 }
 
-/// The nodes that a request contains: `datastore::stated::Stated` in the form for messages.
+/// The nodes that a request contains: `datastore::stated::ExplicitData` in the form for messages.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) enum StatedNodes {
+pub(crate) enum ExplicitNodes {
     Everything,
     /// Encoded by `yang::tree`.
     Nodes(#[serde(with = "serde_bytes")] Vec<u8>),

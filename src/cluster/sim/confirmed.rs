@@ -92,10 +92,10 @@ impl ConfirmedCommits {
                 other => other,
             },
         };
-        let stated = after.confirmed.as_ref().map(|pending| pending.generation);
+        let recorded = after.confirmed.as_ref().map(|pending| pending.generation);
         let known = self.pending.as_ref().map(|pending| pending.generation);
-        ensure("S11", stated == known, || {
-            format!("after {index}, the state has the wrong pending confirmed commit: {stated:?}")
+        ensure("S11", recorded == known, || {
+            format!("after {index}, the state has the wrong pending confirmed commit: {recorded:?}")
         })
     }
 

@@ -470,9 +470,9 @@ impl History {
             _ => {}
         }
         let held = self.locks.last().filter(|span| span.to.is_none());
-        let stated = after.lock(LockTarget::Running).map(|lock| (lock.session, lock.fence));
-        ensure("S10", held.map(|span| (span.session, span.from)) == stated, || {
-            format!("after {index}, the state has the wrong lock: {stated:?}")
+        let recorded = after.lock(LockTarget::Running).map(|lock| (lock.session, lock.fence));
+        ensure("S10", held.map(|span| (span.session, span.from)) == recorded, || {
+            format!("after {index}, the state has the wrong lock: {recorded:?}")
         })
     }
 

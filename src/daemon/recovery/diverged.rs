@@ -30,9 +30,9 @@ pub(in crate::daemon) fn keep(data: DivergedData, disk: Arc<dyn Disk>, schema: A
 /// Writes running to a file that `--initial-config` accepts, and returns the name of the file. The
 /// first line says how the digests differ.
 fn write(data: &DivergedData, disk: &dyn Disk, schema: &Arc<Schema>) -> Result<String, DiskError> {
-    let DivergedData { index, revision, stated, found, running } = data;
+    let DivergedData { index, revision, expected, found, running } = data;
     let mut text = format!(
-        "<!-- log entry {index}, revision {revision}: expected digest {stated}, found {found} -->\n"
+        "<!-- log entry {index}, revision {revision}: expected digest {expected}, found {found} -->\n"
     )
     .into_bytes();
     text.extend_from_slice(&write_document(schema, running));
@@ -60,7 +60,7 @@ mod tests {
             let data = DivergedData {
                 index: LogIndex(index),
                 revision: Revision(3),
-                stated: Digest([1; 32]),
+                expected: Digest([1; 32]),
                 found: Digest([2; 32]),
                 running: Tree::empty(Seed(1)),
             };

@@ -53,11 +53,11 @@ impl Exchange<'_> {
     pub(super) fn body_type(&self) -> Result<BodyType, HttpError> {
         let is_compressed =
             header(self.head, "content-encoding").is_some_and(|coding| coding != "identity");
-        if let Some(stated) = content_type(self.head)
+        if let Some(declared) = content_type(self.head)
             && !is_compressed
-            && (!stated.is_patch || self.head.method == Method::PATCH)
+            && (!declared.is_patch || self.head.method == Method::PATCH)
         {
-            return Ok(stated);
+            return Ok(declared);
         }
         if self.body.is_empty() {
             return Ok(BodyType::default());

@@ -88,9 +88,9 @@ impl FromStr for JoinToken {
             Some((*secret, *authority, <[u8; 4]>::try_from(crc).ok()?))
         });
         let (secret, authority, crc) = parts.ok_or(TokenError::Checksum)?;
-        let stated = u32::from_be_bytes(crc);
+        let expected_crc = u32::from_be_bytes(crc);
         let summed = bytes.get(..BYTES - crc.len()).map(crc32fast::hash);
-        if summed != Some(stated) {
+        if summed != Some(expected_crc) {
             return Err(TokenError::Checksum);
         }
         Ok(Self { secret, authority: Digest(authority) })

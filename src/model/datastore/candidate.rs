@@ -4,7 +4,7 @@ use super::apply::{Edited, apply_as_written, apply_edit};
 use super::edit::Edit;
 use super::footprint::{Footprint, instance_path};
 use super::graft::graft;
-use super::stated::Stated;
+use super::stated::ExplicitData;
 use crate::base::growth::NoMemory;
 use crate::base::ids::Revision;
 use crate::base::limits::VALIDATION_ERRORS_MAX;
@@ -32,7 +32,7 @@ pub struct Candidate {
     base: Tree,
     tree: Tree,
     pub(super) footprint: Footprint,
-    stated: Stated,
+    explicit: ExplicitData,
     /// The validation index after the last edit, so that the next one need not start from that of running.
     pub index: Option<Index>,
     /// At least the bytes that `tree` does not share with `base`. It saves measuring them for each edit.
@@ -60,7 +60,7 @@ impl Candidate {
             base: running.clone(),
             tree: running.clone(),
             footprint: Footprint::default(),
-            stated: Stated::nothing(running.seed),
+            explicit: ExplicitData::nothing(running.seed),
             index: None,
             memory_bound: 0,
         }
@@ -73,9 +73,17 @@ impl Candidate {
         base: Tree,
         tree: Tree,
         footprint: Footprint,
-        stated: Stated,
+        explicit: ExplicitData,
     ) -> Self {
-        Self { base_revision, base, tree, footprint, stated, index: None, memory_bound: usize::MAX }
+        Self {
+            base_revision,
+            base,
+            tree,
+            footprint,
+            explicit,
+            index: None,
+            memory_bound: usize::MAX,
+        }
     }
 
     /// Returns the revision of running that the candidate is based on.
@@ -99,8 +107,8 @@ impl Candidate {
     }
 
     /// Returns the data that its edits contained.
-    pub fn stated(&self) -> &Stated {
-        &self.stated
+    pub fn explicit(&self) -> &ExplicitData {
+        &self.explicit
     }
 
     /// Returns whether the candidate differs from its base. In this case, it cannot be locked (RFC
@@ -122,15 +130,15 @@ impl Candidate {
     }
 
     fn take(&mut self, schema: &Schema, edit: &Edit, edited: Edited) -> Result<(), NoMemory> {
-        let mut stated = self.stated.clone();
-        stated.add(schema, edit)?;
+        let mut explicit = self.explicit.clone();
+        explicit.add(schema, edit)?;
 
         // Even a small node can copy the pages on its path.
         let growth = edit.bytes().saturating_mul(MEMORY_PER_EDITED_BYTE);
         self.memory_bound = self.memory_bound.saturating_add(growth);
         self.tree = edited.tree;
         self.footprint.union(&edited.footprint);
-        self.stated = stated;
+        self.explicit = explicit;
         Ok(())
     }
 
@@ -150,19 +158,20 @@ impl Candidate {
 
         for root in Footprint::of_diff(schema, &self.tree, &difference).roots() {
             steps.take(STEPS_PER_ROOT)?;
-            if !self.stated.has(&root) {
+            if !self.explicit.has(&root) {
                 continue;
             }
 
             // Edits that have replaced everything have left nothing of the base.
-            let source = if let Stated::Everything = self.stated { &nothing } else { &self.base };
+            let source =
+                if let ExplicitData::Everything = self.explicit { &nothing } else { &self.base };
             for part in self.footprint.parts_of(&root) {
                 steps.take(STEPS_PER_ROOT)?;
                 // Without its parent, the part stays deleted.
                 graft(schema, &mut self.tree, source, &part).ok();
             }
-            if let Stated::Nodes(stated) = &mut self.stated {
-                graft(schema, stated, &nothing, &root).ok();
+            if let ExplicitData::Nodes(explicit) = &mut self.explicit {
+                graft(schema, explicit, &nothing, &root).ok();
             }
         }
         Ok(())
@@ -180,10 +189,10 @@ impl Candidate {
     }
 
     /// Returns whether the stated data take more than so many bytes of memory.
-    pub fn stated_exceeds(&self, bytes_max: usize) -> bool {
-        let Stated::Nodes(stated) = &self.stated else { return false };
+    pub fn explicit_exceeds(&self, bytes_max: usize) -> bool {
+        let ExplicitData::Nodes(explicit) = &self.explicit else { return false };
         self.memory_bound > bytes_max
-            && stated.bytes_beside(&Tree::default(), bytes_max) > bytes_max
+            && explicit.bytes_beside(&Tree::default(), bytes_max) > bytes_max
     }
 
     /// Checks that the changes take no more memory than running may take, or takes already.
@@ -321,14 +330,14 @@ impl Candidate {
             head.clone(),
             tree,
             self.footprint.clone(),
-            self.stated.clone(),
+            self.explicit.clone(),
         ))
     }
 
     /// Returns the candidate on a newer revision, without the changes that conflict with those of others.
     pub fn yielding_to(&self, schema: &Schema, revision: Revision, head: &Tree) -> Self {
         let [ours, theirs] = self.changes_beside(schema, head);
-        let mut result = Self { stated: self.stated.clone(), ..Self::new(revision, head) };
+        let mut result = Self { explicit: self.explicit.clone(), ..Self::new(revision, head) };
         for root in ours.roots().filter(|root| !theirs.overlaps(root)) {
             let mut tree = result.tree.clone();
             if graft(schema, &mut tree, &self.tree, &root).is_ok() {

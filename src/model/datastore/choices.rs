@@ -24,8 +24,8 @@ impl<'a> Applier<'a> {
                 .filter(|node| exclude_each_other(cases, self::cases(self.schema, *node)))
                 .collect();
             for other in others {
-                let stated = edits.iter().any(|edit| edit.node == other && self.states(edit));
-                if stated || before.get(other).is_none() {
+                let is_explicit = edits.iter().any(|edit| edit.node == other && self.states(edit));
+                if is_explicit || before.get(other).is_none() {
                     self.path.push(edit);
                     let element = self.name(edit.node);
                     let message = format!(

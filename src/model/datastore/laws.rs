@@ -11,7 +11,7 @@ use super::edit::{
 use super::footprint::Footprint;
 use super::graft::graft;
 use super::merge::merge;
-use super::stated::Stated;
+use super::stated::ExplicitData;
 use super::testing::{Dice, MODEL, edit, schema, show, show_error, tree};
 use crate::base::ids::Revision;
 use crate::base::steps::Steps;
@@ -471,12 +471,12 @@ fn every_node_that_edits_have_created_is_stated() {
     for seed in 0..ROUNDS {
         let mut random = RandomEdits { schema: &schema, dice: Dice(seed), operations: 3 };
         let mut tree = Tree::empty(Seed::default());
-        let mut stated = Stated::nothing(tree.seed);
+        let mut explicit = ExplicitData::nothing(tree.seed);
         for _ in 0..6 {
             let edit = random.edit();
             let Ok(edited) = apply_edit(&schema, &tree, &edit) else { continue };
-            stated.add(&schema, &edit).unwrap();
-            let Stated::Nodes(nodes) = &stated else { break };
+            explicit.add(&schema, &edit).unwrap();
+            let ExplicitData::Nodes(nodes) = &explicit else { break };
             let shapes = [&edited.tree, nodes].map(|tree| shape(document(tree.root.as_ref())));
             assert_eq!(shapes[0], shapes[1], "{} {edit:#?}", show(&schema, &tree));
             tree = edited.tree;

@@ -3,7 +3,7 @@
 use super::candidate::Candidate;
 use super::footprint::Footprint;
 use super::graft::{Blocked, graft};
-use super::stated::Stated;
+use super::stated::ExplicitData;
 use crate::base::ids::Revision;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{Tree, diff};
@@ -43,8 +43,8 @@ impl Overlay {
         let [(base, fits), (tree, _)] =
             self.sides.each_ref().map(|side| self.copied(schema, side, view.clone()));
         // No revision has this number, so the candidate is always compared with running.
-        let (revision, stated) = (Revision(u64::MAX), Stated::nothing(view.seed));
-        fits.then(|| Candidate::from_parts(revision, base, tree, self.footprint.clone(), stated))
+        let (revision, explicit) = (Revision(u64::MAX), ExplicitData::nothing(view.seed));
+        fits.then(|| Candidate::from_parts(revision, base, tree, self.footprint.clone(), explicit))
     }
 
     /// Also returns whether all data were copied.

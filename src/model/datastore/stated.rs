@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 /// The data that one request contains, or that all edits of a candidate contain together.
 #[derive(Debug, Clone)]
-pub enum Stated {
+pub enum ExplicitData {
     /// All data that exist after the request.
     Everything,
     /// The nodes of this tree, which has no values. Nodes without a `when` on them, above them or
@@ -40,7 +40,7 @@ pub enum Stated {
     Nodes(Tree),
 }
 
-impl Stated {
+impl ExplicitData {
     /// Returns the value for a request without data. `seed` is the seed of the datastore.
     pub fn nothing(seed: Seed) -> Self {
         Self::Nodes(Tree::empty(seed))
@@ -64,7 +64,7 @@ impl Stated {
         }
         if let Self::Nodes(tree) = self {
             let collector =
-                StatedCollector { schema, rules: ValidationRules::of(schema), seed: tree.seed };
+                ExplicitCollector { schema, rules: ValidationRules::of(schema), seed: tree.seed };
             collector.children(&mut tree.root, &edit.nodes, false);
         }
         growth::take(0)
@@ -72,13 +72,13 @@ impl Stated {
 }
 
 /// Collects the data of an edit. The recursion is as deep as the schema.
-struct StatedCollector<'a> {
+struct ExplicitCollector<'a> {
     schema: &'a Schema,
     rules: &'a ValidationRules,
     seed: Seed,
 }
 
-impl StatedCollector<'_> {
+impl ExplicitCollector<'_> {
     /// Adds the data of `edits`. `has_when` states whether the parent of the edited nodes or one of
     /// its ancestors has a `when`.
     fn children(&self, content: &mut Container, edits: &[EditNode], has_when: bool) {

@@ -166,9 +166,9 @@ impl NotationParser<'_> {
         let position = self.chars.next_if_eq(&'@').is_some().then(|| Box::new(self.insert(node)));
         let mut children = self.keys(node, &value, operation);
         if self.chars.next_if_eq(&'{').is_some() {
-            let stated = self.nodes(Some(node), operation);
-            children.retain(|key| stated.iter().all(|child| child.node != key.node));
-            children.extend(stated);
+            let explicit = self.nodes(Some(node), operation);
+            children.retain(|key| explicit.iter().all(|child| child.node != key.node));
+            children.extend(explicit);
             assert_eq!(self.chars.next(), Some('}'));
         }
         match &mut value {

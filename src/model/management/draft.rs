@@ -9,7 +9,7 @@ use crate::base::steps::{Steps, Stopped};
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::Edit;
 use crate::datastore::footprint::Footprint;
-use crate::datastore::stated::Stated;
+use crate::datastore::stated::ExplicitData;
 use crate::nacm::rights::Rights;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::Schema;
@@ -53,11 +53,11 @@ impl Draft {
             let mut failures = Vec::new();
             for (index, edit) in edits.iter().enumerate().filter(|_| !excluded.is_empty()) {
                 steps.take(u64::try_from(excluded.len()).unwrap_or(u64::MAX))?;
-                let mut stated = Stated::nothing(candidate.base().seed);
+                let mut explicit = ExplicitData::nothing(candidate.base().seed);
                 for part in edit.iter().flatten() {
-                    stated.add(schema, part).map_err(|NoMemory| Stopped)?;
+                    explicit.add(schema, part).map_err(|NoMemory| Stopped)?;
                 }
-                let found = excluded.iter().find(|(place, _)| stated.has(place));
+                let found = excluded.iter().find(|(place, _)| explicit.has(place));
                 failures.extend(found.map(|(_, error)| (index, error.clone())));
             }
 
@@ -121,8 +121,8 @@ pub fn committed_content(
     candidate: &Candidate,
     steps: &Steps<'_>,
 ) -> Result<Tree, Stopped> {
-    let is_stated = |path: &_| Ok(candidate.stated().has(path));
-    preview(schema, [candidate.base(), candidate.tree()], &is_stated, &|_| true, steps)
+    let is_explicit = |path: &_| Ok(candidate.explicit().has(path));
+    preview(schema, [candidate.base(), candidate.tree()], &is_explicit, &|_| true, steps)
 }
 
 /// The instances that one edit changes.

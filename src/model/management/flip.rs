@@ -117,7 +117,7 @@ impl FlipPlan {
     /// Returns the virtual addresses of the cluster, if no member of the site has any.
     pub fn left_addresses(&self, cluster: &ClusterState) -> Option<String> {
         let mut site = cluster.members.iter().filter(|member| self.voters.contains(&member.name));
-        cluster.stated_addresses().filter(|_| !site.any(MemberState::has_addresses)).cloned()
+        cluster.reported_addresses().filter(|_| !site.any(MemberState::has_addresses)).cloned()
     }
 
     /// Returns whether all members of the site have their votes.

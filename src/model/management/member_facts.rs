@@ -38,13 +38,13 @@ impl MemberState {
 
 impl ClusterState {
     /// Returns the virtual addresses that a present member has.
-    pub(crate) fn stated_addresses(&self) -> Option<&String> {
+    pub(crate) fn reported_addresses(&self) -> Option<&String> {
         let mut all = self.members.iter().filter_map(|member| member.info.as_ref());
         all.find_map(|info| info.given_addresses.as_ref().or(info.addresses.as_ref()))
     }
 
     /// Returns whether clients expect the leader at a virtual address.
     pub(crate) fn uses_addresses(&self) -> bool {
-        self.stated_addresses().is_some() || self.left_addresses.is_some()
+        self.reported_addresses().is_some() || self.left_addresses.is_some()
     }
 }

@@ -8,7 +8,7 @@ use crate::base::limits::EVALUATION_STEPS_AT_ONCE;
 use crate::base::steps::Steps;
 use crate::datastore::candidate::Candidate;
 use crate::datastore::footprint::Footprint;
-use crate::datastore::stated::Stated;
+use crate::datastore::stated::ExplicitData;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{KeyPath, Tree, diff};
@@ -26,14 +26,14 @@ pub fn edits_alone(
     running: &Tree,
 ) -> Candidate {
     // Such edits have replaced the whole datastore.
-    if let Stated::Everything = edited.stated() {
+    if let ExplicitData::Everything = edited.explicit() {
         return with_base(schema, edited, revision, running);
     }
 
     // Against this tree, a value that an edit has set counts even if the undone commit had it too.
     let is_conditional =
         |path: &KeyPath| path.0.iter().any(|(node, _)| !schema.node(*node).whens.is_empty());
-    let is_retracted = |path: &KeyPath| is_conditional(path) && !edited.stated().has(path);
+    let is_retracted = |path: &KeyPath| is_conditional(path) && !edited.explicit().has(path);
     let written = edited.written_values(schema).filter(|path| !is_retracted(path));
     let mut start = Candidate::new(edited.base_revision(), edited.base());
     start.delete(schema, edited.deletions().chain(written));
@@ -124,14 +124,14 @@ pub fn with_base(
 ) -> Candidate {
     // The commit removes nodes with a false `when` only if running has them. If the steps are used up,
     // it names the others in an error.
-    let stays = |path: &KeyPath| Ok(edited.stated().has(path) || running.has(path));
+    let stays = |path: &KeyPath| Ok(edited.explicit().has(path) || running.has(path));
     let steps = Steps::only(PREVIEW_STEPS_MAX);
     let tree = preview(schema, [edited.base(), edited.tree()], &stays, &|_| true, &steps);
     let tree = tree.unwrap_or_else(|_| edited.tree().clone());
 
     let mut footprint = edited.footprint().clone();
     footprint.union(&Footprint::of_diff(schema, running, &diff(running, &tree)));
-    Candidate::from_parts(revision, running.clone(), tree, footprint, edited.stated().clone())
+    Candidate::from_parts(revision, running.clone(), tree, footprint, edited.explicit().clone())
 }
 
 #[cfg(test)]

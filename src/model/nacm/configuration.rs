@@ -200,8 +200,8 @@ impl<'a> Nacm<'a> {
     {
         let mut groups = BTreeSet::new();
         if self.leaf("enable-external-groups") != Some("false") {
-            let stated = identity.groups.iter().map(Text::as_str);
-            groups.extend(stated.filter(|name| *name != EXTERNAL_MARK));
+            let explicit = identity.groups.iter().map(Text::as_str);
+            groups.extend(explicit.filter(|name| *name != EXTERNAL_MARK));
         }
         for group in self.container("groups").into_iter().flat_map(|it| it.entries("group")) {
             steps.take(STEPS_PER_NAME)?;

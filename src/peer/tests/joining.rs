@@ -79,8 +79,8 @@ async fn a_received_snapshot_is_durable_and_decoded_and_both_sides_know_it() {
         let is_progress = matches!(event, PeerEvent::SnapshotProgress { .. });
         assert!(is_progress || is_early(&event), "{event:?}");
     };
-    let ReceivedSnapshot { from, meta: stated, state: read, frame } = *arrived;
-    assert_eq!((from, stated, frame), (Incarnation(1), meta(7), vec![9; 9]));
+    let ReceivedSnapshot { from, meta: received_meta, state: read, frame } = *arrived;
+    assert_eq!((from, received_meta, frame), (Incarnation(1), meta(7), vec![9; 9]));
     assert_eq!((read.revision, read.running), (state.revision, state.running));
     second.stop.request();
     second.serving.await.unwrap();

@@ -28,11 +28,11 @@ use quorate_model::base::BASE_NAMESPACE;
 /// Some clients declare no namespace for the elements of the protocol. The result is then `None`,
 /// and callers accept the element as one of the expected namespace. With `xmlns=""`, a client
 /// explicitly puts the element into no namespace. The result is then the empty text.
-fn stated_namespace<'r>(reader: &'r quorate_model::xml::Reader<'_>) -> Option<&'r str> {
+fn explicit_namespace<'r>(reader: &'r quorate_model::xml::Reader<'_>) -> Option<&'r str> {
     reader.namespace().or_else(|| reader.is_outside_namespaces().then_some(""))
 }
 
 /// Returns whether the element at the reader is the element `name` of the protocol.
 fn is_base_element(reader: &quorate_model::xml::Reader<'_>, name: &str) -> bool {
-    reader.name() == name && stated_namespace(reader).is_none_or(|other| other == BASE_NAMESPACE)
+    reader.name() == name && explicit_namespace(reader).is_none_or(|other| other == BASE_NAMESPACE)
 }

@@ -295,22 +295,22 @@ impl OperationInput for RpcInput<'_, '_> {
             if (name, self.reader.namespace()) == (txid::WITH_ETAG.0, Some(txid::NAMESPACE))
                 && txid::WITH_ETAG.1.contains(&element)
             {
-                // `txid::wishes` reads it.
+                // `txid::parse_options` reads it.
                 self.text(name)?;
                 continue;
             }
-            let is_expected = |stated: &str| match name {
+            let is_expected = |explicit: &str| match name {
                 // `<get-data>` has its own copy of the parameter, but clients also send the original.
                 with_defaults::PARAMETER => {
-                    stated == with_defaults::NAMESPACE
-                        || [stated, namespace] == [nmda::NAMESPACE; 2]
+                    explicit == with_defaults::NAMESPACE
+                        || [explicit, namespace] == [nmda::NAMESPACE; 2]
                 }
-                nmda::DATASTORE => stated == nmda::NAMESPACE,
+                nmda::DATASTORE => explicit == nmda::NAMESPACE,
                 // For `<create-subscription>`, the RFC has it in one namespace, and ncclient in the other.
                 "filter" if namespace == notification::NAMESPACE => {
-                    [namespace, BASE_NAMESPACE].contains(&stated)
+                    [namespace, BASE_NAMESPACE].contains(&explicit)
                 }
-                _ => stated == namespace,
+                _ => explicit == namespace,
             };
             if let Some(other) = self.meant_namespace().filter(|other| !is_expected(other)) {
                 let other = other.to_owned();

@@ -7,7 +7,7 @@ use super::error::YANG_NAMESPACE;
 use super::parameters::PRIVATE_CANDIDATE_NAMESPACE;
 use super::request_digest::request_digest;
 use super::txid::{self, TxidOptions};
-use super::{is_base_element, nmda, partial_lock, stated_namespace};
+use super::{explicit_namespace, is_base_element, nmda, partial_lock};
 use crate::limits::RELAYED_REQUEST_BYTES_MAX;
 use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::base::ids::RequestDigest;
@@ -531,13 +531,13 @@ impl RpcInput<'_, '_> {
     /// Returns the message for the unknown operation at the reader.
     fn why_no_operation(&self, name: &str) -> String {
         let schema = self.schema;
-        let stated = stated_namespace(self.reader).unwrap_or(BASE_NAMESPACE);
+        let explicit = explicit_namespace(self.reader).unwrap_or(BASE_NAMESPACE);
         let namesakes = schema.names.rpcs.iter().filter(|rpc| *schema.node(**rpc).name == *name);
         let mut namespaces =
             Vec::from_iter(namesakes.map(|rpc| &*schema.module_of(*rpc).namespace));
         namespaces.extend((name == "action").then_some(YANG_NAMESPACE));
 
-        if !namespaces.is_empty() && !namespaces.contains(&stated) {
+        if !namespaces.is_empty() && !namespaces.contains(&explicit) {
             return format!("the operation {name} needs the namespace {}", namespaces.join(" or "));
         }
         schema

@@ -1,7 +1,7 @@
 //! The forms of requests that only a mock accepts, because the devices of vendors do.
 
+use super::explicit_namespace;
 use super::rpc::RpcInput;
-use super::stated_namespace;
 use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::management::access::BASE_MODULE;
 use quorate_model::yang::schema::{NodeId, Schema};
@@ -12,9 +12,9 @@ const BASE_1_1: &str = "urn:ietf:params:xml:ns:netconf:base:1.1";
 impl RpcInput<'_, '_> {
     /// Returns the namespace of an operation or parameter as the client means it.
     pub(super) fn meant_namespace(&self) -> Option<&str> {
-        match stated_namespace(self.reader) {
+        match explicit_namespace(self.reader) {
             Some(BASE_1_1 | "") if self.schema.mock.is_some() => Some(BASE_NAMESPACE),
-            stated => stated,
+            explicit => explicit,
         }
     }
 

@@ -99,7 +99,7 @@ impl ClientSession {
         options: ReadOptions,
     ) -> Result<Answered, RequestError> {
         let ReadOptions {
-            consistency: stated,
+            consistency: explicit,
             scope,
             private,
             draft,
@@ -109,11 +109,11 @@ impl ClientSession {
             needs_no_majority,
             pages,
         } = options;
-        let consistency = self.consistency_for(&read, stated).filter(|_| !needs_no_majority);
+        let consistency = self.consistency_for(&read, explicit).filter(|_| !needs_no_majority);
 
         // An operator who repairs a member that is cut off must see the data that it uses.
         let is_repair =
-            scope.is_local && scope.member.is_none() && self.is_recovery() && stated.is_none();
+            scope.is_local && scope.member.is_none() && self.is_recovery() && explicit.is_none();
         let repair_view =
             self.service.usable_view().filter(|view| is_repair && view.cluster.leader.is_none());
         let ReadView { mut view, is_stale } = match repair_view {
@@ -160,13 +160,13 @@ impl ClientSession {
     }
 
     /// Returns how new the data of a read must be, or `None` if the state of this node is enough.
-    fn consistency_for(&self, read: &Read, stated: Option<Consistency>) -> Option<Consistency> {
+    fn consistency_for(&self, read: &Read, explicit: Option<Consistency>) -> Option<Consistency> {
         let is_candidate = read.datastore() == Some(Datastore::Candidate);
         let is_replicated = read.reads_running(self.schema())
             || (is_candidate && self.service.agent.view().shares_candidate);
 
         if is_replicated {
-            Some(stated.unwrap_or(self.service.limits.reads.consistency))
+            Some(explicit.unwrap_or(self.service.limits.reads.consistency))
         } else if is_candidate && !self.is_recovery() {
             // The candidate belongs to this node, but the rules for it do not.
             Some(Consistency::Leased)

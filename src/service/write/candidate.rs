@@ -217,10 +217,10 @@ impl PrivateCandidate<'_> {
             // A `when` sees only readable data here, so that its result reveals no other data.
             let is_decided =
                 |node| access.rights().is_none_or(|rights| rights.reads_whens_of(node));
-            let is_stated = |path: &_| Ok(candidate.stated().has(path));
+            let is_explicit = |path: &_| Ok(candidate.explicit().has(path));
             let steps = Steps::only(SHELL_PREVIEW_STEPS_MAX);
             let new =
-                preview(&schema, [&base, &new], &is_stated, &is_decided, &steps).unwrap_or(new);
+                preview(&schema, [&base, &new], &is_explicit, &is_decided, &steps).unwrap_or(new);
             changes(&schema, &old, &new)
         };
         let changes = self.session.copy(compare).await?;

@@ -302,8 +302,8 @@ impl Convergence {
         if error.is_none() {
             self.failure.take_if(|it| !(it.is_stated && self.terms.remembers_entries));
             self.repairs = RepairSchedule::default();
-            if let Some(stated) = &self.failure {
-                self.unapplied.add_unknown_failures(&self.terms, stated.last);
+            if let Some(reported) = &self.failure {
+                self.unapplied.add_unknown_failures(&self.terms, reported.last);
             }
         }
     }

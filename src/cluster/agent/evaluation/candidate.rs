@@ -5,7 +5,7 @@ use crate::agent::fault;
 use quorate_model::base::growth::NoMemory;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::candidate::Candidate;
-use quorate_model::datastore::stated::Stated;
+use quorate_model::datastore::stated::ExplicitData;
 use quorate_model::management::error::RequestError;
 use quorate_model::nacm::rights::Rights;
 use quorate_model::yang::error::DataError;
@@ -53,8 +53,8 @@ impl Evaluation {
         // that is valid as a whole is never refused.
         let false_whens = self.follow_whens(&earlier, request, &mut candidate, steps)?;
         if *is_tested || !false_whens.is_empty() {
-            let stated = || Ok(candidate.stated().clone());
-            if let Err(errors) = self.settled(running, candidate.tree(), &stated, steps)? {
+            let explicit = || Ok(candidate.explicit().clone());
+            if let Err(errors) = self.settled(running, candidate.tree(), &explicit, steps)? {
                 return Ok(Err(fault::of_data(if *is_tested { errors } else { false_whens })));
             }
         }
@@ -77,7 +77,7 @@ impl Evaluation {
         candidate: &mut Candidate,
         steps: &Steps<'_>,
     ) -> Result<Vec<DataError>, Stopped> {
-        let mut own = Stated::nothing(earlier.seed);
+        let mut own = ExplicitData::nothing(earlier.seed);
         own.add(&self.schema, &request.edit).map_err(|NoMemory| Stopped)?;
 
         let index = request.candidate.index.as_ref().unwrap_or(self.index());

@@ -31,7 +31,7 @@ use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::footprint::Footprint;
 use quorate_model::datastore::merge::{ChangedTree, merge};
-use quorate_model::datastore::stated::Stated;
+use quorate_model::datastore::stated::ExplicitData;
 use quorate_model::management::error::RequestError;
 use quorate_model::nacm::configuration::{changed_rules, has_rules, with_rules_of};
 use quorate_model::nacm::rights::Rights;
@@ -274,7 +274,7 @@ impl Evaluation {
             return Ok(false);
         };
         let RequestedChange::Validate(content) = &**change else { return Ok(false) };
-        Ok(matches!(content.stated(), Stated::Everything)
+        Ok(matches!(content.explicit_nodes(), ExplicitData::Everything)
             || rights.check_change(before, after, None, steps)?.is_err())
     }
 
@@ -386,7 +386,7 @@ impl Evaluation {
             Ok(requested) => requested,
             Err(errors) => return Ok(Err(errors)),
         };
-        Ok(match self.settled(before, &requested, &|| self.stated(steps), steps)? {
+        Ok(match self.settled(before, &requested, &|| self.explicit_nodes(steps), steps)? {
             Ok((after, index)) => {
                 let footprint = footprint.filter(|_| after == requested);
                 Ok(ValidatedChange { after, index, footprint, violations: Vec::new() })
@@ -407,7 +407,7 @@ impl Evaluation {
         &self,
         before: &DiffBase<'_>,
         after: &Tree,
-        stated: &dyn Fn() -> Result<Stated, Stopped>,
+        explicit: &dyn Fn() -> Result<ExplicitData, Stopped>,
         steps: &Steps<'_>,
     ) -> Result<Settled, Stopped> {
         // Everything has been validated, except the first revision, which is empty, and the view of a
@@ -426,50 +426,50 @@ impl Evaluation {
             | Subject::Arrived(_) => Before::Valid,
         };
         let found = OnceCell::new();
-        let is_stated = |path: &KeyPath| {
+        let is_explicit = |path: &KeyPath| {
             let known = match found.get() {
                 Some(known) => known,
                 None => {
-                    let new = stated()?;
+                    let new = explicit()?;
                     found.get_or_init(|| new)
                 }
             };
             Ok(known.has(path))
         };
         let before = TreeBefore { tree: before, known, index: self.index() };
-        settle(&self.schema, before, after, &is_stated, steps)
+        settle(&self.schema, before, after, &is_explicit, steps)
     }
 
     /// Returns the data that the request contains.
-    fn stated(&self, steps: &Steps<'_>) -> Result<Stated, Stopped> {
+    fn explicit_nodes(&self, steps: &Steps<'_>) -> Result<ExplicitData, Stopped> {
         let (change, amendments) = match &self.subject {
             Subject::Change { change, .. } => (Some(&**change), &[][..]),
             Subject::Amendment { change, amendments, .. } => (change.change(), &**amendments),
-            Subject::Candidate(edit) => return Ok(edit.candidate.stated().clone()),
+            Subject::Candidate(edit) => return Ok(edit.candidate.explicit().clone()),
             Subject::ToLeader(..) | Subject::FromMember { .. } | Subject::Arrived(_) => {
-                return Ok(Stated::nothing(self.before.seed));
+                return Ok(ExplicitData::nothing(self.before.seed));
             }
         };
-        let nothing = Stated::nothing(self.before.seed);
-        let (mut stated, edit) = match change {
+        let nothing = ExplicitData::nothing(self.before.seed);
+        let (mut explicit, edit) = match change {
             Some(RequestedChange::Edit(edit) | RequestedChange::Initial(edit)) => {
                 (nothing, Some(edit))
             }
-            Some(RequestedChange::Replace(_, stated)) => (stated.clone(), None),
-            Some(RequestedChange::Validate(content)) => (content.stated(), None),
+            Some(RequestedChange::Replace(_, explicit)) => (explicit.clone(), None),
+            Some(RequestedChange::Validate(content)) => (content.explicit_nodes(), None),
             Some(RequestedChange::Candidate { candidate, .. }) => {
-                (candidate.stated().clone(), None)
+                (candidate.explicit().clone(), None)
             }
-            Some(RequestedChange::Restore(_)) => (Stated::Everything, None),
+            Some(RequestedChange::Restore(_)) => (ExplicitData::Everything, None),
             Some(RequestedChange::Cancel { .. } | RequestedChange::Rollback(_)) | None => {
                 (nothing, None)
             }
         };
         for edit in edit.into_iter().chain(amendments) {
             edit.count(steps)?;
-            stated.add(&self.schema, edit).map_err(|NoMemory| Stopped)?;
+            explicit.add(&self.schema, edit).map_err(|NoMemory| Stopped)?;
         }
-        Ok(stated)
+        Ok(explicit)
     }
 
     /// Merges the changes that others have made since an earlier revision into the valid result on

@@ -24,7 +24,7 @@ use crate::replication::state::{LockTarget, State};
 use crate::rules::Rule;
 use quorate_model::base::ids::TxId;
 use quorate_model::datastore::candidate::Candidate;
-use quorate_model::datastore::stated::Stated;
+use quorate_model::datastore::stated::ExplicitData;
 use quorate_model::management::error::RequestError;
 use quorate_model::yang::tree::{Tree, encode_difference};
 use quorate_model::yang::validate::Index;
@@ -125,7 +125,7 @@ pub(in crate::agent) fn discard_unsaved(ctx: &mut AgentContext) -> bool {
         encode_difference(&nothing, &nothing, &*ctx.schema);
 
     // Only a decision can empty the candidate without a session at every feature level.
-    let change = RequestedChange::Replace(unchanged.after.clone(), Stated::Everything);
+    let change = RequestedChange::Replace(unchanged.after.clone(), ExplicitData::Everything);
     let comment = "discarded the changes in the candidate at the start";
     let request = LeaderRequest::of_leader(ctx, Task::InitialConfiguration, comment, change);
     let request = LeaderRequest { empties_candidate: true, ..request };
@@ -204,11 +204,11 @@ impl LeaderRole {
                 self.edit_shared(ctx, request);
             }
             SharedRequest::Validate => self.submit_candidate(ctx, request, |candidate| {
-                let (tree, stated) = (candidate.tree().clone(), candidate.stated().clone());
-                RequestedChange::Validate(ValidatedContent::Tree(tree, stated))
+                let (tree, explicit) = (candidate.tree().clone(), candidate.explicit().clone());
+                RequestedChange::Validate(ValidatedContent::Tree(tree, explicit))
             }),
             SharedRequest::CopyToRunning => self.submit_candidate(ctx, request, |candidate| {
-                RequestedChange::Replace(candidate.tree().clone(), candidate.stated().clone())
+                RequestedChange::Replace(candidate.tree().clone(), candidate.explicit().clone())
             }),
             SharedRequest::Commit { parameters, confirms } => {
                 permission?;
@@ -287,6 +287,6 @@ impl LeaderRole {
 /// Returns whether the origin states a lock on the candidate that the session no longer holds.
 fn has_lost_candidate_lock(head: &State, request: &LeaderRequest) -> bool {
     let holder = head.lock(LockTarget::Candidate).map(|lock| lock.session);
-    let is_stated = request.held.iter().any(|(target, _)| *target == LockTarget::Candidate);
-    is_stated && holder != request.session()
+    let is_claimed = request.held.iter().any(|(target, _)| *target == LockTarget::Candidate);
+    is_claimed && holder != request.session()
 }

@@ -12,7 +12,7 @@ use crate::agent::surroundings::AgentContext;
 use crate::agent::views::Views;
 use crate::level::ONE_CANDIDATE;
 use crate::replication::candidate::{CandidateUpdate, SharedCandidate, SharedRequest};
-use crate::replication::candidate_step::{CandidateStep, StatedForm, StepBase};
+use crate::replication::candidate_step::{CandidateStep, ExplicitForm, StepBase};
 use crate::replication::entry::Body;
 use crate::replication::footing::Trial;
 use crate::replication::lost_edits::LossCause;
@@ -118,14 +118,15 @@ fn entry_for(
         return Ok(None);
     }
 
-    let form = if head.level >= ONE_CANDIDATE { StatedForm::Difference } else { StatedForm::Tree };
+    let form =
+        if head.level >= ONE_CANDIDATE { ExplicitForm::Difference } else { ExplicitForm::Tree };
     let (schema, running) = (&*ctx.schema, &head.running);
     let base = StepBase { schema, running, earlier: earlier.as_ref(), form };
     let step = Box::new(CandidateStep::between(base, &edited));
 
     check_replicated(ctx, head, step.weight(base, &edited))
         .map_err(|error| fault::not_proposed(&error))?;
-    if edited.candidate.stated_exceeds(smallest_capacity(ctx, head).0) {
+    if edited.candidate.explicit_exceeds(smallest_capacity(ctx, head).0) {
         return Err(NoMemory.into());
     }
     let bytes = u64::try_from(step.bytes()).unwrap_or(u64::MAX);
@@ -136,8 +137,8 @@ fn entry_for(
     ctx.room = ctx.room.without(step.bytes());
     let request = request.head.clone();
     Ok(Some(match form {
-        StatedForm::Tree => Body::Candidate { request, step: Some(step) },
-        StatedForm::Difference => {
+        ExplicitForm::Tree => Body::Candidate { request, step: Some(step) },
+        ExplicitForm::Difference => {
             let update = CandidateUpdate::Edit { member: edited.member, step };
             Body::CandidateUpdate { request, update }
         }

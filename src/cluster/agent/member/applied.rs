@@ -100,16 +100,16 @@ impl MemberRole {
                 return Some(AppliedEntry { entry, effect: Some(effect) });
             }
             Applied::Void | Applied::Known => return Some(AppliedEntry { entry, effect: None }),
-            Applied::Diverged { stated, found } if ctx.peers.alone => {
-                let why = format!("it states the digest {stated}, but the data have {found}");
+            Applied::Diverged { expected, found } if ctx.peers.alone => {
+                let why = format!("it states the digest {expected}, but the data have {found}");
                 stop(ctx, position.index, &why);
             }
-            Applied::Diverged { stated, .. } if is_foreign(ctx, &entry) => {
-                let reason = format!("its digest {stated} is computed with those models");
+            Applied::Diverged { expected, .. } if is_foreign(ctx, &entry) => {
+                let reason = format!("its digest {expected} is computed with those models");
                 self.lack_models(ctx, position.index, &reason);
             }
-            Applied::Diverged { stated, found } => {
-                self.diverge(ctx, position.index, stated, found);
+            Applied::Diverged { expected, found } => {
+                self.diverge(ctx, position.index, expected, found);
             }
             Applied::Unreadable(reason) if !ctx.peers.alone && is_foreign(ctx, &entry) => {
                 self.lack_models(ctx, position.index, &reason);

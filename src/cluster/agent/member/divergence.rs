@@ -48,12 +48,12 @@ impl MemberRole {
         &mut self,
         ctx: &mut AgentContext,
         index: LogIndex,
-        stated: Digest,
+        expected: Digest,
         found: Digest,
     ) {
         logging::error!(
             %index,
-            %stated,
+            stated = %expected,
             %found,
             "diverged: the data differ from the log, so this member answers no reads until the \
              members have found out which data are right"
@@ -61,7 +61,7 @@ impl MemberRole {
         ctx.effects.diverged = Some(DivergedData {
             index,
             revision: ctx.state.revision,
-            stated,
+            expected,
             found,
             running: ctx.state.view(ctx.parameters.incarnation).clone(),
         });

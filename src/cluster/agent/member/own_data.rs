@@ -24,7 +24,7 @@ use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::Timestamp;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::overlay::Overlay;
-use quorate_model::datastore::stated::Stated;
+use quorate_model::datastore::stated::ExplicitData;
 use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::view::OwnDataState;
@@ -360,7 +360,7 @@ impl MemberRole {
             (ctx.state.revision, true);
         let change = Arc::new(RequestedChange::Validate(ValidatedContent::Tree(
             ctx.own_view(),
-            Stated::Everything,
+            ExplicitData::Everything,
         )));
         let evaluation =
             ctx.evaluation_here(Subject::Change { change, restored: None, earlier: None });

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 /// The members that have stated a preference in this term.
 #[derive(Debug, Default)]
-pub(in crate::agent) struct Preferences(BTreeMap<Incarnation, Stated>);
+pub(in crate::agent) struct Preferences(BTreeMap<Incarnation, ReportedPreference>);
 
 #[derive(Debug, Clone, Copy)]
-struct Stated {
+struct ReportedPreference {
     preference: u8,
     /// A member states its preference only while it is fit to lead. It has done so without a gap since this time.
     since: Timestamp,
@@ -20,7 +20,7 @@ struct Stated {
 impl Preferences {
     pub(in crate::agent) fn heard(&mut self, now: Timestamp, from: Incarnation, preference: u8) {
         let since = self.recent(now, from).map_or(now, |it| it.since);
-        self.0.insert(from, Stated { preference, since, last: now });
+        self.0.insert(from, ReportedPreference { preference, since, last: now });
     }
 
     /// Begins the time of a member anew, because its connection was lost.
@@ -35,7 +35,7 @@ impl Preferences {
             .map_or(0, |it| it.preference)
     }
 
-    fn recent(&self, now: Timestamp, member: Incarnation) -> Option<Stated> {
+    fn recent(&self, now: Timestamp, member: Incarnation) -> Option<ReportedPreference> {
         self.0.get(&member).copied().filter(|it| now.ms_since(it.last) < LINKS_REPORT_COUNTS_MS)
     }
 }

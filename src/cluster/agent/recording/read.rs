@@ -12,7 +12,7 @@ use crate::rules::Rules;
 use quorate_model::base::binary::DecodeError;
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::running::LocalDifference;
-use quorate_model::datastore::stated::Stated;
+use quorate_model::datastore::stated::ExplicitData;
 use quorate_model::management::request::Request;
 use quorate_model::yang::libyang::{CompileError, ModelTexts};
 use quorate_model::yang::schema::Schema;
@@ -80,9 +80,10 @@ impl StartRecord {
 impl CandidateRecord {
     /// Puts the candidate back into the input with which it was recorded.
     pub(crate) fn restore(self, input: &mut Input, schema: &Schema) -> Result<(), String> {
-        let Self { base_revision, base, tree, stated, footprint, seed } = self;
+        let Self { base_revision, base, tree, explicit, footprint, seed } = self;
         let decode = |bytes: Vec<u8>| decode_tree(&bytes, schema, seed);
-        let stated = stated.map(decode).transpose()?.map_or(Stated::Everything, Stated::Nodes);
+        let explicit =
+            explicit.map(decode).transpose()?.map_or(ExplicitData::Everything, ExplicitData::Nodes);
         if let Input::Session(_, SessionEvent::Request { request: Request::Transact(it), .. }) =
             input
         {
@@ -91,7 +92,7 @@ impl CandidateRecord {
                 decode(base)?,
                 decode(tree)?,
                 footprint,
-                stated,
+                explicit,
             );
         }
         Ok(())

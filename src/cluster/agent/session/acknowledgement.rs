@@ -54,10 +54,14 @@ impl SessionRole {
             return self.succeed(ctx, txid);
         }
 
-        let is_stated = ctx.node.is_stated(index) || !ctx.rules.hold(Rule::LeaderStatesFirst);
-        let until =
-            ctx.now.monotonic.plus_ms(if is_stated { ACK_TIMEOUT_MS } else { NO_LEADER_WAIT_MS });
-        pending.stated_at = is_stated.then_some(Timestamp::default());
+        let is_leader_committed =
+            ctx.node.is_committed_by_leader(index) || !ctx.rules.hold(Rule::LeaderStatesFirst);
+        let until = ctx.now.monotonic.plus_ms(if is_leader_committed {
+            ACK_TIMEOUT_MS
+        } else {
+            NO_LEADER_WAIT_MS
+        });
+        pending.leader_committed_at = is_leader_committed.then_some(Timestamp::default());
         pending.stage = PendingStage::Applied(index, until);
         await_ack(ctx, Ack { txid, index, until });
     }
@@ -65,11 +69,11 @@ impl SessionRole {
     /// Starts the time of F21 for the requests that this node has committed before any leader (PROTOCOL ST).
     pub(super) fn start_ack_timers(&mut self, ctx: &AgentContext) {
         let now = ctx.now.monotonic;
-        for pending in self.pending.values_mut().filter(|it| it.stated_at.is_none()) {
+        for pending in self.pending.values_mut().filter(|it| it.leader_committed_at.is_none()) {
             if let PendingStage::Applied(index, until) = &mut pending.stage
-                && ctx.node.is_stated(*index)
+                && ctx.node.is_committed_by_leader(*index)
             {
-                pending.stated_at = Some(now);
+                pending.leader_committed_at = Some(now);
                 *until = now.plus_ms(ACK_TIMEOUT_MS);
             }
         }
@@ -133,7 +137,7 @@ impl SessionRole {
             since == Timestamp::default()
                 || ctx.now.monotonic.ms_since(since) >= ACK_TIMEOUT_MS - ACK_REPORT_MS
         };
-        if pending.stated_at.is_some_and(has_waited) {
+        if pending.leader_committed_at.is_some_and(has_waited) {
             degraded(ctx, txid, missing);
             self.succeed(ctx, txid);
         } else if missing.is_none() {

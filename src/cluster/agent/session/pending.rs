@@ -46,7 +46,7 @@ pub(in crate::agent) struct Pending {
     /// True if the leader has reported that the other members show the change, before it was applied here.
     pub(super) is_acknowledged: bool,
     /// The time since which this node knows that a leader has committed it, and not only this node (PROTOCOL ST).
-    pub(super) stated_at: Option<Timestamp>,
+    pub(super) leader_committed_at: Option<Timestamp>,
 }
 
 /// The state of a pending request.
@@ -125,7 +125,7 @@ impl SessionRole {
             since: ctx.now.monotonic,
             stage: PendingStage::Open,
             is_acknowledged: false,
-            stated_at: None,
+            leader_committed_at: None,
         };
         self.pending.insert(txid, pending);
         self.update_oldest_pending(ctx);

@@ -29,7 +29,7 @@ impl SessionRole {
         let Transaction { candidate, kind, comment, persist, may_end, commit, .. } = transaction;
         if kind == TransactionKind::Validate {
             let content =
-                ValidatedContent::Tree(candidate.tree().clone(), candidate.stated().clone());
+                ValidatedContent::Tree(candidate.tree().clone(), candidate.explicit().clone());
             let order =
                 self.order_of(ctx, from, RequestContent::of(RequestedChange::Validate(content)));
             return self.order(ctx, Order { test_only: true, ..order });

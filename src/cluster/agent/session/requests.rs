@@ -14,7 +14,7 @@ use crate::replication::state::LockTarget;
 use quorate_model::base::ids::SessionKey;
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::datastore::stated::Stated;
+use quorate_model::datastore::stated::ExplicitData;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::request::{Commit, ConfigSource, Request, TestOption, ViewScope};
@@ -210,13 +210,13 @@ impl SessionRole {
                 running_is_writable(ctx)?;
                 let takes_candidate =
                     source == Datastore::Candidate && self.candidate_free_for(from.session).is_ok();
-                let (tree, stated) = self.source_tree(ctx, from, source)?;
+                let (tree, explicit) = self.source_tree(ctx, from, source)?;
                 if takes_candidate {
                     check_own_edits(ctx, from.session)?;
                     // Running then contains what the candidate contains, as after a commit.
-                    self.order_commit(ctx, from, RequestedChange::Replace(tree, stated));
+                    self.order_commit(ctx, from, RequestedChange::Replace(tree, explicit));
                 } else {
-                    self.order_change(ctx, from, RequestedChange::Replace(tree, stated), false);
+                    self.order_change(ctx, from, RequestedChange::Replace(tree, explicit), false);
                 }
                 Ok(())
             }
@@ -243,18 +243,18 @@ impl SessionRole {
         ctx: &AgentContext,
         from: Sender,
         source: Datastore,
-    ) -> Result<(Tree, Stated), Vec<RequestError>> {
+    ) -> Result<(Tree, ExplicitData), Vec<RequestError>> {
         match source {
             Datastore::Running => {
                 let member = self.scope_of(from.session).member;
                 Ok((
                     ctx.state.running.view(member.as_deref().unwrap_or(ctx.own_name())),
-                    Stated::Everything,
+                    ExplicitData::Everything,
                 ))
             }
             Datastore::Candidate => {
                 let candidate = self.candidate_of(ctx, from.session)?;
-                Ok((candidate.tree().clone(), candidate.stated().clone()))
+                Ok((candidate.tree().clone(), candidate.explicit().clone()))
             }
             Datastore::Startup => Err(no_startup()),
         }
@@ -270,11 +270,11 @@ impl SessionRole {
             ConfigSource::Inline(edit) => ValidatedContent::Inline(edit),
             ConfigSource::Url(_) => return Err(no_files()),
             ConfigSource::Datastore(source) => {
-                let (tree, stated) = self.source_tree(ctx, from, source)?;
+                let (tree, explicit) = self.source_tree(ctx, from, source)?;
                 if source == Datastore::Candidate && self.candidate_free_for(from.session).is_ok() {
                     check_own_edits(ctx, from.session)?;
                 }
-                ValidatedContent::Tree(tree, stated)
+                ValidatedContent::Tree(tree, explicit)
             }
         };
         self.order_change(ctx, from, RequestedChange::Validate(content), true);

@@ -234,8 +234,8 @@ pub(super) fn apply_entry(
         Applied::Done(_) => {}
         Applied::Void | Applied::Known => return Ok(state),
         Applied::Unreadable(reason) => anyhow::bail!(reason),
-        Applied::Diverged { stated, found } => {
-            anyhow::bail!("it states the digest {stated}, but the data have {found}")
+        Applied::Diverged { expected, found } => {
+            anyhow::bail!("it states the digest {expected}, but the data have {found}")
         }
     }
     // In format 2, a token ends only when it is used, and incarnations have no gaps. Under the

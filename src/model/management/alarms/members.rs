@@ -187,7 +187,7 @@ fn unheld_address(state: &ClusterState) -> Option<NodeAlarm> {
          attended = true. The status there may show another reason.\n\
          If the votes have moved to a site that is not prepared, flip back."
     );
-    if state.stated_addresses().is_none() {
+    if state.reported_addresses().is_none() {
         remedy += " If you no longer need the address, flip to this site again with force.";
     }
     Some(Major.alarm("address-unheld", CLUSTER, cause, remedy))

@@ -111,13 +111,13 @@ fn blockers(top: &mut Grow<'_>, cluster: &ClusterState) {
 }
 
 fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
-    top.leaf_if("cluster-name", stated(&cluster.cluster_name));
+    top.leaf_if("cluster-name", non_empty(&cluster.cluster_name));
     top.leaf_if("cluster-id", identifier(cluster.cluster_id));
     top.leaf_if("lineage", identifier(cluster.lineage));
     top.leaf("policy", cluster.policy.name());
     top.leaf_if("read-only", cluster.is_read_only.then_some(truth(true)));
-    top.leaf_if("voting-site", cluster.voting_site.as_deref().and_then(stated));
-    top.leaf_if("member-name", stated(&cluster.node_name));
+    top.leaf_if("voting-site", cluster.voting_site.as_deref().and_then(non_empty));
+    top.leaf_if("member-name", non_empty(&cluster.node_name));
     top.leaf_if("incarnation", number(cluster.incarnation));
     top.leaf_if("publisher-id", number(cluster.publisher_id().into()));
     top.leaf_if("boot", number(cluster.boot));
@@ -129,7 +129,7 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
             join.leaf("size", progress.size_bytes.to_string());
         });
     }
-    top.leaf_if("role", stated(cluster.role));
+    top.leaf_if("role", non_empty(cluster.role));
     let own = cluster.members.iter().find(|member| member.incarnation == cluster.incarnation);
     top.leaf_if("voting", own.map(|own| truth(own.voter)));
     top.leaf_if("leader", cluster.leader.as_deref());
@@ -146,8 +146,8 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
     let back_to = cluster.own_data.back_to.or(cluster.before_unconfirmed);
     top.leaf_if("fallen-back-to", back_to.map(|revision| revision.to_string()));
     top.leaf_if("virtual-addresses", cluster.held_addresses.as_deref());
-    top.leaf_if("digest", stated(&cluster.digest));
-    top.leaf_if("schema-id", stated(&cluster.schema_id));
+    top.leaf_if("digest", non_empty(&cluster.digest));
+    top.leaf_if("schema-id", non_empty(&cluster.schema_id));
     top.leaf_if("feature-level", number(cluster.feature_level.into()));
     // A node without data does not know the feature level of its cluster.
     top.leaf_if(
@@ -203,8 +203,8 @@ fn node_local(entry: &mut Grow<'_>, cluster: &ClusterState) {
 
 fn blocker(entry: &mut Grow<'_>, blocker: &Blocker) {
     entry.leaf("session-id", blocker.session.to_string());
-    entry.leaf_if("user", stated(&blocker.user));
-    entry.leaf_if("member", stated(&blocker.member));
+    entry.leaf_if("user", non_empty(&blocker.user));
+    entry.leaf_if("member", non_empty(&blocker.member));
     entry.leaf_if("since", blocker.since.map(|since| since.date_and_time()));
 }
 
@@ -240,7 +240,7 @@ fn is_in_sync(cluster: &ClusterState) -> bool {
 fn member(entry: &mut Grow<'_>, member: &MemberState) {
     entry.leaf("name", &member.name);
     entry.leaf_if("incarnation", number(member.incarnation));
-    entry.leaf_if("address", stated(&member.address));
+    entry.leaf_if("address", non_empty(&member.address));
     entry.leaf_if("site", member.site());
     entry.leaf_if("different-settings", member.harmless_differences.as_deref());
     entry.leaf("voting", truth(member.voter)).leaf("active", truth(member.active));
@@ -253,12 +253,12 @@ fn member(entry: &mut Grow<'_>, member: &MemberState) {
     entry.leaf_if("disk-full", member.disk_full.then_some(truth(true)));
     entry.leaf_if("offered-schema-id", member.offer.as_ref().map(|it| it.schema_id.to_string()));
     entry.leaf_list("broken-link", member.broken_links.iter().map(String::as_str));
-    entry.leaf_if("refused", stated(&member.refused));
+    entry.leaf_if("refused", non_empty(&member.refused));
     if let Some(progress) = &member.progress {
         entry.container("progress", |entry| {
             entry.leaf("match-index", progress.matched.to_string());
             entry.leaf("lag", progress.lag.to_string());
-            entry.leaf_if("state", stated(progress.state));
+            entry.leaf_if("state", non_empty(progress.state));
         });
     }
 }
@@ -266,11 +266,11 @@ fn member(entry: &mut Grow<'_>, member: &MemberState) {
 fn commit(entry: &mut Grow<'_>, line: &HistoryLine) {
     entry.leaf("number", line.number.to_string());
     entry.leaf("revision", line.revision.to_string());
-    entry.leaf_if("transaction-id", stated(&line.transaction));
-    entry.leaf_if("user", stated(&line.user));
+    entry.leaf_if("transaction-id", non_empty(&line.transaction));
+    entry.leaf_if("user", non_empty(&line.user));
     entry.leaf_if("session-id", line.session.map(|session| session.to_string()));
     entry.leaf("time", line.at.date_and_time());
-    entry.leaf_if("origin", stated(&line.origin));
+    entry.leaf_if("origin", non_empty(&line.origin));
     entry.leaf_if("comment", line.comment.as_deref());
     entry.leaf_if("confirmed-commit", line.confirmed);
 }
@@ -297,7 +297,7 @@ fn truth(value: bool) -> &'static str {
     if value { "true" } else { "false" }
 }
 
-fn stated(text: &str) -> Option<&str> {
+fn non_empty(text: &str) -> Option<&str> {
     (!text.is_empty()).then_some(text)
 }
 

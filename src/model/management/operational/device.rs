@@ -41,7 +41,7 @@ struct Overlay<'a> {
     steps: &'a Steps<'a>,
     path: KeyPath,
     /// The origin that the device has given to the node at `path`, or to one above it.
-    stated: Option<DataOrigin>,
+    explicit: Option<DataOrigin>,
 }
 
 /// Returns the data of all reports in one tree. Of two values of a leaf, the earlier one counts.
@@ -66,7 +66,7 @@ pub fn overlaid(
 ) -> Result<(Tree, Provenance), Stopped> {
     let (seed, mut provenance) = (running.seed, Provenance::default());
     let mut overlay =
-        Overlay { schema, seed, requested, steps, path: KeyPath::default(), stated: None };
+        Overlay { schema, seed, requested, steps, path: KeyPath::default(), explicit: None };
     let mut root = overlay.content(running.root.clone(), reported, &mut provenance)?;
     for (path, mark) in overlay.reports().iter().flat_map(|report| &report.marks) {
         steps.take(1)?;
@@ -150,19 +150,19 @@ impl<'a> Overlay<'a> {
         parent: &mut Provenance,
     ) -> Result<Option<Container>, Stopped> {
         let (outer, is_configured, mut own) =
-            (self.stated, configured.is_some(), parent.inherited());
+            (self.explicit, configured.is_some(), parent.inherited());
         self.path.0.push((id, key.cloned()));
-        self.stated = self.stated_origin();
+        self.explicit = self.explicit_origin();
         // A container without `presence` has no origin of its own.
         if !self.schema.node(id).is_non_presence_container() {
             if !is_configured {
                 (own.origin, own.standing) = (DataOrigin::System, Standing::Discovered);
             }
-            own.origin = self.stated.unwrap_or(own.origin);
+            own.origin = self.explicit.unwrap_or(own.origin);
         }
         let content = self.content(configured.unwrap_or_default(), reported, &mut own)?;
         self.path.0.pop();
-        self.stated = outer;
+        self.explicit = outer;
         parent.add(id, key, own);
         let is_bare =
             |data: ContainerRef<'_>| data.iter().all(|(id, _)| self.schema.node(id).is_key());
@@ -198,16 +198,16 @@ impl<'a> Overlay<'a> {
         parent.add(
             id,
             None,
-            Provenance { origin: self.stated_origin().unwrap_or(implied), ..parent.inherited() },
+            Provenance { origin: self.explicit_origin().unwrap_or(implied), ..parent.inherited() },
         );
         self.path.0.pop();
         Ok(())
     }
 
-    fn stated_origin(&self) -> Option<DataOrigin> {
+    fn explicit_origin(&self) -> Option<DataOrigin> {
         match self.reports().iter().find_map(|report| report.marks.get(&self.path)) {
             Some(DeviceMark::Origin(origin)) => Some(*origin),
-            Some(DeviceMark::NotApplied) | None => self.stated,
+            Some(DeviceMark::NotApplied) | None => self.explicit,
         }
     }
 }

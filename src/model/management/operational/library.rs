@@ -51,7 +51,7 @@ fn yang_library(schema: &Schema, features: Features, mount: Option<usize>, libra
             .map(|wanted| announced(schema, mount).filter(move |it| it.1 == wanted).map(|it| it.0));
         set.list("module", implemented, |entry, module| {
             entry.leaf("name", &module.name);
-            entry.leaf_if("revision", stated(&module.revision));
+            entry.leaf_if("revision", non_empty(&module.revision));
             entry.leaf("namespace", &module.namespace);
             entry.list("submodule", &module.submodules, |entry, submodule| {
                 submodule_leafs(entry, submodule);
@@ -80,7 +80,7 @@ fn yang_library(schema: &Schema, features: Features, mount: Option<usize>, libra
 
 fn submodule_leafs(entry: &mut Grow<'_>, submodule: &Submodule) {
     entry.leaf("name", &submodule.name);
-    entry.leaf_if("revision", stated(&submodule.revision));
+    entry.leaf_if("revision", non_empty(&submodule.revision));
 }
 
 /// Returns the datastores that requests can name (RFC 8342). `intended` and `operational` are
@@ -123,7 +123,7 @@ fn implemented_revision<'s>(schema: &'s Schema, name: &str) -> &'s str {
     schema.module_by_name(name).map_or("", |id| &schema.module(id).revision)
 }
 
-fn stated(revision: &str) -> Option<&str> {
+fn non_empty(revision: &str) -> Option<&str> {
     (!revision.is_empty()).then_some(revision)
 }
 

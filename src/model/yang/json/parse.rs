@@ -453,7 +453,7 @@ impl Object<'_, '_> {
         let schema = self.parser.schema;
         let keys = self.node.map_or(&[][..], |node| schema.keys(node));
         for (key, value) in keys.iter().zip(self.keys) {
-            if entry.leaf(*key).is_some_and(|stated| stated != value) {
+            if entry.leaf(*key).is_some_and(|explicit| explicit != value) {
                 let message = format!("the key {} differs from the path", schema.node(*key).name);
                 return Err(DataError::new(DataErrorKind::InvalidValue, message));
             }

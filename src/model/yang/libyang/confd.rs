@@ -74,9 +74,9 @@ pub(super) fn adapt(module: &OutlineStatement, found: &mut Adaptation) {
     }
     found.is_raised = has_action && module.first("yang-version") != Some("1.1");
     if let Some(first) = module.children.first().filter(|_| found.is_raised) {
-        let stated = module.all("yang-version").next().map(|it| it.range.clone());
+        let explicit = module.all("yang-version").next().map(|it| it.range.clone());
         found.patches.push((
-            stated.unwrap_or(first.range.start..first.range.start),
+            explicit.unwrap_or(first.range.start..first.range.start),
             "yang-version 1.1; ".to_owned(),
         ));
     }

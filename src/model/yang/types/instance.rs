@@ -374,7 +374,7 @@ impl<'a> InstanceParser<'a> {
         predicates: Vec<IdentifierPredicate>,
         keys: KeyPredicates,
     ) -> Result<Vec<IdentifierPredicate>, ValueError> {
-        let stated = predicates.len();
+        let explicit = predicates.len();
         match &self.schema.node(node).kind {
             NodeKind::List(list) if list.keys.is_empty() => match predicates.as_slice() {
                 [IdentifierPredicate::Position(_)] => Ok(predicates),
@@ -382,7 +382,7 @@ impl<'a> InstanceParser<'a> {
                 _ => Err(self.error("a keyless list entry is selected by its position")),
             },
             NodeKind::List(list) => {
-                let mut ordered = Vec::with_capacity(stated);
+                let mut ordered = Vec::with_capacity(explicit);
                 for predicate in predicates {
                     match predicate {
                         IdentifierPredicate::Key(key, value) => {
@@ -398,10 +398,10 @@ impl<'a> InstanceParser<'a> {
                 }
                 ordered.sort_by_key(|(at, _)| *at);
                 ordered.dedup_by_key(|(at, _)| *at);
-                if ordered.len() != stated {
+                if ordered.len() != explicit {
                     return Err(self.error("a key is given twice"));
                 }
-                if keys == KeyPredicates::Required && stated != list.keys.len() {
+                if keys == KeyPredicates::Required && explicit != list.keys.len() {
                     return Err(self.error("a key is missing"));
                 }
                 Ok(ordered.into_iter().map(|(_, predicate)| predicate).collect())

@@ -108,9 +108,9 @@ impl ValueError {
     /// Returns the error for a violated restriction. `own` is used if the restriction has no
     /// `error-message`.
     fn restricted(restriction: &Restriction, own: impl FnOnce() -> Self) -> Self {
-        let stated = restriction.message.as_deref().filter(|stated| !stated.is_empty());
+        let explicit = restriction.message.as_deref().filter(|explicit| !explicit.is_empty());
         let app_tag = restriction.app_tag.as_deref().map(str::to_owned);
-        Self { app_tag, ..stated.map_or_else(own, Self::general) }
+        Self { app_tag, ..explicit.map_or_else(own, Self::general) }
     }
 }
 

@@ -140,7 +140,7 @@ pub(super) fn bits(text: &str, names: &[(Box<str>, u32)]) -> Result<Text, ValueE
             None => return Err(ValueError::new(format!("there is no bit \"{word}\""))),
         }
     }
-    let stated: Vec<&str> =
+    let explicit: Vec<&str> =
         names.iter().zip(set).filter(|(_, is_set)| *is_set).map(|((name, _), _)| &**name).collect();
-    Ok(Text::from(stated.join(" ")))
+    Ok(Text::from(explicit.join(" ")))
 }

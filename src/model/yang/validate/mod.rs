@@ -69,7 +69,7 @@ pub type Settled = Result<(Tree, Index), Vec<DataError>>;
 
 /// Returns whether the request that made the change contains the node at this path or a node below
 /// it. It is called only for nodes that existed before the change.
-pub type IsStated<'a> = dyn Fn(&KeyPath) -> Result<bool, Stopped> + 'a;
+pub type IsExplicit<'a> = dyn Fn(&KeyPath) -> Result<bool, Stopped> + 'a;
 
 /// Makes `after` valid: removes the nodes of `before` whose `when` the change made false (RFC 7950,
 /// 8.2), and checks all other constraints.
@@ -85,11 +85,11 @@ pub fn settle(
     schema: &Schema,
     before: TreeBefore<'_>,
     after: &Tree,
-    is_stated: &IsStated<'_>,
+    is_explicit: &IsExplicit<'_>,
     steps: &Steps<'_>,
 ) -> Result<Settled, Stopped> {
     let limit = Limit::new(steps, VALIDATION_ERRORS_MAX);
-    settle_within(schema, before, after, is_stated, &limit)
+    settle_within(schema, before, after, is_explicit, &limit)
 }
 
 /// Returns `after` without the nodes that `settle` would remove. The trees may lack data, so it removes
@@ -100,7 +100,7 @@ pub fn settle(
 pub fn preview(
     schema: &Schema,
     [before, after]: [&Tree; 2],
-    is_stated: &IsStated<'_>,
+    is_explicit: &IsExplicit<'_>,
     is_decided: &dyn Fn(NodeId) -> bool,
     steps: &Steps<'_>,
 ) -> Result<Tree, Stopped> {
@@ -114,7 +114,7 @@ pub fn preview(
             let is_false = location.0.last().is_some_and(|(node, _)| {
                 *decided.entry(*node).or_insert_with(|| is_decided(*node))
             });
-            if is_false && before.has(&location) && !is_stated(&location)? {
+            if is_false && before.has(&location) && !is_explicit(&location)? {
                 remove(schema, &mut settled.root, &location.0);
             }
         }
@@ -149,13 +149,13 @@ fn settle_within(
     schema: &Schema,
     before: TreeBefore<'_>,
     after: &Tree,
-    is_stated: &IsStated<'_>,
+    is_explicit: &IsExplicit<'_>,
     limit: &Limit<'_>,
 ) -> Result<Settled, Stopped> {
     let [earlier, index] = before.indexes(schema, after, limit.steps)?;
     let (before, data) =
         (before.with(Some(&earlier)), IndexedTree { tree: after, index: Some(&index) });
-    let (tree, changed) = match without_false_whens(schema, before, data, is_stated, limit)? {
+    let (tree, changed) = match without_false_whens(schema, before, data, is_explicit, limit)? {
         Ok(settled) => settled,
         Err(errors) => return Ok(Err(errors)),
     };
@@ -176,7 +176,7 @@ pub fn check_whens(
     schema: &Schema,
     before: TreeBefore<'_>,
     after: &Tree,
-    is_stated: &IsStated<'_>,
+    is_explicit: &IsExplicit<'_>,
     steps: &Steps<'_>,
 ) -> Result<(CheckedWhens, Option<Index>), Stopped> {
     let needs_index = ValidationRules::of(schema).whens.iter().any(|set| !set.indexed.is_empty());
@@ -188,7 +188,7 @@ pub fn check_whens(
         schema,
         before,
         data,
-        is_stated,
+        is_explicit,
         &Limit::new(steps, VALIDATION_ERRORS_MAX),
     )?;
     Ok((found.map(|(tree, _)| tree), index))
@@ -235,7 +235,7 @@ fn without_false_whens(
     schema: &Schema,
     before: KnownTree<'_>,
     after: IndexedTree<'_>,
-    is_stated: &IsStated<'_>,
+    is_explicit: &IsExplicit<'_>,
     limit: &Limit<'_>,
 ) -> Result<Pruned, Stopped> {
     let (mut settled, mut changed, mut errors) = (after.tree.clone(), None, Vec::new());
@@ -254,7 +254,7 @@ fn without_false_whens(
             if schema.mock.is_some() && schema.tolerates(&false_when_error(schema, path.clone())) {
                 continue;
             }
-            if before.tree.has(&location) && !is_stated(&location)? {
+            if before.tree.has(&location) && !is_explicit(&location)? {
                 has_removed |= remove(schema, &mut settled.root, &location.0);
             } else if !lies_in(&location.0, &refused) {
                 errors.push(false_when_error(schema, path));

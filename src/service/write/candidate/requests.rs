@@ -138,7 +138,7 @@ impl PrivateCandidate<'_> {
     async fn as_copied(&self, access: Authorized) -> Tree {
         let (schema, candidate) = (Arc::clone(self.session.schema()), self.candidate.clone());
         let settle = move || {
-            let stays = |path: &KeyPath| Ok(candidate.stated().has(path));
+            let stays = |path: &KeyPath| Ok(candidate.explicit().has(path));
             let is_decided =
                 |node| access.rights().is_none_or(|rights| rights.reads_whens_of(node));
             let steps = Steps::only(SHELL_PREVIEW_STEPS_MAX);

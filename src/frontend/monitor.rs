@@ -193,6 +193,6 @@ async fn answers_reads(sessions: &SessionService) -> Result<Arc<ClusterView>, St
 async fn accepts_changes(sessions: &SessionService) -> Result<(), String> {
     answers_reads(sessions).await?;
     let cluster = sessions.renewed_cluster(PATIENCE).await;
-    let own = alarms(&cluster, &sessions.applications().shown());
+    let own = alarms(&cluster, &sessions.applications().statuses());
     why_no_changes(&cluster).or_else(|| blocking_alarm(&cluster, &own)).map_or(Ok(()), Err)
 }

@@ -229,11 +229,11 @@ impl MemberKey {
         name: &MemberName,
     ) -> Result<Credentials, AuthorityError> {
         let certificate = sign(authority, name, self.public_key())?;
-        Ok(self.certified(certificate, authority.certificate.clone()))
+        Ok(self.with_certificate(certificate, authority.certificate.clone()))
     }
 
     /// Combines the key with its certificate and the certificate of the authority.
-    pub(crate) fn certified(self, certificate: Vec<u8>, authority: Vec<u8>) -> Credentials {
+    pub(crate) fn with_certificate(self, certificate: Vec<u8>, authority: Vec<u8>) -> Credentials {
         Credentials { key: self.0.serialize_der(), certificate, authority }
     }
 }

@@ -459,14 +459,14 @@ async fn check_member(
     let stream = connector.connect(name, stream).await.map_err(DialError::of_handshake)?;
     let stream = TlsStream::from(stream);
     // Check the key before anything that the other side sends is trusted.
-    if shown_key(&stream) != Some(peer.key) {
+    if peer_key(&stream) != Some(peer.key) {
         return Err(DialError::OtherKey);
     }
     Ok(stream)
 }
 
 /// Returns the digest of the key that the other side has proved to have.
-pub(super) fn shown_key(stream: &TlsStream<TcpStream>) -> Option<Digest> {
+pub(super) fn peer_key(stream: &TlsStream<TcpStream>) -> Option<Digest> {
     let certificates = stream.get_ref().1.peer_certificates();
     certificates.and_then(<[_]>::first).and_then(key_of)
 }

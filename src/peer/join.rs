@@ -333,7 +333,7 @@ fn joined(grant: JoinGrant, key: MemberKey, nonce: u64) -> Joined {
     Joined {
         replaces_member: false,
         has_jumped: false,
-        credentials: key.certified(grant.certificate, grant.authority),
+        credentials: key.with_certificate(grant.certificate, grant.authority),
         identity: MemberIdentity {
             cluster: grant.cluster,
             lineage: grant.lineage,

@@ -1,7 +1,7 @@
 //! A survivor without seeds looks for the members that it has left (PROTOCOL T11). They no longer
 //! connect to it once they have removed it, or have taken over themselves.
 
-use super::connect::{HANDSHAKE_TIMEOUT, authenticate, read_opening, shown_key, write_opening};
+use super::connect::{HANDSHAKE_TIMEOUT, authenticate, peer_key, read_opening, write_opening};
 use super::frame::FrameError;
 use super::greeting::Opening;
 use super::meeting::{own_side, report};
@@ -70,7 +70,7 @@ pub(super) async fn receive_survivor(
     fork: Fork,
 ) -> Result<(), FrameError> {
     // The handshake has checked that a certificate is from the authority of the cluster.
-    if shown_key(stream).is_none_or(|key| shared.roster.standing(fork.survivor).has_key(key)) {
+    if peer_key(stream).is_none_or(|key| shared.roster.standing(fork.survivor).has_key(key)) {
         return Ok(());
     }
 

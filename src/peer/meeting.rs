@@ -2,7 +2,7 @@
 //! takeover (T8).
 
 use super::PeerEvent;
-use super::connect::{read_opening, shown_key, write_opening};
+use super::connect::{peer_key, read_opening, write_opening};
 use super::frame::FrameError;
 use super::greeting::{Greeting, Opening, TAKEN_OVER, one_line};
 use super::seeds::{SeedReply, SeedRequest, Visitor};
@@ -129,7 +129,7 @@ pub(super) async fn tell_of_takeover(
     write_opening(stream, &Opening::Refused(TAKEN_OVER.to_owned())).await?;
 
     // The handshake has checked that a certificate is from the authority of the cluster.
-    if shown_key(stream).is_none() {
+    if peer_key(stream).is_none() {
         return Ok(());
     }
     let Some(Opening::Meeting(other, _)) = read_opening(stream).await? else { return Ok(()) };

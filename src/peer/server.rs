@@ -3,7 +3,7 @@
 use super::addresses::SeenAddresses;
 use super::authority::{MemberName, Proof};
 use super::connect::{
-    HANDSHAKE_TIMEOUT, keep_connected, read_opening, set_options, shown_key, write_opening,
+    HANDSHAKE_TIMEOUT, keep_connected, peer_key, read_opening, set_options, write_opening,
 };
 use super::credentials::certified;
 use super::forks::StoredFork;
@@ -436,7 +436,7 @@ impl PeerContext {
             return self.refuse(&mut stream, &greeting, mismatch).await;
         }
         permit.member_authenticated();
-        let key = shown_key(&stream).unwrap_or_default();
+        let key = peer_key(&stream).unwrap_or_default();
         self.addresses.learn(from, &greeting.members, stream.get_ref().0.peer_addr()?);
         self.roster.learn(from, greeting.members.clone());
         let answer = Opening::Greeting(self.greeting(from, greeting.purpose));
@@ -498,7 +498,7 @@ impl PeerContext {
     ) -> anyhow::Result<()> {
         let (from, text) = (greeting.from, mismatch.to_string());
         // A greeting may name a false sender. Only the key of a member proves who connects.
-        let key = shown_key(stream).unwrap_or_default();
+        let key = peer_key(stream).unwrap_or_default();
         let is_known = self.roster.standing(from).has_key(key);
         let known = if is_known { from } else { Incarnation(0) };
         let is_expected =
@@ -543,7 +543,7 @@ impl PeerContext {
         self.own.check(greeting, self.roster.list().level)?;
         let standing = self.roster.standing(from);
         match standing {
-            Standing::Member(_) if shown_key(stream).is_some_and(|key| standing.has_key(key)) => {
+            Standing::Member(_) if peer_key(stream).is_some_and(|key| standing.has_key(key)) => {
                 Ok(())
             }
             Standing::Member(_) => Err(PeerMismatch::Key { from, to }),

@@ -37,7 +37,7 @@ pub(crate) struct Restore {
     /// Running, for its access rules.
     pub(crate) running: Tree,
     /// The part of the target that the user may read.
-    pub(crate) shown: Tree,
+    pub(crate) readable: Tree,
     /// The top-level nodes that are emptied before the edit.
     pub(crate) cleared: Vec<NodeId>,
     pub(crate) partial: Option<PartialMark>,
@@ -66,16 +66,17 @@ impl Restore {
     /// # Errors
     /// The edit is a partial export, and would delete data that its exporter may not have seen.
     pub(crate) fn narrowed(&self, edit: &Edit) -> Result<Edit, RequestError> {
-        let mut start = self.shown.clone();
+        let mut start = self.readable.clone();
         for top in &self.cleared {
             start.root.remove(*top);
         }
-        let SplitEdit { rest, removals } = split_unseen_removals(&self.schema, edit, &self.shown);
+        let SplitEdit { rest, removals } =
+            split_unseen_removals(&self.schema, edit, &self.readable);
         let seen = Edit { nodes: rest, default_operation: edit.default_operation };
         let wanted = apply_as_written(&self.schema, &start, &seen)?.tree;
 
         self.check_deletions(&seen, &wanted)?;
-        let mut narrowed = edit_between(&self.schema, &self.shown, &wanted)?;
+        let mut narrowed = edit_between(&self.schema, &self.readable, &wanted)?;
         if !removals.is_empty() {
             let all = narrowed.nodes.into_iter().chain(removals);
             narrowed.nodes = in_sequence(&self.schema, all, EditOperation::Merge)?;
@@ -104,14 +105,14 @@ impl Restore {
         edit: &Edit,
         wanted: &Tree,
     ) -> Result<Option<InstancePath>, NoMemory> {
-        let deleted = deleted_paths(&self.schema, &self.shown, wanted)?;
+        let deleted = deleted_paths(&self.schema, &self.readable, wanted)?;
         if deleted.is_empty() || self.reads_everything {
             return Ok(deleted.into_iter().next());
         }
 
         // An own export that lacks the rules is from a time when its user had fewer rights.
         let deletes_rules =
-            has_rules(&self.schema, &self.shown) && !has_rules(&self.schema, wanted);
+            has_rules(&self.schema, &self.readable) && !has_rules(&self.schema, wanted);
         if mark.user.as_deref() == Some(&self.user) && !deletes_rules {
             return Ok(None);
         }

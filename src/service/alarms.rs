@@ -81,7 +81,7 @@ impl AlarmState {
 impl SessionService {
     /// Returns the applications of this node as its alarms may show them.
     pub(super) fn masked_applications(&self) -> Vec<ApplicationState> {
-        self.applications.shown_masked(&self.server.schema)
+        self.applications.masked_statuses(&self.server.schema)
     }
 }
 

@@ -85,7 +85,7 @@ impl HomeTargets {
         ))
     }
 
-    pub(super) fn shown(&self) -> Vec<HomeTargetState> {
+    pub(super) fn statuses(&self) -> Vec<HomeTargetState> {
         let mut shown = Vec::new();
         for ((application, address), call) in &*self.table.borrow() {
             shown.push(HomeTargetState {

@@ -47,7 +47,7 @@ impl SessionService {
     }
 
     /// Returns the name of the device in the CLI.
-    pub(crate) fn shown_name(&self) -> String {
+    pub(crate) fn display_name(&self) -> String {
         self.host_name().unwrap_or_else(|| self.cluster().node_name.clone())
     }
 }

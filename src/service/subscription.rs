@@ -10,7 +10,7 @@ use crate::service::revocation::StreamPermit;
 use crate::service::subscribers::{Listing, Subscriber};
 use quorate_cluster::notification::event::StreamEvent;
 use quorate_cluster::notification::feed::is_shared_event;
-use quorate_cluster::notification::shown::{EventDelivery, ShownEvent};
+use quorate_cluster::notification::shown::{EventDelivery, VisibleEvent};
 use quorate_model::base::ids::SessionId;
 use quorate_model::base::limits::{SHORT_FILTER_ELEMENTS, SHORT_MESSAGE_BYTES};
 use quorate_model::base::steps::Steps;
@@ -35,7 +35,7 @@ const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Something that a subscriber is told. No filter or access rule applies to those with only a time.
 pub(crate) enum Notice {
-    Event(Arc<ShownEvent>),
+    Event(Arc<VisibleEvent>),
     /// A replay has a gap after this time.
     Missing(EventTime),
     ReplayComplete(EventTime),
@@ -355,9 +355,9 @@ impl<'a> Subscription<'a> {
     /// `format`, and on another thread if it is long.
     pub(crate) async fn encoded(
         &self,
-        event: Arc<ShownEvent>,
+        event: Arc<VisibleEvent>,
         format: &'static str,
-        encode: fn(&Arc<Schema>, &ShownEvent) -> Vec<u8>,
+        encode: fn(&Arc<Schema>, &VisibleEvent) -> Vec<u8>,
     ) -> Result<Arc<[u8]>, SubscriptionFailed> {
         let ClientSession { service, user, .. } = self.session;
         let is_short = event.is_short;

@@ -140,7 +140,7 @@ impl Trusted<'_> {
             record.finish(&replaced);
             replaced?;
         }
-        Ok(table.shown().into_iter().filter(|it| it.application == application).collect())
+        Ok(table.statuses().into_iter().filter(|it| it.application == application).collect())
     }
 
     /// Checks the constraints of a notification. It asks as few providers as possible for that.

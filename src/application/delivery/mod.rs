@@ -19,7 +19,7 @@ pub(crate) use self::event::{
     Action, CommitAnswer, Event, FullSyncRequest, HookRequest, Inquiry, PrintedChange, Recall,
     Recalled, Remark, Reservation,
 };
-pub(crate) use self::role::{Role, ShownRole};
+pub(crate) use self::role::{Role, RoleStatus};
 pub(crate) use self::sequence::Sequence;
 
 use self::backlog::ChangeTask;
@@ -145,8 +145,8 @@ impl Delivery {
     }
 
     /// Returns the role of a connected active-only application, once the agent has decided it.
-    pub(crate) fn role(&self, now: Timestamp) -> Option<ShownRole> {
-        self.role.shown(now)
+    pub(crate) fn role(&self, now: Timestamp) -> Option<RoleStatus> {
+        self.role.status(now)
     }
 
     /// Returns the number of the tenure, while such an application is active.

@@ -18,7 +18,7 @@ pub(super) struct RoleState {
 
 /// The role that an application is told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ShownRole {
+pub(crate) struct RoleStatus {
     pub(crate) role: Role,
     pub(crate) lineage: Lineage,
     pub(crate) term: Term,
@@ -69,14 +69,14 @@ impl RoleState {
         self.tenure.is_some_and(|(_, until)| now >= until)
     }
 
-    pub(super) fn shown(&self, now: Timestamp) -> Option<ShownRole> {
+    pub(super) fn status(&self, now: Timestamp) -> Option<RoleStatus> {
         let (lineage, term) = self.office?;
         let (role, until) = match self.tenure {
             None => (Role::Standby, None),
             Some(_) if self.is_paused(now) => (Role::Paused, None),
             Some((_, until)) => (Role::Active, Some(until)),
         };
-        Some(ShownRole { role, lineage, term, until })
+        Some(RoleStatus { role, lineage, term, until })
     }
 }
 

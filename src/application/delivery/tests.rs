@@ -31,16 +31,16 @@ impl World {
 
     /// Checks that the list has each difference between the hardware and running.
     fn check_named(&self) -> Result<(), String> {
-        let shown = self.shown();
+        let status = self.status();
         for path in self.driver.differences(&self.history.last().unwrap().0) {
-            let is_named = shown.unapplied.iter().any(|it| {
+            let is_named = status.unapplied.iter().any(|it| {
                 it.path == path
                     || it.change == UnappliedChange::Unknown && path.starts_with(&it.path)
             });
             // The agent may not have heard of a loss. But it has an alarm for such a driver.
             let is_away = !self.is_connected || self.driver.hangs;
             if !(is_named || is_away && self.open_losses().contains(&path)) {
-                return Err(format!("{path} differs, but the list is {:?}", shown.unapplied));
+                return Err(format!("{path} differs, but the list is {:?}", status.unapplied));
             }
         }
         Ok(())
@@ -50,7 +50,7 @@ impl World {
     fn check_plain_ok(&mut self) -> Result<(), String> {
         let Driver { fails, hangs, names_paths, .. } = self.driver;
         let is_port = |it: &UnappliedPath| it.path.starts_with("/m:c/port[");
-        let fails_only_ports = !fails && self.shown().unapplied.iter().all(is_port);
+        let fails_only_ports = !fails && self.status().unapplied.iter().all(is_port);
         if hangs
             || !names_paths
             || !fails_only_ports
@@ -124,7 +124,7 @@ impl World {
     fn restart_linked(&mut self, dice: &mut Dice) {
         self.driver.hangs = false;
         self.run_for(0);
-        self.driver.starts_without_result = dice.below(2) == 0 && self.shown().alarm.is_some();
+        self.driver.starts_without_result = dice.below(2) == 0 && self.status().alarm.is_some();
         self.restart_agent();
         self.step();
         self.step();
@@ -171,8 +171,8 @@ fn run(schema: &Arc<Schema>, seed: u64) -> Result<(), String> {
     world.check_named()?;
 
     // A leftover may stay only after its attempt, or if the program has opted out. Only a sweep works without the history.
-    let shown = world.shown();
-    let has_gap = shown.unapplied.iter().any(|it| it.change == UnappliedChange::Unknown);
+    let status = world.status();
+    let has_gap = status.unapplied.iter().any(|it| it.change == UnappliedChange::Unknown);
     let is_excused = |it: &UnappliedPath| match (world.attach.leftovers, it.change) {
         (Leftovers::Report, UnappliedChange::Delete) => true,
         (Leftovers::Try, UnappliedChange::Delete) => has_gap || world.tried.contains_key(&it.path),
@@ -182,9 +182,9 @@ fn run(schema: &Arc<Schema>, seed: u64) -> Result<(), String> {
         }
         _ => false,
     };
-    let is_equal = shown.unapplied.iter().all(is_excused);
-    if !is_equal || shown.alarm.is_some() && shown.unapplied.is_empty() {
-        return Err(format!("the hooks work, but the state is {shown:?}"));
+    let is_equal = status.unapplied.iter().all(is_excused);
+    if !is_equal || status.alarm.is_some() && status.unapplied.is_empty() {
+        return Err(format!("the hooks work, but the state is {status:?}"));
     }
     if let Some(path) = world.tried_twice.first() {
         return Err(format!("the missed deletion of {path} has come twice"));

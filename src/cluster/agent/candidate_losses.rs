@@ -89,8 +89,10 @@ impl Core {
             self.losses.ended_locks.insert(lock.session);
         }
 
-        let had_edits =
-            before.candidate.as_ref().is_some_and(|candidate| candidate.shown(None).is_modified());
+        let had_edits = before
+            .candidate
+            .as_ref()
+            .is_some_and(|candidate| candidate.visible_to(None).is_modified());
         let cause = had_edits.then_some(LossCause::Replaced).or(self.losses.logged_edits.cause());
         if let Some(cause) = cause.filter(|_| !self.shares_candidate()) {
             self.losses.own_edits = LostEdits::Unnoticed(cause);

@@ -54,7 +54,8 @@ impl OldBaseWatch {
         let bytes_max = budget(ctx, state) / OLD_BASE_DIVISOR;
         if self.bytes > bytes_max {
             let running = state.running.view(member);
-            let remaining = rollback_state.author().map(|_| rollback_state.shown(candidate, None));
+            let remaining =
+                rollback_state.author().map(|_| rollback_state.visible_to(candidate, None));
             let all = remaining.into_iter().chain([candidate]);
             self.bytes = all.map(|one| one.base().bytes_beside(&running, bytes_max)).sum();
         }

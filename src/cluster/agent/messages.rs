@@ -244,8 +244,9 @@ impl Agent {
             return;
         }
 
-        let delays_commits =
-            self.leader.delays_ack(self.ctx.now, self.ctx.peers.shown_by(&self.ctx.core, from));
+        let delays_commits = self
+            .leader
+            .delays_ack(self.ctx.now, self.ctx.peers.visible_index(&self.ctx.core, from));
         self.ctx.peers.answer_keepalive(&mut self.ctx.core, from, keepalive, delays_commits);
         self.leader.look_after_acks(&mut self.ctx);
     }

@@ -74,11 +74,11 @@ pub(in crate::agent) struct Peers {
     /// A present or former leader, and the time since which it has sent nothing but `Working`.
     busy_leader: Option<(Incarnation, Timestamp)>,
     /// The last lease that was published to readers.
-    shown_lease: Option<Lease>,
+    published_lease: Option<Lease>,
     /// The last list of members that the transport got, without its index.
-    shown_peers: MemberList,
+    published_members: MemberList,
     /// True if the transport has got the certificate authority.
-    shown_authority: bool,
+    has_published_authority: bool,
     /// The last entry that this member has reported to the leader, as applied or with a receipt.
     said_applied: LogIndex,
     receipts: receipts::Receipts,
@@ -166,9 +166,9 @@ impl Peers {
             boots: BTreeMap::new(),
             unlogged: UnloggedChanges::default(),
             busy_leader: None,
-            shown_lease: None,
-            shown_peers: MemberList::default(),
-            shown_authority: false,
+            published_lease: None,
+            published_members: MemberList::default(),
+            has_published_authority: false,
             said_applied: LogIndex(0),
             receipts: receipts::Receipts::default(),
             disks_full: Vec::new(),
@@ -401,14 +401,14 @@ impl Peers {
         self.send_deferred_commits(core);
         self.give_receipt(core, own);
         let lease = self.lease(core, own);
-        if self.shown_lease != Some(lease) {
-            self.shown_lease = Some(lease);
+        if self.published_lease != Some(lease) {
+            self.published_lease = Some(lease);
             core.effects.lease = Some(lease);
         }
-        if !self.shown_authority
+        if !self.has_published_authority
             && let Some(cluster_identity) = &core.state.cluster_identity
         {
-            self.shown_authority = true;
+            self.has_published_authority = true;
             core.effects.authority = Some(cluster_identity.authority.clone());
         }
         if self.missed.take_if(|missed| core.applied >= *missed).is_some() {
@@ -441,9 +441,9 @@ impl Peers {
         let mut list = MemberList::of(&core.state, LogIndex(0));
         list.learners.extend(conf.learners.iter().filter(|learner| **learner != own));
         // A new incarnation counts only when it has become a member.
-        let shown = MemberList { next_incarnation: 0, ..list.clone() };
-        if shown != self.shown_peers {
-            self.shown_peers = shown;
+        let published = MemberList { next_incarnation: 0, ..list.clone() };
+        if published != self.published_members {
+            self.published_members = published;
             core.effects.peers = Some(list);
         }
     }

@@ -69,7 +69,7 @@ impl Agent {
         let (sessions, running) = (self.session.states(), self.member.in_force(&self.ctx));
         let shares_candidate = self.ctx.shares_candidate();
         // Data of earlier YANG modules are not shown before they are converted.
-        let shown = |tree: &Tree| match self.ctx.state.former {
+        let publish = |tree: &Tree| match self.ctx.state.former {
             None => tree.clone(),
             Some(_) => Tree::empty(tree.seed),
         };
@@ -77,12 +77,12 @@ impl Agent {
         // The node-local data in the candidate may be those of another member (PROTOCOL Q5).
         let logged = self.ctx.state.candidate.as_ref().filter(|_| shares_candidate);
         let is_foreign = logged.is_some_and(|shared| shared.member != self.ctx.own_name());
-        let shown_here = |tree: &Tree| match is_foreign {
-            true => shown(&with_local_data_of(&self.ctx.state.running, tree, &running)),
-            false => shown(tree),
+        let publish_local = |tree: &Tree| match is_foreign {
+            true => publish(&with_local_data_of(&self.ctx.state.running, tree, &running)),
+            false => publish(tree),
         };
         View {
-            running: shown(&running),
+            running: publish(&running),
             has_member_applications: self.ctx.peers.devices.has_others(),
             oldest_revision: self.ctx.state.oldest_revision(),
             changed_bytes: self.ctx.state.kept.newest().map_or(0, |kept| kept.weight()),
@@ -90,7 +90,7 @@ impl Agent {
             provisional: self
                 .member
                 .is_provisional()
-                .then(|| shown(&self.member.with_provisional(&self.ctx, running.clone()))),
+                .then(|| publish(&self.member.with_provisional(&self.ctx, running.clone()))),
             members: self
                 .ctx
                 .state
@@ -100,12 +100,12 @@ impl Agent {
                 .map(|_| self.ctx.state.running.clone()),
             candidate: match edited {
                 Some((edited, rollback_state, _)) => {
-                    Some(shown_here(rollback_state.shown(edited, None).tree()))
+                    Some(publish_local(rollback_state.visible_to(edited, None).tree()))
                 }
-                None => shares_candidate.then(|| shown(&running)),
+                None => shares_candidate.then(|| publish(&running)),
             },
             authors_candidate: edited.and_then(|(edited, rollback_state, _)| {
-                Some((rollback_state.author()?, shown_here(edited.tree())))
+                Some((rollback_state.author()?, publish_local(edited.tree())))
             }),
             shares_candidate,
             host_keys: self.ctx.state.shared_host_keys(),

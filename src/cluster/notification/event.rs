@@ -61,7 +61,7 @@ impl StreamEvent {
     /// Returns the event for a change of the container `pair`, if there is one.
     pub fn pair_change(before: &ClusterView, after: &ClusterView) -> Option<Self> {
         let pair = after.pair.as_ref()?;
-        if before.pair.as_ref().is_some_and(|earlier| earlier.is_shown_like(pair)) {
+        if before.pair.as_ref().is_some_and(|earlier| earlier.has_same_status(pair)) {
             return None;
         }
 

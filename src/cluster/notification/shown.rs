@@ -24,12 +24,12 @@ pub struct SharedEvent {
     pub event: StreamEvent,
     /// `None` inside if the event does not fit the YANG modules, because they have changed.
     parsed: OnceLock<Option<ParsedEvent>>,
-    unrestricted: OnceLock<Arc<ShownEvent>>,
+    unrestricted: OnceLock<Arc<VisibleEvent>>,
 }
 
 /// An event as a subscriber may see it. Subscribers that may see all of it share one value.
 #[derive(Debug)]
-pub struct ShownEvent {
+pub struct VisibleEvent {
     pub time: EventTime,
     /// The notification below its ancestors.
     pub tree: Tree,
@@ -42,7 +42,7 @@ pub struct ShownEvent {
     messages: Mutex<BTreeMap<&'static str, Arc<[u8]>>>,
 }
 
-impl ShownEvent {
+impl VisibleEvent {
     /// Returns the message in the format with this name. `encode` is called only if there is none yet.
     pub fn encoded(&self, format: &'static str, encode: impl FnOnce() -> Vec<u8>) -> Arc<[u8]> {
         let mut messages = self.messages.lock().unwrap_or_else(PoisonError::into_inner);
@@ -60,7 +60,7 @@ struct ParsedEvent {
 /// The decision about an event for one subscriber.
 #[derive(Debug)]
 pub enum EventDelivery {
-    Send(Arc<ShownEvent>),
+    Send(Arc<VisibleEvent>),
     Denied,
     /// The filter or the YANG modules exclude the event.
     Skip,
@@ -87,7 +87,7 @@ impl SharedEvent {
         else {
             return Ok(EventDelivery::Skip);
         };
-        let mut shown = None;
+        let mut visible = None;
         if let Some(rights) = rights {
             let Some(hides) = rights.receiving(instance, *node) else {
                 return Ok(EventDelivery::Denied);
@@ -95,11 +95,11 @@ impl SharedEvent {
             let has_edits = self.event.path == CONFIG_CHANGE;
             let is_hidden_edit =
                 |entry: ContainerRef<'_>| has_edits && hides_target(schema, rights, entry);
-            shown = Some(pruned(schema, content.as_ref(), &hides, &is_hidden_edit))
+            visible = Some(pruned(schema, content.as_ref(), &hides, &is_hidden_edit))
                 .filter(|it| it != content);
         }
         let tree = || {
-            let child = Child::Container(shown.as_ref().unwrap_or(content).clone());
+            let child = Child::Container(visible.as_ref().unwrap_or(content).clone());
             Tree {
                 root: rooted(schema, Seed::default(), &instance.0, *node, child),
                 ..Tree::default()
@@ -112,17 +112,17 @@ impl SharedEvent {
         }
         let (time, is_short) = (self.event.time, self.event.content.len() <= SHORT_MESSAGE_BYTES);
         let show = || {
-            Arc::new(ShownEvent {
+            Arc::new(VisibleEvent {
                 time,
                 tree: tree(),
                 instance: instance.clone(),
                 node: *node,
-                content: shown.as_ref().unwrap_or(content).clone(),
+                content: visible.as_ref().unwrap_or(content).clone(),
                 is_short,
                 messages: Mutex::default(),
             })
         };
-        Ok(EventDelivery::Send(if shown.is_some() {
+        Ok(EventDelivery::Send(if visible.is_some() {
             show()
         } else {
             Arc::clone(self.unrestricted.get_or_init(show))
@@ -158,7 +158,7 @@ fn pruned(
     hides: &dyn Fn(NodeId) -> bool,
     hides_entry: &dyn Fn(ContainerRef<'_>) -> bool,
 ) -> Container {
-    let mut shown = Container::default();
+    let mut visible = Container::default();
     let is_hidden = |node| hides(node) || schema.keys(node).iter().any(|key| hides(*key));
     for (node, child) in data.iter().filter(|(node, _)| !is_hidden(*node)) {
         let mut kept = None;
@@ -177,7 +177,7 @@ fn pruned(
                 kept = Some(child.to_owned())
             }
         }
-        kept.into_iter().for_each(|child| shown.set(node, child));
+        kept.into_iter().for_each(|child| visible.set(node, child));
     }
-    shown
+    visible
 }

@@ -93,7 +93,7 @@ pub(super) fn follow_raise(state: &mut State, decided: CandidateAtRaise) {
         return;
     }
 
-    if state.candidate.take().is_some_and(|shared| shared.shown(None).is_modified()) {
+    if state.candidate.take().is_some_and(|shared| shared.visible_to(None).is_modified()) {
         state.lost_edits = LostEdits::Unnoticed(LossCause::Replaced);
     }
     state.release_locks(|lock| lock.target == LockTarget::Candidate);

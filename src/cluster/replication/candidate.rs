@@ -38,8 +38,8 @@ impl SharedCandidate {
     }
 
     /// Returns the candidate that a session reads and edits.
-    pub(crate) fn shown(&self, session: Option<SessionKey>) -> &Candidate {
-        self.rollback.shown(&self.candidate, session)
+    pub(crate) fn visible_to(&self, session: Option<SessionKey>) -> &Candidate {
+        self.rollback.visible_to(&self.candidate, session)
     }
 
     /// Returns whether an edit of the session is a step from `candidate`. Otherwise it replaces it.
@@ -70,7 +70,7 @@ impl SharedCandidate {
                 false
             }
         };
-        has_tried || layout.has_local_data_in(schema, self.shown(session).footprint())
+        has_tried || layout.has_local_data_in(schema, self.visible_to(session).footprint())
     }
 
     /// Describes the changes for those whom they hinder.

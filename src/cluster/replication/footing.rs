@@ -56,7 +56,7 @@ impl Trial {
 
 impl RollbackState {
     /// Returns the candidate that a session reads and edits.
-    pub(crate) fn shown<'a>(
+    pub(crate) fn visible_to<'a>(
         &'a self,
         edited: &'a Candidate,
         session: Option<SessionKey>,
@@ -79,7 +79,7 @@ impl RollbackState {
                 with_base(schema, edited, remaining.base_revision(), remaining.base())
             }
             Self::Common | Self::Tried(_) | Self::Undone { .. } => {
-                self.shown(edited, session).clone()
+                self.visible_to(edited, session).clone()
             }
         }
     }
@@ -88,7 +88,7 @@ impl RollbackState {
     pub(crate) fn is_modified(&self, edited: &Candidate, session: Option<SessionKey>) -> bool {
         match self {
             Self::Undone { remaining, .. } => {
-                self.shown(edited, session).tree() != remaining.base()
+                self.visible_to(edited, session).tree() != remaining.base()
             }
             Self::Common | Self::Tried(_) => edited.is_modified(),
         }

@@ -116,7 +116,7 @@ impl World {
                     format!("{n} gives up revision {}, which the survivor lacks", own.revision)
                 })?;
             } else if let Some(life) = &self.nodes[n].life {
-                let cluster = life.shown.as_ref().map(|shown| &shown.view.cluster);
+                let cluster = life.published.as_ref().map(|shown| &shown.view.cluster);
                 let has_alarm = cluster.is_some_and(|cluster| !cluster.foreign_members.is_empty());
                 ensure("S49", has_alarm, || format!("{n} stays without an alarm"))?;
             }

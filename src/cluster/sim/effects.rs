@@ -1,6 +1,6 @@
 //! Carries out the effects of an agent on its node and on the others.
 
-use super::node::Shown;
+use super::node::PublishedView;
 use super::oracle::Violation;
 use super::world::{MS, World, WorldEvent};
 use crate::agent::effects::SnapshotPurpose;
@@ -121,7 +121,7 @@ impl crate::agent::effects::Environment for Host<'_> {
     fn publish(&mut self, view: Arc<View>) -> Result<(), Self::End> {
         let (node, life) = (self.n, self.life()?);
         let revision = life.agent.inspect().state.revision;
-        life.shown = Some(Shown { node, view, revision });
+        life.published = Some(PublishedView { node, view, revision });
         Ok(())
     }
 

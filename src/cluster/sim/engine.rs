@@ -109,7 +109,7 @@ impl World {
             flushes: SimFlushes::default(),
             long_write: None,
             wake_at: None,
-            shown: None,
+            published: None,
             lease: if single { Lease::Unlimited } else { Lease::Until(Timestamp(0)) },
             ready: false,
             snapshot_at: SNAPSHOT_LOG_BYTES,

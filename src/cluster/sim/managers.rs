@@ -303,7 +303,7 @@ impl World {
 
     /// Returns the reply to a request that the agent has answered with ok.
     fn success_of(&self, node: usize, operation: &Operation) -> Reply {
-        let shown = self.nodes[node].life.as_ref().and_then(|life| life.shown.as_ref());
+        let shown = self.nodes[node].life.as_ref().and_then(|life| life.published.as_ref());
         let view = &shown.expect("a member that answers has a view").view;
         let tree = match operation {
             Operation::ReadCandidate => view.candidate.as_ref().unwrap_or(&view.running),

@@ -108,7 +108,7 @@ pub(super) enum NodeInput {
 
 /// The view that readers of a node see.
 #[derive(Clone)]
-pub(super) struct Shown {
+pub(super) struct PublishedView {
     pub(super) node: usize,
     pub(super) view: Arc<View>,
     pub(super) revision: Revision,
@@ -173,7 +173,7 @@ pub(super) struct Life {
     pub(super) long_write: Option<(ReadyNumber, LongRecord)>,
     /// The earliest scheduled time at which the thread wakes up.
     pub(super) wake_at: Option<u64>,
-    pub(super) shown: Option<Shown>,
+    pub(super) published: Option<PublishedView>,
     pub(super) lease: Lease,
     pub(super) ready: bool,
     /// The size of the log at which the next snapshot is taken.

@@ -2,7 +2,7 @@
 //! a lease, it requests a read index.
 
 use super::clients::SimClient;
-use super::node::{NodeInput, Shown};
+use super::node::{NodeInput, PublishedView};
 use super::oracle::{Violation, ensure};
 use super::world::{MS, World, WorldEvent};
 use crate::agent::event::{Answer, ReplyTo, SessionEvent};
@@ -46,8 +46,8 @@ impl World {
         let may_read = own.may_read(now) || !self.rules.hold(Rule::LeaseBeforeView);
         let is_linearizable =
             self.linearizable_reads.covers(self.time) && self.rules.hold(Rule::StoredIsSent);
-        let Some(shown) = own.shown.clone().filter(|_| may_read && !is_linearizable) else {
-            let required = required.max(self.newest_shown(node));
+        let Some(shown) = own.published.clone().filter(|_| may_read && !is_linearizable) else {
+            let required = required.max(self.newest_published(node));
             self.next_reply += 1;
             let reply = ReplyTo(self.next_reply);
             self.proofs.insert(reply, (c, session, required));
@@ -71,10 +71,10 @@ impl World {
     }
 
     /// Returns the highest revision that a member shows, which a read with an index must show, too.
-    fn newest_shown(&self, reader: usize) -> Revision {
+    fn newest_published(&self, reader: usize) -> Revision {
         let members =
             (0..self.nodes.len()).filter(|n| self.is_split_off(*n) == self.is_split_off(reader));
-        let shown = members.filter_map(|n| self.nodes[n].life.as_ref()?.shown.as_ref());
+        let shown = members.filter_map(|n| self.nodes[n].life.as_ref()?.published.as_ref());
         let newest = shown.map(|shown| shown.revision).max();
         newest.filter(|_| self.rules.hold(Rule::StoredIsSent)).unwrap_or_default()
     }
@@ -93,7 +93,7 @@ impl World {
             return Ok(true);
         }
         let life = self.nodes[client.node].life.as_ref();
-        if let (Answer::Ok, Some(shown)) = (answer, life.and_then(|life| life.shown.clone())) {
+        if let (Answer::Ok, Some(shown)) = (answer, life.and_then(|life| life.published.clone())) {
             self.oracle.counts.proven += 1;
             self.has_read(c, &shown, required)?;
         } else {
@@ -107,7 +107,7 @@ impl World {
     pub(super) fn show_read(
         &mut self,
         c: usize,
-        shown: Shown,
+        shown: PublishedView,
         required: Revision,
     ) -> Result<(), Violation> {
         let SimClient { node, life, session, .. } = self.clients[c];
@@ -124,7 +124,12 @@ impl World {
         self.next(c)
     }
 
-    fn has_read(&mut self, c: usize, shown: &Shown, required: Revision) -> Result<(), Violation> {
+    fn has_read(
+        &mut self,
+        c: usize,
+        shown: &PublishedView,
+        required: Revision,
+    ) -> Result<(), Violation> {
         let (node, revision) = (self.clients[c].node, shown.revision);
         self.say(format_args!("client {c} at {node} reads revision {revision}"));
         ensure("S8", revision >= required, || {

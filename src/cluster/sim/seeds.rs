@@ -129,7 +129,7 @@ impl World {
     }
 
     fn check_settings(&self) -> Result<(), Violation> {
-        self.nodes.iter().filter_map(|node| node.life.as_ref()?.shown.as_ref()).try_for_each(
+        self.nodes.iter().filter_map(|node| node.life.as_ref()?.published.as_ref()).try_for_each(
             |shown| {
                 let equal = shown
                     .view

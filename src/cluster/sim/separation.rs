@@ -114,7 +114,7 @@ impl World {
         let running = &self.oracle.history.last_state().running.shared;
         let follows_log = |node: &Node| {
             node.life.as_ref().is_some_and(|life| {
-                life.shown.as_ref().is_some_and(|it| it.view.provisional.is_none())
+                life.published.as_ref().is_some_and(|it| it.view.provisional.is_none())
                     && life.participants.iter().all(|it| it.uses(running))
             })
         };

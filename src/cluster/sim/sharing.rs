@@ -69,8 +69,8 @@ impl World {
         self.give(n, NodeInput::Request(reply, SessionEvent::Share(request)));
     }
 
-    fn shown_cluster(&self, n: usize) -> Option<Arc<ClusterView>> {
-        Some(Arc::clone(&self.nodes[n].life.as_ref()?.shown.as_ref()?.view.cluster))
+    fn published_cluster(&self, n: usize) -> Option<Arc<ClusterView>> {
+        Some(Arc::clone(&self.nodes[n].life.as_ref()?.published.as_ref()?.view.cluster))
     }
 
     /// Checks that each member gets the last report of each other one (V20).
@@ -87,7 +87,7 @@ impl World {
         self.run_until(self.time + settle_us(members))?;
         members.iter().try_for_each(|n| {
             let alarms =
-                self.shown_cluster(*n).map(|it| it.member_alarms.clone()).unwrap_or_default();
+                self.published_cluster(*n).map(|it| it.member_alarms.clone()).unwrap_or_default();
             let current = alarms.iter().filter(|(_, it)| it.cause == ROUNDS.to_string()).count();
             ensure("V20", current == members.len() - 1, || format!("{n} shows {alarms:?}"))
         })
@@ -152,7 +152,7 @@ impl World {
 
     /// Returns whether readers of a node see the state of this round, or of a later one.
     fn holds(&self, n: usize, round: u8) -> bool {
-        let shown = self.nodes[n].life.as_ref().and_then(|life| life.shown.as_ref());
+        let shown = self.nodes[n].life.as_ref().and_then(|life| life.published.as_ref());
         shown.is_some_and(|it| {
             it.view.copies.values().any(|copy| copy.bytes.first() >= Some(&round))
         })

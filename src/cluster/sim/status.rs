@@ -62,7 +62,7 @@ impl World {
 
     fn check_alarms(&self) -> Result<(), Violation> {
         let answering = self.nodes.iter().filter(|node| node.paused_until <= self.time);
-        answering.filter_map(|node| node.life.as_ref()?.shown.as_ref()).try_for_each(|shown| {
+        answering.filter_map(|node| node.life.as_ref()?.published.as_ref()).try_for_each(|shown| {
             // In runs with seeds, the settings always differ.
             let mut causes = alarms(&shown.view.cluster, &[]);
             causes.retain(|it| it.severity >= AlarmSeverity::Major && it.id != "settings-differ");

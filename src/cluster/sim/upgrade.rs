@@ -204,7 +204,7 @@ impl World {
         let is_same = self.schema_of(a).schema_id == self.schema_of(b).schema_id;
         let resumes = self.nodes[a].models.resumes || self.nodes[b].models.resumes;
         for (n, other) in [(a, b), (b, a)].into_iter().filter(|_| !is_same) {
-            let shown = self.nodes[other].life.as_ref().and_then(|life| life.shown.as_ref());
+            let shown = self.nodes[other].life.as_ref().and_then(|life| life.published.as_ref());
             if let Some(shown) = shown.filter(|_| self.rules.hold(Rule::SwitchIsFollowed)) {
                 self.give(n, NodeInput::OtherModels(shown.view.cluster.served_models));
             }

@@ -213,7 +213,7 @@ impl World {
     }
 
     fn guarded_value(&self) -> Option<String> {
-        let view = self.nodes.iter().filter_map(|node| node.life.as_ref()?.shown.as_ref());
+        let view = self.nodes.iter().filter_map(|node| node.life.as_ref()?.published.as_ref());
         let newest = view.max_by_key(|shown| shown.revision)?;
         self.model.values(&newest.view.running).remove(&SPOT)
     }

@@ -430,7 +430,11 @@ impl World {
         let (node, running) = (&self.nodes[n], &self.oracle.history.last_state().running);
         let mut participants = node.life.iter().flat_map(|life| &life.participants);
         self.has_valid_view(n)
-            && node.life.iter().flat_map(|life| &life.shown).all(|it| it.view.provisional.is_none())
+            && node
+                .life
+                .iter()
+                .flat_map(|life| &life.published)
+                .all(|it| it.view.provisional.is_none())
             && participants.all(|it| it.uses(&running.view(&node.name)))
     }
 

@@ -8,7 +8,7 @@ use super::habits::{Habits, first_level, steps_at_once, stored_level, wire, with
 use super::members::{JoiningNode, first_state};
 use super::model::{Model, SPOTS, Spot};
 use super::network::{Network, Packet, Stray, Weather};
-use super::node::{Clock, Node, NodeInput, Shown};
+use super::node::{Clock, Node, NodeInput, PublishedView};
 use super::oracle::{Oracle, Violation};
 use super::pair::{PairEvent, SimCard, SimPair};
 use super::reads::LinearizableReads;
@@ -127,7 +127,7 @@ pub(super) enum WorldEvent {
     },
     Show {
         client: usize,
-        shown: Shown,
+        shown: PublishedView,
         required: Revision,
     },
     Fault,

@@ -33,8 +33,8 @@ pub(super) fn compared(path: &Path, text: &str) -> CommonSettings {
             let value = file.pointer(&pointer).or(defaults.pointer(&pointer));
             let value = value.filter(|value| !is_empty_list(value));
             values.extend(match &*class {
-                "equal" => Some((name, shown(value))),
-                "noted" => Some((no_alarm_name(&name), shown(value))),
+                "equal" => Some((name, comparable_text(value))),
+                "noted" => Some((no_alarm_name(&name), comparable_text(value))),
                 "noted-if-off" => Some((
                     no_alarm_name(&name),
                     set_or_not(value.is_some_and(|value| value != "off")),
@@ -67,7 +67,7 @@ fn normalize_user(user: &mut Value, settings_path: &Path) {
 
 /// A table can hold a password hash, so only its checksum leaves this member. That confirms no
 /// guess, because the salt stays here.
-fn shown(value: Option<&Value>) -> String {
+fn comparable_text(value: Option<&Value>) -> String {
     let Some(mut value) = value.cloned() else { return "not set".to_owned() };
     value.sort_all_objects();
 

@@ -74,7 +74,7 @@ impl Registry {
             Hook::Decided { of } => drop(record.handle(Event::Decided(of))),
             Hook::Validating => drop(record.handle(Event::Admitted)),
             Hook::Late { of } => record_late(record, of),
-            Hook::Refused => record.update(|shown| shown.refusals += 1),
+            Hook::Refused => record.update(|status| status.refusals += 1),
             Hook::Role(order) => give_order(record, order),
             // All applications get these together.
             Hook::Start { .. } | Hook::Commit { .. } => {}

@@ -325,7 +325,7 @@ impl Worker {
 
     fn answer(&self, id: CallId, answer: HookAnswer) {
         if let HookAnswer::No(_) = &answer {
-            self.record.update(|shown| shown.refusals += 1);
+            self.record.update(|status| status.refusals += 1);
         }
         // If the agent's thread has stopped, the process is stopping, too.
         drop(self.answers.blocking_send(Input::Participant(id, answer)));

@@ -74,8 +74,8 @@ impl Registry {
     }
 
     /// Returns the applications for their alarms, whose texts must have no secret keys.
-    pub(crate) fn shown_masked(&self, schema: &Schema) -> Vec<ApplicationState> {
-        let mut all = self.shown();
+    pub(crate) fn masked_statuses(&self, schema: &Schema) -> Vec<ApplicationState> {
+        let mut all = self.statuses();
         for unapplied in all.iter_mut().flat_map(|application| &mut application.unapplied) {
             unapplied.path = schema.masked_path_text(&unapplied.path);
         }

@@ -29,7 +29,7 @@ pub(crate) struct ApplicationRecord {
 
 struct RecordState {
     /// The parts that `delivery` does not fill in.
-    shown: ApplicationState,
+    status: ApplicationState,
     delivery: Delivery,
     /// Set while the loop waits, with the end of its wait. Waking a thread is a system call.
     sleep: Option<Option<Timestamp>>,
@@ -50,8 +50,8 @@ impl ApplicationRecord {
     /// Returns the record of an application that has not been connected yet.
     pub(crate) fn new(name: &str, signals: Arc<RecordSignals>) -> Self {
         let (name, since) = (name.to_owned(), clock::wall());
-        let shown = ApplicationState { name: name.clone(), since, ..ApplicationState::default() };
-        let state = Mutex::new(RecordState { shown, delivery: Delivery::default(), sleep: None });
+        let status = ApplicationState { name: name.clone(), since, ..ApplicationState::default() };
+        let state = Mutex::new(RecordState { status, delivery: Delivery::default(), sleep: None });
         Self {
             name,
             state,
@@ -64,11 +64,11 @@ impl ApplicationRecord {
     }
 
     /// Returns the state for operators.
-    pub(crate) fn shown(&self) -> ApplicationState {
+    pub(crate) fn status(&self) -> ApplicationState {
         let state = lock(&self.state);
-        let mut shown = state.shown.clone();
-        state.delivery.device().show(clock::now(), &mut shown);
-        shown
+        let mut status = state.status.clone();
+        state.delivery.device().show(clock::now(), &mut status);
+        status
     }
 
     /// Returns whether the application is neither connected nor linked.
@@ -79,12 +79,12 @@ impl ApplicationRecord {
     /// Returns whether the application has missed a deadline, and has not caught up since.
     pub(super) fn is_late(&self) -> bool {
         let state = lock(&self.state);
-        state.shown.presence == ApplicationPresence::Late || state.delivery.device().is_overdue()
+        state.status.presence == ApplicationPresence::Late || state.delivery.device().is_overdue()
     }
 
     /// Reads or changes the parts of that state which are not about revisions.
     pub(crate) fn update<T>(&self, change: impl FnOnce(&mut ApplicationState) -> T) -> T {
-        change(&mut lock(&self.state).shown)
+        change(&mut lock(&self.state).status)
     }
 
     /// Looks at the knowledge about the device.
@@ -109,7 +109,7 @@ impl ApplicationRecord {
         let remark = delivery.handle(now, event);
         let has_news = before.is_some_and(|before| before != failure(delivery));
         let wakes = sleep.take_if(|end| *end != delivery.due(now)).is_some();
-        let is_linked = state.shown.presence == ApplicationPresence::Linked;
+        let is_linked = state.status.presence == ApplicationPresence::Linked;
         drop(state);
 
         match (wakes, is_linked) {
@@ -159,9 +159,9 @@ impl ApplicationRecord {
 
     /// Notes a new presence, and its time. The clients of an absent application wait no longer.
     pub(crate) fn becomes(&self, presence: ApplicationPresence) {
-        self.update(|shown| {
-            if std::mem::replace(&mut shown.presence, presence) != presence {
-                shown.since = clock::wall();
+        self.update(|status| {
+            if std::mem::replace(&mut status.presence, presence) != presence {
+                status.since = clock::wall();
             }
         });
         if presence == ApplicationPresence::Absent {
@@ -172,12 +172,12 @@ impl ApplicationRecord {
 
     /// Notes an error. The text may come from the application.
     pub(crate) fn set_last_error(&self, text: &str) {
-        self.update(|shown| shown.last_error = Some((clock::wall(), printable(text))));
+        self.update(|status| status.last_error = Some((clock::wall(), printable(text))));
     }
 
     /// Counts a missed deadline.
     pub(crate) fn count_missed_deadline(&self) {
-        self.update(|shown| shown.missed_deadlines += 1);
+        self.update(|status| status.missed_deadlines += 1);
     }
 
     /// Takes the request `applied`.

@@ -129,7 +129,7 @@ impl Registry {
     /// Returns the active-only applications for which an ok waits, with their deadlines.
     pub(crate) fn awaited_active_only(&self) -> BTreeMap<String, u64> {
         let state = lock(&self.state);
-        let all = state.known.values().filter_map(KnownApplication::shown_attach);
+        let all = state.known.values().filter_map(KnownApplication::current_attach);
         let awaited = all.filter(|it| it.is_active_only && it.is_awaited);
         awaited.map(|it| (it.name.clone(), it.deadline_ms)).collect()
     }
@@ -162,7 +162,7 @@ impl Registry {
     /// Notes why an application of this name could not attach, if it is known and absent.
     pub(crate) fn record_refused_attach(&self, name: &str, reason: &str) {
         if let Some(known) = lock(&self.state).known.get(name).filter(|it| it.mailbox.is_none()) {
-            known.shown_record().set_last_error(&format!("could not attach: {reason}"));
+            known.current_record().set_last_error(&format!("could not attach: {reason}"));
         }
     }
 
@@ -184,7 +184,7 @@ impl Registry {
         lock(&self.state)
             .known
             .get(name)
-            .is_some_and(|it| it.shown_record().device(|it, _| it.has_passed(revision)))
+            .is_some_and(|it| it.current_record().device(|it, _| it.has_passed(revision)))
     }
 
     /// Lets an application get its merged revisions now, because another one waits for it.
@@ -196,9 +196,9 @@ impl Registry {
     }
 
     /// Returns the state of each application and linked participant.
-    pub(crate) fn shown(&self) -> Vec<ApplicationState> {
+    pub(crate) fn statuses(&self) -> Vec<ApplicationState> {
         let records: Vec<_> = lock(&self.state).records().cloned().collect();
-        records.iter().map(|record| record.shown()).collect()
+        records.iter().map(|record| record.status()).collect()
     }
 
     /// Returns whether the node has an application or a linked participant.
@@ -228,17 +228,17 @@ impl Registry {
 
 impl KnownApplication {
     /// Returns the record that speaks for the application.
-    pub(super) fn shown_record(&self) -> &Arc<ApplicationRecord> {
+    pub(super) fn current_record(&self) -> &Arc<ApplicationRecord> {
         self.trial.as_ref().map_or(&self.record, |trial| &trial.record)
     }
 
-    pub(super) fn shown_attach(&self) -> Option<&Arc<Attach>> {
+    pub(super) fn current_attach(&self) -> Option<&Arc<Attach>> {
         self.trial.as_ref().map(|trial| &trial.attach).or(self.attach.as_ref())
     }
 
     /// Returns whether an operator or the lack of room can remove it from the list.
     pub(super) fn is_removable(&self) -> bool {
-        self.shown_record().is_absent()
+        self.current_record().is_absent()
             && self.record.update(|it| !it.is_required && !it.checks_logins)
     }
 }
@@ -270,7 +270,7 @@ impl RegistryState {
         let known = self
             .known
             .values()
-            .map(move |it| (it.shown_record(), it.shown_attach().and_then(wait)));
+            .map(move |it| (it.current_record(), it.current_attach().and_then(wait)));
         linked.chain(known)
     }
 

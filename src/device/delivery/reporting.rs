@@ -22,7 +22,7 @@ impl Registry {
     pub(super) fn reports(&self, is_other_stuck: bool) -> Vec<ApplicationReport> {
         let (newest, records) = {
             let state = lock(&self.state);
-            let attach = |name: &str| state.known.get(name)?.shown_attach().cloned();
+            let attach = |name: &str| state.known.get(name)?.current_attach().cloned();
             let records = state
                 .with_waits()
                 .map(|(record, wait)| (Arc::clone(record), wait, attach(&record.name)));
@@ -32,10 +32,10 @@ impl Registry {
         let (mut reports, mut bytes_left) = (Vec::new(), REPORTED_PATHS_BYTES_MAX);
         let mut checks_left = REPORTED_PATHS_BYTES_MAX;
         for (record, wait, attach) in records {
-            let shown = record.shown();
-            let fitness = match shown
+            let status = record.status();
+            let fitness = match status
                 .is_required
-                .then(|| record.with(|it, now| it.fitness(now, newest, shown.presence)))
+                .then(|| record.with(|it, now| it.fitness(now, newest, status.presence)))
             {
                 Some(Fitness::Fit(_)) if !is_other_stuck => Fitness::Fit(None),
                 fitness => fitness.unwrap_or_default(),
@@ -48,15 +48,15 @@ impl Registry {
                 active_wait_ms: wait_ms.filter(|_| is_active_only),
                 has_failed: record.device(|it, _| it.can_be_repaired()),
                 fitness,
-                is_out: match shown.is_required {
-                    true => record.device(|it, now| it.is_out(now, shown.presence)),
-                    false => attach.as_ref().is_some_and(|it| cannot_validate(it, shown.presence)),
+                is_out: match status.is_required {
+                    true => record.device(|it, now| it.is_out(now, status.presence)),
+                    false => attach.as_ref().is_some_and(|it| cannot_validate(it, status.presence)),
                 },
-                unapplied: first_paths(shown.unapplied, &mut bytes_left),
+                unapplied: first_paths(status.unapplied, &mut bytes_left),
                 checks: attach.map(|it| checked_paths(&it, &mut checks_left)).unwrap_or_default(),
             };
             if report != ApplicationReport::default() {
-                reports.push(ApplicationReport { name: shown.name, ..report });
+                reports.push(ApplicationReport { name: status.name, ..report });
             }
         }
         reports

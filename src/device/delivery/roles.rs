@@ -1,7 +1,7 @@
 //! Tells an active-only application its role (PROTOCOL AO).
 
 use super::record::ApplicationRecord;
-use crate::application::delivery::{Role, ShownRole};
+use crate::application::delivery::{Role, RoleStatus};
 use crate::application::message::{self, ResponseChunk};
 use crate::device::link::{ApplicationLink, Disconnected};
 use crate::runtime::clock;
@@ -29,7 +29,7 @@ impl<'a> RoleTeller<'a> {
     /// Sends each change at once, also while a hook runs. A permit ends without the agent's thread, which may hang.
     pub(super) async fn run(&self) -> Result<Infallible, Disconnected> {
         loop {
-            let until = self.tell().await?.and_then(|shown| shown.until);
+            let until = self.tell().await?.and_then(|status| status.until);
             let rest_ms = until.map_or(u64::MAX, |until| until.ms_since(clock::now()));
             let rest = Duration::from_millis(rest_ms.clamp(1, PERMIT_LOOK_MS));
             timeout(rest, self.record.role.notified()).await.unwrap_or_default();
@@ -37,18 +37,18 @@ impl<'a> RoleTeller<'a> {
     }
 
     /// Sends the role if it has changed, and returns it.
-    pub(super) async fn tell(&self) -> Result<Option<ShownRole>, Disconnected> {
+    pub(super) async fn tell(&self) -> Result<Option<RoleStatus>, Disconnected> {
         let mut told = self.told.lock().await;
-        let Some(shown) = self.record.with(|delivery, now| delivery.role(now)) else {
+        let Some(status) = self.record.with(|delivery, now| delivery.role(now)) else {
             return Ok(None);
         };
 
-        let params = format!("{{{}\"role\":\"{}\"}}", office(shown), shown.role.name());
+        let params = format!("{{{}\"role\":\"{}\"}}", office(status), status.role.name());
         if *told != params {
             self.link.send(message::notification("role", &params)).await?;
             *told = params;
         }
-        Ok(Some(shown))
+        Ok(Some(status))
     }
 
     /// Waits until the application has handled all that it has got. Returns whether it is standby.
@@ -66,12 +66,12 @@ impl<'a> RoleTeller<'a> {
     }
 
     pub(super) fn is_standby(&self) -> bool {
-        let shown = self.record.with(|delivery, now| delivery.role(now));
-        shown.is_some_and(|shown| shown.role == Role::Standby)
+        let status = self.record.with(|delivery, now| delivery.role(now));
+        status.is_some_and(|status| status.role == Role::Standby)
     }
 }
 
 /// Returns the members with which hardware can refuse an earlier leader.
-pub(super) fn office(ShownRole { lineage, term, .. }: ShownRole) -> String {
+pub(super) fn office(RoleStatus { lineage, term, .. }: RoleStatus) -> String {
     format!("\"lineage\":\"{:032x}\",\"term\":{},", lineage.0, term.0)
 }

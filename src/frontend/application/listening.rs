@@ -7,7 +7,7 @@ use crate::device::link::ApplicationLink;
 use crate::service::ClientSession;
 use crate::service::subscribers::SubscriberWatch;
 use crate::service::subscription::{Notice, SubscriptionFailed, SubscriptionStart};
-use quorate_cluster::notification::shown::ShownEvent;
+use quorate_cluster::notification::shown::VisibleEvent;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::filter::demand::Demand;
 use quorate_model::management::streams::{EventPattern, EventSelection};
@@ -146,7 +146,7 @@ pub(super) async fn tell_of_subscribers(
 /// Returns the members `time`, `path`, `keys` and `event`.
 fn members(
     schema: &Arc<Schema>,
-    ShownEvent { time, instance, node, content, .. }: &ShownEvent,
+    VisibleEvent { time, instance, node, content, .. }: &VisibleEvent,
 ) -> Vec<u8> {
     let path =
         if instance.0.is_empty() { json!("/") } else { json!(path_text::print(schema, instance)) };

@@ -15,7 +15,7 @@ use quorate_model::management::request::{RevisionName, ViewScope};
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::restconf::commit_options::CommitOptions;
 use quorate_protocols::restconf::fault::HttpError;
-use quorate_protocols::restconf::print::{BodyChunks, ShownData};
+use quorate_protocols::restconf::print::{BodyChunks, ReplyData};
 use quorate_protocols::restconf::query::Query;
 
 const MODES: [(&str, LoadMode); 2] = [("merge", LoadMode::Merge), ("override", LoadMode::Override)];
@@ -46,7 +46,7 @@ impl Exchange<'_> {
             let changes = candidate.committed_changes().await?;
             let (operation, content) = self.session.as_changes_output(changes).await?;
             let encoding = reply_encoding(self.head)?;
-            let data = ShownData { content, ..ShownData::default() };
+            let data = ReplyData { content, ..ReplyData::default() };
             let body = BodyChunks::wrapped(self.session.schema(), encoding, Some(operation), data);
             return Ok(HttpReply::data(200, encoding, body).with("quorate-revision", revision));
         }

@@ -18,7 +18,7 @@ use quorate_protocols::restconf::compare::{comparison, json_output, xml_output};
 use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::media::Encoding;
 use quorate_protocols::restconf::operation::{invocation, own_output, status_without_output};
-use quorate_protocols::restconf::print::{BodyChunks, ShownData};
+use quorate_protocols::restconf::print::{BodyChunks, ReplyData};
 use quorate_protocols::restconf::query::Query;
 use std::sync::Arc;
 
@@ -72,7 +72,7 @@ impl Exchange<'_> {
         let reply = if output.is_empty() {
             HttpReply::empty(status_without_output(schema, operation))
         } else {
-            let data = ShownData { content: output, ..ShownData::default() };
+            let data = ReplyData { content: output, ..ReplyData::default() };
             let body = BodyChunks::wrapped(schema, encoding, Some(operation), data);
             HttpReply::data(200, encoding, body)
         };

@@ -25,7 +25,7 @@ use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::page::{
     CutPage, ListPage, count_with_short_sublists, shortened_content, with_short_sublists,
 };
-use quorate_protocols::restconf::print::{BodyChunks, ShownData};
+use quorate_protocols::restconf::print::{BodyChunks, ReplyData};
 use quorate_protocols::restconf::query::Query;
 use quorate_protocols::restconf::search::search_values;
 use quorate_protocols::restconf::selection::DataSelection;
@@ -47,7 +47,7 @@ pub(super) struct ReadSource {
 
 /// The result of one read.
 struct FoundData {
-    shown: ShownData,
+    shown: ReplyData,
     /// The data of the target, unless that is the datastore or missing.
     target: Option<Child>,
     version: Option<ResourceVersion>,
@@ -227,7 +227,7 @@ impl Exchange<'_> {
         let target = target_in(schema, tree.root.as_ref(), &selection.path);
 
         Ok(FoundData {
-            shown: ShownData { content: tree.root, late, origin },
+            shown: ReplyData { content: tree.root, late, origin },
             target,
             version,
             revision: cluster.revision,

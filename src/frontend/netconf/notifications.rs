@@ -3,7 +3,7 @@
 use super::Conversation;
 use crate::frontend::ending::Ending;
 use crate::service::subscription::Notice;
-use quorate_cluster::notification::shown::ShownEvent;
+use quorate_cluster::notification::shown::VisibleEvent;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::notification::Subscribe;
 use quorate_model::yang::print::print_all;
@@ -66,6 +66,6 @@ impl Conversation<'_> {
     }
 }
 
-fn encode(schema: &Arc<Schema>, event: &ShownEvent) -> Vec<u8> {
+fn encode(schema: &Arc<Schema>, event: &VisibleEvent) -> Vec<u8> {
     message(event.time, &print_all(schema, &event.tree))
 }

@@ -305,7 +305,7 @@ impl<'a> ShellSession<'a> {
             return String::new();
         }
         let (user, host) =
-            (&self.session.client().identity.user, self.session.service().shown_name());
+            (&self.session.client().identity.user, self.session.service().display_name());
         let mode = if self.configuring.is_some() { '#' } else { '>' };
         let member = self.candidate.member().filter(|_| self.configuring.is_some());
         let member = member.map(|name| format!(":{name}")).unwrap_or_default();
@@ -449,7 +449,7 @@ impl<'a> ShellSession<'a> {
         let place = completing.conditional_position(self.schema);
         // Without a leader, there are still the words of the models.
         let needs_data = completing.needs_data(self.schema) || place.is_some();
-        let shown = if needs_data { self.shown_configuration().await.ok() } else { None };
+        let shown = if needs_data { self.readable_configuration().await.ok() } else { None };
 
         let mut excluded = Vec::new();
         if let Some(((parent, edits), tree)) = place.zip(shown.clone()) {

@@ -23,7 +23,7 @@ use std::sync::Arc;
 use tokio::sync::Notify;
 
 /// The text of a running operation, on its way through the filters to the client.
-struct ShownText<'s, 'a> {
+struct OperationText<'s, 'a> {
     session: &'a ClientSession,
     console: &'s mut Console<'a>,
     pipes: &'s mut Pipes,
@@ -130,7 +130,7 @@ impl ShellSession<'_> {
             Ok(result)
         };
 
-        let shown = ShownText {
+        let shown = OperationText {
             session: self.session,
             console: &mut self.console,
             pipes,
@@ -142,7 +142,7 @@ impl ShellSession<'_> {
     }
 }
 
-impl ShownText<'_, '_> {
+impl OperationText<'_, '_> {
     /// Shows the text as it comes, until the operation has `ended`.
     async fn follow(mut self, progress: &Progress, ended: &Notify) -> ShellResult {
         let result = loop {

@@ -104,7 +104,7 @@ impl ShellSession<'_> {
             (name, Some(version)) => format!("{name}: {version}"),
             (name, None) => name.clone(),
         };
-        Box::new([format!("Hostname: {}", service.shown_name()), software].into_iter())
+        Box::new([format!("Hostname: {}", service.display_name()), software].into_iter())
     }
 
     /// Returns the lines for running, in the view of this member or of another one.
@@ -232,7 +232,7 @@ impl ShellSession<'_> {
     }
 
     /// Returns what the user may read of the candidate, or of running outside the configuration mode.
-    pub(super) async fn shown_configuration(&mut self) -> ShellResult<Tree> {
+    pub(super) async fn readable_configuration(&mut self) -> ShellResult<Tree> {
         match self.configuring {
             Some(_) => {
                 let content = self.candidate.read().await;

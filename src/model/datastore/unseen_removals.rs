@@ -13,9 +13,9 @@ pub struct SplitEdit {
     pub removals: Vec<EditNode>,
 }
 
-/// Takes the nodes with `delete` or `remove` that `shown` lacks out of an edit.
-pub fn split_unseen_removals(schema: &Schema, edit: &Edit, shown: &Tree) -> SplitEdit {
-    split(schema, &edit.nodes, Some(shown.root.as_ref()))
+/// Takes the nodes with `delete` or `remove` that `visible` lacks out of an edit.
+pub fn split_unseen_removals(schema: &Schema, edit: &Edit, visible: &Tree) -> SplitEdit {
+    split(schema, &edit.nodes, Some(visible.root.as_ref()))
 }
 
 /// The recursion is as deep as the schema.
@@ -28,9 +28,9 @@ fn split(schema: &Schema, edits: &[EditNode], parent: Option<ContainerRef<'_>>) 
         });
 
         if matches!(edit.operation, EditOperation::Delete | EditOperation::Remove) {
-            let is_shown =
+            let is_visible =
                 content.is_some() || parent.is_some_and(|parent| has_value(parent, edit));
-            if is_shown { &mut parts.rest } else { &mut parts.removals }.push(edit.clone());
+            if is_visible { &mut parts.rest } else { &mut parts.removals }.push(edit.clone());
             continue;
         }
 

@@ -118,7 +118,7 @@ impl From<WriteDenied> for RequestError {
 /// Removes everything from errors that the user may not read (RFC 8341, 3.4.3). A message contains only
 /// data at the paths of its error.
 pub fn concealed(errors: Vec<RequestError>, rights: &Rights) -> Vec<RequestError> {
-    let mut shown = Vec::new();
+    let mut visible = Vec::new();
     for mut error in errors {
         // The path of a denial contains only what the user knows, unless an application has set it.
         let names_participant = |info: &ErrorInfo| matches!(info, ErrorInfo::Quorate { element, .. } if element == "participant");
@@ -126,11 +126,11 @@ pub fn concealed(errors: Vec<RequestError>, rights: &Rights) -> Vec<RequestError
             conceal(&mut error, rights);
         }
         // The number of errors would reveal the number of hidden entries.
-        if !shown.contains(&error) {
-            shown.push(error);
+        if !visible.contains(&error) {
+            visible.push(error);
         }
     }
-    shown
+    visible
 }
 
 /// Does the same for one error.

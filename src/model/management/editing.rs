@@ -30,11 +30,15 @@ pub fn clears_list(schema: &Schema, edit: &PathEdit) -> bool {
 }
 
 /// Returns one edit with the effect of all `edits`. To delete a list means to delete its entries in
-/// `shown`, so that entries which the user cannot see remain. A new entry gets the leafs that must equal its keys.
+/// `visible`, so that entries which the user cannot see remain. A new entry gets the leafs that must equal its keys.
 ///
 /// # Errors
 /// An edit contradicts an earlier one.
-pub fn edit_of(schema: &Schema, shown: &Tree, edits: Vec<PathEdit>) -> Result<Edit, RequestError> {
+pub fn edit_of(
+    schema: &Schema,
+    visible: &Tree,
+    edits: Vec<PathEdit>,
+) -> Result<Edit, RequestError> {
     let (mut single, mut only_merges) = (Vec::with_capacity(edits.len()), true);
     let mut filled = BTreeSet::new();
     for edit in edits {
@@ -45,7 +49,7 @@ pub fn edit_of(schema: &Schema, shown: &Tree, edits: Vec<PathEdit>) -> Result<Ed
         if !clears_list(schema, &edit) {
             let is_missing = |it: &PathEdit| {
                 !only_merges
-                    || content_at(schema, shown.root.as_ref(), &it.parent.0)
+                    || content_at(schema, visible.root.as_ref(), &it.parent.0)
                         .is_none_or(|content| content.leaf(it.target.node).is_none())
             };
             let copies: Vec<_> = key_copies(schema, &edit)
@@ -63,7 +67,7 @@ pub fn edit_of(schema: &Schema, shown: &Tree, edits: Vec<PathEdit>) -> Result<Ed
             continue;
         }
         let (parent, node) = (&edit.parent, edit.target.node);
-        let list = content_at(schema, shown.root.as_ref(), &parent.0)
+        let list = content_at(schema, visible.root.as_ref(), &parent.0)
             .and_then(|it| part_of(schema, it, node, None));
         let paths =
             instance_steps(schema, node, list).map(|step| parent.child(node, step.selector));

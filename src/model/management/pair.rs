@@ -106,7 +106,7 @@ impl PairState {
     }
 
     /// Returns whether both states have the same leafs in the container `pair`.
-    pub fn is_shown_like(&self, other: &Self) -> bool {
+    pub fn has_same_status(&self, other: &Self) -> bool {
         self.role == other.role
             && self.partner == other.partner
             && self.active == other.active

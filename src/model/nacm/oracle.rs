@@ -154,10 +154,10 @@ impl NaiveRules {
                 && !hidden.iter().any(|above| path.starts_with(above))
         };
         let permitted: Vec<&NaiveNode> = all.iter().filter(is_permitted).collect();
-        let is_shown = |own: NaivePath| {
+        let is_visible = |own: NaivePath| {
             permitted.iter().any(|(path, _)| path.starts_with(&own) && !is_implied(path))
         };
-        all.iter().filter(|(path, _)| is_shown(owner(path))).cloned().collect()
+        all.iter().filter(|(path, _)| is_visible(owner(path))).cloned().collect()
     }
 
     /// Returns the result of the steps for a request, or `None` if the RFC leaves a choice. It permits
@@ -359,11 +359,11 @@ fn check_requests(dice: &mut Dice) {
         }
         // The answer must not depend on hidden data (RFC 8341, 5). For `replace` it has to, because
         // that deletes the hidden descendants of a readable node.
-        let shown = Readable::new(&reader, &before, None, &any_steps()).unwrap().tree;
+        let visible = Readable::new(&reader, &before, None, &any_steps()).unwrap().tree;
         if !text.contains(":replace") {
             assert_eq!(
                 answer(&reader, &before, &text),
-                answer(&reader, &shown, &text),
+                answer(&reader, &visible, &text),
                 "{}",
                 case()
             );

@@ -234,9 +234,9 @@ impl Pruner<'_> {
         }
         let (mut content, keys) = (self.content(data, since)?, self.schema.keys(node));
         let is_readable = |node: NodeId| self.cursor.may(Access::Read, node);
-        let is_shown = is_readable(node) && !self.schema.node(node).is_non_presence_container()
+        let is_visible = is_readable(node) && !self.schema.node(node).is_non_presence_container()
             || content.iter().any(|(child, _)| !keys.contains(&child) || is_readable(child));
-        if !is_shown {
+        if !is_visible {
             return Ok(None);
         }
         for key in keys.iter().filter(|key| !is_readable(**key)) {

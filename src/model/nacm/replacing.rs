@@ -87,14 +87,14 @@ impl Rights {
         self.may_read_all_of(node) == Some(true)
     }
 
-    /// Returns the edit that keeps each hidden node whose parent remains. `shown` is the readable
+    /// Returns the edit that keeps each hidden node whose parent remains. `visible` is the readable
     /// part of the datastore.
     ///
     /// # Errors
     /// The edit has a value that is not allowed, or memory is short.
-    pub fn narrowed(&self, edit: &Edit, shown: &Tree) -> Result<NarrowedEdit, DataError> {
+    pub fn narrowed(&self, edit: &Edit, visible: &Tree) -> Result<NarrowedEdit, DataError> {
         // A key must have its stored spelling, or its entry would count as left out.
-        let edit = with_final_values(&self.schema, shown, edit)?;
+        let edit = with_final_values(&self.schema, visible, edit)?;
         let replaces_all = edit.default_operation == DefaultOperation::Replace;
 
         let mut rewriter = Rewriter {
@@ -103,7 +103,7 @@ impl Rights {
             path: (!replaces_all).then(KeyPath::default),
             roots: if replaces_all { self.consulted_tops(&edit) } else { Vec::new() },
         };
-        let nodes = rewriter.siblings(&edit.nodes, Some(shown.root.as_ref()), replaces_all)?;
+        let nodes = rewriter.siblings(&edit.nodes, Some(visible.root.as_ref()), replaces_all)?;
 
         let mut roots = rewriter.roots;
         if roots.len() > FOOTPRINT_ROOTS_MAX {
@@ -139,11 +139,11 @@ fn common_roots(roots: &[KeyPath]) -> Vec<KeyPath> {
 }
 
 impl Rewriter<'_> {
-    /// Rewrites the children of a node, whose readable content is `shown`.
+    /// Rewrites the children of a node, whose readable content is `visible`.
     fn siblings(
         &mut self,
         edits: &[EditNode],
-        shown: Option<ContainerRef<'_>>,
+        visible: Option<ContainerRef<'_>>,
         is_replaced: bool,
     ) -> Result<Vec<EditNode>, DataError> {
         let packer = EntryPacker::new(self.schema);
@@ -154,20 +154,20 @@ impl Rewriter<'_> {
             if is_placed && order(self.schema, edit.node) == OrderedBy::User {
                 ordered.entry(edit.node).or_default().push(edit);
             } else {
-                packer.push(&mut rewritten, self.node(edit, shown)?);
+                packer.push(&mut rewritten, self.node(edit, visible)?);
             }
         }
 
-        if let Some(shown) = shown.filter(|_| is_replaced) {
-            for removal in self.removals(edits, shown)? {
+        if let Some(visible) = visible.filter(|_| is_replaced) {
+            for removal in self.removals(edits, visible)? {
                 packer.push(&mut rewritten, removal);
             }
         }
 
         for (list, entries) in ordered {
-            let stored = shown.and_then(|parent| parent.get(list));
+            let stored = visible.and_then(|parent| parent.get(list));
             for (edit, insert) in with_positions(&entries, stored) {
-                let mut entry = self.node(edit, shown)?;
+                let mut entry = self.node(edit, visible)?;
                 set_insert(&mut entry, insert);
                 packer.push(&mut rewritten, entry);
             }
@@ -193,7 +193,7 @@ impl Rewriter<'_> {
             });
         }
 
-        let shown = parent.and_then(|parent| match edit.key() {
+        let visible = parent.and_then(|parent| match edit.key() {
             Some(key) => parent.list(edit.node)?.get(key),
             None => parent.container(edit.node),
         });
@@ -204,7 +204,7 @@ impl Rewriter<'_> {
         }
 
         let mut rewritten = edit.opened().into_owned();
-        let children = self.siblings(rewritten.children(), shown, is_replaced)?.into();
+        let children = self.siblings(rewritten.children(), visible, is_replaced)?.into();
         self.path = outside;
 
         match &mut rewritten.value {
@@ -214,16 +214,16 @@ impl Rewriter<'_> {
         Ok(EditNode { operation, ..rewritten })
     }
 
-    /// Returns the edits that remove the data of `shown` which `edits` do not name.
+    /// Returns the edits that remove the data of `visible` which `edits` do not name.
     fn removals(
         &self,
         edits: &[EditNode],
-        shown: ContainerRef<'_>,
+        visible: ContainerRef<'_>,
     ) -> Result<Vec<EditNode>, DataError> {
         let named: BTreeSet<_> = edits.iter().map(|edit| (edit.node, edit.key())).collect();
         let mut removals = Vec::new();
 
-        for (node, child) in shown.iter() {
+        for (node, child) in visible.iter() {
             let info = self.schema.node(node);
             if info.is_key() || named.contains(&(node, None)) {
                 continue;

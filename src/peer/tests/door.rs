@@ -3,11 +3,16 @@
 use super::*;
 
 /// Returns the reason why member 1 refuses a node with these credentials and this greeting.
-async fn refusal(authority: &Authority, shown: MemberName, greets: LocalMember, to: u64) -> String {
+async fn refusal(
+    authority: &Authority,
+    certified: MemberName,
+    greets: LocalMember,
+    to: u64,
+) -> String {
     let first = Member::start(authority, own(1)).await;
     first.set_members(vec![without_address(authority, &own(2))]);
     let mut stream =
-        dial(&first, &Tls::new(&credentials(authority, &shown), &shown).unwrap()).await;
+        dial(&first, &Tls::new(&credentials(authority, &certified), &certified).unwrap()).await;
     let purpose = ConnectionPurpose::Lane { lane: Lane::Prompt, pair: 1 };
     match greet(&mut stream, greets, Incarnation(to), purpose).await {
         Some(Opening::Refused(why) | Opening::OtherModels(_, why)) => why,
@@ -23,7 +28,7 @@ async fn a_node_that_does_not_match_its_greeting_is_refused_with_a_reason() {
     let cluster = MemberName { cluster: ClusterId(9), ..name };
     let lineage = MemberName { lineage: Lineage(9), ..name };
     let schema = LocalMember { schema_id: Digest([1; 32]), ..own(2) };
-    for (shown, greets, to, why) in [
+    for (certified, greets, to, why) in [
         (name, own(3), 1, "the certificate does not belong to member 3"),
         (name, named(cluster), 1, "the certificate does not belong to member 2"),
         (name, named(lineage), 1, "the certificate does not belong to member 2"),
@@ -32,7 +37,7 @@ async fn a_node_that_does_not_match_its_greeting_is_refused_with_a_reason() {
         (name, own(2), 7, "tried to connect to member 7, but reached member 1"),
         (name, schema, 1, "other YANG modules"),
     ] {
-        let reason = refusal(&authority, shown, greets, to).await;
+        let reason = refusal(&authority, certified, greets, to).await;
         assert!(reason.contains(why), "{reason}");
     }
 }
@@ -73,7 +78,7 @@ async fn members_with_different_authorities_do_not_connect() {
     let mixed = {
         let key = MemberKey::generate().unwrap();
         let certificate = sign(&other_authority, &name, key.public_key()).unwrap();
-        key.certified(certificate, authority.certificate.clone())
+        key.with_certificate(certificate, authority.certificate.clone())
     };
     let mut stream = dial(&first, &Tls::new(&mixed, &name).unwrap()).await;
     let answer = greet(&mut stream, own(2), Incarnation(1), ConnectionPurpose::Snapshot).await;

@@ -50,7 +50,7 @@ fn check(rows: &[[&str; 5]]) {
             user: user.into(),
             reads_everything: user == "root",
             running: running.clone(),
-            shown: if user == "root" { target.clone() } else { readable },
+            readable: if user == "root" { target.clone() } else { readable },
             cleared: Vec::new(),
             partial: Some(PartialMark { user: (exporter != "?").then(|| exporter.to_owned()) }),
         };

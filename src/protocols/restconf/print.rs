@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 /// Data for a reply.
 #[derive(Default)]
-pub struct ShownData {
+pub struct ReplyData {
     pub content: Container,
     pub late: LateDefaults,
     /// The origin that the outermost nodes inherit, if origins are shown.
@@ -52,7 +52,7 @@ impl BodyChunks {
         schema: &Arc<Schema>,
         encoding: Encoding,
         operation: Option<NodeId>,
-        data: ShownData,
+        data: ReplyData,
     ) -> Self {
         let module = operation.map(|operation| schema.module_of(operation));
         let name = if operation.is_some() { "output" } else { "data" };
@@ -76,7 +76,7 @@ impl BodyChunks {
     }
 
     /// Returns the body for a datastore of which access rules may hide a part.
-    pub fn partial(schema: &Arc<Schema>, encoding: Encoding, data: ShownData) -> Self {
+    pub fn partial(schema: &Arc<Schema>, encoding: Encoding, data: ReplyData) -> Self {
         let printer = AnyPrinter::new(schema, encoding, None, data);
 
         match encoding {
@@ -101,7 +101,7 @@ impl BodyChunks {
         encoding: Encoding,
         node: NodeId,
         instances: Child,
-        mut data: ShownData,
+        mut data: ReplyData,
     ) -> Result<Self, HttpError> {
         let count = match &instances {
             Child::List(entries) => entries.len(),
@@ -191,10 +191,10 @@ impl AnyPrinter {
         schema: &Arc<Schema>,
         encoding: Encoding,
         owner: Option<NodeId>,
-        data: ShownData,
+        data: ReplyData,
     ) -> Self {
         let schema = Arc::clone(schema);
-        let ShownData { content, late, origin } = data;
+        let ReplyData { content, late, origin } = data;
 
         match encoding {
             Encoding::Json => Self::Json(JsonStream::new(schema, owner, content, late, origin)),

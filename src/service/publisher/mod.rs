@@ -65,7 +65,7 @@ impl Publisher {
         }
 
         state.add_streams(|| events.replay_log());
-        state.add_subscriptions(|| self.listed(), || self.configured.shown(view));
+        state.add_subscriptions(|| self.listed(), || self.configured.statuses(view));
         state.add_capabilities(|| self.device.sources());
     }
 }

@@ -27,7 +27,7 @@ impl SessionService {
             || ietf_alarms::node(&server.schema).is_some_and(wanted)
         {
             supplied.applications = self.masked_applications();
-            supplied.home_targets = self.home_targets.shown();
+            supplied.home_targets = self.home_targets.statuses();
             supplied.clocks = self.alarms.clock_offsets();
             supplied.alarms = self.alarms.dated(&view.cluster, &supplied.applications);
         }

@@ -14,7 +14,7 @@ pub(super) async fn masked(session: &ClientSession, mut files: MemberFiles) -> M
     let service = session.service();
     let schema = Arc::clone(session.schema());
     let view = service.agent.view();
-    let own = service.applications.shown();
+    let own = service.applications.statuses();
     let mut known = service.applications.quoted_secrets();
 
     let mask = move || {

@@ -51,7 +51,7 @@ impl SiteFlip<'_> {
     /// Returns why the site would serve clients worse than the leader does.
     fn lack(&self, plan: &FlipPlan, cluster: &ClusterState, site: &str) -> Option<String> {
         let service = &self.session.service;
-        let applications = service.applications.shown();
+        let applications = service.applications.statuses();
         let alarms = service.alarms.dated(cluster, &service.masked_applications());
         if let Some(lack) = plan.lack(cluster, site, &alarms) {
             return Some(lack);

@@ -51,7 +51,7 @@ pub(super) async fn restore_context(
     partial: Option<PartialMark>,
 ) -> Result<Restore, RequestError> {
     Ok(Restore {
-        shown: session.readable(access, target, content).await?,
+        readable: session.readable(access, target, content).await?,
         schema: Arc::clone(session.schema()),
         user: Arc::clone(&session.user),
         reads_everything: !access.is_partial(),
@@ -132,7 +132,7 @@ impl Replacement<'_> {
         let decide = move || -> Result<NarrowedEdit, RequestError> {
             let narrowed = restore.narrowed(&export)?;
             // The right to `<copy-config>` is enough only for the request as it came.
-            let edit = if restore.shown == content { (*export).clone() } else { narrowed };
+            let edit = if restore.readable == content { (*export).clone() } else { narrowed };
             Ok(NarrowedEdit { edit, roots: affected_tops(&export) })
         };
         self.session.work(decide).await
@@ -147,7 +147,7 @@ impl Replacement<'_> {
             let changes = restore.narrowed(&export)?;
 
             // The values that do not change count as written, too.
-            let data = tree_of(schema, restore.shown.seed, &export).unwrap_or_default();
+            let data = tree_of(schema, restore.readable.seed, &export).unwrap_or_default();
             let values = Edit::of_data(schema, data.root.as_ref(), DefaultOperation::Merge);
             let both = changes.nodes.into_iter().chain(values.nodes);
             Ok(Edit { nodes: in_sequence(schema, both, EditOperation::Merge)?, ..Edit::default() })

@@ -281,12 +281,12 @@ impl Convergence {
     }
 
     /// Fills in the state for operators.
-    pub(crate) fn show(&self, now: Timestamp, shown: &mut ApplicationState) {
+    pub(crate) fn show(&self, now: Timestamp, status: &mut ApplicationState) {
         // Every user can read the alarm, so it must not contain the reason.
         let failed = self.failure.as_ref().map(|it| it.last);
         let failed = failed.or(self.unapplied.failed_deletion().map(|(revision, _)| revision));
         let hanging = self.hanging(now);
-        shown.alarm = match (hanging, failed) {
+        status.alarm = match (hanging, failed) {
             (Some(revision), _) => Some(format!(
                 "has not answered revision {revision} within {}",
                 duration(self.terms.hang_ms)
@@ -294,16 +294,16 @@ impl Convergence {
             (None, Some(revision)) => Some(format!("could not apply revision {revision}")),
             (None, None) => self.overdue.map(|it| format!("has not applied revision {it}")),
         };
-        shown.alarm_reason = self.reason().filter(|_| hanging.is_none()).map(str::to_owned);
+        status.alarm_reason = self.reason().filter(|_| hanging.is_none()).map(str::to_owned);
 
-        shown.discarded.clone_from(&self.discarded);
-        shown.revisions_behind = self.behind;
-        shown.is_proven = self.is_standby && self.is_proven;
+        status.discarded.clone_from(&self.discarded);
+        status.revisions_behind = self.behind;
+        status.is_proven = self.is_standby && self.is_proven;
         // After its answer to the whole content, it only waits for the agent to let it vote.
         let makes_progress = !self.open.is_empty() || self.link == Link::Following;
-        shown.is_taking_over = self.terms.is_active_only && makes_progress && hanging.is_none();
-        shown.keeps_restarting = self.restarts.are_loop(now);
-        shown.repairs = match &self.failure {
+        status.is_taking_over = self.terms.is_active_only && makes_progress && hanging.is_none();
+        status.keeps_restarting = self.restarts.are_loop(now);
+        status.repairs = match &self.failure {
             Some(failure) if failure.is_stated => Repairs::ByApplication,
             Some(_) if self.repairs.is_used_up(&self.terms) => Repairs::OnDemand,
             Some(_) => self.terms.repairs,
@@ -312,19 +312,20 @@ impl Convergence {
 
         // Its text names only nodes of the models, so every user may read it.
         if let Some(text) = self.misfit_text() {
-            shown.alarm = Some(text.to_owned());
+            status.alarm = Some(text.to_owned());
             let remedy = if self.lacks_copy() { UNCONVERTED_REMEDY } else { MISFIT_REMEDY };
-            shown.alarm_reason = Some(remedy.to_owned());
-            shown.trial = None;
-            shown.repairs = Repairs::ByApplication;
+            status.alarm_reason = Some(remedy.to_owned());
+            status.trial = None;
+            status.repairs = Repairs::ByApplication;
         }
 
         let mut seen = BTreeSet::new();
-        let all = self.unapplied.shown().chain(self.pending_paths(now));
-        shown.unapplied = all.filter(|it| seen.insert((it.cause, it.path.clone()))).collect();
+        let all = self.unapplied.rows().chain(self.pending_paths(now));
+        status.unapplied = all.filter(|it| seen.insert((it.cause, it.path.clone()))).collect();
 
         // One row is enough for a reason that belongs to the whole commit.
-        let mut failed = shown.unapplied.iter_mut().filter(|it| it.cause == UnappliedCause::Failed);
+        let mut failed =
+            status.unapplied.iter_mut().filter(|it| it.cause == UnappliedCause::Failed);
         if let Some(unnamed) = failed.find(|it| it.reason.is_none()) {
             unnamed.reason = self.reason().map(str::to_owned);
         }

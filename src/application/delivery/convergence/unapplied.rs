@@ -414,7 +414,7 @@ impl UnappliedList {
     }
 
     /// Returns the list for operators. A path can occur twice.
-    pub(super) fn shown(&self) -> impl Iterator<Item = UnappliedPath> {
+    pub(super) fn rows(&self) -> impl Iterator<Item = UnappliedPath> {
         let failed = self.failed.iter().map(|(path, it)| UnappliedPath {
             path: path.clone(),
             change: it.change,

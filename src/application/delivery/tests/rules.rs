@@ -28,7 +28,7 @@ fn failing(terms: Value, driver: Driver) -> World {
 }
 
 fn listed(world: &World) -> Vec<(UnappliedCause, UnappliedChange)> {
-    world.shown().unapplied.iter().map(|it| (it.cause, it.change)).collect()
+    world.status().unapplied.iter().map(|it| (it.cause, it.change)).collect()
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn the_first_success_after_a_failed_change_ends_the_rest() {
     world.driver.fails = false;
     world.commit(ports([]));
     world.run_for(0);
-    assert_eq!(world.shown().alarm, None);
+    assert_eq!(world.status().alarm, None);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn items_get_six_periodic_repairs_unless_the_program_says_otherwise() {
         world.run_for(1200);
 
         assert!(expected.contains(&world.repairs), "{form} {retry:?}: {}", world.repairs);
-        assert_eq!(world.shown().repairs == Repairs::Periodic, *expected.end() > 6);
+        assert_eq!(world.status().repairs == Repairs::Periodic, *expected.end() > 6);
         world.handle(Event::RepairRequested(Occasion::Command));
         assert_eq!(world.machine.due(world.now), Some(world.now));
     }
@@ -112,7 +112,7 @@ fn a_later_success_brings_a_repair_of_items() {
         );
         while world.step() {}
         assert_eq!(world.machine.device().outcome(world.now, Revision(2)), Some(true));
-        assert_eq!(world.shown().alarm, None);
+        assert_eq!(world.status().alarm, None);
     }
 }
 
@@ -120,9 +120,9 @@ fn a_later_success_brings_a_repair_of_items() {
 fn the_outcome_of_an_older_revision_ends_no_alarm() {
     let mut world = failing(json!({}), Driver::default());
     world.handle(Event::Restated(Revision(0), None));
-    assert!(world.shown().alarm.is_some());
+    assert!(world.status().alarm.is_some());
     world.handle(Event::Restated(Revision(1), None));
-    assert_eq!((world.shown().alarm, listed(&world)), (None, vec![]));
+    assert_eq!((world.status().alarm, listed(&world)), (None, vec![]));
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn a_repair_that_calls_no_hook_does_not_end_a_stated_failure() {
 
     world.handle(Event::RepairRequested(Occasion::Command));
     world.run_for(1);
-    assert!(world.shown().alarm.is_some());
+    assert!(world.status().alarm.is_some());
 }
 
 #[test]
@@ -263,7 +263,7 @@ fn a_reply_is_judged_by_the_paths_of_its_own_change() {
 
     world.commit(ports([2]));
     while world.step() {}
-    assert_eq!((outcome(&world), world.shown().alarm), (Some(true), None));
+    assert_eq!((outcome(&world), world.status().alarm), (Some(true), None));
 }
 
 #[test]
@@ -295,7 +295,7 @@ fn repairs_come_under_a_stream_of_commits_and_leave_most_time_to_these() {
         let (began, mut repair_ms) = (world.now, 0);
         for number in 0..1000 {
             // A revision always waits. Every second one fails, if they touch that port.
-            while world.shown().revisions_behind < 2 {
+            while world.status().revisions_behind < 2 {
                 let count = world.history.len();
                 let speed = if touches_bad_port { count / 2 % 2 } else { 0 };
                 let both =
@@ -399,7 +399,7 @@ fn a_missed_deletion_that_fails_is_only_named_also_if_the_library_repeats_it() {
             world.connect();
             world.run_for(100);
             assert_eq!(listed(&world), [(UnappliedCause::Missed, UnappliedChange::Delete)]);
-            assert_eq!(world.shown().alarm, None);
+            assert_eq!(world.status().alarm, None);
             world.disconnect(false);
         }
         assert!(world.repairs <= 1 && world.tried_twice.is_empty());

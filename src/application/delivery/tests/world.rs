@@ -399,9 +399,9 @@ impl World {
         }
     }
 
-    pub(super) fn shown(&self) -> ApplicationState {
-        let mut shown = ApplicationState::default();
-        self.machine.device().show(self.now, &mut shown);
-        shown
+    pub(super) fn status(&self) -> ApplicationState {
+        let mut status = ApplicationState::default();
+        self.machine.device().show(self.now, &mut status);
+        status
     }
 }

@@ -167,7 +167,7 @@ impl LeaderRole {
             layout: head.running.layout_paths(),
         };
 
-        let mut candidate = Box::new(shared.shown(request.session()).clone());
+        let mut candidate = Box::new(shared.visible_to(request.session()).clone());
         candidate.index.clone_from(&turns.index);
         let subject = Subject::Candidate(CandidateEdit {
             bytes_max: smallest_capacity(ctx, head).0,

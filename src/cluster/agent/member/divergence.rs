@@ -298,7 +298,7 @@ impl MemberRole {
             *member == ctx.parameters.incarnation
                 || !heard.contains_key(member)
                     && !ctx.peers.has_diverged(*member)
-                    && ctx.peers.shown_by(ctx, *member) >= index
+                    && ctx.peers.visible_index(ctx, *member) >= index
         };
         let agree: BTreeSet<Incarnation> = voters.iter().copied().filter(agrees).collect();
         let silent = voters.iter().any(|it| !agree.contains(it) && !claims.contains_key(it));

@@ -56,7 +56,7 @@ pub(super) struct Pairing {
     lone_start: LoneStart,
     test: Option<FenceTest>,
     /// The state that readers have got last.
-    shown: Option<PairState>,
+    published: Option<PairState>,
 }
 
 impl Pairing {

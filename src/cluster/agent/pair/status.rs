@@ -15,13 +15,13 @@ impl Pairing {
     /// Asks for a new view if the state of the pair has changed.
     pub(in crate::agent) fn update_state(&mut self, core: &mut Core, peers: &Peers) {
         let state = core.parameters.seeds.is_pair().then(|| self.present_state(core, peers));
-        core.view_is_stale |= state != self.shown;
-        self.shown = state;
+        core.view_is_stale |= state != self.published;
+        self.published = state;
     }
 
     /// Returns the state of the last update.
     pub(in crate::agent) fn pair_state(&self) -> Option<PairState> {
-        self.shown.clone()
+        self.published.clone()
     }
 
     fn present_state(&self, core: &Core, peers: &Peers) -> PairState {
@@ -45,8 +45,10 @@ impl Pairing {
             |member: Incarnation| core.state.member(member).map(|member| member.name.clone());
 
         // The card passes through an election of its own before the failover is complete.
-        let active = match &self.shown {
-            Some(shown) if role == CardRole::Fencing && shown.role == role => shown.active.clone(),
+        let active = match &self.published {
+            Some(published) if role == CardRole::Fencing && published.role == role => {
+                published.active.clone()
+            }
             _ => leader.and_then(name),
         };
 

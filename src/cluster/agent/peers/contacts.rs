@@ -47,7 +47,7 @@ impl Peers {
     }
 
     /// Returns the last entry that is applied on all members for which commits wait.
-    pub(in crate::agent) fn shown_by_all(&self, core: &Core) -> LogIndex {
+    pub(in crate::agent) fn applied_by_all(&self, core: &Core) -> LogIndex {
         let applied = counted(core, self).map(|(_, contact)| contact.applied);
         applied.min().unwrap_or(LogIndex(u64::MAX))
     }
@@ -64,12 +64,12 @@ impl Peers {
         let own = is_own_late.then_some(core.parameters.incarnation);
 
         let others = counted(core, self).map(|(member, _)| member);
-        let late = others.filter(move |member| self.shown_by(core, *member) < ack.index);
+        let late = others.filter(move |member| self.visible_index(core, *member) < ack.index);
         late.chain(own).filter(move |member| *member != ack.txid.incarnation)
     }
 
     /// Returns the last entry that each new read on a member shows, as far as the policy believes it.
-    pub(in crate::agent) fn shown_by(&self, core: &Core, member: Incarnation) -> LogIndex {
+    pub(in crate::agent) fn visible_index(&self, core: &Core, member: Incarnation) -> LogIndex {
         let Some(contact) = self.contacts.get(&member) else { return LogIndex(0) };
         match core.state.policy {
             Policy::Synchronous => contact.applied.max(contact.received),

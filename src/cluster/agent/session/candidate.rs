@@ -90,8 +90,8 @@ impl NodeCandidate {
     /// Takes the result of an edit.
     fn take_edit(&mut self, ctx: &AgentContext, session: SessionKey, edited: Candidate) {
         // An edit that has begun on running has replaced earlier ones that changed nothing.
-        let shown = self.rollback_state.shown(&self.candidate, Some(session));
-        if shown.base_revision() != edited.base_revision() && self.undoing.is_none() {
+        let visible = self.rollback_state.visible_to(&self.candidate, Some(session));
+        if visible.base_revision() != edited.base_revision() && self.undoing.is_none() {
             self.rollback_state = RollbackState::Common;
             self.editors = Editors::default();
         }
@@ -217,7 +217,7 @@ impl SessionRole {
         let revision = ctx.state.revision;
         let running = &ctx.own_view();
         let has_changes = self.candidate.as_ref().is_some_and(|own| {
-            let result = own.rollback_state.shown(&own.candidate, None).rebase(
+            let result = own.rollback_state.visible_to(&own.candidate, None).rebase(
                 &ctx.schema,
                 revision,
                 running,
@@ -241,7 +241,7 @@ impl SessionRole {
         let own = self.node_candidate()?;
         own.free_for(session)?;
         let mut candidate =
-            Box::new(own.rollback_state.shown(&own.candidate, Some(session)).clone());
+            Box::new(own.rollback_state.visible_to(&own.candidate, Some(session)).clone());
         // A session must not inherit the edits of another one that have changed nothing.
         if own.editor != Some(session)
             && own.rollback_state.author() != Some(session)

@@ -56,7 +56,7 @@ pub(super) struct SessionRole {
     /// Set if this member has requested its removal. The answer can come before the removal is applied here.
     leaving: Option<Leaving>,
     /// The sessions in the published view, which are computed again if `is_changed`.
-    shown: Arc<Vec<SessionState>>,
+    published: Arc<Vec<SessionState>>,
     is_changed: bool,
 }
 
@@ -86,7 +86,7 @@ impl SessionRole {
             undone: UndoneCommits::default(),
             token_secrets: BTreeMap::new(),
             leaving: None,
-            shown: Arc::default(),
+            published: Arc::default(),
             is_changed: true,
         }
     }
@@ -94,9 +94,9 @@ impl SessionRole {
     /// Returns the open sessions as readers see them.
     pub(super) fn states(&mut self) -> Arc<Vec<SessionState>> {
         if std::mem::take(&mut self.is_changed) {
-            self.shown = Arc::new(self.open.iter().map(|(id, open)| open.state(*id)).collect());
+            self.published = Arc::new(self.open.iter().map(|(id, open)| open.state(*id)).collect());
         }
-        Arc::clone(&self.shown)
+        Arc::clone(&self.published)
     }
 
     pub(super) fn leaves_for_reset(&self) -> bool {

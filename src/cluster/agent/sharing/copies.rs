@@ -19,10 +19,10 @@ use std::sync::Arc;
 
 /// The copies that this member holds, and those that it is fetching.
 ///
-/// Invariant: `shown` and `serials` have the same keys.
+/// Invariant: `published` and `serials` have the same keys.
 #[derive(Debug, Default)]
 pub(super) struct CopyStore {
-    shown: Arc<StateCopies>,
+    published: Arc<StateCopies>,
     serials: BTreeMap<CopyName, Serial>,
     last: Serial,
     fetches: BTreeMap<CopyName, PendingFetch>,
@@ -58,13 +58,14 @@ impl CopyStore {
         let mut store = Self::default();
         for KeptCopy { name, serial, kept_at, age_ms, bytes } in kept {
             store.serials.insert(name.clone(), serial);
-            Arc::make_mut(&mut store.shown).insert(name, StateCopy::new(bytes, kept_at, age_ms));
+            Arc::make_mut(&mut store.published)
+                .insert(name, StateCopy::new(bytes, kept_at, age_ms));
         }
         store
     }
 
     pub(super) fn kept(&self, now: Timestamp) -> Vec<KeptCopy> {
-        let all = self.shown.iter().zip(self.serials.values());
+        let all = self.published.iter().zip(self.serials.values());
         all.map(|((name, copy), serial)| KeptCopy {
             name: name.clone(),
             serial: *serial,
@@ -75,8 +76,8 @@ impl CopyStore {
         .collect()
     }
 
-    pub(super) fn shown(&self) -> Arc<StateCopies> {
-        Arc::clone(&self.shown)
+    pub(super) fn published(&self) -> Arc<StateCopies> {
+        Arc::clone(&self.published)
     }
 
     /// Replaces the state of an application of this member, and tells the others.
@@ -110,11 +111,11 @@ impl CopyStore {
         if !ctx.is_alone {
             ctx.check_data()?;
         }
-        let before = self.shown.get(name).map(|it| it.bytes.len());
-        let others = self.shown.iter().filter(|(other, _)| *other != name);
+        let before = self.published.get(name).map(|it| it.bytes.len());
+        let others = self.published.iter().filter(|(other, _)| *other != name);
         let all = others.map(|(_, it)| it.bytes.len()).fold(bytes, usize::saturating_add);
         let bytes_max = COPIES_BYTES_MAX.min(ctx.capacity);
-        let message = if before.is_none() && self.shown.len() >= COPIES_MAX {
+        let message = if before.is_none() && self.published.len() >= COPIES_MAX {
             format!("at most {COPIES_MAX} applications of all members can have replicated state")
         } else if all > bytes_max && Some(bytes) > before {
             format!(
@@ -149,7 +150,7 @@ impl CopyStore {
             self.writers.insert(name.0, (writer.name.clone(), ctx.now));
         }
         self.serials.insert(name.clone(), serial);
-        Arc::make_mut(&mut self.shown).insert(name, copy);
+        Arc::make_mut(&mut self.published).insert(name, copy);
         *ctx.view_is_stale = true;
     }
 
@@ -189,7 +190,7 @@ impl CopyStore {
         from: Incarnation,
         name: CopyName,
     ) {
-        if let Some((&serial, copy)) = self.serials.get(&name).zip(self.shown.get(&name)) {
+        if let Some((&serial, copy)) = self.serials.get(&name).zip(self.published.get(&name)) {
             let (age_ms, bytes) = (copy.age_ms(ctx.now), copy.bytes.to_vec());
             ctx.send(from, SharedMessage::Copy { name, serial, age_ms, bytes });
         }
@@ -232,8 +233,8 @@ impl CopyStore {
         self.pass_to_successors(ctx);
         self.serials
             .retain(|name, _| !ctx.was_removed(name.0) || self.writers.contains_key(&name.0));
-        if self.serials.len() < self.shown.len() {
-            Arc::make_mut(&mut self.shown).retain(|name, _| self.serials.contains_key(name));
+        if self.serials.len() < self.published.len() {
+            Arc::make_mut(&mut self.published).retain(|name, _| self.serials.contains_key(name));
             *ctx.view_is_stale = true;
         }
         if ctx.repeats {
@@ -253,7 +254,7 @@ impl CopyStore {
         );
         for (name, old) in orphans {
             let successor = self.writers.get(&name.0).and_then(|it| state.member_named(&it.0));
-            let Some((successor, copy)) = successor.zip(self.shown.get(&name).cloned()) else {
+            let Some((successor, copy)) = successor.zip(self.published.get(&name).cloned()) else {
                 continue;
             };
             self.serials.remove(&name);
@@ -347,7 +348,7 @@ mod tests {
         bench.now = bench.now.plus_ms(super::COPY_ORPHAN_MS);
         store.look(&mut bench.ctx());
         arrives(&mut store, &mut bench, 2);
-        assert!(store.shown().is_empty());
+        assert!(store.published().is_empty());
     }
 
     #[test]
@@ -361,7 +362,7 @@ mod tests {
         successor.incarnation = Incarnation(9);
         bench.state.members.push(successor);
         store.look(&mut bench.ctx());
-        assert!(store.shown().keys().eq([&(Incarnation(9), of_n2().1)]));
+        assert!(store.published().keys().eq([&(Incarnation(9), of_n2().1)]));
     }
 
     #[test]
@@ -382,6 +383,6 @@ mod tests {
         assert_eq!(push(&mut bench, COPIES_MAX, 1), "ResourceDenied");
         bench.state.members.clear();
         assert_eq!(push(&mut bench, 0, 2), "not-ready");
-        assert_eq!(store.shown().values().map(|it| it.bytes.len()).sum::<usize>(), COPIES_MAX);
+        assert_eq!(store.published().values().map(|it| it.bytes.len()).sum::<usize>(), COPIES_MAX);
     }
 }

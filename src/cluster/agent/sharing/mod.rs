@@ -179,7 +179,7 @@ impl Sharing {
 
     /// Returns the replicated state of applications, for readers.
     pub(in crate::agent) fn copies(&self) -> Arc<StateCopies> {
-        self.copies.shown()
+        self.copies.published()
     }
 
     fn request(&mut self, ctx: &mut ShareContext<'_>, reply: ReplyTo, request: ShareRequest) {

@@ -85,7 +85,9 @@ impl Agent {
             locks: self.lock_states(),
             editors: self
                 .candidate_content()
-                .filter(|(edited, rollback_state, _)| !rollback_state.shown(edited, None).is_idle())
+                .filter(|(edited, rollback_state, _)| {
+                    !rollback_state.visible_to(edited, None).is_idle()
+                })
                 .map(|(_, _, editors)| editors.clone()),
         };
         let pair = snapshot.pair.clone();

@@ -94,7 +94,7 @@ impl Agent {
         let last = self.ctx.node.last_index();
         let is_idle = self.leader.is_idle_except(self.ctx.switchover.command)
             && self.ctx.applied == last
-            && self.ctx.peers.shown_by_all(&self.ctx.core) >= last;
+            && self.ctx.peers.applied_by_all(&self.ctx.core) >= last;
         let is_tried = prospects(&self.ctx).all(|(member, prospect)| {
             // Writers must not wait for a member that does not catch up.
             let is_behind =

@@ -122,7 +122,7 @@ impl World {
     }
 
     fn shows_split(&self, n: usize) -> bool {
-        let shown = self.nodes[n].life.as_ref().and_then(|life| life.shown.as_ref());
+        let shown = self.nodes[n].life.as_ref().and_then(|life| life.published.as_ref());
         shown.and_then(|shown| shown.view.cluster.pair.as_ref()).is_some_and(|pair| pair.is_split)
     }
 }

@@ -237,7 +237,7 @@ impl ConfiguredTable {
     }
 
     /// Returns the state of each subscription.
-    pub(super) fn shown(&self, view: &View) -> Vec<ConfiguredState> {
+    pub(super) fn statuses(&self, view: &View) -> Vec<ConfiguredState> {
         let sent_by = view.leader_term.and_then(|_| view.cluster.leader.clone());
         let all = self.states().into_iter();
         all.map(|state| ConfiguredState { sent_by: sent_by.clone(), ..state }).collect()

@@ -30,7 +30,7 @@ impl CopyStore {
         }
 
         let name = (writer, application);
-        let copy = self.shown.get(&name).filter(|copy| !copy.is_adopted());
+        let copy = self.published.get(&name).filter(|copy| !copy.is_adopted());
         let Some((copy, serial)) = copy.zip(self.serials.get(&name)) else {
             let message =
                 format!("{member} has no state of this application, or it is already adopted");

@@ -129,7 +129,7 @@ fn report_all(schema: &Schema, tree: &Tree) -> BTreeSet<String> {
 }
 
 /// Returns the parts of the errors that are compared.
-fn shown(schema: &Schema, errors: &[DataError]) -> BTreeSet<ComparableError> {
+fn comparable(schema: &Schema, errors: &[DataError]) -> BTreeSet<ComparableError> {
     let by_when = |error: &DataError| matches!(error.kind, DataErrorKind::UnknownElement { .. });
     let outer: Vec<&DataError> = errors.iter().filter(|error| by_when(error)).collect();
     let steps = |error: &DataError| error.path.clone().unwrap_or_default().0;
@@ -215,7 +215,7 @@ type ComparableOutcome = Result<String, BTreeSet<ComparableError>>;
 fn outcome(schema: &Arc<Schema>, result: &Result<Tree, Vec<DataError>>) -> ComparableOutcome {
     match result {
         Ok(tree) => Ok(String::from_utf8(print_all(schema, tree)).unwrap()),
-        Err(errors) => Err(shown(schema, errors)),
+        Err(errors) => Err(comparable(schema, errors)),
     }
 }
 

@@ -412,7 +412,7 @@ pub(crate) const MOCK_CACHED_FOLDERS_MAX: usize = 16;
 /// Bytes of a file with compiled models.
 pub(crate) const COMPILED_MODELS_BYTES_MAX: u64 = 512 << 20;
 /// The agent saves that file only if the disk has this many times the space that it and the log need.
-pub(crate) const COMPILED_MODELS_ROOM_FACTOR: u64 = 2;
+pub(crate) const COMPILED_MODELS_SPACE_FACTOR: u64 = 2;
 
 /// The longest time for which `await-reply` waits until a client takes its reply.
 pub(crate) const REPLY_WAIT_S: u64 = 30;

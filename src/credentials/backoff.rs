@@ -78,7 +78,7 @@ impl Backoff {
         let source = attempts(source, user);
         self.close(source);
         if !self.sources.contains_key(&source) && self.sources.len() >= SSH_BACKOFF_SOURCES_MAX {
-            self.make_room(now);
+            self.evict_if_full(now);
         }
         let first = || Failures { count: 0, last: now, not_before: now };
         let failures = self.sources.entry(source).or_insert_with(first);
@@ -98,7 +98,7 @@ impl Backoff {
 
     /// Forgets all sources whose time is over. If there is none, forgets the source with the oldest
     /// failure.
-    fn make_room(&mut self, now: Timestamp) {
+    fn evict_if_full(&mut self, now: Timestamp) {
         self.sources.retain(|_, failures| now.ms_since(failures.last) < FORGOTTEN_AFTER_MS);
         if self.sources.len() >= SSH_BACKOFF_SOURCES_MAX
             && let Some(oldest) =

@@ -288,7 +288,7 @@ impl Engine {
         self.peers.work().progress.watch_this_thread();
         self.peers.work().progress.watch_counted_steps();
 
-        if self.agent.room().is_full() {
+        if self.agent.free_space().is_full() {
             self.free_log_space();
         }
         self.mark_obsolete_snapshots()?;
@@ -361,7 +361,7 @@ impl Engine {
     /// Processes an event of the connections to other members.
     fn peer_event(&mut self, now: Now, event: PeerEvent) -> Result<(), EngineError> {
         match event {
-            PeerEvent::Message { from, message, room } => {
+            PeerEvent::Message { from, message, memory_permit: room } => {
                 self.agent.take_in(now, Input::Peer(from, message));
                 self.reading.extend(room.map(|room| (from, room)));
             }

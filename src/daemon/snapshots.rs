@@ -2,7 +2,7 @@
 
 use super::space::Space;
 use crate::limits::{SNAPSHOT_BYTES_PER_ENTRY, SNAPSHOT_ENTRIES};
-use crate::peer::snapshot_files::{make_room, write_snapshot};
+use crate::peer::snapshot_files::{ensure_space, write_snapshot};
 use crate::runtime::memory;
 use crate::runtime::pace::Pace;
 use quorate_cluster::raft::SnapshotMeta;
@@ -182,7 +182,7 @@ pub(super) fn write(
     memory::trim();
     forget_revisions_beyond(&mut state, schema, space.kept_bytes);
     if disk.free_bytes()? / 2 < space.needed_bytes {
-        make_room(&**disk, &state, schema)?;
+        ensure_space(&**disk, &state, schema)?;
     }
     let index = meta.position.index;
     let bytes = write_snapshot(disk, meta, &state, schema)?;

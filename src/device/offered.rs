@@ -65,7 +65,7 @@ impl Offered {
         let mut unconfirmed = None;
         if let Some(copy) = copy {
             // The push cannot be taken back, so the room is checked before it, and not after it.
-            self.check_room(&lock(table), &new.local)?;
+            self.check_size_limit(&lock(table), &new.local)?;
             unconfirmed = Some(copies.push(&self.name, copy).await?);
             let old = std::mem::replace(&mut *lock(&self.replicated), new.replicated);
             drop(worker.computations.with_deferred_drop(old));
@@ -73,7 +73,7 @@ impl Offered {
 
         let mut table = lock(table);
         if unconfirmed.is_none() {
-            self.check_room(&table, &new.local)?;
+            self.check_size_limit(&table, &new.local)?;
         }
         let nodes = self.offers.states.iter().map(|path| path.node).collect();
         let state = PushedState { tree: new.local, nodes, expires: None };
@@ -99,7 +99,7 @@ impl Offered {
         PushedTrees { local, replicated, ..PushedTrees::default() }
     }
 
-    fn check_room(&self, table: &DeviceTable, own: &StateTree) -> Result<(), RequestError> {
+    fn check_size_limit(&self, table: &DeviceTable, own: &StateTree) -> Result<(), RequestError> {
         let others = table.pushed.iter().filter(|(name, _)| **name != *self.name);
         let other_bytes: usize = others.map(|(_, state)| state.tree.bytes()).sum();
         if other_bytes + own.bytes() <= memory::shares().state() {

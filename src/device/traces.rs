@@ -91,8 +91,8 @@ impl Tap {
 
         let mut line = lock(&self.unfinished);
         for chunk in bytes.split_inclusive(|byte| *byte == b'\n') {
-            let room = TRACE_BYTES_MAX.saturating_sub(line.len());
-            line.extend(chunk.iter().take(room));
+            let bytes_left = TRACE_BYTES_MAX.saturating_sub(line.len());
+            line.extend(chunk.iter().take(bytes_left));
             if chunk.ends_with(b"\n") {
                 self.copy(Sender::Agent, &std::mem::take(&mut *line));
             }

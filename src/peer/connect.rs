@@ -262,7 +262,7 @@ async fn act_on(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError)
     }
     if shows_removal(shared, peer, &error).await {
         let (from, message) = (member, PeerMessage::Removed);
-        shared.events.tell(PeerEvent::Message { from, message, room: None }).await;
+        shared.events.tell(PeerEvent::Message { from, message, memory_permit: None }).await;
     }
     if let DialError::OtherModels(served, _, mut stream) = error
         && let Err(error) = models::follow(shared, &mut stream, served).await

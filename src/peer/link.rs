@@ -427,7 +427,8 @@ impl Links {
         let (from, lane) = (link.identity.peer, input.lane);
         link.reached(LinkStage::Announced).await;
         loop {
-            let (message, room) = match input.next(&self.resting, from, &link.pings).await {
+            let (message, memory_permit) = match input.next(&self.resting, from, &link.pings).await
+            {
                 Ok(next) => next,
                 Err(error) => return error,
             };
@@ -436,7 +437,7 @@ impl Links {
             {
                 self.clocks.heard(from, sent);
             }
-            if !self.events.message(lane, from, message, room).await {
+            if !self.events.message(lane, from, message, memory_permit).await {
                 return LaneError::AgentGone;
             }
             input.memory.hold(0, true);

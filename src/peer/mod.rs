@@ -73,7 +73,7 @@ pub(crate) enum PeerEvent {
         message: PeerMessage,
         /// The part of the memory for long log entries that the message uses until this value is
         /// dropped.
-        room: Option<LargeEntryPermit>,
+        memory_permit: Option<LargeEntryPermit>,
     },
     /// Both connections to the member are open.
     Connected {
@@ -243,9 +243,9 @@ impl PeerEventSender {
         lane: Lane,
         from: Incarnation,
         message: PeerMessage,
-        room: Option<LargeEntryPermit>,
+        memory_permit: Option<LargeEntryPermit>,
     ) -> bool {
-        let event = PeerEvent::Message { from, message, room };
+        let event = PeerEvent::Message { from, message, memory_permit };
         let queue = match lane {
             Lane::Prompt => &self.prompt,
             Lane::Bulk => &self.bulk,

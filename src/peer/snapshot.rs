@@ -10,7 +10,7 @@ use crate::limits::{
     COMPUTING_MS_MAX, PEER_SNAPSHOT_BATCHES_MAX, PEER_SNAPSHOT_FRAME_BYTES_MAX,
     PEER_SNAPSHOT_STALL_S,
 };
-use crate::peer::snapshot_files::{make_room, write_snapshot};
+use crate::peer::snapshot_files::{ensure_space, write_snapshot};
 use crate::runtime::tasks::spawn_blocking;
 use quorate_cluster::raft::SnapshotMeta;
 use quorate_cluster::replication::snapshot::SnapshotDecoder;
@@ -250,7 +250,7 @@ fn write_without_revisions(
         if chunk.is_empty() {
             let mut state = decoder.finish().map_err(|error| error.to_string())?;
             state.kept.keep_newest(0);
-            make_room(&**disk, &state, schema)
+            ensure_space(&**disk, &state, schema)
                 .and_then(|()| write_snapshot(disk, meta, &state, schema))
                 .map_err(|error| format!("{error:#}"))?;
             return Ok(state);

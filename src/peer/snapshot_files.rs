@@ -14,12 +14,12 @@ const FRAME_BYTES_MAX: u64 = 64 << 10;
 ///
 /// # Errors
 /// If the snapshot does not fit even then.
-pub(crate) fn make_room(disk: &dyn Disk, state: &State, schema: &Schema) -> anyhow::Result<()> {
+pub(crate) fn ensure_space(disk: &dyn Disk, state: &State, schema: &Schema) -> anyhow::Result<()> {
     let mut bytes = FRAME_BYTES_MAX;
     encode(state, schema, &mut |chunk| bytes = bytes.saturating_add(length(chunk)))?;
-    let has_room = Reserve::make_room(disk, bytes)?;
+    let has_space = Reserve::make_room(disk, bytes)?;
     anyhow::ensure!(
-        has_room,
+        has_space,
         "disk full: the snapshot needs {bytes} bytes, and the disk has not enough space"
     );
     Ok(())

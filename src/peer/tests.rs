@@ -284,9 +284,9 @@ async fn long_entries_are_sent_as_attachments_and_do_not_delay_urgent_messages()
     first.send(&second, Lane::Prompt, vec![5]);
     assert_eq!(second.receive(Lane::Prompt).await.1, [5]);
     let event = timeout(TIMEOUT, second.events.bulk.recv()).await.unwrap().unwrap();
-    let PeerEvent::Message { message, room, .. } = event else { panic!("{event:?}") };
+    let PeerEvent::Message { message, memory_permit, .. } = event else { panic!("{event:?}") };
     assert_eq!(message.beside(), entries);
-    assert!(room.is_some());
+    assert!(memory_permit.is_some());
     assert_eq!(second.receive(Lane::Bulk).await.1, [2; 10]);
     first.end().await;
     second.end().await;

@@ -210,7 +210,7 @@ impl Disk for RealDisk {
             shelf,
             memory_max: memory::shares().history(),
             bytes_max,
-            has_room_for: memory::has_room_for,
+            has_room_for: memory::has_space_for,
         }))
     }
 

@@ -26,7 +26,7 @@ const TIGHT_STALL: Duration = Duration::from_millis(TIGHT_STALL_MS);
 static BUDGET: OnceLock<ProcessBudget> = OnceLock::new();
 
 thread_local! {
-    /// The time for which this thread may still wait in `await_room`.
+    /// The time for which this thread may still wait in `wait_for_space`.
     static PATIENCE_MS: Cell<u64> = const { Cell::new(0) };
 }
 
@@ -62,7 +62,7 @@ impl ProcessBudget {
     }
 
     /// Gives up room for the pages, as far as models of this size would leave none for requests.
-    fn keep_room_beside(&self, model_bytes: u64) {
+    fn leave_space_for_requests(&self, model_bytes: u64) {
         let least = (model_bytes + MEMORY_AFTER_MODELS).min(self.full_from);
         self.short_from.fetch_max(least, Ordering::Relaxed);
     }
@@ -131,7 +131,7 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
         give_back_at: AtomicU64::new(0),
         statm,
     });
-    budget.keep_room_beside(fixed);
+    budget.leave_space_for_requests(fixed);
 
     let needed_mib = least >> 20;
     if setting_mib.is_some_and(|set| set < needed_mib) {
@@ -143,7 +143,7 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
 /// Notes that a second set of models takes so many bytes. The shares stay as they are.
 pub(crate) fn add_models(bytes: u64) {
     if let Some(budget) = BUDGET.get() {
-        budget.keep_room_beside(budget.fixed + bytes);
+        budget.leave_space_for_requests(budget.fixed + bytes);
     }
 }
 
@@ -203,7 +203,7 @@ pub(crate) fn is_exhausted_since(size_at_start: u64) -> bool {
 }
 
 /// Returns the bytes by which the process can grow until memory is short.
-pub(crate) fn room() -> u64 {
+pub(crate) fn free_bytes() -> u64 {
     let Some(budget) = BUDGET.get() else { return u64::MAX };
     budget.short_from().saturating_sub(budget.size())
 }
@@ -215,14 +215,14 @@ pub(crate) fn has_plenty_for(bytes: u64) -> bool {
 
 /// Returns whether memory would not be tight with so many more bytes.
 pub(crate) fn has_margin_for(bytes: u64) -> bool {
-    has_room_for(bytes.saturating_add(BUDGET.get().map_or(0, |budget| budget.margin)))
+    has_space_for(bytes.saturating_add(BUDGET.get().map_or(0, |budget| budget.margin)))
 }
 
 /// Returns whether so many more bytes fit. If necessary, it returns unused memory to the kernel first.
-pub(crate) fn has_room_for(bytes: u64) -> bool {
-    bytes <= room() || {
+pub(crate) fn has_space_for(bytes: u64) -> bool {
+    bytes <= free_bytes() || {
         allocator::give_back();
-        bytes <= room()
+        bytes <= free_bytes()
     }
 }
 
@@ -247,7 +247,7 @@ pub(super) fn trim_for_large_block() {
 pub(crate) fn yield_to_requests(bytes: usize) {
     if is_frugal() {
         PATIENCE_MS.set(SNAPSHOT_PAUSES_MS_MAX);
-        await_room(u64::try_from(bytes).unwrap_or(u64::MAX));
+        wait_for_space(u64::try_from(bytes).unwrap_or(u64::MAX));
     }
 }
 
@@ -255,7 +255,7 @@ pub(crate) fn yield_to_requests(bytes: usize) {
 ///
 /// A waiting snapshot keeps its revision, which further changes turn into a copy of running. So it
 /// does not wait for little.
-pub(super) fn await_room(bytes: u64) {
+pub(super) fn wait_for_space(bytes: u64) {
     const PAUSE_MS: u64 = 20;
 
     let Some(budget) = BUDGET.get().filter(|_| bytes > FREE_GROWTH_BYTES) else { return };
@@ -281,7 +281,7 @@ pub(crate) fn watched_for_stored_data<T>(work: impl FnOnce() -> T) -> T {
 
 fn watched_up_to<T>(size_max: fn(&ProcessBudget) -> u64, work: impl FnOnce() -> T) -> T {
     let size_at_start = OnceCell::new();
-    let has_room = move |more: usize| {
+    let has_space = move |more: usize| {
         let Some(budget) = BUDGET.get() else { return true };
         let more = u64::try_from(more).unwrap_or(u64::MAX);
         let fits = || {
@@ -296,7 +296,7 @@ fn watched_up_to<T>(size_max: fn(&ProcessBudget) -> u64, work: impl FnOnce() -> 
             fits()
         }
     };
-    growth::watched(has_room, work)
+    growth::watched(has_space, work)
 }
 
 /// Waits for a write to a client. Returns `None` after `limit`, or earlier while memory is tight.

@@ -113,8 +113,8 @@ impl CountedCopies {
 
         loop {
             let released = self.all.released.notified();
-            let has_room = requested <= FREE_GROWTH_BYTES || memory::has_room_for(requested);
-            match self.try_reserve(bytes, has_room) {
+            let has_space = requested <= FREE_GROWTH_BYTES || memory::has_space_for(requested);
+            match self.try_reserve(bytes, has_space) {
                 Verdict::Granted => return Ok(()),
                 Verdict::Refused => return Err(NoMemory),
                 Verdict::Later if Instant::now() >= deadline => return Err(NoMemory),
@@ -124,7 +124,7 @@ impl CountedCopies {
         }
     }
 
-    fn try_reserve(&self, bytes: usize, has_room: bool) -> Verdict {
+    fn try_reserve(&self, bytes: usize, has_space: bool) -> Verdict {
         if bytes <= READ_COPY_FREE_BYTES {
             return Verdict::Granted;
         }
@@ -134,7 +134,7 @@ impl CountedCopies {
 
         // The first reader never waits, because the others may be waiting for it.
         let is_first = readers.holding.first().is_none_or(|held| held.id == self.id);
-        if !has_room || !fits && !is_first {
+        if !has_space || !fits && !is_first {
             return if is_first { Verdict::Refused } else { Verdict::Later };
         }
 

@@ -255,7 +255,7 @@ impl LeaderRequest {
 
     /// Returns whether the request must be refused while this member has no disk space for its
     /// result. A named change may have been committed before, so the leader has to answer it.
-    pub(super) fn needs_room(&self) -> bool {
+    pub(super) fn needs_disk_space(&self) -> bool {
         let is_needed = match &self.content {
             RequestContent::Change(change) => {
                 !change.undoes() && !matches!(**change, RequestedChange::Initial(_))

@@ -18,7 +18,7 @@ use crate::agent::views::Indexes;
 use crate::level::ONE_CANDIDATE;
 use crate::raft::{RaftNode, RaftStartError};
 use crate::replication::entry::Entry;
-use crate::replication::message::{Room, ValidatorNews, Verdict};
+use crate::replication::message::{FreeSpace, ValidatorNews, Verdict};
 use crate::replication::state::State;
 use crate::rules::Rule;
 use crate::rules::Rules;
@@ -55,7 +55,7 @@ pub(super) struct Core {
     pub(super) is_open: bool,
     pub(super) leaderless_since: Option<Timestamp>,
     /// The free space on the disk of this node.
-    pub(super) room: Room,
+    pub(super) free_space: FreeSpace,
     pub(super) head: Head,
     pub(super) previews: Previews,
     /// The events of roles that are not passed on yet.
@@ -122,7 +122,8 @@ impl Core {
     /// # Errors
     /// If the log contradicts itself.
     pub(super) fn new(start: AgentStart) -> Result<Self, RaftStartError> {
-        let AgentStart { schema, parameters, raft, log, state, room, misfits, rules, .. } = start;
+        let AgentStart { schema, parameters, raft, log, state, free_space, misfits, rules, .. } =
+            start;
         let applied = log.base();
         let seed = state.running.shared.seed;
 
@@ -152,7 +153,7 @@ impl Core {
             phase: Phase::Recovering,
             is_open: false,
             leaderless_since: None,
-            room,
+            free_space,
             head: Head::default(),
             previews: Previews::default(),
             notices: Vec::new(),

@@ -4,7 +4,7 @@ use crate::agent::Agent;
 use crate::agent::input::SnapshotContent;
 use crate::agent::surroundings::AgentContext;
 use crate::raft::{LogPosition, ReadyNumber, SnapshotMeta};
-use crate::replication::message::Room;
+use crate::replication::message::FreeSpace;
 use quorate_model::base::ids::{LogIndex, Revision};
 
 impl Agent {
@@ -20,16 +20,16 @@ impl Agent {
     }
 
     /// Sets the free space on the disk. Entries that have not been written need a part of it.
-    pub(crate) fn set_room(&mut self, room: Room) {
-        let room = room.without(self.ctx.node.unwritten_bytes());
-        self.ctx.view_is_stale |= self.ctx.room.is_full() != room.is_full();
-        self.ctx.room = room;
-        self.ctx.node.set_room(room.entry);
+    pub(crate) fn set_free_space(&mut self, free_space: FreeSpace) {
+        let free_space = free_space.without(self.ctx.node.unwritten_bytes());
+        self.ctx.view_is_stale |= self.ctx.free_space.is_full() != free_space.is_full();
+        self.ctx.free_space = free_space;
+        self.ctx.node.set_free_bytes(free_space.entry);
     }
 
     /// Returns the free space on the disk, as it was last set.
-    pub fn room(&self) -> Room {
-        self.ctx.room
+    pub fn free_space(&self) -> FreeSpace {
+        self.ctx.free_space
     }
 
     /// Returns the revision of running that is applied.

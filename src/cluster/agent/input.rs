@@ -9,7 +9,7 @@ use crate::agent::peers::Peers;
 use crate::agent::{Agent, Parameters};
 use crate::raft::{Delivery, RaftConfig, ReadyNumber, RecoveredLog, SnapshotMeta};
 use crate::replication::fork::Fork;
-use crate::replication::message::{PeerMessage, Room};
+use crate::replication::message::{FreeSpace, PeerMessage};
 use crate::replication::state::State;
 use crate::rules::Rules;
 use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, ValidatorEvent};
@@ -38,7 +38,7 @@ pub struct AgentStart {
     /// The state in the snapshot before the log, or an empty state.
     pub state: State,
     /// The free space on the disk of this node.
-    pub room: Room,
+    pub free_space: FreeSpace,
     /// The stored data, converted from other YANG modules. This node proposes them if it is the
     /// first leader with the new modules.
     pub conversion: Option<Conversion>,
@@ -74,7 +74,7 @@ pub enum Input {
     Participant(CallId, HookAnswer),
     Persisted(ReadyNumber),
     Measured(Measured),
-    Room(Room),
+    FreeSpace(FreeSpace),
     /// The files with parts of the configuration that did not fit the models.
     SetAside(Vec<String>),
     Tick,
@@ -130,7 +130,7 @@ impl Agent {
             }
             Input::Persisted(number) => self.persisted(number),
             Input::Measured(measured) => self.member.measured(&mut self.ctx, measured),
-            Input::Room(room) => self.set_room(room),
+            Input::FreeSpace(free_space) => self.set_free_space(free_space),
             Input::SetAside(files) => self.ctx.set_aside(files),
             Input::Tick => self.tick(now),
             Input::PrepareToEnd => {
@@ -198,7 +198,7 @@ impl AgentStart {
             },
             log: RecoveredLog::default(),
             state: State::new(Tree::empty(Seed(1))),
-            room: Room::ENOUGH,
+            free_space: FreeSpace::ENOUGH,
             conversion: None,
             misfits: crate::misfits::misfits,
             rules: Rules::default(),

@@ -27,7 +27,7 @@ use crate::agent::sharing::KnownDevices;
 use crate::limits::{BUSY_LEADER_MS, KEEPALIVE_MS, LEASE_MS};
 use crate::logging;
 use crate::raft::{LogPosition, MessageKind, Outgoing};
-use crate::replication::message::{Lane, PeerMessage, Room};
+use crate::replication::message::{FreeSpace, Lane, PeerMessage};
 use crate::rules::Rule;
 use quorate_model::base::ids::{Boot, Incarnation, LogIndex, Term, TxId};
 use quorate_model::base::time::{Now, Timestamp};
@@ -129,7 +129,7 @@ struct Contact {
     confirmed: Option<(LogIndex, u64)>,
     /// True if the member should not lead, for example because its disk or thread is too slow.
     overloaded: bool,
-    room: Room,
+    free_space: FreeSpace,
     /// The latest end of its last lease.
     lease_end: Timestamp,
     /// The times of sending and of arrival of a keepalive whose answer waits for the next heartbeat.
@@ -264,9 +264,9 @@ impl Peers {
 
     /// Returns the free disk space of a member that falls behind because its disk is full, if the
     /// member has sent a keepalive lately.
-    pub(super) fn scarce_room(&self, member: Incarnation) -> Option<Room> {
-        let contact = self.contacts.get(&member).filter(|contact| contact.room.is_short)?;
-        (self.ticked.ms_since(contact.heard) < 10 * KEEPALIVE_MS).then_some(contact.room)
+    pub(super) fn low_free_space(&self, member: Incarnation) -> Option<FreeSpace> {
+        let contact = self.contacts.get(&member).filter(|contact| contact.free_space.is_short)?;
+        (self.ticked.ms_since(contact.heard) < 10 * KEEPALIVE_MS).then_some(contact.free_space)
     }
 
     /// Returns when the last keepalive of the member arrived, as far as this leader knows.
@@ -292,7 +292,7 @@ impl Peers {
             }
             // Answers must not wait behind the bulk data that this member sends.
             MessageKind::Heartbeat | MessageKind::Election | MessageKind::Other => Lane::Prompt,
-            MessageKind::Append if !self.has_room_for(to, &large) => return,
+            MessageKind::Append if !self.has_space_for(to, &large) => return,
             MessageKind::Append | MessageKind::Commit => Lane::Bulk,
         };
         let message = PeerMessage::Consensus { frame, lane, large };

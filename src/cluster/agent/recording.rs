@@ -12,7 +12,7 @@ use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::event::SessionEvent;
 use crate::agent::input::{AgentStart, Input};
 use crate::raft::{EntryPayload, LogPosition, RaftConfig, RecoveredLog, SnapshotMeta};
-use crate::replication::message::Room;
+use crate::replication::message::FreeSpace;
 use crate::replication::snapshot::{self, SnapshotError};
 use crate::replication::state::State;
 use quorate_model::base::binary::EncodeError;
@@ -77,7 +77,7 @@ pub struct StartRecord {
     log: RecoveredLog,
     #[serde(with = "serde_bytes")]
     state: Vec<u8>,
-    room: Room,
+    free_space: FreeSpace,
     conversion: Option<ConversionRecord>,
 }
 
@@ -159,7 +159,7 @@ pub enum RecordingError {
 impl StartRecord {
     /// Records the start of an agent.
     fn of(start: &AgentStart) -> Result<Self, RecordingError> {
-        let AgentStart { schema, parameters, raft, log, state, room, conversion, .. } = start;
+        let AgentStart { schema, parameters, raft, log, state, free_space, conversion, .. } = start;
         let data = |(data, why): &(Running, String)| {
             (tree_bytes(&data.shared, schema), LocalDifference::of(data, schema), why.clone())
         };
@@ -170,7 +170,7 @@ impl StartRecord {
             raft: raft.clone(),
             log: log.clone(),
             state: bytes_of(state, schema)?,
-            room: *room,
+            free_space: *free_space,
             conversion: conversion.as_ref().map(|it| {
                 let data = it.data.as_ref().map(data);
                 ConversionRecord { of: it.of, data }

@@ -259,7 +259,7 @@ fn make_offer(ctx: &mut AgentContext) {
     };
 
     let is_manual = ctx.core.parameters.models.is_manual;
-    let prospect = Some(SwitchProspect { is_manual, ..dry_runs.prospect(ctx.core.room) });
+    let prospect = Some(SwitchProspect { is_manual, ..dry_runs.prospect(ctx.core.free_space) });
     if offer.prospect != prospect {
         offer.prospect = prospect;
         others.tell_again();

@@ -108,7 +108,7 @@ impl Agent {
         {
             check_naming(&self.ctx, member, is_lost(member)).map_err(fault::operation_failed)?;
         }
-        if self.ctx.room.is_full() {
+        if self.ctx.free_space.is_full() {
             return Err(fault::storage_full());
         }
         let mut output = vec![("revision", self.ctx.state.revision.to_string())];

@@ -81,9 +81,9 @@ pub(crate) struct RaftNode {
     pub(super) applied: LogIndex,
     check: EntryCheck,
     /// The number of bytes of received entries that still fit on the disk.
-    room: u64,
+    free_bytes: u64,
     /// True if some of the last received entries did not fit on the disk.
-    lacks_room: bool,
+    lacks_space: bool,
     /// True if this node drops the new entries of the next message. It wants to request a snapshot,
     /// and the end of its log is not committed yet.
     awaits_commit: bool,
@@ -125,8 +125,8 @@ impl RaftNode {
             handed_out: base,
             applied: base,
             check: Box::new(|_| Ok(())),
-            room: u64::MAX,
-            lacks_room: false,
+            free_bytes: u64::MAX,
+            lacks_space: false,
             awaits_commit: false,
             committed_by_leader: 0,
             ahead: BTreeSet::new(),
@@ -142,14 +142,14 @@ impl RaftNode {
 
     /// Sets the number of bytes that are available for entries of other members. Entries that do
     /// not fit are not acknowledged, so the leader sends them again.
-    pub(crate) fn set_room(&mut self, bytes: u64) {
-        self.room = bytes;
+    pub(crate) fn set_free_bytes(&mut self, bytes: u64) {
+        self.free_bytes = bytes;
     }
 
     /// Returns whether this member falls behind because the last received entries did not fit on
     /// its disk.
-    pub(crate) fn lacks_room(&self) -> bool {
-        self.lacks_room && !self.is_leader()
+    pub(crate) fn lacks_space(&self) -> bool {
+        self.lacks_space && !self.is_leader()
     }
 
     /// Lets this node wait for about so many ticks, at least, before it stands for election or steps down.
@@ -543,14 +543,14 @@ impl RaftNode {
         for entry in message.entries.iter().skip(known) {
             let bytes = large::length(entry).unwrap_or(entry.data.len());
             let bytes = u64::try_from(bytes.saturating_add(RECORDED_BYTES)).unwrap_or(u64::MAX);
-            if bytes >= self.room {
+            if bytes >= self.free_bytes {
                 break;
             }
-            self.room = self.room.saturating_sub(bytes);
+            self.free_bytes = self.free_bytes.saturating_sub(bytes);
             taken = taken.saturating_add(1);
         }
         if known < message.entries.len() {
-            self.lacks_room = taken < message.entries.len();
+            self.lacks_space = taken < message.entries.len();
         }
         message.entries.truncate(taken);
     }

@@ -68,11 +68,11 @@ fn a_member_without_room_requests_a_snapshot_from_a_later_leader() {
     for changes_leader in [false, true] {
         let mut cluster = TestCluster::led_by_one(&[1, 2, 3]);
         cluster.tick_all(4);
-        cluster.node(3).set_room(1000);
+        cluster.node(3).set_free_bytes(1000);
         cluster.propose(1, &[7; 5000]);
         cluster.settle();
         cluster.tick_all(4);
-        assert!(cluster.node(3).lacks_room());
+        assert!(cluster.node(3).lacks_space());
         if changes_leader {
             cluster.node(1).transfer_leader(Incarnation(2)).unwrap();
             cluster.settle();

@@ -4,7 +4,7 @@ mod encoding;
 #[cfg(test)]
 mod tests;
 
-pub use super::room::Room;
+pub use super::room::FreeSpace;
 pub use encoding::MessageError;
 
 use crate::level::FeatureLevel;
@@ -203,7 +203,7 @@ pub struct Keepalive {
     /// True if the sender is too slow to lead (PROTOCOL L10).
     pub(crate) overloaded: bool,
     /// The free space on the disk of the sender.
-    pub(crate) room: Room,
+    pub(crate) free_space: FreeSpace,
     /// The latest time of the leader's clock that the sender has received in its current term.
     pub(crate) heard: Option<(Term, Timestamp)>,
 }

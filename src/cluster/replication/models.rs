@@ -118,7 +118,7 @@ fn renumber(state: &mut State, from: &Schema, to: &Schema) -> Result<(), String>
     // The differences have names, so they hold for both modules. But if a list has another order
     // now, only applying them shows whether they do.
     let add = match have_same_kinds(from, to) {
-        true => RevisionsBuilder::add_if_room,
+        true => RevisionsBuilder::add_or_spill,
         false => RevisionsBuilder::add,
     };
     let mut kept = state.kept.rebuild(running.clone());

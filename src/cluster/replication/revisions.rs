@@ -522,7 +522,7 @@ impl RevisionsBuilder {
         Ok(())
     }
 
-    fn lacks_room(&mut self, shelving: &Shelving, way_back: &WayBack) -> bool {
+    fn exceeds_memory(&mut self, shelving: &Shelving, way_back: &WayBack) -> bool {
         if self.has_unread {
             return true;
         }
@@ -541,13 +541,13 @@ impl RevisionsBuilder {
 
     /// Does the same as `add`, unless the memory would not suffice. Then the difference goes to the shelf
     /// without being applied. Many small revisions also end up as a further copy of running.
-    pub(crate) fn add_if_room(
+    pub(crate) fn add_or_spill(
         &mut self,
         (revision, cost): (Revision, u64),
         way_back: WayBack,
         schema: &Schema,
     ) -> Result<(), String> {
-        let Some(shelving) = self.shelving.clone().filter(|it| self.lacks_room(it, &way_back))
+        let Some(shelving) = self.shelving.clone().filter(|it| self.exceeds_memory(it, &way_back))
         else {
             return self.add((revision, cost), way_back, schema);
         };

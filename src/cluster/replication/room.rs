@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// The free space on the disk of a member, as the maximum length of a log entry. The space for the
 /// next snapshot is subtracted already.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Room {
+pub struct FreeSpace {
     /// The maximum for any change. 0 if the disk is full. Entries that undo or release something
     /// are logged nevertheless.
     pub change: u64,
@@ -20,14 +20,14 @@ pub struct Room {
     pub is_short: bool,
 }
 
-impl Default for Room {
+impl Default for FreeSpace {
     /// Returns `ENOUGH`, which is assumed until a member reports less.
     fn default() -> Self {
         Self::ENOUGH
     }
 }
 
-impl Room {
+impl FreeSpace {
     /// The free space on a disk that is not full.
     pub const ENOUGH: Self =
         Self { change: u64::MAX, removal: u64::MAX, entry: u64::MAX, is_short: false };

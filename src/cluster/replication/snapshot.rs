@@ -479,6 +479,6 @@ impl<'a> SnapshotDecoder<'a> {
         let revision = self.head.as_mut().and_then(|head| head.kept.pop()).ok_or_else(misplaced)?;
         let local = self.local.kept.remove(&revision.0).unwrap_or_default();
         let kept = self.kept.as_mut().ok_or_else(misplaced)?;
-        kept.add_if_room(revision, WayBack::new(bytes, local), self.schema).map_err(error)
+        kept.add_or_spill(revision, WayBack::new(bytes, local), self.schema).map_err(error)
     }
 }

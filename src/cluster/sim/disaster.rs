@@ -157,9 +157,9 @@ impl World {
         let is_needed = !self.oracle.history.last_seats().decides(is_ours);
         self.run_plan(n, vec![Action::Operate(ClusterRequest::TakeOver { lost, is_test: false })])?;
         let Some(NextStart::TakeOver(takeover)) = self.nodes[n].next_start.clone() else {
-            let has_room =
-                self.nodes[n].life.as_ref().is_some_and(|life| !life.agent.room().is_full());
-            let is_wrong = mistake.is_some() || !is_needed || !has_room;
+            let has_space =
+                self.nodes[n].life.as_ref().is_some_and(|life| !life.agent.free_space().is_full());
+            let is_wrong = mistake.is_some() || !is_needed || !has_space;
             return ensure("V9", is_wrong, || format!("{n} refuses a takeover")).map(|()| None);
         };
         ensure("S29", is_needed, || format!("{n} takes over from a majority"))?;

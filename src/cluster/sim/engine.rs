@@ -16,7 +16,7 @@ use crate::agent::input::SnapshotContent;
 use crate::agent::{Agent, Parameters};
 use crate::level;
 use crate::raft::{RaftConfig, RecoveredLog, SnapshotMeta};
-use crate::replication::message::Room;
+use crate::replication::message::FreeSpace;
 use crate::replication::state::State;
 use crate::rules::Rule;
 use crate::storage::simulated_disk::{SimulatedDisk, Unsynced};
@@ -50,7 +50,7 @@ enum Follows {
 struct DiskContent {
     log: RecoveredLog,
     state: State,
-    room: Room,
+    room: FreeSpace,
 }
 
 impl World {
@@ -82,8 +82,8 @@ impl World {
             raft.last()
         ));
         let room = match RESERVE.hold(&*disk) {
-            Ok(()) => Room::ENOUGH,
-            Err(_) => Room::NONE,
+            Ok(()) => FreeSpace::ENOUGH,
+            Err(_) => FreeSpace::NONE,
         };
         let state = self.recovered_state(n, disk, base.index)?;
         let participants = Scripted::all(self.participants, self.seed);
@@ -147,7 +147,7 @@ impl World {
             raft: self.raft_config(n),
             log,
             state,
-            room,
+            free_space: room,
             misfits: |_, _| Vec::new(),
             rules: self.rules,
         };
@@ -275,11 +275,11 @@ impl World {
         }
         life.turn_due = false;
         let free = disk.free_bytes();
-        if life.agent.room().is_full()
+        if life.agent.free_space().is_full()
             && free.is_ok_and(|free| free > 2 * RESERVE.bytes)
             && RESERVE.hold(disk).is_ok()
         {
-            life.agent.set_room(Room::ENOUGH);
+            life.agent.set_free_space(FreeSpace::ENOUGH);
         }
         for input in std::mem::take(&mut life.inbox) {
             life.take_in(now, input);
@@ -444,7 +444,7 @@ impl World {
         if matches!(outcome, Err(LogError::NoSpace)) && Reserve::release(&node.disk).is_ok() {
             // A card needs some of its reserve for the entry that takes its vote.
             let entry = if self.pair.is_on { RESERVE.bytes / 4 } else { 0 };
-            life.agent.set_room(Room { entry, ..Room::NONE });
+            life.agent.set_free_space(FreeSpace { entry, ..FreeSpace::NONE });
             outcome = life.log.flush();
         }
         if let Err(error) = outcome

@@ -7,7 +7,7 @@ use super::reads::LinearizableReads;
 use super::scenarios::{DELAY_US, EXCHANGE_US, SPOT};
 use super::world::{MS, World};
 use crate::limits::{ACK_REPORT_MS, ACK_TIMEOUT_MS};
-use crate::replication::message::Room;
+use crate::replication::message::FreeSpace;
 
 /// The time between the arrival of an entry and its acknowledgement, in which a script cuts a link.
 const FLUSH_US: u64 = 30 * MS;
@@ -30,7 +30,7 @@ impl World {
         let other = self.node_after(origin);
         let node = &mut self.nodes[other];
         node.disk.limit(Some(node.disk.used()));
-        node.life.as_mut().expect("the node runs").agent.set_room(Room::NONE);
+        node.life.as_mut().expect("the node runs").agent.set_free_space(FreeSpace::NONE);
 
         let wait_us = (ACK_TIMEOUT_MS + ACK_REPORT_MS) * MS + EXCHANGE_US;
         self.edit_unacknowledged(leader, origin, wait_us + DELAY_US)?;

@@ -52,7 +52,7 @@ pub enum EncryptionError {
         "disk full: the conversion needs {0} more bytes. Free them, or start with the earlier \
          settings. Nothing was changed"
     )]
-    NoRoom(u64),
+    NoSpace(u64),
     #[error(transparent)]
     Identity(#[from] IdentityError),
     #[error(transparent)]
@@ -101,7 +101,7 @@ pub fn apply_key(disk: &Arc<dyn Disk>, private_keys: &[String]) -> Result<bool, 
         identity => identity?,
     };
     if forms.len() == 1 {
-        check_room(&**disk, has_secrets)?;
+        check_free_space(&**disk, has_secrets)?;
     }
     // This refuses a damaged log, and removes unfinished files and records with their old form.
     recover(Arc::clone(disk), LogOptions::default())?;
@@ -139,7 +139,7 @@ fn write_forms(disk: &dyn Disk, forms: &BTreeSet<String>) -> Result<(), DiskErro
 }
 
 /// Fails if the disk is too full, while the node can still start as before.
-fn check_room(
+fn check_free_space(
     disk: &dyn Disk,
     has_secrets: impl Fn(&String) -> bool,
 ) -> Result<(), EncryptionError> {
@@ -159,7 +159,7 @@ fn check_room(
     let released = Reserve::held_bytes(disk)? + disk.size(SPARE).unwrap_or(0);
     match (largest + growth).saturating_sub(disk.free_bytes()?.saturating_add(released)) {
         0 => Ok(()),
-        missing => Err(EncryptionError::NoRoom(missing)),
+        missing => Err(EncryptionError::NoSpace(missing)),
     }
 }
 

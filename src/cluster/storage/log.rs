@@ -168,7 +168,7 @@ impl Log {
         if write.is_empty() {
             return Ok(());
         }
-        let bytes = self.make_room(write)?;
+        let bytes = self.flush_if_full(write)?;
         self.pending.take(write);
         self.buffer.reserve(bytes);
         encode(write, &mut self.buffer);
@@ -177,7 +177,7 @@ impl Log {
 
     /// Flushes the pending writes if `write` does not fit into the same record. Returns the largest
     /// size that it can have there.
-    fn make_room(&mut self, write: &LogWrite) -> Result<usize, LogError> {
+    fn flush_if_full(&mut self, write: &LogWrite) -> Result<usize, LogError> {
         assert!(!self.writes_long_record, "nothing follows a record before it is durable");
         if self.failed {
             return Err(LogError::Failed);
@@ -265,7 +265,7 @@ impl Log {
     /// pending writes. Nothing can be appended until `end_long_record`.
     pub fn begin_long_record(&mut self, write: LogWrite) -> Result<LongRecord, LogError> {
         assert!(!self.has_unsynced_record, "no record follows another before that is durable");
-        self.make_room(&write)?;
+        self.flush_if_full(&write)?;
         self.pending.take(&write);
         self.writes_long_record = true;
         let earlier = std::mem::replace(&mut self.buffer, vec![0; HEADER_BYTES]);

@@ -10,7 +10,7 @@ use crate::daemon::space::Space;
 use crate::limits::{LOG_LAST_BYTES, SHORT_ENTRY_BYTES, STORAGE_LAST_BYTES, STORAGE_WAIT_MS};
 use crate::runtime::clock;
 use quorate_cluster::agent::input::Input;
-use quorate_cluster::replication::message::Room;
+use quorate_cluster::replication::message::FreeSpace;
 use quorate_cluster::storage::{
     Disk, DiskError, LogError, Reserve, passing_snapshot_bytes, prune_snapshots, snapshots_before,
 };
@@ -103,12 +103,17 @@ impl Usage {
     }
 
     /// Returns the size of changes that can be accepted, for a disk that is not full.
-    fn room(&self, space: &Space) -> Room {
+    fn free_space(&self, space: &Space) -> FreeSpace {
         let snapshot = space.snapshot_bytes().saturating_add(self.grown);
         let left = self.free.saturating_add(self.returning).saturating_sub(snapshot);
         let change = (left / 2).min(self.free).max(1);
         let removal = self.free.saturating_sub(STORAGE_LAST_BYTES);
-        Room { change, removal, entry: self.entry_bytes(space, self.returning), is_short: false }
+        FreeSpace {
+            change,
+            removal,
+            entry: self.entry_bytes(space, self.returning),
+            is_short: false,
+        }
     }
 
     /// Returns the maximum length of an entry that this member accepts from another leader. The
@@ -140,26 +145,26 @@ impl Engine {
         let holds_ms = if is_idle { IDLE_MEASUREMENT_HOLDS_MS } else { MEASUREMENT_HOLDS_MS };
         let is_recent = now.monotonic.ms_since(self.usage.measured_at) < holds_ms
             && self.usage.has_free(&self.space, self.space.log_bytes)
-            && !self.agent.room().is_full();
+            && !self.agent.free_space().is_full();
         if self.snapshot_work.is_none() && !is_recent {
             self.usage.measured_at = now.monotonic;
             self.measure()?;
         }
-        if self.agent.room().is_full() {
+        if self.agent.free_space().is_full() {
             return self.check_full_disk();
         }
-        let (has_room, segment) = (self.usage.has_free(&self.space, 0), self.space.segment_bytes);
+        let (has_space, segment) = (self.usage.has_free(&self.space, 0), self.space.segment_bytes);
         // Request a snapshot early, so that clients rarely have to wait for it.
         let is_low = !self.usage.has_free(&self.space, self.space.log_bytes);
         self.schedule.is_requested |= is_low && self.usage.grown >= segment;
         let is_awaited =
-            !has_room && self.snapshot_work.is_some() && self.usage.may_wait(now.monotonic);
+            !has_space && self.snapshot_work.is_some() && self.usage.may_wait(now.monotonic);
         if !is_awaited {
             self.usage.clients_wait = None;
         }
         let is_due = self.snapshot_work.is_none() && self.usage.grown >= segment;
-        if has_room || is_awaited || is_due && self.schedule.may_begin(now.monotonic) {
-            self.agent.take_in(now, Input::Room(self.usage.room(&self.space)));
+        if has_space || is_awaited || is_due && self.schedule.may_begin(now.monotonic) {
+            self.agent.take_in(now, Input::FreeSpace(self.usage.free_space(&self.space)));
             return Ok(());
         }
         self.set_disk_full();
@@ -168,7 +173,7 @@ impl Engine {
 
     /// Returns whether the disk is full, or can soon be.
     pub(super) fn is_short_of_space(&self) -> bool {
-        self.agent.room().is_full() || !self.usage.has_free(&self.space, 0)
+        self.agent.free_space().is_full() || !self.usage.has_free(&self.space, 0)
     }
 
     fn measure(&mut self) -> Result<(), EngineError> {
@@ -192,7 +197,10 @@ impl Engine {
             self.spare.request(self.log.options(), Some(reserve));
             if reserve.is_held(&*self.disk)? {
                 tracing::info!("the disk has free space again, accepting changes");
-                self.agent.take_in(now(&self.peers), Input::Room(self.usage.room(&self.space)));
+                self.agent.take_in(
+                    now(&self.peers),
+                    Input::FreeSpace(self.usage.free_space(&self.space)),
+                );
                 self.schedule.log_bytes = self.space.log_bytes;
                 return Ok(());
             }
@@ -201,7 +209,10 @@ impl Engine {
         let rest = self.log.rest_bytes().min(SHORT_ENTRY_BYTES).saturating_sub(LOG_LAST_BYTES);
         let entry = self.usage.entry_bytes(&self.space, 0).max(rest);
         let removal = left.saturating_sub(STORAGE_LAST_BYTES).min(entry);
-        self.agent.take_in(now(&self.peers), Input::Room(Room { removal, entry, ..Room::NONE }));
+        self.agent.take_in(
+            now(&self.peers),
+            Input::FreeSpace(FreeSpace { removal, entry, ..FreeSpace::NONE }),
+        );
         Ok(())
     }
 
@@ -228,17 +239,17 @@ impl Engine {
     /// Requests the next log segment from the background thread, and the reserve in its current
     /// size if there is enough space for it. Does nothing on a full disk.
     pub(super) fn request_spare_segment(&mut self) {
-        if !self.agent.room().is_full() && self.log.take_spare_wanted() {
+        if !self.agent.free_space().is_full() && self.log.take_spare_wanted() {
             let reserve = Reserve { bytes: self.space.reserve_bytes };
-            let has_room = has_enough_space(&*self.disk, &self.space);
-            self.spare.request(self.log.options(), has_room.then_some(reserve));
+            let has_space = has_enough_space(&*self.disk, &self.space);
+            self.spare.request(self.log.options(), has_space.then_some(reserve));
         }
     }
 
     pub(super) fn set_disk_full(&mut self) {
-        if !self.agent.room().is_full() {
+        if !self.agent.free_space().is_full() {
             tracing::error!("disk full: refusing changes until there is free space");
-            self.agent.take_in(now(&self.peers), Input::Room(Room::NONE));
+            self.agent.take_in(now(&self.peers), Input::FreeSpace(FreeSpace::NONE));
             self.free_log_space();
         }
     }
@@ -253,7 +264,7 @@ impl Engine {
     /// Requests a snapshot on a full disk if it would free deleted data or a log segment. It must
     /// be taken at once: later there may be no room for it.
     pub(super) fn free_deleted_space(&mut self) -> Result<(), EngineError> {
-        if !self.agent.room().is_full() {
+        if !self.agent.free_space().is_full() {
             return Ok(());
         }
         if self.agent.revision() != self.usage.revision {
@@ -280,7 +291,7 @@ impl Engine {
     pub(super) fn resize(&mut self, snapshot_bytes: u64) {
         self.space = Space::of(&self.storage, self.total_bytes, snapshot_bytes);
         self.log.set_segment_bytes(self.space.segment_bytes);
-        if !self.agent.room().is_full() {
+        if !self.agent.free_space().is_full() {
             self.schedule.log_bytes = self.space.log_bytes;
         }
     }
@@ -319,7 +330,7 @@ mod tests {
         let mut usage = Usage::measure(&disk, LogIndex(7), 1000).unwrap();
         usage.returning = 3_000;
         assert!(usage.has_free(&SPACE, 0) && !usage.has_free(&SPACE, 1));
-        assert_eq!(usage.room(&SPACE).change, 16_000);
+        assert_eq!(usage.free_space(&SPACE).change, 16_000);
         usage.log_grows(16_000);
         let snapshot = SPACE.snapshot_bytes() + 17_000;
         assert_eq!(usage.free + usage.returning, snapshot);

@@ -34,7 +34,7 @@ impl Engine {
     /// has grown enough or a member needs one.
     pub(super) fn look_after_snapshots(&mut self) -> Result<(), EngineError> {
         if self.snapshot_work.is_some() {
-            if self.agent.room().is_full() {
+            if self.agent.free_space().is_full() {
                 self.schedule.pace.hurry();
             }
             return Ok(());
@@ -80,7 +80,7 @@ impl Engine {
     /// Begins a snapshot, unless it can wait for an import that needs the memory.
     fn write_snapshot(&mut self) {
         let turn = TURNS.for_snapshot();
-        let (space, is_full) = (self.space, self.agent.room().is_full());
+        let (space, is_full) = (self.space, self.agent.free_space().is_full());
         if turn.is_none() && !is_full && !TURNS.is_overdue(clock::now()) {
             return;
         }

@@ -73,7 +73,7 @@ const FORMER_FILES: FileSeries = FileSeries { prefix: FORMER, max: FORMER_FILES_
 /// The maximum size of converted data. They must fit into one log entry, together with its comment.
 const DATA_BYTES_MAX: usize = if cfg!(test) { 1 << 20 } else { LOG_ENTRY_BYTES_MAX - (64 << 10) };
 /// The space that the log needs in addition to the converted data.
-const LOG_ROOM_BYTES: u64 = 64 << 10;
+const LOG_SPACE_BYTES: u64 = 64 << 10;
 
 /// Everything that is needed to convert the data of this node.
 pub(in crate::daemon) struct ModelChange<'a> {
@@ -345,8 +345,10 @@ impl ModelChange<'_> {
 
         growth::take(0).ok()?;
         memory::trim();
-        let bounds =
-            Bounds { time, bytes: CONVERTED_BYTES_MAX.min(memory::room().max(FREE_GROWTH_BYTES)) };
+        let bounds = Bounds {
+            time,
+            bytes: CONVERTED_BYTES_MAX.min(memory::free_bytes().max(FREE_GROWTH_BYTES)),
+        };
         Supervisor::from_environment().starts_later(time);
         let converted = convert(Command::new(program), input, bounds);
         if bounds.bytes < CONVERTED_BYTES_MAX

@@ -71,7 +71,7 @@ impl DryRunner {
         let for_texts = u64::try_from(saving_bytes(&self.offered)).unwrap_or(u64::MAX);
         let for_data = switch_bytes(&self.settings, state, &self.served);
 
-        let further = for_texts.max(for_data).max(memory::room());
+        let further = for_texts.max(for_data).max(memory::free_bytes());
         DryRunResult::without_memory(memory::mib_to_hold(
             memory::size() + further + MEMORY_AFTER_MODELS,
         ))

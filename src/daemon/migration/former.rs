@@ -108,12 +108,12 @@ pub(in crate::daemon) fn replace_file_with_reserve(
     file: &str,
     text: &[u8],
 ) -> Result<(), DiskError> {
-    let has_room = || -> Result<bool, DiskError> {
+    let has_space = || -> Result<bool, DiskError> {
         Reserve::release(disk)?;
         Ok(usize::try_from(disk.free_bytes()? / 2).is_ok_and(|half| half > text.len()))
     };
     match replace_file(disk, file, text) {
-        Err(error) if error.is_no_space() && has_room()? => replace_file(disk, file, text),
+        Err(error) if error.is_no_space() && has_space()? => replace_file(disk, file, text),
         written => written,
     }
 }

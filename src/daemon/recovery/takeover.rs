@@ -13,7 +13,7 @@ use crate::daemon::startup::previous::PreviousModels;
 use crate::daemon::startup::replay::recovered_state;
 use crate::device::delivery::remembered::{Replacement, record_replacement};
 use crate::peer::authority::MemberKey;
-use crate::peer::snapshot_files::{make_room, write_snapshot};
+use crate::peer::snapshot_files::{ensure_space, write_snapshot};
 use crate::peer::{forks, read_credentials, write_credentials};
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::{clock, lone_start, progress_line, random};
@@ -228,7 +228,7 @@ pub(in crate::daemon) fn write_first(
     first: &SnapshotContent,
     schema: &Schema,
 ) -> anyhow::Result<()> {
-    make_room(&**disk, &first.state, schema)?;
+    ensure_space(&**disk, &first.state, schema)?;
     write_snapshot(disk, first.meta.clone(), &first.state, schema)?;
     verify_snapshot(&**disk, first.meta.position.index)?;
     // The start must not fall back to a snapshot of the former lineage.

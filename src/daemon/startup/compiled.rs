@@ -7,7 +7,7 @@ use super::recipe::ModelRecipe;
 use super::trial;
 use crate::daemon::configuration::Settings;
 use crate::daemon::space::Space;
-use crate::limits::{COMPILED_MODELS_BYTES_MAX, COMPILED_MODELS_ROOM_FACTOR};
+use crate::limits::{COMPILED_MODELS_BYTES_MAX, COMPILED_MODELS_SPACE_FACTOR};
 use anyhow::ensure;
 use quorate_cluster::storage::Disk;
 use quorate_model::base::ids::Digest;
@@ -179,7 +179,7 @@ pub(super) fn save(settings: &Settings, name: &str, bytes: &[u8]) {
     // There may be none.
     fs::remove_file(&path).unwrap_or_default();
 
-    let saved = check_room(settings, bytes).and_then(|()| Ok(write(&path, bytes, 0o600)?));
+    let saved = check_free_space(settings, bytes).and_then(|()| Ok(write(&path, bytes, 0o600)?));
     if let Err(error) = saved {
         tracing::warn!(
             %error,
@@ -189,7 +189,7 @@ pub(super) fn save(settings: &Settings, name: &str, bytes: &[u8]) {
 }
 
 /// Fails if the file would take space that the data may need soon.
-fn check_room(settings: &Settings, bytes: &[u8]) -> anyhow::Result<()> {
+fn check_free_space(settings: &Settings, bytes: &[u8]) -> anyhow::Result<()> {
     let system = rustix::fs::statvfs(&settings.data_dir)?;
     let total = system.f_blocks.saturating_mul(system.f_frsize);
     let free = system.f_bavail.saturating_mul(system.f_frsize);
@@ -198,7 +198,7 @@ fn check_room(settings: &Settings, bytes: &[u8]) -> anyhow::Result<()> {
     let needed = u64::try_from(bytes.len())?.saturating_add(of_data);
     // Some file systems report no size.
     ensure!(
-        total == 0 || free / COMPILED_MODELS_ROOM_FACTOR >= needed,
+        total == 0 || free / COMPILED_MODELS_SPACE_FACTOR >= needed,
         "the disk has too little space"
     );
     Ok(())

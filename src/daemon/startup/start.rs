@@ -41,7 +41,7 @@ use quorate_cluster::level;
 use quorate_cluster::limits::PARTICIPANTS_MAX;
 use quorate_cluster::misfits::misfits;
 use quorate_cluster::raft::{EntryKind, RaftConfig, RecoveredLog};
-use quorate_cluster::replication::message::Room;
+use quorate_cluster::replication::message::FreeSpace;
 use quorate_cluster::replication::state::State;
 use quorate_cluster::rules::Rules;
 use quorate_cluster::storage::EventLog;
@@ -190,7 +190,7 @@ pub(crate) fn start(
     // Clients wait during a switch, so the reserve grows later, as it does after any snapshot.
     let keeps_reserve = ended.is_some() && Reserve::held_bytes(&*disk)? > 0;
     // Only after the conversion, which may need the space of the old reserve.
-    let room = if keeps_reserve { Room::ENOUGH } else { hold_reserve(&*disk, space)? };
+    let room = if keeps_reserve { FreeSpace::ENOUGH } else { hold_reserve(&*disk, space)? };
     let (base, last_index) = (raft.base(), raft.last().index);
     let logged = raft.entries.iter().map(|entry| entry.data.len()).sum();
     let usage = Usage::measure(&*disk, base.index, logged)?;
@@ -257,7 +257,7 @@ pub(crate) fn start(
         raft: node_config(&identity, Timing::new(settings.cluster.round_trip_ms))?,
         log: raft,
         state,
-        room,
+        free_space: room,
         conversion,
         misfits,
         rules: Rules::default(),
@@ -458,12 +458,12 @@ fn snapshot_bytes(disk: &Arc<dyn Disk>, raft: &RecoveredLog) -> anyhow::Result<u
 
 /// Reserves disk space for the time when the disk is full. If the disk is full already, the node
 /// still serves reads, but accepts no changes.
-fn hold_reserve(disk: &dyn Disk, space: Space) -> anyhow::Result<Room> {
+fn hold_reserve(disk: &dyn Disk, space: Space) -> anyhow::Result<FreeSpace> {
     match (Reserve { bytes: space.reserve_bytes }).hold(disk) {
-        Ok(()) => Ok(Room::ENOUGH),
+        Ok(()) => Ok(FreeSpace::ENOUGH),
         Err(error) if error.is_no_space() => {
             tracing::error!("disk full: refusing changes until there is free space");
-            Ok(Room::NONE)
+            Ok(FreeSpace::NONE)
         }
         Err(error) => Err(error.into()),
     }

@@ -48,7 +48,7 @@ impl Registry {
     ) -> Result<Enrolment, RequestError> {
         let (attach, mut state) = (Arc::new(attach), lock(&self.state));
         state.check_registration(&attach)?;
-        state.make_room();
+        state.evict_if_full();
         if let Some(Err(error)) = attach.lost.as_ref().map(|it| Losses::of(schema, &attach, it)) {
             tracing::warn!(
                 application = attach.name,

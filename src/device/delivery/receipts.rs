@@ -137,16 +137,16 @@ impl Registry {
         laggards
     }
 
-    /// Does the same for a revision that the client of another member has made. `lacks_room` tells
+    /// Does the same for a revision that the client of another member has made. `is_disk_full` tells
     /// whether the disk of this member is too full for the changes of its cluster.
     pub(crate) async fn await_revision(
         &self,
         revision: Revision,
         limit: &WaitLimit,
-        lacks_room: impl Fn() -> bool,
+        is_disk_full: impl Fn() -> bool,
     ) -> Vec<Laggard> {
-        if !self.await_arrival(revision, &lacks_room).await {
-            let reason = match lacks_room() {
+        if !self.await_arrival(revision, &is_disk_full).await {
+            let reason = match is_disk_full() {
                 true => "the disk of its member is full",
                 false => "its member has not got the change yet",
             };
@@ -167,7 +167,7 @@ impl Registry {
     }
 
     /// Returns whether a revision arrives in time. After one has not, nobody waits until it is here.
-    async fn await_arrival(&self, revision: Revision, lacks_room: impl Fn() -> bool) -> bool {
+    async fn await_arrival(&self, revision: Revision, is_disk_full: impl Fn() -> bool) -> bool {
         let arrival = || {
             let state = lock(&self.state);
             if state.revision() >= Some(revision) {
@@ -175,7 +175,7 @@ impl Registry {
             }
             let is_behind = state.missed_revision > state.revision();
             drop(state);
-            (is_behind || lacks_room()).then_some(false)
+            (is_behind || is_disk_full()).then_some(false)
         };
 
         let until = Instant::now() + Duration::from_millis(OUTCOME_REPORT_MS / 2);

@@ -171,7 +171,7 @@ impl Registry {
     pub(crate) fn record_mismatch(&self, name: &str, reason: &str) {
         let mut state = lock(&self.state);
         if !state.records().any(|it| it.name == name && !it.is_absent()) {
-            state.make_room();
+            state.evict_if_full();
             let known = state.know(name, &self.signals);
             known.trial = None;
             known.record.handle(Event::Misfit(reason.to_owned()));
@@ -281,7 +281,7 @@ impl RegistryState {
 
     /// Forgets the optional application that has been absent for the longest time, if there are
     /// too many. Only an operator or a program may withdraw a validator.
-    pub(super) fn make_room(&mut self) {
+    pub(super) fn evict_if_full(&mut self) {
         if self.known.len() >= APPLICATION_RECORDS_MAX {
             let removable = self.known.values().filter(|known| known.is_removable());
             let removable =

@@ -444,7 +444,7 @@ impl<'a> Console<'a> {
             ((passed, has_ended), lines, pipes) =
                 if is_costly { self.session.work(turn).await } else { turn() };
             for line in passed {
-                if !pipes.is_unpaged && !self.make_room(&line, &mut rows).await? {
+                if !pipes.is_unpaged && !self.pause_if_screen_is_full(&line, &mut rows).await? {
                     return Ok(false);
                 }
                 self.print(&line);
@@ -463,7 +463,11 @@ impl<'a> Console<'a> {
 
     /// Waits for a key if the line does not fit below the `rows` that are new on the screen. Returns
     /// false if the user wants no more.
-    pub(super) async fn make_room(&mut self, line: &str, rows: &mut usize) -> Result<bool, Ending> {
+    pub(super) async fn pause_if_screen_is_full(
+        &mut self,
+        line: &str,
+        rows: &mut usize,
+    ) -> Result<bool, Ending> {
         let Some(page) = self.screen.and_then(ScreenSize::rows) else { return Ok(true) };
         let needed = width(&printable(line)).div_ceil(self.columns()).max(1);
         // Commands that were pasted or typed ahead must not be taken for answers.

@@ -157,7 +157,9 @@ impl ShellSession<'_> {
             (passed, pipes) = self.session.work(filter).await;
 
             for line in passed {
-                if !pipes.is_unpaged && !self.console.make_room(&line, &mut rows).await? {
+                if !pipes.is_unpaged
+                    && !self.console.pause_if_screen_is_full(&line, &mut rows).await?
+                {
                     return Ok(false);
                 }
                 self.console.print(&line);

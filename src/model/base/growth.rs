@@ -15,8 +15,8 @@ const STEPS_PER_LOOK: u64 = 4 << 10;
 pub struct NoMemory;
 
 struct GrowthWatch {
-    has_room: Box<dyn Fn(usize) -> bool>,
-    /// The bytes that were reported since `has_room` was asked.
+    has_memory: Box<dyn Fn(usize) -> bool>,
+    /// The bytes that were reported since `has_memory` was asked.
     unseen_bytes: usize,
     /// The bytes that a later stage of the work will take without asking.
     reserved_bytes: usize,
@@ -36,10 +36,10 @@ impl Drop for WatchEnd {
     }
 }
 
-/// Does some work, during which `has_room` decides whether it may take so many more bytes.
-pub fn watched<T>(has_room: impl Fn(usize) -> bool + 'static, work: impl FnOnce() -> T) -> T {
+/// Does some work, during which `has_memory` decides whether it may take so many more bytes.
+pub fn watched<T>(has_memory: impl Fn(usize) -> bool + 'static, work: impl FnOnce() -> T) -> T {
     WATCH.set(Some(GrowthWatch {
-        has_room: Box::new(has_room),
+        has_memory: Box::new(has_memory),
         unseen_bytes: 0,
         reserved_bytes: 0,
         is_refused: false,
@@ -61,7 +61,7 @@ pub fn take(bytes: usize) -> Result<(), NoMemory> {
         watch.unseen_bytes = watch.unseen_bytes.saturating_add(bytes);
         if watch.unseen_bytes >= GROWTH_BYTES_PER_LOOK && !watch.is_refused {
             watch.unseen_bytes = 0;
-            watch.is_refused = !(watch.has_room)(bytes.saturating_add(watch.reserved_bytes));
+            watch.is_refused = !(watch.has_memory)(bytes.saturating_add(watch.reserved_bytes));
         }
         if watch.is_refused { Err(NoMemory) } else { Ok(()) }
     })

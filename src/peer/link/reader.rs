@@ -37,7 +37,7 @@ pub(super) struct LaneReader<R> {
     /// The bytes of long messages that may wait for the agent. A longer message waits alone.
     share: usize,
     /// The bytes of `share` that are free.
-    room: Arc<Semaphore>,
+    free_bytes: Arc<Semaphore>,
     /// The attachments of the next message that have arrived, and their length.
     attachments: Vec<EntryPayload>,
     attachment_bytes: usize,
@@ -66,7 +66,7 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
             reader: BufReader::with_capacity(READ_BYTES, reader),
             limit,
             large_limit,
-            room: Arc::new(Semaphore::new(share)),
+            free_bytes: Arc::new(Semaphore::new(share)),
             attachments: Vec::new(),
             attachment_bytes: 0,
             held: None,
@@ -93,7 +93,7 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
                 FrameHeader::Message(0) => pings.arrived(),
                 FrameHeader::Message(length) => {
                     if self.lane == Lane::Bulk && length > PEER_UNCOUNTED_BYTES {
-                        self.make_room(length).await?;
+                        self.reserve_memory(length).await?;
                     }
                     self.memory
                         .hold(self.attachment_bytes.saturating_add(length.min(self.limit)), true);
@@ -106,7 +106,7 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
                 }
                 FrameHeader::Attachment(length) => {
                     self.count_attachment(length)?;
-                    self.make_room(length).await?;
+                    self.reserve_memory(length).await?;
                     self.memory.hold(self.attachment_bytes, true);
                     let bytes = frame::read_body(&mut self.reader, length, length, silence).await?;
                     self.attachments.push(EntryPayload::from(bytes));
@@ -125,14 +125,14 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
     }
 
     /// Waits until the agent has taken enough earlier messages to make room for `bytes`.
-    async fn make_room(&mut self, bytes: usize) -> Result<(), LaneError> {
+    async fn reserve_memory(&mut self, bytes: usize) -> Result<(), LaneError> {
         let taken = self.held.as_ref().map_or(0, |held| held.0.num_permits());
         let permits = u32::try_from(bytes.min(self.share - taken)).unwrap_or(u32::MAX);
-        let room = Arc::clone(&self.room).acquire_many_owned(permits).await;
-        let room = LargeEntryPermit(room.map_err(|_closed| LaneError::AgentGone)?);
+        let permit = Arc::clone(&self.free_bytes).acquire_many_owned(permits).await;
+        let permit = LargeEntryPermit(permit.map_err(|_closed| LaneError::AgentGone)?);
         match &mut self.held {
-            Some(held) => held.0.merge(room.0),
-            none => *none = Some(room),
+            Some(held) => held.0.merge(permit.0),
+            none => *none = Some(permit),
         }
         Ok(())
     }

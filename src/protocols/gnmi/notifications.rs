@@ -213,7 +213,7 @@ impl UpdateWalk<'_> {
                 continue;
             }
 
-            let visited = self.check_room().and_then(|()| self.child(node, None, sides, below));
+            let visited = self.check_capacity().and_then(|()| self.child(node, None, sides, below));
             if let Err(halt) = visited {
                 self.progress.positions.push(WalkPosition::Child(node));
                 return Err(halt);
@@ -261,7 +261,7 @@ impl UpdateWalk<'_> {
         Ok(())
     }
 
-    fn check_room(&self) -> Result<(), Halt> {
+    fn check_capacity(&self) -> Result<(), Halt> {
         // The text of a long value must follow its update directly, so it also ends the piece.
         let is_full = self.ended_bytes + self.fields.len() >= UPDATE_CHUNK_BYTES;
         if is_full && !self.is_in_atomic || self.progress.long.is_some() {

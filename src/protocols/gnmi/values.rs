@@ -86,7 +86,7 @@ impl JsonText {
         !self.positions.is_empty()
     }
 
-    fn check_room(&self) -> Result<(), Halt> {
+    fn check_capacity(&self) -> Result<(), Halt> {
         if self.bytes.len() < self.until { Ok(()) } else { Err(Halt::Full) }
     }
 }
@@ -269,7 +269,7 @@ impl<'a> ValueWriter<'a> {
                 module: Some(self.schema.node(id).module),
                 levels: node.levels.saturating_sub(1),
             };
-            let written = json.check_room().and_then(|()| {
+            let written = json.check_capacity().and_then(|()| {
                 // If the last piece has ended inside this member, it has the name already.
                 if !json.is_unfinished() {
                     if last.is_some() {
@@ -319,7 +319,7 @@ fn array<V: TreeValue>(
     }
 
     for (key, item) in entries_after(entries, last) {
-        let written = json.check_room().and_then(|()| {
+        let written = json.check_capacity().and_then(|()| {
             if last.is_some() && !json.is_unfinished() {
                 json.bytes.push(b',');
             }

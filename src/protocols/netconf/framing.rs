@@ -390,8 +390,10 @@ impl Encoder {
         }
         let size = format!("\n#{}\n", part.len());
         match before.get_mut(header..) {
-            Some(room) if room.len() == size.len() && self.chunk_end(part) == part.len() => {
-                room.copy_from_slice(size.as_bytes());
+            Some(placeholder)
+                if placeholder.len() == size.len() && self.chunk_end(part) == part.len() =>
+            {
+                placeholder.copy_from_slice(size.as_bytes());
                 true
             }
             Some(_) | None => false,

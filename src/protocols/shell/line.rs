@@ -220,13 +220,13 @@ impl LineEditor {
         let prompt = search.as_deref().unwrap_or(prompt);
         let kept = fitting_bytes(prompt.chars().rev(), columns / 2);
         let mut row = prompt.get(prompt.len() - kept..).unwrap_or_default().to_owned();
-        let room = columns.saturating_sub(width(&row) + 2);
+        let free_columns = columns.saturating_sub(width(&row) + 2);
         let before = text.get(..self.cursor).unwrap_or_default();
         let first_for = |columns| self.cursor - fitting_bytes(before.chars().rev(), columns);
-        if first_for(room) == 0 {
+        if first_for(free_columns) == 0 {
             self.first_shown = 0;
-        } else if !(first_for(room)..self.cursor).contains(&self.first_shown) {
-            self.first_shown = first_for(room / 2);
+        } else if !(first_for(free_columns)..self.cursor).contains(&self.first_shown) {
+            self.first_shown = first_for(free_columns / 2);
         }
         // It may lie among the stars for one character.
         while !self.text.is_char_boundary(self.first_shown) {
@@ -236,7 +236,8 @@ impl LineEditor {
         let column = width(&row)
             + width(&printable(text.get(self.first_shown..self.cursor).unwrap_or_default()));
         let rest = text.get(self.first_shown..).unwrap_or_default();
-        row += &printable(rest.get(..fitting_bytes(rest.chars(), room)).unwrap_or_default());
+        row +=
+            &printable(rest.get(..fitting_bytes(rest.chars(), free_columns)).unwrap_or_default());
         let back = width(&row).saturating_sub(column);
         self.put_row(row, out);
         if back > 0 {

@@ -99,7 +99,7 @@ impl Shelf for FileShelf {
 
 impl ShelvedBytes for ShelfRecord {
     fn read(&self) -> Result<Cow<'_, [u8]>, String> {
-        memory::await_room(u64::try_from(self.length).unwrap_or(u64::MAX));
+        memory::wait_for_space(u64::try_from(self.length).unwrap_or(u64::MAX));
 
         let ShelfFile { file, key } = &*self.file;
         let mut bytes = vec![0; self.length];

@@ -119,7 +119,7 @@ impl StartupFile {
         let file = File::open(self.directory.0.join(STARTUP_FILE))?;
         let text: Box<dyn Read> = if !self.keys.encrypts() {
             Box::new(file)
-        } else if memory::has_room_for(2 * file.metadata()?.len()) {
+        } else if memory::has_space_for(2 * file.metadata()?.len()) {
             Box::new(Cursor::new(
                 self.keys.decrypted(self.directory.read(STARTUP_FILE, MESSAGE_BYTES_MAX)?)?,
             ))
@@ -171,7 +171,7 @@ impl StartupFile {
     fn release(&self, running: &Tree) -> Option<Tree> {
         let budget = memory::budget().filter(|_| memory::is_frugal())?;
         let is_in_the_way = |content: &mut Tree| {
-            !content.root.known_equal(&running.root) && memory::room() < budget / 4
+            !content.root.known_equal(&running.root) && memory::free_bytes() < budget / 4
         };
         lock(&self.content).take_if(is_in_the_way)
     }

@@ -48,9 +48,9 @@ pub(super) struct CandidateTurns {
 impl CandidateTurns {
     /// Returns false if too many requests wait.
     pub(super) fn add(&mut self, request: LeaderRequest) -> bool {
-        let has_room = self.waiting.len() < TX_QUEUE_MAX;
-        self.waiting.extend(has_room.then_some(request));
-        has_room
+        let has_space = self.waiting.len() < TX_QUEUE_MAX;
+        self.waiting.extend(has_space.then_some(request));
+        has_space
     }
 
     /// Returns the request whose turn it was last.

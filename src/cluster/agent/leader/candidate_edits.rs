@@ -16,7 +16,7 @@ use crate::replication::candidate_step::{CandidateStep, ExplicitForm, StepBase};
 use crate::replication::entry::Body;
 use crate::replication::footing::Trial;
 use crate::replication::lost_edits::LossCause;
-use crate::replication::message::Room;
+use crate::replication::message::FreeSpace;
 use crate::replication::state::{LockTarget, State};
 use crate::rules::Rule;
 use quorate_model::base::growth::NoMemory;
@@ -130,11 +130,11 @@ fn entry_for(
         return Err(NoMemory.into());
     }
     let bytes = u64::try_from(step.bytes()).unwrap_or(u64::MAX);
-    if !ctx.peers.disks_have(ctx, |room: Room| bytes < room.change.max(room.removal)) {
+    if !ctx.peers.disks_have(ctx, |space: FreeSpace| bytes < space.change.max(space.removal)) {
         return Err(fault::storage_full());
     }
 
-    ctx.room = ctx.room.without(step.bytes());
+    ctx.free_space = ctx.free_space.without(step.bytes());
     let request = request.head.clone();
     Ok(Some(match form {
         ExplicitForm::Tree => Body::Candidate { request, step: Some(step) },

@@ -9,7 +9,7 @@ use crate::agent::status::{lock_holder, pending_commit};
 use crate::agent::surroundings::AgentContext;
 use crate::replication::confirmed::{ConfirmedStep, NotYours, cancel_step, commit_step};
 use crate::replication::entry::Author;
-use crate::replication::message::Room;
+use crate::replication::message::FreeSpace;
 use crate::replication::state::{LockTarget, Member, State};
 use crate::rules::{Rule, Rules};
 use quorate_model::base::ids::{LogIndex, SessionKey};
@@ -72,7 +72,8 @@ pub(super) fn has_space_for(
     let ends = undoes || confirms && evaluated.difference.is_empty();
     let Difference { bytes, only_removes, .. } = &evaluated.difference;
     let bytes = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
-    let is_enough = |room: Room| bytes < room.change || *only_removes && bytes < room.removal;
+    let is_enough =
+        |space: FreeSpace| bytes < space.change || *only_removes && bytes < space.removal;
     ends || request.test_only || ctx.peers.disks_have(ctx, is_enough)
 }
 

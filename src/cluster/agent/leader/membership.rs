@@ -77,7 +77,7 @@ impl LeaderRole {
                 return self.unchanged(ctx, header.txid);
             }
             Control::HostKeys(keys) => Body::HostKeys { request: header, keys },
-            Control::Logins(change) if !ctx.head.has_room_for(&change, header.at) => {
+            Control::Logins(change) if !ctx.head.has_space_for_login(&change, header.at) => {
                 return self.abort(ctx, header.txid, vec![fault::too_many_ended_logins()]);
             }
             Control::Logins(change) => Body::Logins { request: header, change },
@@ -493,7 +493,7 @@ impl Head {
         known.is_some_and(|it| it.name == site && it.left_addresses == *left_addresses)
     }
 
-    fn has_room_for(&self, change: &WebLoginChange, at: WallTime) -> bool {
+    fn has_space_for_login(&self, change: &WebLoginChange, at: WallTime) -> bool {
         self.state().is_none_or(|head| change.fits(&head.web_logins, at))
     }
 

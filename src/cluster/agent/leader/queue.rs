@@ -82,7 +82,7 @@ impl LeaderRole {
             // A new snapshot can free space, because it does not contain what was deleted since the
             // last one.
             let is_newer = ctx.info.snapshot_index < ctx.applied;
-            ctx.effects.snapshot_wanted |= is_newer && !ctx.room.is_full();
+            ctx.effects.snapshot_wanted |= is_newer && !ctx.free_space.is_full();
             return self.abort(ctx, request.txid(), vec![fault::storage_full()]);
         }
 

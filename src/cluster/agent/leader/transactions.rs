@@ -275,7 +275,7 @@ pub(super) fn decide(
     let body = Body::Decision(Box::new(decision));
     match propose_knowing(ctx, body, Some(&after)) {
         Ok(_) => {
-            ctx.room = ctx.room.without(bytes);
+            ctx.free_space = ctx.free_space.without(bytes);
             let indexes = other_indexes.into_iter().map(|(member, index)| (Some(member), index));
             for (member, index) in indexes.chain(index.map(|index| (member, index))) {
                 match member.filter(|member| *member != ctx.parameters.name) {

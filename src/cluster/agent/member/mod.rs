@@ -65,7 +65,7 @@ pub(super) struct MemberRole {
     short_since: Option<Timestamp>,
     /// The last time at which this member had no room for the next log entry. `None` after it has
     /// had room for a while.
-    lacked_room_at: Option<Timestamp>,
+    last_out_of_space: Option<Timestamp>,
     /// The time at which a quarantined member sends its next request to be replaced.
     say_quarantined_at: Timestamp,
     /// The time at which this quarantined node ends after its removal.
@@ -101,7 +101,7 @@ impl MemberRole {
             departure: VecDeque::new(),
             rebuilt_at: None,
             short_since: None,
-            lacked_room_at: None,
+            last_out_of_space: None,
             say_quarantined_at: Timestamp::default(),
             ends_at: None,
             received: LogIndex(0),

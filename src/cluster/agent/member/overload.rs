@@ -176,7 +176,7 @@ impl MemberRole {
             Some("not able to serve at the virtual addresses")
         } else if ctx.peers.lacks_addresses(ctx) {
             Some("without the virtual addresses")
-        } else if ctx.room.is_full() {
+        } else if ctx.free_space.is_full() {
             Some("out of disk space")
         } else if ctx.pair.yield_reason(ctx, &ctx.peers).is_some() {
             Some("about to give up its vote")

@@ -510,11 +510,11 @@ fn record_of(ctx: &AgentContext, provisional: &Provisional) -> ProvisionalRecord
 /// Writes the record to the disk. Returns false if there is no space for it.
 fn store(ctx: &mut AgentContext, record: &ProvisionalRecord) -> bool {
     let bytes = record.encode();
-    let has_room = u64::try_from(bytes.len()).is_ok_and(|bytes| bytes < ctx.room.change);
-    if has_room {
+    let has_space = u64::try_from(bytes.len()).is_ok_and(|bytes| bytes < ctx.free_space.change);
+    if has_space {
         ctx.effects.provisional = Some(bytes);
     }
-    has_room
+    has_space
 }
 
 fn is_own_view_valid(ctx: &AgentContext) -> bool {

@@ -24,7 +24,7 @@ impl MemberRole {
         arrived: ReceivedValidation,
     ) {
         if self.is_early(ctx, &arrived) {
-            if ctx.node.lacks_room() {
+            if ctx.node.lacks_space() {
                 // The base cannot arrive. The leader would go on after its timeout anyway (PROTOCOL M5).
                 let policy = arrived.scope.policy;
                 let verdict = default_verdict(policy, arrived.prepare.kind, "its disk is full");

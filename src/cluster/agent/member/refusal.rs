@@ -18,10 +18,10 @@ impl MemberRole {
         frame: &[u8],
         large: Vec<EntryPayload>,
     ) {
-        let lacked = ctx.node.lacks_room();
+        let lacked = ctx.node.lacks_space();
         let result = ctx.node.step(from, frame, large);
-        ctx.view_is_stale |= ctx.node.lacks_room() != lacked;
-        if ctx.node.lacks_room() && !lacked {
+        ctx.view_is_stale |= ctx.node.lacks_space() != lacked;
+        if ctx.node.lacks_space() && !lacked {
             self.prepare_early(ctx);
         }
         match result {

@@ -17,8 +17,8 @@ impl MemberRole {
     /// Logs when this member begins to fall behind for lack of disk space, and when it has had room
     /// again for a while. On a nearly full disk, only the short entries fit, and both would alternate.
     fn log_shortage(&mut self, ctx: &AgentContext) {
-        let lacked_at = &mut self.lacked_room_at;
-        if ctx.node.lacks_room() {
+        let lacked_at = &mut self.last_out_of_space;
+        if ctx.node.lacks_space() {
             if lacked_at.replace(ctx.now.monotonic).is_none() {
                 logging::error!(
                     "disk full: this member cannot store new log entries, and falls behind until \
@@ -39,7 +39,7 @@ impl MemberRole {
         let is_short = match leads {
             true => has_short_member(ctx),
             // A diverged member requests a snapshot when it may.
-            false => ctx.node.lacks_room() && !ctx.room.is_full() && !ctx.is_diverged,
+            false => ctx.node.lacks_space() && !ctx.free_space.is_full() && !ctx.is_diverged,
         };
         if !is_short {
             self.short_since = None;
@@ -63,7 +63,7 @@ impl MemberRole {
 
 fn has_short_member(ctx: &AgentContext) -> bool {
     let is_short = |member: &Member| {
-        ctx.peers.scarce_room(member.incarnation).is_some_and(|room| !room.is_full())
+        ctx.peers.low_free_space(member.incarnation).is_some_and(|space| !space.is_full())
     };
     ctx.state.members.iter().any(is_short)
 }
@@ -71,13 +71,13 @@ fn has_short_member(ctx: &AgentContext) -> bool {
 impl Peers {
     /// Returns false if the member has reported that its disk has no space for these entries. Do
     /// not send them then, because they would be sent again with each heartbeat.
-    pub(in crate::agent) fn has_room_for(
+    pub(in crate::agent) fn has_space_for(
         &self,
         member: Incarnation,
         large: &[EntryPayload],
     ) -> bool {
         let bytes = large.iter().map(|payload| payload.len()).fold(0, usize::saturating_add);
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
-        self.scarce_room(member).is_none_or(|room| room.entry > bytes)
+        self.low_free_space(member).is_none_or(|space| space.entry > bytes)
     }
 }

@@ -102,13 +102,13 @@ impl Pairing {
     /// Returns whether this card could apply and store what it needs to go on alone.
     fn is_sound(core: &Core) -> bool {
         // Without a leader, no entry arrives that would show that there is room again.
-        let lacks_room = core.node.lacks_room() && core.room.is_full();
-        !core.is_diverged && !lacks_room
+        let is_full = core.node.lacks_space() && core.free_space.is_full();
+        !core.is_diverged && !is_full
     }
 
     /// Takes the steps that are due. Call it before Raft is asked for its work.
     pub(super) fn poll(&mut self, core: &mut Core, peers: &mut Peers, own: MemberCondition) {
-        if core.room.is_full() {
+        if core.free_space.is_full() {
             self.full_at = Some(core.now.monotonic);
         }
         self.lacks_application = own.lacks_application;

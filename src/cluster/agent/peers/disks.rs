@@ -4,7 +4,7 @@
 use crate::agent::context::Core;
 use crate::agent::peers::Contact;
 use crate::agent::peers::Peers;
-use crate::replication::message::Room;
+use crate::replication::message::FreeSpace;
 use quorate_model::base::ids::Incarnation;
 use std::collections::BTreeSet;
 
@@ -13,17 +13,19 @@ impl Peers {
     /// have reported it to the leader.
     pub(in crate::agent) fn disks_full(&self, core: &Core) -> BTreeSet<Incarnation> {
         let own = core.parameters.incarnation;
-        let contacts = self.contacts.iter().filter(|(_, contact)| contact.room.is_full());
+        let contacts = self.contacts.iter().filter(|(_, contact)| contact.free_space.is_full());
         let known = contacts.map(|(member, _)| *member);
         let reported = self.disks_full.iter().copied().filter(|_| !core.node.is_leader());
         let others = known.chain(reported).filter(|member| *member != own);
-        others.chain((core.room.is_full() || Self::falls_behind(core)).then_some(own)).collect()
+        others
+            .chain((core.free_space.is_full() || Self::falls_behind(core)).then_some(own))
+            .collect()
     }
 
     /// Returns whether this member has no room for the entries of its leader. Without a leader, no
     /// entry arrives that would show that there is room again.
     pub(in crate::agent) fn falls_behind(core: &Core) -> bool {
-        core.node.lacks_room() && core.node.leader().is_some()
+        core.node.lacks_space() && core.node.leader().is_some()
     }
 
     /// Returns whether this node, which leads, and a majority of the voters have enough space on
@@ -31,27 +33,27 @@ impl Peers {
     pub(in crate::agent) fn disks_have(
         &self,
         core: &Core,
-        is_enough: impl Fn(Room) -> bool,
+        is_enough: impl Fn(FreeSpace) -> bool,
     ) -> bool {
         let own = core.parameters.incarnation;
-        let has_room = |voter| match self.contacts.get(&voter) {
-            _ if voter == own => is_enough(core.room),
-            Some(contact) => is_enough(contact.room),
+        let has_space = |voter| match self.contacts.get(&voter) {
+            _ if voter == own => is_enough(core.free_space),
+            Some(contact) => is_enough(contact.free_space),
             None => true,
         };
         let conf = core.node.conf_state();
         let is_majority = match conf.is_majority(|voter| self.reaches(core, voter)) {
-            true => conf.is_majority(|voter| self.reaches(core, voter) && has_room(voter)),
+            true => conf.is_majority(|voter| self.reaches(core, voter) && has_space(voter)),
             // Nothing can be committed now, but the disks are not the reason.
-            false => conf.is_majority(has_room),
+            false => conf.is_majority(has_space),
         };
-        has_room(own) && is_majority
+        has_space(own) && is_majority
     }
 
     /// Returns whether a voter is connected and has space on its disk.
     pub(in crate::agent) fn can_store(&self, core: &Core, voter: Incarnation) -> bool {
         if voter == core.parameters.incarnation {
-            !core.node.lacks_room()
+            !core.node.lacks_space()
         } else {
             self.reaches(core, voter) && !self.disks_full(core).contains(&voter)
         }
@@ -64,10 +66,10 @@ impl Peers {
         let conf = core.node.conf_state();
         let full = self.disks_full(core);
         let stores = |voter| match self.contacts.get(&voter) {
-            _ if voter == core.parameters.incarnation => !core.node.lacks_room(),
+            _ if voter == core.parameters.incarnation => !core.node.lacks_space(),
             // A member may also fall behind because it writes a large change.
-            Some(Contact { room, .. }) => {
-                self.reaches(core, voter) && !(room.is_short && room.is_full())
+            Some(Contact { free_space, .. }) => {
+                self.reaches(core, voter) && !(free_space.is_short && free_space.is_full())
             }
             None => self.reaches(core, voter) && (core.node.is_leader() || !full.contains(&voter)),
         };

@@ -9,7 +9,7 @@ use crate::agent::context::{Core, Phase};
 use crate::agent::effects::{Lease, ToPeer};
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::limits::{KEEPALIVE_MS, LEASE_MS};
-use crate::replication::message::{Keepalive, KeepaliveOk, PeerMessage, Room};
+use crate::replication::message::{FreeSpace, Keepalive, KeepaliveOk, PeerMessage};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::limits::TICK_MS;
@@ -24,7 +24,7 @@ const LEASE_BEYOND_HEARTBEAT_MS: u64 = KEEPALIVE_MS * 3 / 2;
 impl Peers {
     /// Asks the leader for a read lease, and reports the state of this member to it.
     pub(super) fn keep_alive(&mut self, core: &mut Core, own: MemberCondition) {
-        let speaks = core.phase == Phase::Ready || core.node.lacks_room();
+        let speaks = core.phase == Phase::Ready || core.node.lacks_space();
         if self.alone || !speaks || core.is_diverged || core.now.monotonic < self.keepalive_at {
             return;
         }
@@ -48,7 +48,10 @@ impl Peers {
             applied: core.applied,
             confirmed: core.confirmed_age(core.now),
             overloaded: own.is_overloaded || own.writes_long,
-            room: Room { is_short: core.node.lacks_room() || cannot_read, ..core.room },
+            free_space: FreeSpace {
+                is_short: core.node.lacks_space() || cannot_read,
+                ..core.free_space
+            },
             heard: self.heard.filter(|(of, _)| *of == term),
         };
         core.effects.sends.push(ToPeer { to, message: PeerMessage::Keepalive(keepalive) });
@@ -74,7 +77,7 @@ impl Peers {
 
         // A new leader needs to know of full disks even if it cannot commit its first entry.
         let contact = self.contacts.entry(from).or_default();
-        (contact.heard, contact.room) = (core.now.monotonic, keepalive.room);
+        (contact.heard, contact.free_space) = (core.now.monotonic, keepalive.free_space);
         let term = core.node.term();
         if core.leading_term().is_none() {
             let disks_full: Vec<Incarnation> = self.disks_full(core).into_iter().collect();
@@ -109,7 +112,7 @@ impl Peers {
         is_behind: bool,
     ) {
         let now = core.now.monotonic;
-        let gets_lease = !keepalive.room.is_short && !is_behind;
+        let gets_lease = !keepalive.free_space.is_short && !is_behind;
         let Some(contact) = self.contacts.get_mut(&from) else { return };
 
         // Even after an immediate answer, the next heartbeat has one: its time proves the next lease.
@@ -173,7 +176,7 @@ impl Peers {
 
         self.disks_full.clone_from(&ok.disks_full);
         self.heard = self.heard.filter(|(of, _)| *of == ok.term).max(Some((ok.term, ok.at)));
-        if core.node.lacks_room() {
+        if core.node.lacks_space() {
             if ok.commit > core.node.last_index() {
                 core.view_is_stale |= self.missed.replace(ok.commit).is_none();
             }

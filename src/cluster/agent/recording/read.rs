@@ -68,7 +68,7 @@ impl StartRecord {
             raft: self.raft,
             log: self.log,
             state,
-            room: self.room,
+            free_space: self.free_space,
             conversion,
             misfits: |_, _| Vec::new(),
             rules: Rules::default(),

@@ -107,7 +107,7 @@ impl SessionRole {
         }
 
         // This member could not store the entry that ends the session.
-        if is_open && ctx.node.lacks_room() {
+        if is_open && ctx.node.lacks_space() {
             ctx.effects.ends.push(End { session: session.id, cause: EndCause::Killed(None) });
         }
 

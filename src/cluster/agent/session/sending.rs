@@ -45,9 +45,10 @@ impl SessionRole {
         let is_new = pending.term == Term(0);
         // Another node may be wrong about the disks, so it asks the leader.
         let is_stuck = leads && ctx.peers.stuck_since.is_some();
-        let needs_room = (is_stuck || ctx.node.lacks_room()) && pending.request.needs_room()
+        let lacks_space = (is_stuck || ctx.node.lacks_space())
+            && pending.request.needs_disk_space()
             || is_stuck && pending.request.is_command();
-        if is_new && needs_room {
+        if is_new && lacks_space {
             return self.fail(ctx, txid, vec![fault::storage_full()]);
         }
 
@@ -159,7 +160,7 @@ impl SessionRole {
         self.start_ack_timers(ctx);
 
         let now = ctx.now.monotonic;
-        let full_since = ctx.node.lacks_room().then_some(Timestamp::default());
+        let full_since = ctx.node.lacks_space().then_some(Timestamp::default());
         let full_since = full_since.or(ctx.peers.stuck_since);
         let alone_since = ctx.leaderless_since.or(full_since);
         let is_named = |pending: &Pending| pending.request.head.transaction.is_some();

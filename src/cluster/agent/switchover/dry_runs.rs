@@ -1,7 +1,7 @@
 //! Decides when a member tries the conversion to the models that it offers (PROTOCOL K5).
 
 use crate::limits::{DRY_RUN_PAUSE_FACTOR, DRY_RUN_PAUSE_MS};
-use crate::replication::message::Room;
+use crate::replication::message::FreeSpace;
 use quorate_model::base::ids::{LogIndex, Revision};
 use quorate_model::base::models::{DryRunOrder, DryRunResult, OnLoss, SwitchProspect};
 use quorate_model::base::time::Timestamp;
@@ -76,13 +76,13 @@ impl DryRunSchedule {
     }
 
     /// Returns the prospect of a member with this free space.
-    pub(super) fn prospect(&self, room: Room) -> SwitchProspect {
+    pub(super) fn prospect(&self, free_space: FreeSpace) -> SwitchProspect {
         let Some((run, result)) = &self.last else { return SwitchProspect::default() };
         SwitchProspect {
             is_known: true,
             order: run.order,
             loss: result.loss.clone(),
-            lacks_space: result.change_bytes >= room.change,
+            lacks_space: result.change_bytes >= free_space.change,
             is_manual: false,
         }
     }
@@ -124,7 +124,7 @@ mod tests {
 
         schedule.ended(now, DryRunResult::default());
         assert!(!schedule.begin(now, at(3)));
-        assert_eq!(schedule.prospect(Room::ENOUGH).order, Some(order));
-        assert!(schedule.prospect(Room::NONE).lacks_space);
+        assert_eq!(schedule.prospect(FreeSpace::ENOUGH).order, Some(order));
+        assert!(schedule.prospect(FreeSpace::NONE).lacks_space);
     }
 }

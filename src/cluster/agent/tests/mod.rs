@@ -17,7 +17,7 @@ use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::event::{Answer, Client, ReplyTo, SessionEvent};
 use crate::agent::member::participants::LocalParticipant;
 use crate::raft::{LogWrite, RecoveredLog};
-use crate::replication::message::Room;
+use crate::replication::message::FreeSpace;
 use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId};
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{Boot, Incarnation, SessionId, SessionKey};

@@ -173,7 +173,7 @@ fn with_a_full_disk_changes_and_locks_are_refused_but_unlock_and_rollback_work()
     world.stage(session, "a", "tried");
     world.ok(session, confirmed(10, None, None));
     world.ok(session, lock(Datastore::Running));
-    world.agent.set_room(Room::NONE);
+    world.agent.set_free_space(FreeSpace::NONE);
     assert_eq!(world.error(session, confirmed(10, None, None)).0, ErrorTag::ResourceDenied);
     world.ok(session, Request::Unlock { target: Datastore::Running });
     assert_eq!(world.error(session, lock(Datastore::Running)).0, ErrorTag::ResourceDenied);
@@ -181,7 +181,7 @@ fn with_a_full_disk_changes_and_locks_are_refused_but_unlock_and_rollback_work()
     assert_eq!(world.running(), "");
     let edit = world.set(Datastore::Running, "a", Some("x"));
     assert_eq!(world.error(session, edit.clone()).0, ErrorTag::ResourceDenied);
-    world.agent.set_room(Room::ENOUGH);
+    world.agent.set_free_space(FreeSpace::ENOUGH);
     world.ok(session, edit);
 }
 
@@ -193,7 +193,7 @@ fn with_a_full_disk_changes_that_only_remove_data_are_accepted() {
     let set = |world: &World, value| world.set(Datastore::Running, "a", value);
     let edit = set(&world, Some("x"));
     world.ok(session, edit);
-    world.agent.set_room(Room { removal: 1000, ..Room::NONE });
+    world.agent.set_free_space(FreeSpace { removal: 1000, ..FreeSpace::NONE });
     world.ok(session, Request::Lock { target: Datastore::Running });
     let edit = set(&world, Some("y"));
     assert_eq!(world.error(session, edit).0, ErrorTag::ResourceDenied);
@@ -201,7 +201,7 @@ fn with_a_full_disk_changes_that_only_remove_data_are_accepted() {
     world.ok(session, edit);
     assert_eq!(world.running(), "");
     // The disk has room for a short change only.
-    world.agent.set_room(Room { change: 10, removal: 10, ..Room::ENOUGH });
+    world.agent.set_free_space(FreeSpace { change: 10, removal: 10, ..FreeSpace::ENOUGH });
     let edit = set(&world, Some("a value that is longer than that"));
     assert_eq!(world.error(session, edit).0, ErrorTag::ResourceDenied);
 }
@@ -213,7 +213,7 @@ fn with_a_full_disk_a_confirmation_without_changes_is_accepted() {
     let session = world.open();
     world.stage(session, "a", "tried");
     world.ok(session, confirmed(10, None, None));
-    world.agent.set_room(Room::NONE);
+    world.agent.set_free_space(FreeSpace::NONE);
     world.stage(session, "b", "7");
     assert_eq!(world.error(session, commit(None)).0, ErrorTag::ResourceDenied);
     world.ok(session, Request::DiscardChanges);

@@ -1,7 +1,7 @@
 //! The scenarios of pairs.
 
 use crate::raft::LogEntry;
-use crate::replication::message::Room;
+use crate::replication::message::FreeSpace;
 use crate::sim::model::Spot;
 use crate::sim::node::Death;
 use crate::sim::oracle::{Violation, ensure};
@@ -41,7 +41,7 @@ impl World {
         self.kill(leader, Death { unsynced: Unsynced::Lost, power: true, down_us: 10 * MS })?;
         let node = &mut self.nodes[card];
         node.disk.limit(Some(node.disk.used()));
-        node.life.as_mut().expect("the card runs").agent.set_room(Room::NONE);
+        node.life.as_mut().expect("the card runs").agent.set_free_space(FreeSpace::NONE);
         self.run_until(self.time + 1_000 * MS)?;
 
         self.heal()?;

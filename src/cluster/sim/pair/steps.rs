@@ -146,15 +146,15 @@ impl World {
         self.say(format_args!("{n} has a full disk"));
         self.nodes[n].disk.limit(Some(self.nodes[n].disk.used()));
 
-        let has_room = |world: &Self| {
-            world.nodes[n].life.as_ref().is_some_and(|life| !life.agent.room().is_full())
+        let has_space = |world: &Self| {
+            world.nodes[n].life.as_ref().is_some_and(|life| !life.agent.free_space().is_full())
         };
         let end = self.time + PROBE_US;
-        while has_room(self) && self.time < end {
+        while has_space(self) && self.time < end {
             self.run_until(self.time + 20 * MS)?;
         }
 
-        if !has_room(self) {
+        if !has_space(self) {
             self.await_that("V24", "the card with space decides alone", PROBE_US, |world| {
                 world.decides_alone(partner)
             })?;

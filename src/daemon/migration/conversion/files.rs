@@ -89,15 +89,15 @@ pub(super) fn write_long(
 ) -> anyhow::Result<bool> {
     // An earlier start may have saved it.
     if let Ok(size) = disk.size(file)
-        && memory::has_room_for(2 * size)
+        && memory::has_space_for(2 * size)
         && let Ok(saved) = read_file(disk, file, usize::try_from(size)?)
         && digest_of(&|out| out.write_all(&saved)) == digest_of(content)
     {
         return Ok(true);
     }
     let needed = u64::try_from(length_of(content))?.saturating_add(for_log);
-    let has_room = Reserve::make_room(disk, needed)?;
-    let written = has_room.then(|| replace_long_file(disk, file, content));
+    let has_space = Reserve::make_room(disk, needed)?;
+    let written = has_space.then(|| replace_long_file(disk, file, content));
     let is_full = |error: &DiskError| error.is_no_space();
     if written.as_ref().is_none_or(|written| written.as_ref().is_err_and(is_full)) {
         tracing::error!(

@@ -2,7 +2,7 @@
 
 use super::files::length_of;
 use super::views::ConvertedViews;
-use super::{DATA_BYTES_MAX, LOG_ROOM_BYTES, Method, ModelChange, data_to_convert};
+use super::{DATA_BYTES_MAX, LOG_SPACE_BYTES, Method, ModelChange, data_to_convert};
 use crate::application::delivery::Version;
 use crate::daemon::migration::set_aside::write_parts;
 use crate::device::delivery::trial::TrialCopy;
@@ -131,7 +131,7 @@ impl PreparedConversion {
             let parts_bytes = length_of(&|out| write_parts(&converted.misfits, out));
             converted.bytes + (converted.stored_bytes + parts_bytes) / 2
         });
-        let change_bytes = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(LOG_ROOM_BYTES);
+        let change_bytes = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(LOG_SPACE_BYTES);
         DryRunResult { loss: self.loss(), change_bytes }
     }
 

@@ -3,7 +3,7 @@
 use super::files::{digest_of, length_of, write, write_long};
 use super::views::ConvertedViews;
 use super::{
-    DATA_BYTES_MAX, FORMER, FORMER_FILES, LOG_ROOM_BYTES, Method, ModelChange, data_to_convert,
+    DATA_BYTES_MAX, FORMER, FORMER_FILES, LOG_SPACE_BYTES, Method, ModelChange, data_to_convert,
 };
 use crate::daemon::kept_files::{FileSeries, backup_head};
 use crate::daemon::migration::set_aside::{
@@ -26,7 +26,7 @@ impl ModelChange<'_> {
             "the configuration of all members has {bytes} bytes, but the limit for a conversion is {DATA_BYTES_MAX}: \
              start with the modules that were used last, and delete some data"
         );
-        let for_log = u64::try_from(*bytes)?.saturating_add(LOG_ROOM_BYTES);
+        let for_log = u64::try_from(*bytes)?.saturating_add(LOG_SPACE_BYTES);
         let missing = for_log.saturating_sub(disk.free_bytes()?);
         anyhow::ensure!(
             Reserve::make_room(disk, for_log)?,

@@ -106,7 +106,7 @@ impl UpdateWalk<'_> {
         self.keys = keys;
 
         let visited =
-            self.check_room().and_then(|()| self.instance(Some(list.node), entry, list.filter));
+            self.check_capacity().and_then(|()| self.instance(Some(list.node), entry, list.filter));
         if visited.is_err() {
             self.progress.positions.push(here());
         }

@@ -119,7 +119,7 @@ impl NotificationPrinter {
             walk.omits_updates = pass.extent != self.extent;
 
             let filter = DataFilter { pattern, levels: style.levels };
-            match walk.check_room().and_then(|()| walk.instance(None, pass.roots, filter)) {
+            match walk.check_capacity().and_then(|()| walk.instance(None, pass.roots, filter)) {
                 Ok(()) => self.finished_walks += 1,
                 Err(Halt::Full) => break,
                 Err(Halt::Stopped) => return Err(Stopped),

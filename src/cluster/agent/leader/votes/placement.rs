@@ -131,7 +131,7 @@ impl Validations {
                 && !top.attempt.request.test_only
                 && matches!(top.stage, SlotStage::Verdicts { .. })
                 && *top.validators == *validators;
-        if may_stack && self.has_room_on(ctx, top) {
+        if may_stack && self.may_stack_on(ctx, top) {
             SlotPosition::On(*number)
         } else {
             SlotPosition::Blocked
@@ -140,7 +140,7 @@ impl Validations {
 
     /// Returns whether a stack may grow. It may not if other changes were decided since it began,
     /// because its data would never include them.
-    fn has_room_on(&self, ctx: &AgentContext, top: &Slot) -> bool {
+    fn may_stack_on(&self, ctx: &AgentContext, top: &Slot) -> bool {
         let height = self.height(top);
         let below = u64::try_from(height.saturating_sub(1)).unwrap_or(u64::MAX);
         let expected = to_decide_on(ctx).map(|head| head.revision.0.saturating_add(below));

@@ -6,7 +6,7 @@ use crate::limits::{
     PREPARE_TIMEOUT_MS, PROBATION_MS, REQUIRED_SEARCH_ENTRIES_MAX, REQUIRED_SEARCH_STEPS_MAX,
     VALIDATION_MARGIN_MS, VALIDATOR_AWAY_MS, VALIDATOR_RECONNECT_MS,
 };
-use crate::replication::message::Room;
+use crate::replication::message::FreeSpace;
 use quorate_model::api::hook::{Attached, RequiredApplication, ValidatorEvent};
 use quorate_model::base::policy::Policy;
 use quorate_model::yang::path::InstancePath;
@@ -417,8 +417,8 @@ fn a_full_member_follows_a_policy_that_it_could_not_store() {
     let mut cluster = Cluster::for_applications(3);
     let member = cluster.follower();
     cluster.attach(member, "a");
-    let full = Room { change: 0, removal: 0, entry: 0, is_short: false };
-    cluster.nodes.get_mut(&member).unwrap().agent.set_room(full);
+    let full = FreeSpace { change: 0, removal: 0, entry: 0, is_short: false };
+    cluster.nodes.get_mut(&member).unwrap().agent.set_free_space(full);
     cluster.change("twin", "1");
     let at = cluster.open(cluster.leader());
     cluster.cluster(at, ClusterRequest::SetPolicy { policy: Policy::FullySynchronous });

@@ -135,8 +135,8 @@ fn neither_a_single_pause_nor_a_slow_start_causes_a_transfer_of_leadership() {
 fn a_leader_with_a_full_disk_transfers_leadership() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.leader();
-    let room = Room { entry: 1 << 20, ..Room::NONE };
-    cluster.nodes.get_mut(&leader).unwrap().agent.set_room(room);
+    let room = FreeSpace { entry: 1 << 20, ..FreeSpace::NONE };
+    cluster.nodes.get_mut(&leader).unwrap().agent.set_free_space(room);
     cluster.wait(LEAD_AT_LEAST_MS);
     assert_ne!(cluster.leader(), leader);
     let at = cluster.open(leader);

@@ -52,8 +52,8 @@ fn what_waits_for_a_long_write_counts_as_used_space() {
         cluster.begin(at, edit)
     });
     let agent = &mut cluster.nodes.get_mut(&1).unwrap().agent;
-    agent.set_room(Room { change: 10_000, ..Room::ENOUGH });
-    let waiting = 10_000 - agent.room().change;
+    agent.set_free_space(FreeSpace { change: 10_000, ..FreeSpace::ENOUGH });
+    let waiting = 10_000 - agent.free_space().change;
     assert!((LONG_WRITE_BYTES..3 * LONG_WRITE_BYTES).contains(&usize::try_from(waiting).unwrap()));
     assert!(replies.iter().all(|reply| !cluster.nodes[&1].answers.contains_key(reply)));
     end_write(&mut cluster, 1);

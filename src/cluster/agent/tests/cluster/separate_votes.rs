@@ -237,7 +237,7 @@ fn a_voter_on_a_member_with_a_full_disk_delays_nobody() {
     let mut cluster = Cluster::for_applications(3);
     let full = cluster.follower();
     cluster.attach(full, "a");
-    cluster.nodes.get_mut(&full).unwrap().agent.set_room(Room::NONE);
+    cluster.nodes.get_mut(&full).unwrap().agent.set_free_space(FreeSpace::NONE);
     let replies = [cluster.change("b", "1"), cluster.change("a", "x")];
     cluster.wait(3_000);
     assert_eq!(replies.map(|reply| cluster.reply(reply)), [const { Some(Answer::Ok) }; 2]);

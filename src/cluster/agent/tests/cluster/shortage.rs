@@ -9,7 +9,7 @@ fn a_member_with_a_full_disk_delays_nobody_and_catches_up_later() {
     let mut cluster = Cluster::new(3);
     let (leader, behind) = (cluster.leader(), cluster.follower());
     let (on_leader, on_behind) = (cluster.open(leader), cluster.open(behind));
-    cluster.nodes.get_mut(&behind).unwrap().agent.set_room(Room::NONE);
+    cluster.nodes.get_mut(&behind).unwrap().agent.set_free_space(FreeSpace::NONE);
     let edit = cluster.set(Datastore::Running, "a", Some("x"));
     let early = cluster.begin(on_behind, edit);
     cluster.wait(NO_LEADER_WAIT_MS + 1000);
@@ -21,7 +21,7 @@ fn a_member_with_a_full_disk_delays_nobody_and_catches_up_later() {
     cluster.ok(on_leader, edit.clone());
     assert_eq!(cluster.error(on_behind, edit).app_tag.as_deref(), Some("quorate:storage-full"));
 
-    cluster.nodes.get_mut(&behind).unwrap().agent.set_room(Room::ENOUGH);
+    cluster.nodes.get_mut(&behind).unwrap().agent.set_free_space(FreeSpace::ENOUGH);
     cluster.wait(500);
     assert!(cluster.may_read(behind));
     let newest = cluster.running(leader);
@@ -45,7 +45,7 @@ fn a_member_that_is_away_does_not_make_up_for_a_full_disk() {
     let others: Vec<u64> = cluster.nodes.keys().copied().filter(|id| *id != leader).collect();
     let (full, lost) = (others[0], others[1]);
     let at = cluster.open(leader);
-    cluster.nodes.get_mut(&full).unwrap().agent.set_room(Room::NONE);
+    cluster.nodes.get_mut(&full).unwrap().agent.set_free_space(FreeSpace::NONE);
     cluster.wait(200);
     cluster.cut = vec![[leader, lost]];
     let edit = cluster.set(Datastore::Running, "a", Some("x"));
@@ -73,7 +73,7 @@ fn a_member_that_is_away_does_not_make_up_for_a_full_disk() {
 fn a_new_leader_knows_that_disks_are_full() {
     let mut cluster = Cluster::new(3);
     let (leader, full) = (cluster.leader(), cluster.follower());
-    cluster.nodes.get_mut(&full).unwrap().agent.set_room(Room::NONE);
+    cluster.nodes.get_mut(&full).unwrap().agent.set_free_space(FreeSpace::NONE);
     let at = cluster.open(leader);
     let edit = cluster.set(Datastore::Running, "a", Some("x"));
     let reply = cluster.begin(at, edit);
@@ -100,11 +100,11 @@ fn a_member_keeps_its_locks_while_a_new_leader_waits_for_disk_space() {
     let (leader, full) = (cluster.leader(), cluster.follower());
     let owner = cluster.open(full);
     cluster.ok(owner, Request::Lock { target: Datastore::Running });
-    cluster.nodes.get_mut(&full).unwrap().agent.set_room(Room::NONE);
+    cluster.nodes.get_mut(&full).unwrap().agent.set_free_space(FreeSpace::NONE);
     cluster.kill(leader);
     let lease_ms = cluster.nodes[&full].agent.ctx.parameters.session_lease_ms;
     cluster.wait(lease_ms + 1000);
-    cluster.nodes.get_mut(&full).unwrap().agent.set_room(Room::ENOUGH);
+    cluster.nodes.get_mut(&full).unwrap().agent.set_free_space(FreeSpace::ENOUGH);
     cluster.wait(2000);
     let next = cluster.leader();
     assert!(cluster.nodes[&next].agent.ctx.leading_term().is_some());

@@ -114,12 +114,12 @@ impl<V: Clone> BtreeNode<V> {
         if Arc::get_mut(self).is_none() {
             // Leave room for the row or child that most edits insert next.
             let body = match &self.body {
-                BtreeBody::Page(rows) => BtreeBody::Page(copy_with_room(rows)),
+                BtreeBody::Page(rows) => BtreeBody::Page(copy_with_spare_capacity(rows)),
                 BtreeBody::Inner(InnerNode { level, len, children }) => {
                     BtreeBody::Inner(InnerNode {
                         level: *level,
                         len: *len,
-                        children: copy_with_room(children),
+                        children: copy_with_spare_capacity(children),
                     })
                 }
             };
@@ -131,7 +131,7 @@ impl<V: Clone> BtreeNode<V> {
     }
 }
 
-fn copy_with_room<T: Clone>(items: &[T]) -> Vec<T> {
+fn copy_with_spare_capacity<T: Clone>(items: &[T]) -> Vec<T> {
     let mut copy = Vec::with_capacity(items.len() + 1);
     copy.extend_from_slice(items);
     copy

@@ -43,7 +43,7 @@ pub(crate) struct FullSyncExtras {
     /// The nodes of these versions that are no longer configured.
     pub(crate) of_versions: Vec<Tree>,
     /// True if only their items count, because the library deletes the entries itself.
-    pub(crate) lacks_entries: bool,
+    pub(crate) skips_entries: bool,
     pub(crate) repeated: Vec<Deletion>,
     pub(crate) lost: Losses,
 }
@@ -192,7 +192,7 @@ impl PartWriter<'_> {
             return self.items((at, subscription), pass, before, steps);
         }
 
-        if pass == Pass::Deletions && full_sync.is_some_and(|it| it.lacks_entries) {
+        if pass == Pass::Deletions && full_sync.is_some_and(|it| it.skips_entries) {
             return Ok(());
         }
 

@@ -141,7 +141,7 @@ pub(crate) const PREPARE_TIMEOUT_MS: u64 = 10_000;
 /// itself.
 pub(crate) const LEAD_AT_LEAST_MS: u64 = 10_000;
 /// Milliseconds for which a voter with troubles of its own must lack less than a stuck leader until it takes over.
-pub(crate) const LESSER_LACK_MS: u64 = 30_000;
+pub(crate) const FEWER_UNAPPLIED_MS: u64 = 30_000;
 /// Milliseconds in which a leader would have got stuck, even by a hook that hangs or by crashes.
 pub(crate) const LEADER_PROVEN_MS: u64 = 60_000;
 /// Milliseconds after which a prepared change without a decision is aborted.

@@ -65,7 +65,7 @@ impl KeyLeafs {
         edit: &mut Edit,
     ) -> Result<(), RequestError> {
         for top in edit.nodes.iter().filter(|top| self.tops.contains(&top.node)) {
-            refuse_lacking(schema, &InstancePath::default(), top)?;
+            refuse_unimplemented(schema, &InstancePath::default(), top)?;
         }
 
         self.seal_stored(schema, seed, edit)
@@ -89,7 +89,7 @@ impl KeyLeafs {
 
 /// Refuses the settings of endpoints that the agent does not implement. The recursion is as deep as
 /// the schema.
-fn refuse_lacking(
+fn refuse_unimplemented(
     schema: &Schema,
     parent: &InstancePath,
     node: &EditNode,
@@ -108,13 +108,13 @@ fn refuse_lacking(
 
     let is_setting = children.is_empty() && !schema.node(node.node).is_non_presence_container();
     if is_setting
-        && let Some(name) = path.0.iter().find_map(|step| schema.lacking_setting(step.node))
+        && let Some(name) = path.0.iter().find_map(|step| schema.unimplemented_setting(step.node))
     {
         let message = format!("{name} is not supported in the endpoints of this agent");
         return Err(invalid_value(path, message));
     }
 
-    children.iter().try_for_each(|child| refuse_lacking(schema, &path, child))
+    children.iter().try_for_each(|child| refuse_unimplemented(schema, &path, child))
 }
 
 fn invalid_value(path: InstancePath, message: String) -> RequestError {

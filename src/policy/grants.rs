@@ -51,8 +51,8 @@ impl Grants {
     }
 
     /// Returns the operations of the cluster that are not granted.
-    pub(crate) fn lacking(&self, steps: &Steps<'_>) -> Result<BTreeSet<NodeId>, Stopped> {
-        let mut lacking = BTreeSet::new();
+    pub(crate) fn denied(&self, steps: &Steps<'_>) -> Result<BTreeSet<NodeId>, Stopped> {
+        let mut denied = BTreeSet::new();
         let rpcs = self.schema.names.rpcs.iter();
         for rpc in rpcs.filter(|rpc| *self.schema.module_of(**rpc).name == *MODULE) {
             let needed = match &*self.schema.node(*rpc).name {
@@ -60,9 +60,9 @@ impl Grants {
                 GET_CHANGES => self.operation_for_history(steps)?,
                 name => name,
             };
-            lacking.extend((!self.include(needed, steps)?).then_some(*rpc));
+            denied.extend((!self.include(needed, steps)?).then_some(*rpc));
         }
-        Ok(lacking)
+        Ok(denied)
     }
 
     fn has_rule_naming(&self, operation: &str, steps: &Steps<'_>) -> Result<bool, Stopped> {

@@ -57,7 +57,7 @@ impl ClientSession {
         let rights = self.current_rights().await;
         let grants = self.grants(&self.service.agent.view());
         self.compute(move |_, steps| {
-            let mut forbidden = grants.lacking(steps)?;
+            let mut forbidden = grants.denied(steps)?;
             forbidden.extend(rights.iter().flat_map(|rights| rights.forbidden_operations()));
             Ok(forbidden)
         })

@@ -218,7 +218,7 @@ impl Delivery {
             }
             RoleStep::Activate { .. } => {
                 sequence.lose_everything();
-                if self.convergence.lacks_copy() {
+                if self.convergence.has_conversion_failed() {
                     sequence.announce();
                 }
                 self.follow_role();

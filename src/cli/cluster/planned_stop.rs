@@ -13,7 +13,9 @@ use quorate_model::base::unapplied::UnappliedPath;
 use quorate_model::management::alarms::{
     APPLICATION_AWAITED, APPLICATION_MISSING, APPLICATION_ON_TRIAL, UNATTENDED,
 };
-use quorate_model::management::successor::{DeviceGap, DeviceLacks, Lack, Shortfall, compare};
+use quorate_model::management::successor::{
+    ApplicationBacklog, DeviceBacklog, DeviceGap, Shortfall, compare,
+};
 use quorate_model::yang::secrets::MASK;
 use serde_json::json;
 use std::time::Duration;
@@ -112,12 +114,12 @@ fn check_successor(
     }
 
     // A standby instance that has never worked is no better than one that fails.
-    let mut own_lacks = lacks(own, own);
+    let mut own_unapplied = unapplied_on(own, own);
     for it in own.applications.iter().filter(|it| is_standby(it) && !it.proven) {
-        own_lacks.0.remove(&it.name);
+        own_unapplied.0.remove(&it.name);
     }
 
-    let gap = match compare((&lacks(&other, own)).into(), (&own_lacks).into()).loses {
+    let gap = match compare((&unapplied_on(&other, own)).into(), (&own_unapplied).into()).loses {
         Shortfall::Device(gap) => Some(gap),
         Shortfall::None | Shortfall::Unproven | Shortfall::Log => None,
     };
@@ -148,19 +150,23 @@ fn is_standby(application: &ApplicationStatus) -> bool {
 }
 
 /// Returns what the device of the member with this `status` lacks. `own` is the status of this node.
-fn lacks(status: &ClusterStatus, own: &ClusterStatus) -> DeviceLacks {
-    let lack = |application: &ApplicationStatus| {
+fn unapplied_on(status: &ClusterStatus, own: &ClusterStatus) -> DeviceBacklog {
+    let unapplied_by = |application: &ApplicationStatus| {
         let rows = status.unapplied.iter().filter(|row| {
             row.get("member") == status.member_name.as_ref()
                 && row.get("application") == Some(&application.name)
         });
         let is_out = !["present", "linked", "standby"].contains(&&*application.presence);
         let has_failed = application.alarm.is_some() || is_behind(status, application, own);
-        Lack::new(is_out, has_failed, &Vec::from_iter(rows.filter_map(unapplied_path)))
+        ApplicationBacklog::new(
+            is_out,
+            has_failed,
+            &Vec::from_iter(rows.filter_map(unapplied_path)),
+        )
     };
 
     let required = status.applications.iter().filter(|it| it.required);
-    DeviceLacks(required.map(|it| (it.name.clone(), lack(it))).collect())
+    DeviceBacklog(required.map(|it| (it.name.clone(), unapplied_by(it))).collect())
 }
 
 /// Returns whether a required application has answered fewer revisions than its like on this node.

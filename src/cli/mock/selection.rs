@@ -33,7 +33,7 @@ struct SavedLibrary {
     path: PathBuf,
     listed: Vec<ListedModule>,
     /// True for a `<hello>` that refers to a library, and so omits the modules of YANG 1.1.
-    lacks_1_1: bool,
+    omits_yang_1_1: bool,
 }
 
 impl Selection {
@@ -72,12 +72,12 @@ impl Selection {
     ) -> anyhow::Result<(CompileOptions, Vec<String>)> {
         let mut options = self.recipe.options(readings)?;
         options.mock = Some(MockTolerances::default());
-        let Some(SavedLibrary { path, listed, lacks_1_1 }) = &self.library else {
+        let Some(SavedLibrary { path, listed, omits_yang_1_1 }) = &self.library else {
             return Ok((options, Vec::new()));
         };
 
         let count = options.modules.len();
-        options.narrow_to(listed, *lacks_1_1);
+        options.narrow_to(listed, *omits_yang_1_1);
         let (path, unlisted) = (path.display(), count - options.modules.len());
 
         let mut notes = Vec::new();
@@ -153,7 +153,7 @@ impl SavedLibrary {
             .map_err(|(line, reason)| anyhow::anyhow!("{}:{line}: {reason}", path.display()))?;
 
         let has_library = text.contains("module-set>") || text.contains("conformance-type");
-        let lacks_1_1 = !has_library && text.contains("capability:yang-library:");
-        Ok(Self { path: path.to_owned(), listed, lacks_1_1 })
+        let omits_yang_1_1 = !has_library && text.contains("capability:yang-library:");
+        Ok(Self { path: path.to_owned(), listed, omits_yang_1_1 })
     }
 }

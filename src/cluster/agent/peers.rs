@@ -106,7 +106,7 @@ pub(super) struct MemberCondition {
     pub(super) is_slow: bool,
     pub(super) may_answer_reads: bool,
     /// True if a required application is away.
-    pub(super) lacks_application: bool,
+    pub(super) is_application_missing: bool,
 }
 
 /// The state of a member, as the leader knows it.
@@ -297,7 +297,7 @@ impl Peers {
         };
         let message = PeerMessage::Consensus { frame, lane, large };
         let is_known = kind == MessageKind::Commit && self.commits_by_itself(core, to);
-        if is_known && !self.may_lack_ack(core, to) {
+        if is_known && !self.may_miss_ack(core, to) {
             return;
         }
         if is_known || kind == MessageKind::Commit && self.has_receipt_of(to) {

@@ -12,7 +12,7 @@ use quorate_model::datastore::store::Datastore;
 use quorate_model::management::request::{Request, TestOption};
 
 /// The revision that the device of the leader lacks.
-const LACKING: Revision = Revision(12);
+const UNAPPLIED: Revision = Revision(12);
 
 impl World {
     /// Checks that the leader stays while no other device is better (S51), and then hands over (V26).
@@ -29,19 +29,19 @@ impl World {
 
         // Stray copies of the better reports must not count after the last one.
         self.network.weather.stray = STRAY;
-        for applied in [LACKING, Revision(LACKING.0 - 1)] {
+        for applied in [UNAPPLIED, Revision(UNAPPLIED.0 - 1)] {
             self.report_fitness(&others, Fitness::Fit(Some(applied)));
             self.run_until(self.time + 5 * MS)?;
         }
         self.network.weather.clear();
         self.run_until(self.time + settle_us(members))?;
 
-        self.report_fitness(&[leader], Fitness::Stuck(LACKING));
+        self.report_fitness(&[leader], Fitness::Stuck(UNAPPLIED));
         self.run_until(self.time + settle_us(members))?;
         let stays = self.nodes[leader].decides();
         ensure("S51", stays, || format!("{leader} hands over to a device that is no better"))?;
 
-        self.report_fitness(&others, Fitness::Fit(Some(LACKING)));
+        self.report_fitness(&others, Fitness::Fit(Some(UNAPPLIED)));
         self.run_until(self.time + settle_us(members))?;
         let has_moved = others.iter().any(|n| self.nodes[*n].decides());
         ensure("V26", has_moved, || format!("{leader} still leads"))

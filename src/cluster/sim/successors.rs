@@ -22,7 +22,7 @@ const OUT: u8 = 0b111;
 struct Driver {
     node: usize,
     /// The entries that it cannot apply. With `OUT`, it hangs or keeps crashing.
-    lacks: u8,
+    backlog: u8,
     /// True if it does nothing, and reports success, while its member follows.
     idles: bool,
     troubled_since: Option<u64>,
@@ -31,8 +31,8 @@ struct Driver {
 
 impl Driver {
     fn report(&mut self, now: u64, leads: bool) -> ApplicationReport {
-        let lacks = if self.idles && !leads { 0 } else { self.lacks };
-        self.troubled_since = (lacks != 0).then(|| self.troubled_since.unwrap_or(now));
+        let backlog = if self.idles && !leads { 0 } else { self.backlog };
+        self.troubled_since = (backlog != 0).then(|| self.troubled_since.unwrap_or(now));
         let fitness = match self.troubled_since {
             None => Fitness::Fit(Some(Revision(1))),
             Some(since) if now - since < STUCK_US => Fitness::Unfit,
@@ -46,9 +46,10 @@ impl Driver {
             revision: Revision(1),
             reason: None,
         };
-        let unapplied = [1, 2].into_iter().filter(|entry| lacks & entry != 0).map(failed).collect();
+        let unapplied =
+            [1, 2].into_iter().filter(|entry| backlog & entry != 0).map(failed).collect();
         let name = "dataplane".to_owned();
-        ApplicationReport { name, fitness, unapplied, is_out: lacks == OUT, ..Default::default() }
+        ApplicationReport { name, fitness, unapplied, is_out: backlog == OUT, ..Default::default() }
     }
 }
 
@@ -61,9 +62,9 @@ impl World {
 
         let mut drivers = Vec::new();
         for node in self.members() {
-            let lacks = [0, 1, 1, 2, 3, OUT, OUT][self.chance.index_below(7)];
+            let backlog = [0, 1, 1, 2, 3, OUT, OUT][self.chance.index_below(7)];
             let idles = self.chance.below(2) == 0;
-            drivers.push(Driver { node, lacks, idles, troubled_since: None, reported: None });
+            drivers.push(Driver { node, backlog, idles, troubled_since: None, reported: None });
         }
 
         // A voter may get a second try after another one has done better.
@@ -88,8 +89,8 @@ impl World {
             self.run_until(self.time + STEP_US)?;
         }
 
-        let lacks = leader.map_or(OUT, |at| drivers[at].lacks);
-        let better = drivers.iter().find(|it| it.lacks != lacks && it.lacks & !lacks == 0);
+        let backlog = leader.map_or(OUT, |at| drivers[at].backlog);
+        let better = drivers.iter().find(|it| it.backlog != backlog && it.backlog & !backlog == 0);
         ensure("V28", better.is_none(), || {
             format!("{:?} lacks less than the leader", better.map(|it| it.node))
         })

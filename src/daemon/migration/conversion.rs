@@ -484,7 +484,8 @@ impl ModelChange<'_> {
     fn fit(&self, all: Tree, initial: &Tree) -> Result<FittedConfiguration, String> {
         // This never runs on the thread of the agent, so it may take long.
         let steps = Steps::only(FITTING_STEPS_MAX);
-        let ValidPart { tree, removed, lacking } = valid_part(self.schema, &all, initial, &steps)?;
+        let ValidPart { tree, removed, missing: lacking } =
+            valid_part(self.schema, &all, initial, &steps)?;
         let bytes = self.encoded_bytes(&tree);
         if bytes > DATA_BYTES_MAX {
             return Err(format!(

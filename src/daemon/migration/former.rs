@@ -6,7 +6,7 @@
 //! data, and a later start with other models reads the data with them.
 
 use crate::daemon::startup::compiled;
-use crate::daemon::startup::memory_need::LackOfMemory;
+use crate::daemon::startup::memory_need::InsufficientMemory;
 use crate::daemon::startup::previous::PreviousModels;
 use crate::runtime::allocator;
 use quorate_cluster::replication::entry::{Body, Entry};
@@ -157,7 +157,7 @@ fn has_checksum(disk: &dyn Disk, file: &str, expected: TextChecksum) -> anyhow::
 /// Loads the saved models, except the models `own` of this node.
 ///
 /// # Errors
-/// With `LackOfMemory`. Models that fail for another reason are left out.
+/// With `InsufficientMemory`. Models that fail for another reason are left out.
 pub(in crate::daemon) fn load(
     disk: &dyn Disk,
     own: Digest,
@@ -178,7 +178,7 @@ fn load_except(
         }
         match source.to_read(disk, &file) {
             Ok(schema) => earlier.push(Arc::new(schema)),
-            Err(error) if error.is::<LackOfMemory>() => return Err(error),
+            Err(error) if error.is::<InsufficientMemory>() => return Err(error),
             Err(error) => tracing::error!(file, "could not read earlier models: {error:#}"),
         }
     }

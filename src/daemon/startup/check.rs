@@ -2,7 +2,7 @@
 //! so an agent can run or start meanwhile.
 
 use super::compiled::Compiler;
-use super::memory_need::{LackOfMemory, UpdateMeasurements, UpdateNeed};
+use super::memory_need::{InsufficientMemory, UpdateMeasurements, UpdateNeed};
 use super::models::LoadedModels;
 use super::previous::PreviousModels;
 use super::{listeners, models, start};
@@ -170,7 +170,7 @@ pub(super) fn stored(
     for _ in 1..ATTEMPTS {
         match read_once(directory, schema, keys, previous) {
             Ok(report) if report.findings.is_empty() => return Ok(report),
-            Err(error) if error.is::<LackOfMemory>() => return Err(error),
+            Err(error) if error.is::<InsufficientMemory>() => return Err(error),
             Ok(_) | Err(_) => {}
         }
     }

@@ -14,7 +14,7 @@ use std::fmt;
 
 /// A child process has run out of memory. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum LackOfMemory {
+pub(crate) enum InsufficientMemory {
     #[error(
         "there is too little memory to compile the YANG modules: that takes more than the {limit_mib} MiB \
          that this process may have. The data are untouched. Raise the limit, or compile them \
@@ -97,7 +97,7 @@ impl fmt::Display for UpdateNeed {
     }
 }
 
-impl LackOfMemory {
+impl InsufficientMemory {
     pub(super) fn for_files() -> Self {
         Self::ForFiles { limit_mib: memory::hard_limit() >> 20 }
     }

@@ -69,7 +69,9 @@ pub(super) fn check(settings: &Settings, schema: &Schema) -> anyhow::Result<()> 
     }
 
     let warnings = schema.warnings.iter().map(ToString::to_string);
-    warnings.chain(lacking(settings, schema)).for_each(|warning| tracing::warn!("{warning}"));
+    warnings
+        .chain(unsupported_warning(settings, schema))
+        .for_each(|warning| tracing::warn!("{warning}"));
     log_guessed_secrets(schema);
     Ok(())
 }
@@ -108,7 +110,7 @@ pub(super) fn check_layout(schema: &Schema) -> anyhow::Result<()> {
 }
 
 /// Returns a warning if the settings ask for parts of the protocol that the agent does not have.
-pub(super) fn lacking(settings: &Settings, schema: &Schema) -> Option<String> {
+pub(super) fn unsupported_warning(settings: &Settings, schema: &Schema) -> Option<String> {
     let is_on = |module: &str, feature: &str| {
         schema
             .module_by_name(module)
@@ -118,7 +120,8 @@ pub(super) fn lacking(settings: &Settings, schema: &Schema) -> Option<String> {
         (OWN_MODULES.contains(&&*it.module) || push_models::has(&it.module))
             && it.feature.as_ref().is_some_and(|name| !is_on(&it.module, name))
     });
-    let modules = schema.modules.iter().filter(|it| it.implemented && schema.lacks(&it.name));
+    let modules =
+        schema.modules.iter().filter(|it| it.implemented && schema.leaves_unimplemented(&it.name));
     let names: Vec<String> =
         features.map(ToString::to_string).chain(modules.map(|it| it.name.to_string())).collect();
     (!names.is_empty()).then(|| {

@@ -4,7 +4,7 @@
 //! firmware can bring, too. Without such a file, a child process compiles the texts.
 
 use super::compiled::{self, Compiler};
-use super::memory_need::{LackOfMemory, compilation_bytes};
+use super::memory_need::{InsufficientMemory, compilation_bytes};
 use super::recipe::{is_of_server, program_digest};
 use super::{push_models, trial};
 use crate::daemon::configuration::Settings;
@@ -60,7 +60,7 @@ impl<'a> PreviousModels<'a> {
     /// Returns the models in a file of the data directory, with the present modules of the program.
     ///
     /// # Errors
-    /// `LackOfMemory`, or the texts cannot be read or compiled.
+    /// `InsufficientMemory`, or the texts cannot be read or compiled.
     pub(super) fn to_serve(&self, disk: &dyn Disk, file: &str) -> anyhow::Result<Schema> {
         let texts = self.refreshed(former::read(disk, file)?);
         anyhow::ensure!(
@@ -103,7 +103,7 @@ impl<'a> PreviousModels<'a> {
     pub(in crate::daemon) fn to_read(&self, disk: &dyn Disk, file: &str) -> anyhow::Result<Schema> {
         match self.to_serve(disk, file) {
             // The modules of this program may not fit the stored ones, and no data depend on them.
-            Err(error) if !error.is::<LackOfMemory>() => {
+            Err(error) if !error.is::<InsufficientMemory>() => {
                 let texts = former::read(disk, file)?;
                 let key = self.key(&texts);
                 let bytes = self.compile(texts, &key)?;

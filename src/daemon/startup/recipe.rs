@@ -14,7 +14,7 @@ use quorate_model::yang::libyang::library::{ListedModule, read_library};
 use quorate_model::yang::libyang::selection::{is_excluded, name_matches};
 use quorate_model::yang::libyang::{CompileError, CompileOptions, ReadingLog};
 use quorate_model::yang::mounts::{self, MountChoice};
-use quorate_model::yang::schema::{Schema, is_lacking};
+use quorate_model::yang::schema::{Schema, is_unimplemented};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
@@ -299,7 +299,7 @@ pub(crate) fn is_of_server(name: &str) -> bool {
         || OTHER_SERVERS.iter().any(|it| name_matches(it, name))
         || name == "ietf-restconf-monitoring"
         || push_models::has(name)
-        || is_lacking(name)
+        || is_unimplemented(name)
 }
 
 /// Adds the modules of another server. The setting `modules` can name another revision of one, or exclude it.

@@ -72,7 +72,8 @@ pub(crate) fn review(
         (FindingKind::Error, lines(models::check_layout(&schema).err())),
         (
             FindingKind::Warning,
-            [lines(&schema.warnings), lines(models::lacking(&settings, &schema))].concat(),
+            [lines(&schema.warnings), lines(models::unsupported_warning(&settings, &schema))]
+                .concat(),
         ),
         (FindingKind::Cost, lines(growing)),
         (FindingKind::Ignored, lines(ignored)),

@@ -2,7 +2,7 @@
 //! texts in its data directory, and only offers those in its files.
 
 use super::compiled::{CacheUpdate, Compiler};
-use super::memory_need::LackOfMemory;
+use super::memory_need::InsufficientMemory;
 use super::models::{self, LoadedModels};
 use super::previous::PreviousModels;
 use super::start::is_alone;
@@ -42,7 +42,7 @@ impl NodeModels {
     /// Loads the models. After a switch, `before` are those of the last start, which saves most of the time.
     ///
     /// # Errors
-    /// If the files cannot be compiled, the data directory cannot be opened, or with `LackOfMemory`.
+    /// If the files cannot be compiled, the data directory cannot be opened, or with `InsufficientMemory`.
     pub(crate) fn choose(
         settings: &Settings,
         compiler: Compiler,
@@ -78,7 +78,7 @@ impl NodeModels {
             match loaded {
                 Ok(served) => (chosen.served, chosen.offered) = (Arc::new(served), Some(own)),
                 // With more memory, the models in force would work.
-                Err(error) if error.is::<LackOfMemory>() => return Err(error),
+                Err(error) if error.is::<InsufficientMemory>() => return Err(error),
                 Err(error) => {
                     tracing::error!(
                         "cannot serve the YANG modules of the cluster, using those in the files: {error:#}"

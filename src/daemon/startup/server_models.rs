@@ -80,7 +80,7 @@ pub(super) fn add(options: &mut CompileOptions) -> anyhow::Result<()> {
 /// Takes the modules that `add` adds out of the YANG library of another server, and warns of their
 /// features that the agent lacks. Those that the models of a device can use, too, keep theirs.
 pub(super) fn take_out_own(listed: &mut Vec<ListedModule>) {
-    let mut lacking = Vec::new();
+    let mut missing = Vec::new();
     listed.retain_mut(|module| {
         if SOURCES.iter().all(|(name, _)| *name != module.name) {
             return true;
@@ -94,12 +94,12 @@ pub(super) fn take_out_own(listed: &mut Vec<ListedModule>) {
 
         let own = MODULES.iter().find(|it| it.0 == module.name).map_or(&[][..], |it| it.1);
         let features = module.features.iter().filter(|it| !own.contains(&it.as_str()));
-        lacking.extend(features.map(|feature| format!("{}:{feature}", module.name)));
+        missing.extend(features.map(|feature| format!("{}:{feature}", module.name)));
         false
     });
 
-    if !lacking.is_empty() {
-        let features = lacking.join(", ");
+    if !missing.is_empty() {
+        let features = missing.join(", ");
         tracing::warn!(
             features,
             "netconf-server lacks these features of the YANG library, so they are left out"

@@ -5,7 +5,7 @@
 //! application that links the library has no program that could run as the child. Its developers
 //! should test their models with `quorate run` or `quorate verify`.
 
-use super::memory_need::LackOfMemory;
+use super::memory_need::InsufficientMemory;
 use super::recipe::ModelRecipe;
 use super::{compiled, previous};
 use crate::runtime::{allocator, starvation};
@@ -67,11 +67,11 @@ pub(crate) fn child() -> Command {
 /// Returns the content of the file of compiled models, or `None` if this process must compile them.
 ///
 /// # Errors
-/// If libyang crashes or reports an error, or with `LackOfMemory`.
+/// If libyang crashes or reports an error, or with `InsufficientMemory`.
 pub(super) fn compile_recipe(recipe: &ModelRecipe) -> anyhow::Result<Option<Vec<u8>>> {
     match run_task(child(), ChildTask::Compile(recipe.clone())) {
         Ok(TrialOutcome::Passed(content)) => Ok(Some(content)),
-        Ok(TrialOutcome::NoMemory) => Err(LackOfMemory::for_files().into()),
+        Ok(TrialOutcome::NoMemory) => Err(InsufficientMemory::for_files().into()),
         Ok(TrialOutcome::Refused(_)) => explain(&child, &recipe.options(None)?).map(|()| None),
         Ok(TrialOutcome::Crashed(status)) => {
             try_models(&recipe.options(None)?)?;
@@ -99,7 +99,7 @@ pub(super) fn compile_texts(
     let running = match start(child()) {
         Ok(running) => running,
         Err(error) if error.kind() == ErrorKind::OutOfMemory => {
-            return Err(LackOfMemory::for_stored_data(memory_bytes).into());
+            return Err(InsufficientMemory::for_stored_data(memory_bytes).into());
         }
         Err(error) => {
             warn_of_missing_child(&error.into());
@@ -109,7 +109,7 @@ pub(super) fn compile_texts(
 
     match outcome_of(running, ChildTask::CompileTexts(texts, key.program, key.settings))? {
         TrialOutcome::Passed(content) => Ok(content),
-        TrialOutcome::NoMemory => Err(LackOfMemory::for_stored_data(memory_bytes).into()),
+        TrialOutcome::NoMemory => Err(InsufficientMemory::for_stored_data(memory_bytes).into()),
         TrialOutcome::Refused(reason) => Err(anyhow::Error::msg(reason)),
         TrialOutcome::Crashed(status) => anyhow::bail!("their compilation has crashed ({status})"),
     }
@@ -123,7 +123,7 @@ pub(super) fn compile_texts(
 pub(crate) fn try_models(options: &CompileOptions) -> anyhow::Result<()> {
     match compile_in_child(child(), options) {
         Ok(TrialOutcome::Passed(_)) => Ok(()),
-        Ok(TrialOutcome::NoMemory) => Err(LackOfMemory::for_files().into()),
+        Ok(TrialOutcome::NoMemory) => Err(InsufficientMemory::for_files().into()),
         Ok(TrialOutcome::Refused(_)) => explain(&child, options),
         Ok(TrialOutcome::Crashed(status)) => {
             Err(crashing_module(&|fewer| compile_in_child(child(), fewer), options, status))
@@ -144,7 +144,7 @@ pub(crate) fn try_search(search: ErrorSearch, options: &CompileOptions) -> anyho
         |options: &CompileOptions| run_task(child(), ChildTask::Search(search, options.clone()));
     match attempt(options) {
         Ok(TrialOutcome::Crashed(status)) => Err(crashing_module(&attempt, options, status)),
-        Ok(TrialOutcome::NoMemory) => Err(LackOfMemory::for_files().into()),
+        Ok(TrialOutcome::NoMemory) => Err(InsufficientMemory::for_files().into()),
         Ok(TrialOutcome::Passed(_) | TrialOutcome::Refused(_)) | Err(_) => Ok(()),
     }
 }

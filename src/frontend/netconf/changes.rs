@@ -179,7 +179,7 @@ impl<'a> Conversation<'a> {
             .await?;
         let ComparedData { sides, incomplete, is_stale } =
             self.session.compared(&compare, private).await?;
-        self.machine.lacks(&incomplete);
+        self.machine.mark_incomplete(&incomplete);
         if is_stale {
             self.machine.mark_stale();
         }

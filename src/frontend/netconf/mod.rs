@@ -299,7 +299,7 @@ impl Conversation<'_> {
             Ok(answer) => {
                 // A slow reader must not keep the earlier revisions of that time in memory.
                 drop(answer.cluster);
-                self.machine.lacks(&answer.incomplete);
+                self.machine.mark_incomplete(&answer.incomplete);
                 if answer.is_stale {
                     self.machine.mark_stale();
                 }

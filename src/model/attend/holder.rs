@@ -27,7 +27,7 @@ pub struct AddressHolder {
     permitted_until: Timestamp,
     /// True if the permit answers a report that has promised a gate.
     needs_gate: bool,
-    lacks_gate: bool,
+    is_gate_missing: bool,
     connected: usize,
     held: Option<HeldAddresses>,
 }
@@ -61,12 +61,12 @@ impl AddressHolder {
 
     /// Returns for a report whether the gate works, as far as that is known.
     pub fn has_gate(&self) -> bool {
-        !self.lacks_gate
+        !self.is_gate_missing
     }
 
     /// Takes the result of the step `OpenGate`.
     pub fn gate_opened(&mut self, has_worked: bool) {
-        self.lacks_gate = !has_worked;
+        self.is_gate_missing = !has_worked;
     }
 
     /// Takes the number of connected members. One that returns may have announced the addresses
@@ -87,7 +87,7 @@ impl AddressHolder {
     /// Returns the step that is due. Call it again with the current time after each step, because the
     /// process may have been paused in between.
     pub fn next_step(&mut self, now: Timestamp) -> Option<AddressStep> {
-        if now >= self.permitted_until || self.needs_gate && self.lacks_gate {
+        if now >= self.permitted_until || self.needs_gate && self.is_gate_missing {
             return self.held.take().map(|_| AddressStep::Remove);
         }
         let new =

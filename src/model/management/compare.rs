@@ -127,7 +127,7 @@ pub(crate) fn changes_between(
     let [source, target] = sides;
     let mut found = Vec::new();
     for change in changes(schema, &source.selected, &target.selected)? {
-        let (data, lacking, kind): (_, _, OrderedKind) = match &change.kind {
+        let (data, missing_side, kind): (_, _, OrderedKind) = match &change.kind {
             ChangeKind::Data { old: Some(data), new: None } => {
                 (data, target, |old, new| ChangeKind::Data { old, new })
             }
@@ -151,7 +151,7 @@ pub(crate) fn changes_between(
             }
         };
         let instances = Instances::of(std::iter::once((change.node, data.as_ref())));
-        OneSided { schema, lacking, kind, found: &mut found }.add(&change.parent, instances);
+        OneSided { schema, missing_side, kind, found: &mut found }.add(&change.parent, instances);
     }
     Ok(found)
 }
@@ -163,7 +163,7 @@ type OrderedKind = fn(Option<Child>, Option<Child>) -> ChangeKind;
 /// out an entry in which it selects nothing, and operational is read without its defaults.
 struct OneSided<'a> {
     schema: &'a Schema,
-    lacking: &'a ComparedSide,
+    missing_side: &'a ComparedSide,
     kind: OrderedKind,
     found: &'a mut Vec<TreeChange>,
 }
@@ -179,7 +179,7 @@ impl OneSided<'_> {
             let node = instance.node;
             let step = step_of(schema, DataInstance { data: instance.data.clone(), ..instance });
             let path = parent.child(node, step.selector);
-            let other = self.lacking.omitted(schema, &path);
+            let other = self.missing_side.omitted(schema, &path);
             match (&instance.data, &other) {
                 (Child::Container(content), _)
                     if other.is_some() || schema.node(node).is_non_presence_container() =>

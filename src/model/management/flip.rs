@@ -2,7 +2,7 @@
 
 use super::alarms::tracker::DatedAlarm;
 use super::alarms::{APPLICATION_AWAITED, APPLICATION_MISSING, UNATTENDED};
-use super::successor::{DeviceGap, DeviceLacks, LAG_MAX, Shortfall, compare};
+use super::successor::{DeviceBacklog, DeviceGap, LAG_MAX, Shortfall, compare};
 use super::view::{ClusterState, MemberState};
 use std::collections::BTreeSet;
 
@@ -65,7 +65,12 @@ impl FlipPlan {
     }
 
     /// Returns why the site could not serve clients after the flip. `own` are the alarms of this node.
-    pub fn lack(&self, cluster: &ClusterState, site: &str, own: &[DatedAlarm]) -> Option<String> {
+    pub fn why_not_ready(
+        &self,
+        cluster: &ClusterState,
+        site: &str,
+        own: &[DatedAlarm],
+    ) -> Option<String> {
         let own = own.iter().map(|it| (&cluster.node_name, it.alarm.id, &it.alarm.resource));
         let others = cluster.member_alarms.iter().map(|(name, it)| (name, &*it.id, &it.resource));
         let alarms =
@@ -93,11 +98,11 @@ impl FlipPlan {
     pub fn gaps(
         &self,
         cluster: &ClusterState,
-        own: &DeviceLacks,
+        own: &DeviceBacklog,
     ) -> Option<Vec<(String, DeviceGap)>> {
         let device = |name: &str| {
             let reports = cluster.member_applications.iter().filter(|(member, _)| member == name);
-            let reported = || DeviceLacks::of_reports(reports.map(|(_, it)| it));
+            let reported = || DeviceBacklog::of_reports(reports.map(|(_, it)| it));
             if name == cluster.node_name { own.clone() } else { reported() }
         };
         let leader = device(cluster.leader.as_ref()?);
@@ -192,7 +197,7 @@ mod tests {
             let (id, resource) = (APPLICATION_MISSING.to_owned(), "driver".to_owned());
             let alarm = ReportedAlarm { id, resource, ..ReportedAlarm::default() };
             let member_alarms = vec![(member.to_owned(), alarm)];
-            plan.lack(&ClusterState { member_alarms, ..ClusterState::default() }, "b", &[])
+            plan.why_not_ready(&ClusterState { member_alarms, ..ClusterState::default() }, "b", &[])
         };
 
         assert_eq!(lack("b1").unwrap(), "the application driver does not work on b1");

@@ -37,7 +37,7 @@ fn is_missing(cluster: &ClusterState, one: &MemberState) -> bool {
 
 /// Returns whether full disks leave no majority of the voters that can store every change. A member
 /// that is away does not make up for a full disk.
-pub(crate) fn lacks_storage(cluster: &ClusterState) -> bool {
+pub(crate) fn is_storage_exhausted(cluster: &ClusterState) -> bool {
     let voters = || cluster.members.iter().filter(|one| one.voter);
     let unable = voters().filter(|one| one.disk_full || is_missing(cluster, one)).count();
     voters().any(|one| one.disk_full) && unable.saturating_mul(2) >= voters().count()
@@ -46,7 +46,7 @@ pub(crate) fn lacks_storage(cluster: &ClusterState) -> bool {
 /// Returns whether there is a leader that will answer this node. A leader does not confirm reads
 /// while it applies or writes a large change. If disks are full, it may never do so.
 pub fn has_ready_leader(cluster: &ClusterState) -> bool {
-    cluster.phase == NodePhase::Ready && cluster.leader.is_some() && !lacks_storage(cluster)
+    cluster.phase == NodePhase::Ready && cluster.leader.is_some() && !is_storage_exhausted(cluster)
 }
 
 /// Returns whether this node has no leader, but can expect one: it has contact with a majority of
@@ -57,7 +57,7 @@ pub fn expects_leader(cluster: &ClusterState) -> bool {
     let has_majority = active.saturating_mul(2) > voters().count();
     let fences = cluster.pair_in_force().is_some_and(|pair| pair.is_failing_over());
 
-    cluster.phase == NodePhase::Stale && (has_majority || fences) && !lacks_storage(cluster)
+    cluster.phase == NodePhase::Stale && (has_majority || fences) && !is_storage_exhausted(cluster)
 }
 
 /// Returns why a node that answers reads refuses changes.
@@ -86,7 +86,7 @@ pub fn why_no_changes(cluster: &ClusterState) -> Option<String> {
     };
     let full: Vec<&MemberState> =
         cluster.members.iter().filter(|one| one.voter && one.disk_full).collect();
-    if full.iter().any(|one| one.name == *leader) || lacks_storage(cluster) {
+    if full.iter().any(|one| one.name == *leader) || is_storage_exhausted(cluster) {
         return Some(format!("these disks are full: {}. Free some space there", names(full)));
     }
     // A member with broken links runs, so it counts unless the leader cannot reach it.

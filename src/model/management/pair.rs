@@ -81,7 +81,7 @@ impl PairState {
         self.obstacle != Some(FailoverObstacle::TooManyMembers)
     }
 
-    pub(crate) fn lacks_partner(&self) -> bool {
+    pub(crate) fn is_partner_missing(&self) -> bool {
         self.obstacle == Some(FailoverObstacle::NoPartner)
     }
 
@@ -89,7 +89,7 @@ impl PairState {
     pub fn is_failing_over(&self) -> bool {
         match self.role {
             CardRole::Fencing => true,
-            CardRole::Waiting => self.lacks_partner() && self.expects_failover,
+            CardRole::Waiting => self.is_partner_missing() && self.expects_failover,
             CardRole::Active | CardRole::Standby => false,
         }
     }
@@ -97,7 +97,7 @@ impl PairState {
     /// Returns the command that lets this card write, if it waits alone and will not fence.
     pub fn takeover_command(&self) -> Option<String> {
         let goes_on = self.is_failing_over() || self.awaits_partner;
-        if self.role != CardRole::Waiting || !self.lacks_partner() || goes_on {
+        if self.role != CardRole::Waiting || !self.is_partner_missing() || goes_on {
             return None;
         }
 

@@ -15,11 +15,11 @@ const NAMED_PATHS_MAX: usize = 3;
 
 /// The configuration that the device of a member lacks, by the names of its required applications.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct DeviceLacks(pub BTreeMap<String, Lack>);
+pub struct DeviceBacklog(pub BTreeMap<String, ApplicationBacklog>);
 
 /// The configuration that one application has not applied.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Lack {
+pub struct ApplicationBacklog {
     /// True if it is absent, starts, hangs or keeps restarting, so that it applies nothing.
     is_out: bool,
     paths: BTreeSet<String>,
@@ -34,7 +34,7 @@ pub struct Lack {
 pub struct Successor<'a> {
     /// The entries of the log that it lacks.
     pub lag: u64,
-    pub device: &'a DeviceLacks,
+    pub device: &'a DeviceBacklog,
 }
 
 /// The effect of choosing one member instead of another.
@@ -77,9 +77,9 @@ pub fn compare(one: Successor<'_>, other: Successor<'_>) -> Comparison {
     Comparison { loses, gains }
 }
 
-impl<'a> From<&'a DeviceLacks> for Successor<'a> {
+impl<'a> From<&'a DeviceBacklog> for Successor<'a> {
     /// Returns a member that keeps up with the log.
-    fn from(device: &'a DeviceLacks) -> Self {
+    fn from(device: &'a DeviceBacklog) -> Self {
         Self { lag: 0, device }
     }
 }
@@ -125,7 +125,7 @@ impl DeviceGap {
 
     /// Returns a clause about the `member` that has the gap.
     pub fn text(&self, member: &str) -> String {
-        let lack = match &*self.paths {
+        let backlog = match &*self.paths {
             _ if self.is_out => return format!("{} does not work on {member}", self.application),
             [] => "the configuration".to_owned(),
             paths if paths.len() <= NAMED_PATHS_MAX => paths.join(", "),
@@ -134,44 +134,48 @@ impl DeviceGap {
                 format!("{} and more", named.join(", "))
             }
         };
-        format!("{} on {member} has not applied {lack}", self.application)
+        format!("{} on {member} has not applied {backlog}", self.application)
     }
 }
 
-impl DeviceLacks {
+impl DeviceBacklog {
     /// Returns the lacks in the reports of a member.
     pub fn of_reports<'a>(reports: impl IntoIterator<Item = &'a ApplicationReport>) -> Self {
         // The paths that only wait change with each commit, and say no more than `is_out`.
         let failed = |it: &'a ApplicationReport| {
             it.unapplied.iter().filter(|it| it.cause == UnappliedCause::Failed)
         };
-        let lack = |it: &'a ApplicationReport| match it.fitness {
+        let backlog = |it: &'a ApplicationReport| match it.fitness {
             Fitness::Irrelevant => None,
-            Fitness::Fit(_) => Some(Lack::default()),
-            Fitness::Unfit => Some(Lack::new(it.is_out, it.has_failed, failed(it))),
-            Fitness::Stuck(_) => Some(Lack::new(it.is_out, true, failed(it))),
+            Fitness::Fit(_) => Some(ApplicationBacklog::default()),
+            Fitness::Unfit => Some(ApplicationBacklog::new(it.is_out, it.has_failed, failed(it))),
+            Fitness::Stuck(_) => Some(ApplicationBacklog::new(it.is_out, true, failed(it))),
         };
-        Self(reports.into_iter().filter_map(|it| Some((it.name.clone(), lack(it)?))).collect())
+        Self(reports.into_iter().filter_map(|it| Some((it.name.clone(), backlog(it)?))).collect())
     }
 
     /// Returns the lacks of the applications of this node.
     pub fn of_states(states: &[ApplicationState]) -> Self {
-        let lack = |it: &ApplicationState| {
+        let backlog = |it: &ApplicationState| {
             use ApplicationPresence::{Linked, Present, Standby};
             let works = matches!(it.presence, Present | Linked | Standby);
-            Lack::new(!works || it.keeps_restarting, it.alarm.is_some(), &it.unapplied)
+            ApplicationBacklog::new(
+                !works || it.keeps_restarting,
+                it.alarm.is_some(),
+                &it.unapplied,
+            )
         };
         Self(
             states
                 .iter()
                 .filter(|it| it.is_required)
-                .map(|it| (it.name.clone(), lack(it)))
+                .map(|it| (it.name.clone(), backlog(it)))
                 .collect(),
         )
     }
 
     pub fn is_flawless(&self) -> bool {
-        self.0.values().all(Lack::is_empty)
+        self.0.values().all(ApplicationBacklog::is_empty)
     }
 
     /// Returns whether a required application applies nothing.
@@ -195,15 +199,15 @@ impl DeviceLacks {
     }
 
     fn beside(&self, other: &Self) -> Shortfall {
-        let troubled = self.0.iter().filter(|(_, lack)| !lack.is_empty());
-        let each = troubled.map(|(name, lack)| {
-            other.0.get(name).map_or(Shortfall::Unproven, |other| lack.beside(name, other))
+        let troubled = self.0.iter().filter(|(_, backlog)| !backlog.is_empty());
+        let each = troubled.map(|(name, backlog)| {
+            other.0.get(name).map_or(Shortfall::Unproven, |other| backlog.beside(name, other))
         });
         each.max_by_key(Shortfall::weight).unwrap_or(Shortfall::None)
     }
 }
 
-impl Lack {
+impl ApplicationBacklog {
     /// Returns the lack of an application with these unapplied paths. A leftover does not count, because
     /// the device has all that is configured. If it `has_failed` without any path, it may lack anything.
     pub fn new<'a>(
@@ -211,18 +215,18 @@ impl Lack {
         has_failed: bool,
         unapplied: impl IntoIterator<Item = &'a UnappliedPath>,
     ) -> Self {
-        let mut lack = Self { is_out, ..Self::default() };
+        let mut backlog = Self { is_out, ..Self::default() };
         for it in unapplied.into_iter().filter(|it| it.cause != UnappliedCause::Missed) {
-            lack.reasons.extend(it.reason.iter().map(|text| text.replace(char::is_numeric, "")));
+            backlog.reasons.extend(it.reason.iter().map(|text| text.replace(char::is_numeric, "")));
             if it.change == UnappliedChange::Unknown {
-                lack.is_cut = true;
+                backlog.is_cut = true;
             } else {
-                lack.paths.insert(it.path.clone());
+                backlog.paths.insert(it.path.clone());
             }
         }
 
-        lack.is_cut |= has_failed && lack.paths.is_empty();
-        lack
+        backlog.is_cut |= has_failed && backlog.paths.is_empty();
+        backlog
     }
 
     fn is_empty(&self) -> bool {
@@ -279,15 +283,15 @@ mod tests {
     use super::*;
 
     /// A word is a path, `...` for a list that is cut, or `out`.
-    fn device(words: &str) -> DeviceLacks {
+    fn device(words: &str) -> DeviceBacklog {
         let mut words = BTreeSet::from_iter(words.split_whitespace().map(str::to_owned));
-        let lack = Lack {
+        let backlog = ApplicationBacklog {
             is_out: words.remove("out"),
             is_cut: words.remove("..."),
             paths: words,
-            ..Lack::default()
+            ..ApplicationBacklog::default()
         };
-        DeviceLacks([("driver".to_owned(), lack)].into())
+        DeviceBacklog([("driver".to_owned(), backlog)].into())
     }
 
     fn compared(one: &str, other: &str) -> Comparison {
@@ -338,7 +342,9 @@ mod tests {
                 revision: Default::default(),
                 reason,
             };
-            DeviceLacks([("driver".to_owned(), Lack::new(false, true, [&row]))].into())
+            DeviceBacklog(
+                [("driver".to_owned(), ApplicationBacklog::new(false, true, [&row]))].into(),
+            )
         };
 
         for change in [UnappliedChange::Create, UnappliedChange::Unknown] {
@@ -362,7 +368,7 @@ mod tests {
 
     #[test]
     fn a_member_with_other_applications_is_a_guess_and_no_more() {
-        let comparison = compare((&DeviceLacks::default()).into(), (&device("/a")).into());
+        let comparison = compare((&DeviceBacklog::default()).into(), (&device("/a")).into());
         assert!(comparison.is_preferable() && !comparison.is_clearly_better());
     }
 }

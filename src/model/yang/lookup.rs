@@ -195,7 +195,7 @@ impl Schema {
         let removed = self.removed.get(&(parent, name.into())).map(|conditions| {
             match conditions.is_empty() {
                 true => "is removed by a deviation".to_owned(),
-                false if self.is_lacking_in_endpoints(parent, name) => {
+                false if self.is_unimplemented_setting(parent, name) => {
                     "is not supported in the endpoints of this agent".to_owned()
                 }
                 false => format!("is disabled: it needs the feature {}", conditions.join(", and ")),

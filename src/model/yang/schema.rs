@@ -149,7 +149,7 @@ pub struct Module {
 
 /// Returns whether a module describes a part of the protocol that the agent does not have. It can be
 /// compiled, so that other modules and stored data keep working, but it is listed as imported.
-pub fn is_lacking(module: &str) -> bool {
+pub fn is_unimplemented(module: &str) -> bool {
     const BEGINNINGS: [&str; 6] = [
         "ietf-subscribed-notif-",
         "ietf-yang-push-",
@@ -172,12 +172,12 @@ impl Schema {
         self.module_by_name(ENVELOPE).is_some()
     }
 
-    /// Returns whether `is_lacking` holds for a module, and no setting has added its part.
-    pub fn lacks(&self, module: &str) -> bool {
+    /// Returns whether `is_unimplemented` holds for a module, and no setting has added its part.
+    pub fn leaves_unimplemented(&self, module: &str) -> bool {
         let is_for_configured = ["ietf-subscribed-notif-receivers", UDP_NOTIF].contains(&module);
         let is_added = is_for_configured && self.has_configured_subscriptions()
             || module == "ietf-yang-push-revision" && self.has_envelope();
-        is_lacking(module) && !is_added
+        is_unimplemented(module) && !is_added
     }
 
     /// Returns the enabled features that the agent has. Others are compiled, so that stored data keep working.

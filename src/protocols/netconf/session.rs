@@ -397,7 +397,7 @@ impl Session {
     }
 
     /// Lets the reply to the open read say that the state at these paths is missing.
-    pub fn lacks(&mut self, paths: &[String]) {
+    pub fn mark_incomplete(&mut self, paths: &[String]) {
         if let Some(open_rpc) = self.open_rpc.as_mut().filter(|_| !paths.is_empty()) {
             open_rpc.attributes.add_own("incomplete", &paths.join(" "));
         }

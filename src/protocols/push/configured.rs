@@ -19,8 +19,9 @@ use quorate_model::yang::tree::Container;
 pub const DYNAMIC_ID_BIT: u32 = 1 << 31;
 
 /// The leafs of features that the agent lacks. The models of a device can enable them.
-const LACKING: [&str; 5] = ["dscp", "weighting", "dependency", "source-interface", "source-vrf"];
-const LACKING_IN_UDP: [&str; 2] = ["local-address", "local-port"];
+const UNSUPPORTED: [&str; 5] =
+    ["dscp", "weighting", "dependency", "source-interface", "source-vrf"];
+const UNSUPPORTED_IN_UDP: [&str; 2] = ["local-address", "local-port"];
 
 /// A subscription that the agent can serve.
 pub struct ConfiguredSubscription {
@@ -74,7 +75,7 @@ impl ConfiguredSubscription {
             let message = format!("the ids from {DYNAMIC_ID_BIT} on are for dynamic subscriptions");
             return Err(invalid_value(message));
         }
-        check_lacking(schema, entry, &LACKING)?;
+        check_unsupported(schema, entry, &UNSUPPORTED)?;
 
         let input = Parameters::of_part(schema, entry);
         let encodings = [PushEncoding::Json, PushEncoding::Xml];
@@ -138,7 +139,7 @@ impl Receiver {
 
 impl UdpDestination {
     fn parse(schema: &Schema, subscription: &Part, udp: &Part) -> Result<Self, RequestError> {
-        check_lacking(schema, udp, &LACKING_IN_UDP)?;
+        check_unsupported(schema, udp, &UNSUPPORTED_IN_UDP)?;
         let leaf = |name| udp.leaf(schema, name);
 
         let port = leaf("remote-port").and_then(|port| port.parse().ok()).filter(|port| *port > 0);
@@ -174,9 +175,13 @@ impl UdpDestination {
 }
 
 /// Refuses the leafs that would have no effect.
-fn check_lacking(schema: &Schema, part: &Part, lacking: &[&str]) -> Result<(), RequestError> {
+fn check_unsupported(
+    schema: &Schema,
+    part: &Part,
+    unsupported: &[&str],
+) -> Result<(), RequestError> {
     let is_set = |name: &&&str| part.leaf(schema, name).is_some_and(|value| value != "0");
-    match lacking.iter().find(is_set) {
+    match unsupported.iter().find(is_set) {
         Some(name) => {
             Err(RequestError::not_supported(format!("{name} is not supported: leave it out")))
         }

@@ -15,7 +15,7 @@ use quorate_model::yang::build::add_value;
 use quorate_model::yang::json::without_position;
 use quorate_model::yang::path::{InstancePath, Selector};
 use quorate_model::yang::schema::{
-    CONFIGURED_SUBSCRIPTIONS, NodeId, SUBSCRIPTIONS, Schema, YANG_PUSH, is_lacking,
+    CONFIGURED_SUBSCRIPTIONS, NodeId, SUBSCRIPTIONS, Schema, YANG_PUSH, is_unimplemented,
 };
 use quorate_model::yang::tree::{Child, Container, Seed};
 use serde_json::Value;
@@ -31,7 +31,7 @@ pub(super) fn is_offered(schema: &Schema, rpc: NodeId) -> bool {
     match &*schema.module_of(rpc).name {
         BASE_MODULE => BASE_OPERATIONS.contains(&name),
         "notifications" | CONFIGURED_SUBSCRIPTIONS => false,
-        module => !module.starts_with("ietf-netconf-") && !is_lacking(module),
+        module => !module.starts_with("ietf-netconf-") && !is_unimplemented(module),
     }
 }
 
@@ -42,7 +42,7 @@ pub(super) fn check_offered(schema: &Schema, rpc: NodeId) -> Result<(), HttpErro
     }
 
     let module = &*schema.module_of(rpc).name;
-    let reason = if is_lacking(module) || module == CONFIGURED_SUBSCRIPTIONS {
+    let reason = if is_unimplemented(module) || module == CONFIGURED_SUBSCRIPTIONS {
         "is not supported"
     } else {
         "exists only in NETCONF"

@@ -8,7 +8,7 @@ use crate::service::access::Authorized;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::flip::FlipPlan;
 use quorate_model::management::request::ClusterRequest;
-use quorate_model::management::successor::DeviceLacks;
+use quorate_model::management::successor::DeviceBacklog;
 use quorate_model::management::view::ClusterState;
 use std::time::Duration;
 
@@ -32,9 +32,9 @@ impl SiteFlip<'_> {
         let plan = FlipPlan::new(&cluster, site)
             .map_err(|why| failure(format!("no vote was moved, because {why}")))?;
 
-        if let Some(lack) = self.lack(&plan, &cluster, site).filter(|_| !self.is_forced) {
+        if let Some(obstacle) = self.obstacle(&plan, &cluster, site).filter(|_| !self.is_forced) {
             let message =
-                format!("no vote was moved, because {lack}: repair that, or flip with force");
+                format!("no vote was moved, because {obstacle}: repair that, or flip with force");
             return Err(failure(message).into());
         }
 
@@ -49,18 +49,18 @@ impl SiteFlip<'_> {
     }
 
     /// Returns why the site would serve clients worse than the leader does.
-    fn lack(&self, plan: &FlipPlan, cluster: &ClusterState, site: &str) -> Option<String> {
+    fn obstacle(&self, plan: &FlipPlan, cluster: &ClusterState, site: &str) -> Option<String> {
         let service = &self.session.service;
         let applications = service.applications.statuses();
         let alarms = service.alarms.dated(cluster, &service.masked_applications());
-        if let Some(lack) = plan.lack(cluster, site, &alarms) {
-            return Some(lack);
+        if let Some(obstacle) = plan.why_not_ready(cluster, site, &alarms) {
+            return Some(obstacle);
         }
 
         let may_read = self
             .session
             .may_read_all(&self.access, "/quorate-cluster:cluster-state/unapplied/path");
-        let gaps = plan.gaps(cluster, &DeviceLacks::of_states(&applications))?.into_iter();
+        let gaps = plan.gaps(cluster, &DeviceBacklog::of_states(&applications))?.into_iter();
         let texts = gaps.map(|(member, gap)| {
             if may_read { gap.masked(self.session.schema()) } else { gap.concealed() }.text(&member)
         });

@@ -247,7 +247,7 @@ impl<'a, S: Service> Planner<'a, S> {
         idle_s: u16,
     ) -> Result<PlannedEndpoint<'a>, String> {
         // Edits refuse such a setting, but stored data can have it. To close the endpoint could lock its users out.
-        if let Some(name) = endpoint.schema.lacking_setting_in(endpoint.content) {
+        if let Some(name) = endpoint.schema.unimplemented_setting_in(endpoint.content) {
             self.record_error(
                 endpoint,
                 Err(format!("{name} is not supported and has no effect: remove it")),

@@ -28,12 +28,12 @@ pub(super) enum Condition {
 
 impl FitnessWatch {
     pub(super) fn look(&mut self, now: Timestamp, condition: Condition) -> Fitness {
-        let lacking = match condition {
+        let unapplied = match condition {
             Condition::Works(applied) => return self.works(now, applied),
-            Condition::Broken(lacking) | Condition::Hangs(lacking) => lacking,
+            Condition::Broken(unapplied) | Condition::Hangs(unapplied) => unapplied,
         };
 
-        let (since, revision) = *self.trouble.get_or_insert((now, lacking));
+        let (since, revision) = *self.trouble.get_or_insert((now, unapplied));
         self.is_stuck |=
             matches!(condition, Condition::Hangs(_)) || now.ms_since(since) >= APPLICATION_STUCK_MS;
         if self.is_stuck { Fitness::Stuck(revision) } else { Fitness::Unfit }

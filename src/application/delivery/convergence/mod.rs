@@ -367,7 +367,7 @@ impl Convergence {
 
             if matches!(self.terms.leftovers, Leftovers::Send | Leftovers::Try) {
                 missed.of_versions = self.missed_versions(&after.tree);
-                missed.lacks_entries = self.terms.tries_deletions() && self.knows_its_entries();
+                missed.skips_entries = self.terms.tries_deletions() && self.knows_its_entries();
             }
         }
 

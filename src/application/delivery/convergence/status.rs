@@ -90,7 +90,7 @@ impl Convergence {
     }
 
     /// Returns whether it is on trial, and the configuration cannot be converted.
-    pub(in crate::application::delivery) fn lacks_copy(&self) -> bool {
+    pub(in crate::application::delivery) fn has_conversion_failed(&self) -> bool {
         matches!(self.misfit, Some(Misfit::Withheld(_)))
     }
 
@@ -313,7 +313,8 @@ impl Convergence {
         // Its text names only nodes of the models, so every user may read it.
         if let Some(text) = self.misfit_text() {
             status.alarm = Some(text.to_owned());
-            let remedy = if self.lacks_copy() { UNCONVERTED_REMEDY } else { MISFIT_REMEDY };
+            let remedy =
+                if self.has_conversion_failed() { UNCONVERTED_REMEDY } else { MISFIT_REMEDY };
             status.alarm_reason = Some(remedy.to_owned());
             status.trial = None;
             status.repairs = Repairs::ByApplication;

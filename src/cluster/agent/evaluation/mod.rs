@@ -416,7 +416,7 @@ impl Evaluation {
         let known = match &self.subject {
             _ if self.base == Revision(0) || !self.views.is_valid() => Before::Unknown,
             Subject::Change { change, .. } if matches!(**change, RequestedChange::Validate(..)) => {
-                Before::MayLack
+                Before::MayBeIncomplete
             }
             Subject::Change { .. }
             | Subject::Amendment { .. }

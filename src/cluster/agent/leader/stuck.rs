@@ -1,7 +1,7 @@
 //! A leader whose required application is stuck hands over to a voter that lacks less (PROTOCOL L18).
 
 use crate::agent::surroundings::AgentContext;
-use crate::limits::{KEEPALIVE_MS, LEAD_AT_LEAST_MS, LESSER_LACK_MS};
+use crate::limits::{FEWER_UNAPPLIED_MS, KEEPALIVE_MS, LEAD_AT_LEAST_MS};
 use crate::logging;
 use crate::rules::Rule;
 use quorate_model::base::advice::shell_operand;
@@ -89,10 +89,10 @@ impl Search {
 
         // A restart, or a change that the other member has yet to answer, makes a short difference.
         let is_lasting =
-            self.outdone_since.is_some_and(|since| now.ms_since(since) >= LESSER_LACK_MS)
+            self.outdone_since.is_some_and(|since| now.ms_since(since) >= FEWER_UNAPPLIED_MS)
                 && ctx.rules.hold(Rule::LesserLackLeads);
         let can_help = |voter| {
-            if !peers.expected_lacks(ctx, voter).is_flawless() {
+            if !peers.expected_unapplied(ctx, voter).is_flawless() {
                 return is_lasting;
             }
             peers.devices.has_applied_beyond(voter, own)

@@ -260,7 +260,7 @@ impl Applications {
 
 impl MemberRole {
     /// Returns whether a required application would not work if this member led.
-    pub(super) fn lacks_application(&self) -> bool {
+    pub(super) fn is_application_missing(&self) -> bool {
         let applications = &self.participants.applications;
         let is_ready = |name: &String| {
             let mut named =

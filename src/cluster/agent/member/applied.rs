@@ -106,13 +106,13 @@ impl MemberRole {
             }
             Applied::Diverged { expected, .. } if is_foreign(ctx, &entry) => {
                 let reason = format!("its digest {expected} is computed with those models");
-                self.lack_models(ctx, position.index, &reason);
+                self.on_unknown_models(ctx, position.index, &reason);
             }
             Applied::Diverged { expected, found } => {
                 self.diverge(ctx, position.index, expected, found);
             }
             Applied::Unreadable(reason) if !ctx.peers.alone && is_foreign(ctx, &entry) => {
-                self.lack_models(ctx, position.index, &reason);
+                self.on_unknown_models(ctx, position.index, &reason);
             }
             Applied::Unreadable(reason) if is_foreign(ctx, &entry) => {
                 ctx.give_up(unreadable(position.index, &reason));

@@ -36,7 +36,7 @@ pub(super) struct Divergence {
     /// The time of the next report to the other members.
     say_at: Timestamp,
     /// The modules of this member, if the entry was made under others that it does not have.
-    lacks_others_than: Option<Digest>,
+    own_schema_id: Option<Digest>,
     /// True if a snapshot may replace the data of this member.
     may_resync: bool,
 }
@@ -69,7 +69,12 @@ impl MemberRole {
     }
 
     /// Handles an entry at `index` that was made under YANG modules that this member does not have.
-    pub(super) fn lack_models(&mut self, ctx: &mut AgentContext, index: LogIndex, reason: &str) {
+    pub(super) fn on_unknown_models(
+        &mut self,
+        ctx: &mut AgentContext,
+        index: LogIndex,
+        reason: &str,
+    ) {
         logging::warn!(
             %index,
             reason,
@@ -82,19 +87,14 @@ impl MemberRole {
     }
 
     /// Applies no entries from now on, until a snapshot or the other members have settled the data.
-    fn hold_from(
-        &mut self,
-        ctx: &mut AgentContext,
-        claim: Claim,
-        lacks_others_than: Option<Digest>,
-    ) {
+    fn hold_from(&mut self, ctx: &mut AgentContext, claim: Claim, own_schema_id: Option<Digest>) {
         self.abort_prepared(ctx);
         ctx.notices.push(Notice::Diverged(claim.index));
         self.divergence = Some(Divergence {
             claim,
             held: VecDeque::new(),
             say_at: ctx.now.monotonic,
-            lacks_others_than,
+            own_schema_id,
             may_resync: false,
         });
         ctx.is_diverged = true;
@@ -183,7 +183,7 @@ impl MemberRole {
         &mut self,
         ctx: &mut AgentContext,
     ) -> Option<VecDeque<EntryToApply>> {
-        if self.divergence.as_ref().is_some_and(|own| own.lacks_others_than.is_some()) {
+        if self.divergence.as_ref().is_some_and(|own| own.own_schema_id.is_some()) {
             self.say_divergence(ctx);
             return None;
         }
@@ -212,7 +212,7 @@ impl MemberRole {
             return;
         }
         own.say_at = ctx.now.monotonic.plus_ms(DIVERGED_AGAIN_MS);
-        if own.lacks_others_than.is_none() {
+        if own.own_schema_id.is_none() {
             let claim = own.claim;
             say_claim(ctx, claim);
         }
@@ -277,7 +277,7 @@ impl MemberRole {
     }
 
     fn all_claims(&self, ctx: &AgentContext) -> impl Iterator<Item = (Incarnation, Claim)> {
-        let own = self.divergence.as_ref().filter(|own| own.lacks_others_than.is_none());
+        let own = self.divergence.as_ref().filter(|own| own.own_schema_id.is_none());
         let own = own.map(|own| (ctx.parameters.incarnation, own.claim));
         let counts = move |heard: &Heard| ctx.now.monotonic.ms_since(heard.at) < DIVERGED_COUNTS_MS;
         let others = ctx.peers.claims.iter().filter(move |(_, heard)| counts(heard));
@@ -321,7 +321,7 @@ impl MemberRole {
         match &mut self.divergence {
             Some(divergence) => {
                 if let (Some(own), CommittedEntry::Data(bytes)) =
-                    (divergence.lacks_others_than, &committed.entry)
+                    (divergence.own_schema_id, &committed.entry)
                     && let Ok(Entry { body: Body::Schema { schema_id, .. }, .. }) =
                         Entry::decode(bytes)
                 {

@@ -174,7 +174,7 @@ impl MemberRole {
             Some("a witness")
         } else if ctx.peers.attend_trouble(ctx).is_some() {
             Some("not able to serve at the virtual addresses")
-        } else if ctx.peers.lacks_addresses(ctx) {
+        } else if ctx.peers.has_no_addresses(ctx) {
             Some("without the virtual addresses")
         } else if ctx.free_space.is_full() {
             Some("out of disk space")
@@ -196,7 +196,7 @@ impl MemberRole {
         let led_ms = ctx.now.monotonic.ms_since(ctx.head.since());
         // A new leader takes all members for fit, until their keepalives have come or are overdue.
         let misses_addresses =
-            ctx.peers.attend_trouble(ctx).is_some() || ctx.peers.lacks_addresses(ctx);
+            ctx.peers.attend_trouble(ctx).is_some() || ctx.peers.has_no_addresses(ctx);
         let least_ms = if misses_addresses { 3 * KEEPALIVE_MS } else { LEAD_AT_LEAST_MS };
         let partner = ctx.pair.successor(ctx, &ctx.peers);
         let is_urgent = self.overload.ends || partner.is_some();
@@ -252,7 +252,7 @@ impl MemberRole {
             is_overloaded: self.is_overloaded(ctx),
             is_slow: self.overload.disk.is_over || self.overload.thread.is_over,
             may_answer_reads: self.may_answer_reads(),
-            lacks_application: self.lacks_application(),
+            is_application_missing: self.is_application_missing(),
         }
     }
 }

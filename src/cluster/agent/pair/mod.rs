@@ -43,7 +43,7 @@ pub(super) struct Pairing {
     partner: Option<Incarnation>,
     arming: Arming,
     /// True if a required application of this card is away.
-    lacks_application: bool,
+    is_application_missing: bool,
     /// True if the process was asked to end.
     stops: bool,
     /// The last time at which the disk was full.
@@ -74,7 +74,7 @@ impl Pairing {
     }
 
     /// Returns whether this member is a card whose partner is not connected.
-    pub(super) fn lacks_partner(&self, core: &Core, peers: &Peers) -> bool {
+    pub(super) fn is_partner_absent(&self, core: &Core, peers: &Peers) -> bool {
         self.partner_in_pair(core).is_some_and(|partner| !peers.reaches(core, partner))
     }
 
@@ -111,7 +111,7 @@ impl Pairing {
         if core.free_space.is_full() {
             self.full_at = Some(core.now.monotonic);
         }
-        self.lacks_application = own.lacks_application;
+        self.is_application_missing = own.is_application_missing;
         self.follow_switch(core);
         self.poll_fence_test(core, peers);
         self.poll_failover(core, peers, own);

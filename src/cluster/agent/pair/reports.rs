@@ -178,7 +178,7 @@ impl Pairing {
             is_armed: self.is_armed(core),
             is_sound: Self::is_sound(core) && core.phase != Phase::Recovering,
             fence: self.fence.health(),
-            lacks_application: self.lacks_application,
+            lacks_application: self.is_application_missing,
             lacks_interface: peers.attend_trouble(core) == Some(AttendTrouble::NoInterface),
             yields: self.yield_reason(core, peers),
             decides_alone: Self::decides_alone(core),

@@ -164,7 +164,7 @@ impl Peers {
     }
 
     /// Returns whether this member has no virtual addresses, while another voter could hold them.
-    pub(in crate::agent) fn lacks_addresses(&self, core: &Core) -> bool {
+    pub(in crate::agent) fn has_no_addresses(&self, core: &Core) -> bool {
         let mut members = self.settings.member_info().iter();
         members.any(|(member, info)| info.can_hold_addresses && self.connected.contains(member))
             && self.address.configured(core.parameters.is_attended).as_deref() == Some("[]")

@@ -52,7 +52,7 @@ impl Peers {
     }
 
     /// Returns whether this leader may lack an acknowledgement, for which that message also asks.
-    pub(super) fn may_lack_ack(&self, core: &Core, member: Incarnation) -> bool {
+    pub(super) fn may_miss_ack(&self, core: &Core, member: Incarnation) -> bool {
         let known = match core.rules.hold(Rule::CommitAsksForAck) {
             true => core.node.matched(member),
             false => self.contacts.get(&member).map(|contact| contact.applied),

@@ -6,7 +6,7 @@ use crate::limits::KEEPALIVE_MS;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::successor::{
-    Comparison, DeviceLacks, Shortfall, Successor, compare,
+    Comparison, DeviceBacklog, Shortfall, Successor, compare,
 };
 
 impl Peers {
@@ -45,7 +45,7 @@ impl Peers {
         // While the own application restarts, any other one looks better than it is.
         let own = core.parameters.incarnation;
         !self.devices.has_trouble(voter)
-            || !self.devices.lacks(own).is_out()
+            || !self.devices.unapplied(own).is_out()
                 && self.compare(core, voter, own).loses == Shortfall::None
     }
 
@@ -56,7 +56,7 @@ impl Peers {
         one: Incarnation,
         other: Incarnation,
     ) -> Comparison {
-        let [device, other_device] = [one, other].map(|it| self.expected_lacks(core, it));
+        let [device, other_device] = [one, other].map(|it| self.expected_unapplied(core, it));
         let [lag, other_lag] = [one, other].map(|it| lag_of(core, it));
         compare(
             Successor { lag, device: &device },
@@ -65,13 +65,17 @@ impl Peers {
     }
 
     /// Returns what the device of a member would lack if that member led.
-    pub(in crate::agent) fn expected_lacks(&self, core: &Core, member: Incarnation) -> DeviceLacks {
-        let mut lacks = self.devices.lacks(member);
+    pub(in crate::agent) fn expected_unapplied(
+        &self,
+        core: &Core,
+        member: Incarnation,
+    ) -> DeviceBacklog {
+        let mut unapplied = self.devices.unapplied(member);
         let is_follower = member != core.parameters.incarnation;
         if let Some(expected) = self.trials.expected(member).filter(|_| is_follower) {
-            lacks.add(expected);
+            unapplied.add(expected);
         }
-        lacks
+        unapplied
     }
 }
 

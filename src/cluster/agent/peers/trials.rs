@@ -11,7 +11,7 @@ use quorate_model::base::ids::{Digest, Incarnation, Revision, Term};
 use quorate_model::base::time::Timestamp;
 use quorate_model::datastore::conditions::digest_at;
 use quorate_model::management::path_edit::key_path;
-use quorate_model::management::successor::{DeviceLacks, compare};
+use quorate_model::management::successor::{DeviceBacklog, compare};
 use quorate_model::yang::path_text;
 use std::collections::BTreeMap;
 
@@ -32,19 +32,19 @@ pub(in crate::agent) struct Trials {
 #[derive(Debug)]
 struct Trial {
     term: Term,
-    lacks: DeviceLacks,
-    /// The digests of the configuration at the paths of `lacks`.
+    unapplied: DeviceBacklog,
+    /// The digests of the configuration at the paths of `unapplied`.
     contents: Vec<Option<Digest>>,
     /// Its trouble in the term before.
-    earlier: Option<DeviceLacks>,
+    earlier: Option<DeviceBacklog>,
     /// The lacks of a successor that has done better. The member may have been repaired, so it counts as
     /// that good until its next try.
-    of_successor: Option<DeviceLacks>,
+    of_successor: Option<DeviceBacklog>,
 }
 
 impl Trials {
     /// Returns the trouble that a member is expected to have again as the leader.
-    pub(in crate::agent) fn expected(&self, member: Incarnation) -> Option<&DeviceLacks> {
+    pub(in crate::agent) fn expected(&self, member: Incarnation) -> Option<&DeviceBacklog> {
         self.tried.get(&member).map(Trial::expected).filter(|it| !it.is_flawless())
     }
 
@@ -75,14 +75,14 @@ impl Trials {
         }
 
         self.drop_outdated(core);
-        let lacks = devices.lacks(leader);
+        let unapplied = devices.unapplied(leader);
         if now.ms_since(self.office.1) >= LEADER_PROVEN_MS {
             let others = self.tried.iter_mut().filter(|(member, _)| **member != leader);
-            others.for_each(|(_, it)| it.compare_with_successor(&lacks));
+            others.for_each(|(_, it)| it.compare_with_successor(&unapplied));
         }
 
         if is_stuck {
-            self.record(core, leader, lacks);
+            self.record(core, leader, unapplied);
         } else if now.ms_since(self.troubled_at) >= LEADER_PROVEN_MS
             && self.tried.remove(&leader).is_some_and(|own| own.term == term)
         {
@@ -91,16 +91,17 @@ impl Trials {
         }
     }
 
-    fn record(&mut self, core: &Core, leader: Incarnation, lacks: DeviceLacks) {
+    fn record(&mut self, core: &Core, leader: Incarnation, unapplied: DeviceBacklog) {
         let term = self.office.0;
-        if self.tried.get(&leader).is_some_and(|it| it.term == term && it.lacks == lacks) {
+        if self.tried.get(&leader).is_some_and(|it| it.term == term && it.unapplied == unapplied) {
             return;
         }
 
         let last = self.tried.remove(&leader);
-        let earlier = last.and_then(|it| if it.term == term { it.earlier } else { Some(it.lacks) });
-        let contents = contents(core, leader, &lacks);
-        self.tried.insert(leader, Trial { term, lacks, contents, earlier, of_successor: None });
+        let earlier =
+            last.and_then(|it| if it.term == term { it.earlier } else { Some(it.unapplied) });
+        let contents = contents(core, leader, &unapplied);
+        self.tried.insert(leader, Trial { term, unapplied, contents, earlier, of_successor: None });
     }
 
     /// Drops the trials of former members, and those at whose paths the configuration has changed.
@@ -111,7 +112,7 @@ impl Trials {
         }
 
         let count = self.tried.len();
-        self.tried.retain(|member, it| contents(core, *member, &it.lacks) == it.contents);
+        self.tried.retain(|member, it| contents(core, *member, &it.unapplied) == it.contents);
         if self.tried.len() < count {
             self.pause_end = core.now.monotonic.plus_ms(LEAD_AT_LEAST_MS);
         }
@@ -119,28 +120,28 @@ impl Trials {
 }
 
 impl Trial {
-    fn expected(&self) -> &DeviceLacks {
-        self.of_successor.as_ref().unwrap_or(&self.lacks)
+    fn expected(&self) -> &DeviceBacklog {
+        self.of_successor.as_ref().unwrap_or(&self.unapplied)
     }
 
     /// Takes the lacks of a leader that has had the time to meet the same trouble.
-    fn compare_with_successor(&mut self, leader: &DeviceLacks) {
-        let is_less = |one: &DeviceLacks, other: &DeviceLacks| {
+    fn compare_with_successor(&mut self, leader: &DeviceBacklog) {
+        let is_less = |one: &DeviceBacklog, other: &DeviceBacklog| {
             compare(one.into(), other.into()).is_clearly_better()
         };
         let is_relapse = self
             .earlier
             .as_ref()
-            .is_some_and(|it| !is_less(it, &self.lacks) && !is_less(&self.lacks, it));
+            .is_some_and(|it| !is_less(it, &self.unapplied) && !is_less(&self.unapplied, it));
         if !is_relapse && is_less(leader, self.expected()) {
             self.of_successor = Some(leader.clone());
         }
     }
 }
 
-fn contents(core: &Core, member: Incarnation, lacks: &DeviceLacks) -> Vec<Option<Digest>> {
+fn contents(core: &Core, member: Incarnation, unapplied: &DeviceBacklog) -> Vec<Option<Digest>> {
     let (schema, view) = (core.state.models(&core.schema), core.state.view(member));
     let content =
         |path| Some(digest_at(schema, &view, &key_path(schema, &path_text::parse(schema, path)?)));
-    lacks.paths().map(content).collect()
+    unapplied.paths().map(content).collect()
 }

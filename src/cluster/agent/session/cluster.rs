@@ -132,7 +132,7 @@ impl SessionRole {
             }
             // A card replaces its former self when it joins again (G2).
             ClusterRequest::FactoryReset
-                if ctx.peers.alone || ctx.pair.lacks_partner(ctx, &ctx.peers) =>
+                if ctx.peers.alone || ctx.pair.is_partner_absent(ctx, &ctx.peers) =>
             {
                 self.reset_to_factory(ctx);
                 return Ok(Some(Answer::Ok));

@@ -154,7 +154,7 @@ impl CopyStore {
         *ctx.view_is_stale = true;
     }
 
-    fn lacks(&self, ctx: &ShareContext<'_>, name: &CopyName, serial: Serial) -> bool {
+    fn is_missing(&self, ctx: &ShareContext<'_>, name: &CopyName, serial: Serial) -> bool {
         !ctx.was_removed(name.0) && self.serials.get(name).is_none_or(|held| *held < serial)
     }
 
@@ -177,7 +177,7 @@ impl CopyStore {
         let (serial, holder) = newest;
         if let Some(fetch) = self.fetches.get_mut(&name) {
             fetch.newest = fetch.newest.max(newest);
-        } else if self.lacks(ctx, &name, serial) && ctx.connected.contains(&holder) {
+        } else if self.is_missing(ctx, &name, serial) && ctx.connected.contains(&holder) {
             let until = ctx.now.plus_ms(COPY_RETRY_MS);
             self.fetches.insert(name.clone(), PendingFetch { holder, until, newest });
             ctx.send(holder, SharedMessage::Wants(name));
@@ -203,7 +203,7 @@ impl CopyStore {
         serial: Serial,
         copy: StateCopy,
     ) {
-        if self.lacks(ctx, &name, serial) {
+        if self.is_missing(ctx, &name, serial) {
             let is_adopted = copy.is_adopted();
             self.store(ctx, name.clone(), serial, copy);
             if is_adopted {
@@ -261,7 +261,7 @@ impl CopyStore {
             // The versions keep their order, and come before all of the successor, whose boots count from 1.
             let serial = Serial { boot: 0, number: old.boot << 40 | old.number };
             let name = (successor.incarnation, name.1);
-            if self.lacks(ctx, &name, serial) {
+            if self.is_missing(ctx, &name, serial) {
                 self.store(ctx, name, serial, copy);
             }
         }

@@ -3,7 +3,7 @@
 use crate::replication::state::State;
 use quorate_model::base::ids::{Incarnation, Revision};
 use quorate_model::base::unapplied::{ApplicationReport, Fitness};
-use quorate_model::management::successor::DeviceLacks;
+use quorate_model::management::successor::DeviceBacklog;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -56,8 +56,8 @@ impl KnownDevices {
         self.is_unsettled(member) || self.stuck(member).next().is_some()
     }
 
-    pub(in crate::agent) fn lacks(&self, member: Incarnation) -> DeviceLacks {
-        DeviceLacks::of_reports(self.of(member))
+    pub(in crate::agent) fn unapplied(&self, member: Incarnation) -> DeviceBacklog {
+        DeviceBacklog::of_reports(self.of(member))
     }
 
     /// Returns whether a member has applied the revisions that the `other` one is stuck with.

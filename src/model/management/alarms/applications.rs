@@ -166,13 +166,13 @@ fn on_trial(
 /// Reports an optional application that is not connected.
 fn absent(state: &ClusterState, application: &ApplicationState) -> NodeAlarm {
     let (name, since) = (&application.name, application.since.date_and_time());
-    let (id, lack) = match application.revisions_behind {
+    let (id, missing) = match application.revisions_behind {
         0 => (APPLICATION_ABSENT, ""),
         _ => ("application-behind", ", and has not got the newest changes"),
     };
     let bypass = bypass(state, application);
     let cause =
-        format!("The application {name} has not been connected since {since}{lack}.{bypass}");
+        format!("The application {name} has not been connected since {since}{missing}.{bypass}");
 
     let forget = command(state, "forget", name);
     let remedy = format!("Start it. {SEE}\nIf it is gone for good: {forget}");

@@ -21,7 +21,7 @@ pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
     all.extend(super::models::differ(state));
     all.extend(super::models::blocked(state));
     // The alarms no-partner and fence-lied have the advice for a pair.
-    if !state.pair_in_force().is_some_and(|pair| pair.lacks_partner() || pair.is_split) {
+    if !state.pair_in_force().is_some_and(|pair| pair.is_partner_missing() || pair.is_split) {
         all.extend(without_contact(state).map(|member| silent(state, member)));
     }
     for member in &state.members {

@@ -101,7 +101,7 @@ fn fence_failed(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
     let detail = pair.fence_failure.as_ref()?.to_string();
 
     // The test needs a partner that gives up its vote.
-    let next = if pair.lacks_partner() || pair.is_split {
+    let next = if pair.is_partner_missing() || pair.is_split {
         "Then restart the service quorate-attend.".to_owned()
     } else {
         format!("Then let it reset the partner: {TEST_FENCE}")
@@ -114,7 +114,7 @@ fn fence_failed(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
 }
 
 fn no_partner(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
-    if !pair.lacks_partner() || !state.foreign_members.is_empty() {
+    if !pair.is_partner_missing() || !state.foreign_members.is_empty() {
         return None;
     }
     let Some(name) = pair.partner.as_deref() else {

@@ -22,7 +22,12 @@ pub fn announced(schema: &Schema, mount: Option<usize>) -> impl Iterator<Item = 
         .zip(&schema.modules)
         .filter(move |(id, _)| mounted.is_none_or(|it| it.reached.contains(id)));
     modules.map(move |(id, it)| {
-        (it, it.implemented && schema.mounts.has_module(mount, id) && !schema.lacks(&it.name))
+        (
+            it,
+            it.implemented
+                && schema.mounts.has_module(mount, id)
+                && !schema.leaves_unimplemented(&it.name),
+        )
     })
 }
 

@@ -42,7 +42,7 @@ impl ReferredValues {
             Type::Union(members) => {
                 let member = members.iter().copied().find(|member| {
                     schema.is_exact_value(node, *member, value)
-                        && !self.lacks_target(schema, node, *member, value)
+                        && !self.is_target_missing(schema, node, *member, value)
                 })?;
                 self.value_type(schema, node, member, value)
             }
@@ -58,7 +58,13 @@ impl ReferredValues {
         }
     }
 
-    fn lacks_target(&mut self, schema: &Schema, node: NodeId, member: TypeId, value: &str) -> bool {
+    fn is_target_missing(
+        &mut self,
+        schema: &Schema,
+        node: NodeId,
+        member: TypeId,
+        value: &str,
+    ) -> bool {
         let Type::Leafref { require_instance: true, .. } = schema.type_info(member) else {
             return false;
         };

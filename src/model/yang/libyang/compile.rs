@@ -16,7 +16,7 @@ use super::statements::StatementIndex;
 use super::view::{ModuleView, NodeView};
 use super::{CompileError, CompileOptions};
 use crate::yang::mounts::Mounts;
-use crate::yang::schema::is_lacking;
+use crate::yang::schema::is_unimplemented;
 use crate::yang::schema::{
     ACCESS_CONTROL, Choice, Module, ModuleId, NameIndex, NodeId, RemovedNodes, Schema,
     SchemaIdentity, SchemaNode, SourceText, Submodule, Type, TypeId,
@@ -70,7 +70,7 @@ pub(super) fn schema(
         offered: OnceLock::new(),
     };
     schema.names = name_index(&schema, draft.rpcs, draft.notifications);
-    for module in schema.modules.iter().filter(|it| it.implemented && is_lacking(&it.name)) {
+    for module in schema.modules.iter().filter(|it| it.implemented && is_unimplemented(&it.name)) {
         schema.content_id.0 = Sha256::new()
             .chain_update(schema.content_id.0)
             .chain_update(&*module.name)

@@ -48,8 +48,8 @@ pub enum Before {
     Valid,
     /// Like `Valid`, but a constraint may be violated whose node cannot be removed, for example
     /// because it has a default. Such data can be in use after a change of models (see
-    /// `ValidPart::lacking`).
-    MayLack,
+    /// `ValidPart::missing`).
+    MayBeIncomplete,
     /// The tree has not been validated under this schema.
     Unknown,
 }
@@ -309,7 +309,7 @@ fn violations(
     );
     let mut touched =
         set.touched(schema, &*before.tree.diff_to(after.tree, limit.steps)?, follower)?;
-    if before.known == Before::MayLack {
+    if before.known == Before::MayBeIncomplete {
         touched.rules.extend(set.of_permanent_nodes(schema));
     }
     check(set, schema, after, &touched, limit)

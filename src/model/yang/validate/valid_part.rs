@@ -19,7 +19,7 @@ pub struct ValidPart {
     pub removed: Vec<Removed>,
     /// Errors that no removal can resolve: this configuration lacks a mandatory node that every
     /// configuration needs, or a `must` of a node that always exists does not hold.
-    pub lacking: Vec<DataError>,
+    pub missing: Vec<DataError>,
 }
 
 /// An invalid part that was removed.
@@ -83,7 +83,7 @@ struct Fitting<'a> {
 struct RemovedPart {
     reason: DataError,
     /// True if it was removed because it lacks a node.
-    lacks: bool,
+    is_incomplete: bool,
     part: Tree,
 }
 
@@ -112,18 +112,18 @@ impl Fitting<'_> {
             }
             last = errors.last().map(DataError::without_values).unwrap_or_default();
             let before = self.tree.clone();
-            let (is_changed, lacking) = self.remove_invalid(errors, growth);
+            let (is_changed, missing) = self.remove_invalid(errors, growth);
             if is_changed {
                 self.follow(before).map_err(too_long)?;
                 continue;
             }
             let known = self.copied.len();
-            lacking.iter().for_each(|error| self.fill(error));
+            missing.iter().for_each(|error| self.fill(error));
             if self.copied.len() == known {
                 let index = no_index.at_within(self.schema, &self.tree, self.steps);
                 let index = index.map_err(too_long)?;
-                self.take_back_copies(&index, &lacking);
-                return Ok(self.finish(index, lacking));
+                self.take_back_copies(&index, &missing);
+                return Ok(self.finish(index, missing));
             }
         }
         Err(last)
@@ -158,39 +158,39 @@ impl Fitting<'_> {
     /// Removes the parts that may resolve the errors. Returns whether the tree has changed, and the
     /// errors that no removal can resolve. `growth` says how many levels larger the parts become.
     fn remove_invalid(&mut self, errors: Vec<DataError>, growth: usize) -> (bool, Vec<DataError>) {
-        let (mut parts, mut lacking) = (BTreeMap::new(), Vec::new());
+        let (mut parts, mut missing) = (BTreeMap::new(), Vec::new());
         let kept = self.kept.len();
         for error in errors {
             self.keep_if_useless(&error);
             let locations = parts_to_remove(self.schema, &self.tree, &error, growth, &self.kept);
             if locations.is_empty() {
-                lacking.push(error);
+                missing.push(error);
                 continue;
             }
             for location in locations {
-                parts.entry(location).or_insert_with(|| (error.clone(), is_lack(&error)));
+                parts.entry(location).or_insert_with(|| (error.clone(), is_missing_node(&error)));
             }
         }
         let is_changed = !parts.is_empty() || self.kept.len() > kept;
         // The parts of a node follow it directly in this order.
         let mut parts = parts.into_iter().peekable();
-        while let Some((location, (reason, lacks))) = parts.next() {
+        while let Some((location, (reason, is_incomplete))) = parts.next() {
             if !parts.peek().is_some_and(|(next, _)| next.starts_with(&location)) {
-                self.remove(location, reason, lacks);
+                self.remove(location, reason, is_incomplete);
             }
         }
-        (is_changed, lacking)
+        (is_changed, missing)
     }
 
     /// Removes a part, unless it was already removed with another one.
-    fn remove(&mut self, location: Vec<NodeStep>, reason: DataError, lacks: bool) {
+    fn remove(&mut self, location: Vec<NodeStep>, reason: DataError, is_incomplete: bool) {
         let seed = self.tree.seed;
         let Some(part) = extract(self.tree.root.as_ref(), &location, seed) else { return };
         remove(self.schema, &mut self.tree.root, &location);
         // Nothing is lost if it comes from the initial configuration.
         if !self.copied.iter().any(|copied| is_inside(&location, copied)) {
             let part = Tree { root: part, seed };
-            self.removed.insert(location, RemovedPart { reason, lacks, part });
+            self.removed.insert(location, RemovedPart { reason, is_incomplete, part });
         }
     }
 
@@ -198,7 +198,7 @@ impl Fitting<'_> {
     /// always exists, and so does a leaf with a default value.
     fn keep_if_useless(&mut self, error: &DataError) {
         let location = error_location(self.schema, error);
-        if !matches!(location.last(), Some((_, None))) || is_lack(error) {
+        if !matches!(location.last(), Some((_, None))) || is_missing_node(error) {
             return;
         }
         if let Some(RemovedPart { part, .. }) = self.removed.get(&location)
@@ -217,7 +217,7 @@ impl Fitting<'_> {
     /// Puts the removed parts back that are valid now, and returns the result. Two nodes that
     /// exclude each other were both removed, for example, and other nodes may refer to something
     /// that was copied from the initial configuration.
-    fn finish(mut self, mut index: Index, mut lacking: Vec<DataError>) -> ValidPart {
+    fn finish(mut self, mut index: Index, mut missing: Vec<DataError>) -> ValidPart {
         let smallest = self.tree.clone();
         let least = self.steps.left() / 8 * 7;
         let mut left = usize::MAX;
@@ -229,16 +229,16 @@ impl Fitting<'_> {
         for location in self.removed.keys().cloned().collect::<Vec<_>>() {
             self.put_back_pieces(&location, &mut index, least);
         }
-        if !lacking.is_empty() && self.tree != smallest {
+        if !missing.is_empty() && self.tree != smallest {
             let (nothing, none) = (Tree::empty(self.tree.seed), Index::empty(self.tree.seed));
             let before =
                 TreeBefore { tree: &DiffBase::new(&nothing), known: Before::Unknown, index: &none };
             if let Ok(checked) = self.check(before, &self.tree) {
-                lacking = checked.err().unwrap_or_default();
+                missing = checked.err().unwrap_or_default();
             }
         }
         let removed = self.complete_parts();
-        ValidPart { tree: self.tree, removed, lacking }
+        ValidPart { tree: self.tree, removed, missing }
     }
 
     /// Puts the parts at these places back if all of them together are valid. Otherwise tries the
@@ -302,8 +302,8 @@ impl Fitting<'_> {
         let locations: Vec<Vec<NodeStep>> =
             pieces.iter().map(|(location, _)| location.clone()).collect();
         for (location, part) in pieces {
-            let (reason, lacks) = (original.reason.clone(), original.lacks);
-            self.removed.insert(location, RemovedPart { reason, lacks, part });
+            let (reason, is_incomplete) = (original.reason.clone(), original.is_incomplete);
+            self.removed.insert(location, RemovedPart { reason, is_incomplete, part });
         }
         self.put_back(&locations, index, least);
         let mut is_put = false;
@@ -322,7 +322,7 @@ impl Fitting<'_> {
     /// for it.
     fn complete_parts(&mut self) -> Vec<Removed> {
         let mut complete: Vec<Removed> = Vec::new();
-        let (mut outermost, mut lacks) = (0, false);
+        let (mut outermost, mut is_incomplete) = (0, false);
         for (path, removed) in std::mem::take(&mut self.removed) {
             let outer = complete.get_mut(outermost).filter(|it| is_inside(&path, &it.path.0));
             let is_outermost = outer.is_none();
@@ -332,7 +332,7 @@ impl Fitting<'_> {
                 let original = container_at(self.original.root.as_ref(), above);
                 let inside = path.get(parent..).unwrap_or_default();
                 if put(&mut outer.part.root, original, inside, removed.part.root.as_ref()) {
-                    if std::mem::take(&mut lacks) {
+                    if std::mem::take(&mut is_incomplete) {
                         // It was removed only because it lacks this part.
                         outer.reason = removed.reason;
                     }
@@ -340,7 +340,7 @@ impl Fitting<'_> {
                 }
             }
             if is_outermost {
-                (outermost, lacks) = (complete.len(), removed.lacks);
+                (outermost, is_incomplete) = (complete.len(), removed.is_incomplete);
             }
             let RemovedPart { reason, part, .. } = removed;
             complete.push(Removed { path: KeyPath(path), reason, part });
@@ -353,7 +353,7 @@ impl Fitting<'_> {
     fn fill(&mut self, error: &DataError) {
         let schema = self.schema;
         let mut above = error.path.as_ref().map_or_else(Vec::new, |path| key_path(schema, path));
-        let names_parent = is_lack(error) && !is_too_few(error);
+        let names_parent = is_missing_node(error) && !is_too_few(error);
         let named = if names_parent { None } else { above.pop() };
         let is_lacking = |id: NodeId| {
             let node = schema.node(id);
@@ -379,9 +379,9 @@ impl Fitting<'_> {
         }
     }
 
-    /// Removes the nodes from the initial configuration that are not needed. `lacking` are the errors
+    /// Removes the nodes from the initial configuration that are not needed. `missing` are the errors
     /// that are left.
-    fn take_back_copies(&mut self, index: &Index, lacking: &[DataError]) {
+    fn take_back_copies(&mut self, index: &Index, missing: &[DataError]) {
         for location in std::mem::take(&mut self.copied) {
             let mut without = self.tree.clone();
             remove(self.schema, &mut without.root, &location);
@@ -389,7 +389,7 @@ impl Fitting<'_> {
                 TreeBefore { tree: &DiffBase::new(&self.tree), known: Before::Valid, index };
             let is_needed = match self.check(before, &without) {
                 Ok(Ok(_)) => false,
-                Ok(Err(errors)) => !errors.iter().all(|error| lacking.contains(error)),
+                Ok(Err(errors)) => !errors.iter().all(|error| missing.contains(error)),
                 Err(Stopped) => true,
             };
             if !is_needed {
@@ -410,7 +410,7 @@ impl Fitting<'_> {
 }
 
 /// Returns whether the error says that a node is missing.
-fn is_lack(error: &DataError) -> bool {
+fn is_missing_node(error: &DataError) -> bool {
     matches!(error.kind, DataErrorKind::MissingElement { .. } | DataErrorKind::MissingChoice { .. })
         || is_too_few(error)
 }
@@ -431,7 +431,7 @@ fn parts_to_remove(
     let mut location = error_location(schema, error);
     let exists =
         !kept.contains(&location) && extract(tree.root.as_ref(), &location, tree.seed).is_some();
-    if is_lack(error) || !exists {
+    if is_missing_node(error) || !exists {
         if !exists {
             location.pop();
         }

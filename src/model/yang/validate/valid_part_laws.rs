@@ -125,9 +125,9 @@ fn check(schema: &Schema, whole: &Tree, initial: &Tree, part: u64) {
     assert!(lost.is_empty(), "lost: {lost:?}");
     let given = nodes_of(initial);
     assert!(left.iter().all(|node| before.contains(node) || given.contains(node)), "invented");
-    for known in [Before::Unknown, Before::MayLack] {
+    for known in [Before::Unknown, Before::MayBeIncomplete] {
         let errors = settle_indexed(schema, &found.tree, known, &found.tree).err();
-        assert_eq!(errors.unwrap_or_default(), found.lacking, "{known:?}");
+        assert_eq!(errors.unwrap_or_default(), found.missing, "{known:?}");
     }
 }
 

@@ -58,12 +58,12 @@ fn run(content: &str, initial: &str, steps: u64) -> Result<(String, String, usiz
     let schema = compile_for_test(&[("v", MODEL)]);
     let (tree, initial) = (tree(&schema, content), tree(&schema, initial));
     let part = valid_part(&schema, &tree, &initial, &Steps::only(steps))?;
-    for known in [Before::Unknown, Before::MayLack] {
+    for known in [Before::Unknown, Before::MayBeIncomplete] {
         let found = settle_indexed(&schema, &part.tree, known, &part.tree).err();
-        assert_eq!(found.unwrap_or_default(), part.lacking, "{known:?}");
+        assert_eq!(found.unwrap_or_default(), part.missing, "{known:?}");
     }
     let removed = part.removed.iter().map(|removed| print(&schema, &removed.part));
-    Ok((print(&schema, &part.tree), removed.collect(), part.lacking.len()))
+    Ok((print(&schema, &part.tree), removed.collect(), part.missing.len()))
 }
 
 #[track_caller]

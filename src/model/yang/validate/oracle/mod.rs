@@ -349,7 +349,7 @@ fn compare(
         describe()
     );
     if known == Before::Valid {
-        for known in [known, Before::MayLack] {
+        for known in [known, Before::MayBeIncomplete] {
             let ours = outcome(schema, &settle_indexed(schema, before, known, after));
             assert!(
                 agrees_with_libyang(&ours, &reference),

@@ -531,17 +531,18 @@ pub(super) fn may_touch(
     before: &Tree,
     after: &Tree,
 ) -> bool {
-    let mut sides = [Some(before.root.as_ref()), Some(after.root.as_ref())];
+    let mut before_after = [Some(before.root.as_ref()), Some(after.root.as_ref())];
     for node in path {
-        let children = sides.map(|side| side?.get(*node));
-        let [old, new] = sides.map(|side| side?.list(*node));
+        let children = before_after.map(|side| side?.get(*node));
+        let [old, new] = before_after.map(|side| side?.list(*node));
         // A moved entry is the same as before, so only the list shows the change.
         let key = entries
             .get(node)
             .filter(|_| old.or(new).is_some_and(|it| it.order() != OrderedBy::User));
-        sides = match (children, key) {
+        before_after = match (children, key) {
             ([None, None], _) => {
-                return sides[0].is_some() != sides[1].is_some() && !entries.contains_key(node);
+                return before_after[0].is_some() != before_after[1].is_some()
+                    && !entries.contains_key(node);
             }
             (_, Some(key)) => [old, new].map(|list| list?.get(key)),
             ([Some(ChildRef::List(old)), Some(ChildRef::List(new))], _) => {
@@ -552,12 +553,12 @@ pub(super) fn may_touch(
                 return !old.known_equal(new);
             }
             ([None | Some(ChildRef::Container(_)), None | Some(ChildRef::Container(_))], _) => {
-                sides.map(|side| side?.container(*node))
+                before_after.map(|side| side?.container(*node))
             }
             _ => return true,
         };
     }
-    match sides {
+    match before_after {
         [Some(old), Some(new)] => !old.known_equal(new),
         [old, new] => old.or(new).is_some(),
     }

@@ -77,7 +77,7 @@ pub(crate) enum PathQuery {
         other: Option<Box<Self>>,
     },
     /// Those of these paths that a change concerns, and the answer to another question.
-    Touched { sides: [Tree; 2], listed: BTreeSet<String>, other: Option<Box<Self>> },
+    Touched { before_after: [Tree; 2], listed: BTreeSet<String>, other: Option<Box<Self>> },
 }
 
 #[derive(Deserialize)]
@@ -125,9 +125,12 @@ impl PathQuery {
             Self::All([before, after]) => (before, after, None),
             Self::Pending { versions, after } => return pending(schema, attach, versions, after),
             Self::Missed { versions, after } => return missed(schema, attach, versions, after),
-            Self::Touched { sides, listed, other } => {
+            Self::Touched { before_after, listed, other } => {
                 let paths = other.as_ref().map(|it| it.run(schema, attach)).unwrap_or_default();
-                return ChangedPaths { touched: touched(schema, attach, sides, listed), ..paths };
+                return ChangedPaths {
+                    touched: touched(schema, attach, before_after, listed),
+                    ..paths
+                };
             }
             Self::Nodes { versions, after, only, other } => {
                 let paths = other.as_ref().map(|it| it.run(schema, attach)).unwrap_or_default();

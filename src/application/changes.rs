@@ -83,7 +83,7 @@ struct EntryWriter<'a, 'p, 'w> {
     subscription: usize,
     pass: Pass,
     /// The configuration before and after the change, with its defaults.
-    sides: [ReportedTree<'a>; 2],
+    before_after: [ReportedTree<'a>; 2],
     path: InstancePath,
     keys: &'a PathKeys,
     influences: &'a Influences,
@@ -198,16 +198,16 @@ impl PartWriter<'_> {
 
         let Subscription { path, keys, influences, .. } = subscription;
         let trees = [before.tree, after];
-        let sides =
+        let before_after =
             trees.map(|it| ReportedTree::new(schema, it, RetrievalMode::ReportAll, None, steps));
-        let mut roots = sides.each_ref().map(|side| Some(side.root()));
+        let mut roots = before_after.each_ref().map(|side| Some(side.root()));
         roots[0].take_if(|_| full_sync.is_some() && pass == Pass::Others);
 
         let mut entries = EntryWriter {
             parts: self,
             subscription: at,
             pass,
-            sides,
+            before_after,
             path: InstancePath::default(),
             keys,
             influences,
@@ -225,7 +225,7 @@ impl PartWriter<'_> {
         steps: &Steps<'_>,
     ) -> Result<(), Stopped> {
         let ChangeRequest { schema, after, .. } = *self.request;
-        let sides = [*before, after];
+        let before_after = [*before, after];
         let visit = &mut |item: NodeItem<'_>| {
             steps.take(1)?;
             let is_due = (item.kind == ItemKind::Deleted) == (pass == Pass::Deletions);
@@ -249,13 +249,20 @@ impl PartWriter<'_> {
         };
         match pass {
             Pass::Deletions => {
-                each_deletion(schema, ChangedContent::of(sides, difference), within, steps, visit)?;
+                each_deletion(
+                    schema,
+                    ChangedContent::of(before_after, difference),
+                    within,
+                    steps,
+                    visit,
+                )?;
             }
-            Pass::Others => each_item(schema, sides, difference, within, visit)?,
+            Pass::Others => each_item(schema, before_after, difference, within, visit)?,
         }
 
         let baseline = Baseline::Known;
-        let search = DefaultSearch { schema, within, influences, sides, difference, baseline };
+        let search =
+            DefaultSearch { schema, within, influences, before_after, difference, baseline };
         search.run(steps, &mut |path, [old, new]| {
             let is_due = new.is_none() == (pass == Pass::Deletions);
             if is_due && keys.allow(schema, path) && self.begin(at, pass, path)? {
@@ -386,13 +393,13 @@ impl<'a> EntryWriter<'a, '_, '_> {
         content: ChangedContent<'a>,
     ) -> Result<(), Stopped> {
         let Some((&node, rest)) = rest.split_first() else { return self.entry(at, false, None) };
-        let lists @ [old, new] = content.sides.map(|side| side?.list(node));
+        let lists @ [old, new] = content.before_after.map(|side| side?.list(node));
         // A list that only one side has belongs to one pass.
         let needed = if self.pass == Pass::Deletions { old } else { new };
         if needed.is_none() && old.or(new).is_some() {
             return Ok(());
         }
-        for ((side, parent), list) in self.sides.iter_mut().zip(at).zip(lists) {
+        for ((side, parent), list) in self.before_after.iter_mut().zip(at).zip(lists) {
             if let Some(parent) = list.and(old.xor(new)).and(parent).filter(|_| rest.is_empty()) {
                 side.share_defaults(parent, node).map_err(stopped)?;
             }
@@ -400,17 +407,17 @@ impl<'a> EntryWriter<'a, '_, '_> {
         let mut unchanged = Unchanged::Skipped;
         if self.compares_all && (self.pass == Pass::Others || self.is_container) {
             unchanged = Unchanged::Included;
-            self.sides[0].steps.take_count(old.and(new).map_or(0, EntriesRef::len))?;
+            self.before_after[0].steps.take_count(old.and(new).map_or(0, EntriesRef::len))?;
         }
         let schema = self.parts.request.schema;
         let is_implied = self.is_container
             && schema.node(node).is_non_presence_container()
-            && content.sides.iter().flatten().all(|side| side.get(node).is_none());
+            && content.before_after.iter().flatten().all(|side| side.get(node).is_none());
         for instance in content
             .instances(node, unchanged)
             .chain(is_implied.then(|| ChangedInstance::bare(node)))
         {
-            self.sides[0].steps.take(1)?;
+            self.before_after[0].steps.take(1)?;
             if !self.may_concern_pass(&instance, rest) {
                 continue;
             }
@@ -432,7 +439,7 @@ impl<'a> EntryWriter<'a, '_, '_> {
     /// Returns false if nothing at or below an instance belongs to this pass. Only `entry` can decide
     /// that for a container, because of its defaults.
     fn may_concern_pass(&self, instance: &ChangedInstance<'a>, rest: &[NodeId]) -> bool {
-        let [old, new] = instance.content.sides.map(|side| side.is_some());
+        let [old, new] = instance.content.before_after.map(|side| side.is_some());
         match self.pass {
             _ if self.is_container => true,
             Pass::Deletions => old && !(new && rest.is_empty()),
@@ -442,7 +449,8 @@ impl<'a> EntryWriter<'a, '_, '_> {
 
     fn enter(&mut self, mut at: Both, instance: &ChangedInstance<'a>) -> Result<Both, Stopped> {
         self.path.0.push(instance.step(self.parts.request.schema));
-        for ((side, at), content) in self.sides.iter_mut().zip(&mut at).zip(instance.content.sides)
+        for ((side, at), content) in
+            self.before_after.iter_mut().zip(&mut at).zip(instance.content.before_after)
         {
             *at = match (*at, content, instance.key) {
                 (Some(parent), Some(entry), Some(key)) => {
@@ -459,8 +467,9 @@ impl<'a> EntryWriter<'a, '_, '_> {
 
     fn leave(&mut self, entered: Both) {
         self.path.0.pop();
-        let sides = self.sides.iter_mut().zip(entered).filter(|(_, node)| node.is_some());
-        sides.for_each(|(side, _)| side.leave());
+        let before_after =
+            self.before_after.iter_mut().zip(entered).filter(|(_, node)| node.is_some());
+        before_after.for_each(|(side, _)| side.leave());
     }
 
     fn entry(
@@ -472,7 +481,7 @@ impl<'a> EntryWriter<'a, '_, '_> {
         if entry == [None; 2] || entry[1].is_none() != (self.pass == Pass::Deletions) {
             return Ok(());
         }
-        if let ([Some(old), Some(new)], [before, after]) = (entry, &mut self.sides)
+        if let ([Some(old), Some(new)], [before, after]) = (entry, &mut self.before_after)
             && (self.compares_all || self.is_container)
             && !is_moved
             && before.content(old).map_err(stopped)? == after.content(new).map_err(stopped)?
@@ -491,7 +500,7 @@ impl<'a> EntryWriter<'a, '_, '_> {
         let Some((own, enclosing)) = self.path.0.split_last() else { return Ok(()) };
         push_keys(out, schema, enclosing, own.node);
         let names: [&[u8]; 2] = [b",\"before\":", b",\"after\":"];
-        for ((side, entry), name) in self.sides.iter_mut().zip(entry).zip(names) {
+        for ((side, entry), name) in self.before_after.iter_mut().zip(entry).zip(names) {
             let Some(entry) = entry else { continue };
             let (content, defaults) = side.entry_content(entry, own.node).map_err(stopped)?;
             let steps = side.steps;

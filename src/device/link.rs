@@ -55,7 +55,7 @@ pub(crate) struct OpenChange {
     /// The call of the agent. `None` for a `commit`.
     pub(crate) validation: Option<CallId>,
     /// The configuration before and after the change.
-    pub(crate) sides: [Tree; 2],
+    pub(crate) before_after: [Tree; 2],
 }
 
 /// A request to an application, whose response has not ended. Dropping it sends `cancel`.

@@ -121,11 +121,11 @@ impl ClientSession {
         id: u64,
     ) -> Result<(Authorized, [Tree; 2]), RequestError> {
         let change = link.open_changes().borrow().iter().find(|change| change.id == id).cloned();
-        let Some(sides) = change.map(|change| change.sides) else {
+        let Some(before_after) = change.map(|change| change.before_after) else {
             return Err(invalid_value("this question is not open"));
         };
 
-        Ok((Authorized { rights: None, module: BASE_MODULE, operation: "get" }, sides))
+        Ok((Authorized { rights: None, module: BASE_MODULE, operation: "get" }, before_after))
     }
 
     /// Checks a request to the agent, or to a private candidate.

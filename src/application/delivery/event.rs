@@ -174,7 +174,7 @@ pub(crate) struct Reservation {
 
 /// The text of a change that needs no parts. Its `commit` usually has the same one as its `prepare`.
 pub(crate) struct PrintedChange {
-    pub(crate) sides: [Tree; 2],
+    pub(crate) before_after: [Tree; 2],
     pub(crate) changes: Vec<u8>,
 }
 

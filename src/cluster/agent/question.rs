@@ -133,27 +133,27 @@ impl RequiredData {
     ///
     /// This runs on the agent's thread. So if `REQUIRED_SEARCH_ENTRIES_MAX` entries or
     /// `REQUIRED_SEARCH_STEPS_MAX` steps are not enough to know, the answer is yes.
-    pub(super) fn is_altered(&self, schema: &Schema, sides: [&Tree; 2]) -> bool {
+    pub(super) fn is_altered(&self, schema: &Schema, before_after: [&Tree; 2]) -> bool {
         let [entries, steps] =
             [REQUIRED_SEARCH_ENTRIES_MAX, REQUIRED_SEARCH_STEPS_MAX].map(Steps::only);
         // The defaults of deleted entries are those of new ones in the opposite change.
-        let directions =
-            [sides, [sides[1], sides[0]]].map(|sides| (sides, diff(sides[0], sides[1])));
+        let directions = [before_after, [before_after[1], before_after[0]]]
+            .map(|before_after| (before_after, diff(before_after[0], before_after[1])));
         let roots = directions[0].1.roots(FOOTPRINT_ROOTS_MAX);
         let is_altered = |(within, influences): &(Vec<NodeId>, Influences)| {
             let is_in = |root: &KeyPath| {
                 root.0.iter().zip(within).all(|((a, _), b)| a == b)
-                    && sides
+                    && before_after
                         .iter()
                         .any(|tree| may_hold(tree.root.as_ref(), within, &root.0, &entries))
             };
-            let switches = |(sides, difference): &([&Tree; 2], Diff)| {
-                let sides = *sides;
+            let switches = |(before_after, difference): &([&Tree; 2], Diff)| {
+                let before_after = *before_after;
                 let search = DefaultSearch {
                     schema,
                     within,
                     influences,
-                    sides,
+                    before_after,
                     difference,
                     baseline: Baseline::InUse,
                 };

@@ -109,12 +109,13 @@ mod tests {
             "c{ u[b] u[c] u[a]{ v=1 } ul=b ul=a bc{ b1=1 } } q{ l[a] }",
         ];
         let (schema, trees) = (schema(), trees.map(tree));
-        for sides in trees.iter().flat_map(|before| trees.iter().map(move |after| [before, after]))
+        for before_after in
+            trees.iter().flat_map(|before| trees.iter().map(move |after| [before, after]))
         {
-            let encoded = encode_diff(&diff(sides[0], sides[1]), &*schema);
-            let compared = edits(&schema, sides, None).unwrap();
-            assert_eq!(compared.is_empty(), sides[0] == sides[1]);
-            assert_eq!(edits(&schema, sides, Some(&encoded)), Some(compared));
+            let encoded = encode_diff(&diff(before_after[0], before_after[1]), &*schema);
+            let compared = edits(&schema, before_after, None).unwrap();
+            assert_eq!(compared.is_empty(), before_after[0] == before_after[1]);
+            assert_eq!(edits(&schema, before_after, Some(&encoded)), Some(compared));
         }
     }
 }

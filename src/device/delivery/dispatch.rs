@@ -144,12 +144,12 @@ impl RegistryState {
 
         let change = Arc::new(change);
         for KnownApplication { record, attach, mailbox, trial } in self.known.values() {
-            let sides = [&change.before, &change.after];
+            let before_after = [&change.before, &change.after];
             if let Some(trial) = trial {
                 await_copy(trial, revision, &change, receipts.as_deref_mut());
             }
 
-            let Some(attach) = attach.as_deref().filter(|it| needs_commit(it, sides)) else {
+            let Some(attach) = attach.as_deref().filter(|it| needs_commit(it, before_after)) else {
                 let version = Version { revision, tree: change.after.clone() };
                 record.handle(Event::Passed { version, bytes });
                 continue;

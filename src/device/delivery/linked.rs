@@ -225,17 +225,17 @@ impl Worker {
     }
 
     fn commit(&self, NewRevision { revision, change, .. }: &NewRevision) -> Event {
-        let sides = [&change.before, &change.after];
+        let before_after = [&change.before, &change.after];
         let change = self.change(change, *revision);
         let done = self.guarded("commit", |participant| participant.commit(&change));
-        let done = self.masked(done, &sides);
+        let done = self.masked(done, &before_after);
         self.log_failure(*revision, done.as_ref());
         self.outcome(*revision, done)
     }
 
     /// Even a `prepare` that refuses ends with a `commit` or an `abort`, so each vote has a reservation.
     fn validate(&self, phase: ChangePhase, change: &Proposed) -> Event {
-        let sides = [&change.before, &change.after];
+        let before_after = [&change.before, &change.after];
         let change = self.change(change, Revision(0));
         let answer = match phase {
             ChangePhase::Amend => self.amendment(self.guarded("rewrite", |it| it.rewrite(&change))),
@@ -246,7 +246,8 @@ impl Worker {
         };
 
         if let HookAnswer::No(reason) = &answer {
-            self.record.set_last_error(&format!("refused a change: {}", self.mask(reason, &sides)));
+            self.record
+                .set_last_error(&format!("refused a change: {}", self.mask(reason, &before_after)));
         }
         Event::Verdict { answer, reservation: Some(Reservation::default()) }
     }

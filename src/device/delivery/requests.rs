@@ -134,8 +134,9 @@ impl<'a> RequestSender<'a> {
             &format!("\"revision\":{},", revision.0),
             &self.office,
         ];
-        let sides = [Tree::empty(tree.seed), tree];
-        self.send_change(subject, members.concat(), sides, IfEmpty::SendAsFirst(additions)).await
+        let before_after = [Tree::empty(tree.seed), tree];
+        self.send_change(subject, members.concat(), before_after, IfEmpty::SendAsFirst(additions))
+            .await
     }
 
     async fn commit(
@@ -143,7 +144,7 @@ impl<'a> RequestSender<'a> {
         commit: NewRevision,
         reservation: Option<Reservation>,
     ) -> Result<SentChange, Disconnected> {
-        let sides = [commit.before().clone(), commit.change.after.clone()];
+        let before_after = [commit.before().clone(), commit.change.after.clone()];
         let NewRevision { revision, change, is_own, merged_since, .. } = commit;
         let (request_id, printed) = reservation.map(|it| (it.request_id, it.printed)).unzip();
         let members = [
@@ -158,14 +159,17 @@ impl<'a> RequestSender<'a> {
         let if_empty = if request_id.is_some() { IfEmpty::Send } else { IfEmpty::Skip };
         let (subject, members) = (ChangeSubject::Revision(revision), members.concat());
         let is_same = |it: &PrintedChange| {
-            it.sides.iter().zip(&sides).all(|(one, other)| one.root.known_equal(&other.root))
+            it.before_after
+                .iter()
+                .zip(&before_after)
+                .all(|(one, other)| one.root.known_equal(&other.root))
         };
         let Some(PrintedChange { changes, .. }) = printed.flatten().filter(is_same) else {
-            return self.send_change(subject, members, sides, if_empty).await;
+            return self.send_change(subject, members, before_after, if_empty).await;
         };
         let pending = self.link.expect_response();
-        let given = given_data(&sides, None);
-        self.link.add_open_change(OpenChange { id: pending.id(), validation: None, sides });
+        let given = given_data(&before_after, None);
+        self.link.add_open_change(OpenChange { id: pending.id(), validation: None, before_after });
         self.link.send(last_line(pending.id(), "commit", &members, &changes)).await?;
         Ok(SentChange { subject, pending: Some(pending), printed: None, given })
     }
@@ -182,9 +186,14 @@ impl<'a> RequestSender<'a> {
 
         let deadline_ms = self.enrolment.attach.deadline_ms;
         let members = format!("\"deadline-ms\":{deadline_ms},{}{}", self.office, author(&change));
-        let sides = [change.before, change.after];
-        self.send_change(ChangeSubject::Validation(phase, call), members, sides, IfEmpty::Skip)
-            .await
+        let before_after = [change.before, change.after];
+        self.send_change(
+            ChangeSubject::Validation(phase, call),
+            members,
+            before_after,
+            IfEmpty::Skip,
+        )
+        .await
     }
 
     /// Sends the change between two configurations.
@@ -192,7 +201,7 @@ impl<'a> RequestSender<'a> {
         &self,
         subject: ChangeSubject,
         members: String,
-        sides: [Tree; 2],
+        before_after: [Tree; 2],
         if_empty: IfEmpty,
     ) -> Result<SentChange, Disconnected> {
         let (phase, call) = match subject {
@@ -201,12 +210,12 @@ impl<'a> RequestSender<'a> {
         };
         let pending = self.link.expect_response();
         let (id, schema) = (pending.id(), Arc::clone(self.schema));
-        let (attach, [before, after]) = (Arc::clone(&self.enrolment.attach), sides.clone());
+        let (attach, [before, after]) = (Arc::clone(&self.enrolment.attach), before_after.clone());
         let repeated = members.clone();
         let may_skip = matches!(if_empty, IfEmpty::Skip);
         let full_sync =
             if let IfEmpty::SendAsFirst(missed) = if_empty { Some(missed) } else { None };
-        let given = given_data(&sides, full_sync.as_ref());
+        let given = given_data(&before_after, full_sync.as_ref());
         let mut printing = Printing::start(move |steps: &Steps<'_>, sink: ChunkSink<'_>| {
             let (schema, attach, method) = (&*schema, &*attach, phase.name());
             let (members, before, after, full_sync) =
@@ -216,7 +225,11 @@ impl<'a> RequestSender<'a> {
         });
 
         // The libraries run their hooks on each part, and a hook may read the sides.
-        self.link.add_open_change(OpenChange { id, validation: call, sides: sides.clone() });
+        self.link.add_open_change(OpenChange {
+            id,
+            validation: call,
+            before_after: before_after.clone(),
+        });
         let changes = loop {
             match printing.next().await.ok_or(Disconnected)? {
                 Printed::More(line) => self.link.send(line).await?,
@@ -237,15 +250,15 @@ impl<'a> RequestSender<'a> {
         }
         self.link.send(last_line(id, phase.name(), &members, &changes)).await?;
         let is_unsplit = matches!(printing, Printing::Short(_));
-        let printed = is_unsplit.then_some(PrintedChange { sides, changes });
+        let printed = is_unsplit.then_some(PrintedChange { before_after, changes });
         Ok(SentChange { subject, pending: Some(pending), printed, given })
     }
 }
 
-fn given_data(sides: &[Tree; 2], full_sync: Option<&FullSyncExtras>) -> GivenData {
+fn given_data(before_after: &[Tree; 2], full_sync: Option<&FullSyncExtras>) -> GivenData {
     let earlier = full_sync.into_iter().flat_map(|it| &it.of_versions);
     GivenData {
-        trees: sides.iter().chain(earlier).cloned().collect(),
+        trees: before_after.iter().chain(earlier).cloned().collect(),
         deletions: full_sync.map(|it| it.repeated.clone()).unwrap_or_default(),
     }
 }

@@ -173,7 +173,7 @@ impl<'a> Conversation<'a> {
     async fn compare(&mut self, compare: Compare) -> Result<Vec<u8>, RequestError> {
         let private = self
             .private_content(
-                compare.sides.contains(&DataSource::Configuration(Datastore::Candidate)),
+                compare.datastores.contains(&DataSource::Configuration(Datastore::Candidate)),
                 Extent::Part,
             )
             .await?;

@@ -166,8 +166,8 @@ impl Change {
     pub fn items(&self) -> Vec<Item> {
         let difference = diff(&self.before.tree, &self.after.tree);
         let (schema, mut items) = (&*self.after.schema, Vec::new());
-        let sides = [&self.before.tree, &self.after.tree];
-        let visited = each_item(schema, sides, &difference, &[], &mut |item| {
+        let before_after = [&self.before.tree, &self.after.tree];
+        let visited = each_item(schema, before_after, &difference, &[], &mut |item| {
             items.push(Item {
                 path: crate::yang::path_text::print(schema, item.path),
                 kind: item.kind,
@@ -200,7 +200,7 @@ type Visited = Result<(), Stopped>;
 /// `visit` has failed.
 pub fn each_item(
     schema: &Schema,
-    sides: [&Tree; 2],
+    before_after: [&Tree; 2],
     difference: &Diff,
     within: &[NodeId],
     visit: &mut dyn FnMut(NodeItem<'_>) -> Visited,
@@ -208,7 +208,7 @@ pub fn each_item(
     items_in(
         schema,
         &mut InstancePath::default(),
-        ChangedContent::of(sides, difference),
+        ChangedContent::of(before_after, difference),
         within,
         visit,
     )

@@ -69,10 +69,10 @@ impl Ages {
     }
 
     /// Records the differences between a new revision and the one before it.
-    pub fn record(&mut self, schema: &Schema, revision: Revision, sides: [&Running; 2]) {
-        let owners: BTreeSet<_> = sides.iter().flat_map(|it| it.owners()).collect();
-        let local = owners.into_iter().map(|owner| sides.map(|it| it.local(owner)));
-        for trees in local.chain([sides.map(|it| it.shared.clone())]) {
+    pub fn record(&mut self, schema: &Schema, revision: Revision, before_after: [&Running; 2]) {
+        let owners: BTreeSet<_> = before_after.iter().flat_map(|it| it.owners()).collect();
+        let local = owners.into_iter().map(|owner| before_after.map(|it| it.local(owner)));
+        for trees in local.chain([before_after.map(|it| it.shared.clone())]) {
             // With digests, `known_equal` is exact. So all members get the same result.
             let [before, after] = trees.each_ref().map(|it: &Tree| it.digest(schema));
             if before != after {
@@ -90,13 +90,13 @@ impl Ages {
         &mut self,
         node: VersionedNode,
         revision: Revision,
-        sides: [Option<ContainerRef<'_>>; 2],
+        before_after: [Option<ContainerRef<'_>>; 2],
     ) {
-        if matches!(sides, [Some(before), Some(after)] if before.known_equal(after)) {
+        if matches!(before_after, [Some(before), Some(after)] if before.known_equal(after)) {
             return;
         }
         self.changed.insert(node, revision);
-        let [before, after] = sides;
+        let [before, after] = before_after;
         for (id, new) in after.into_iter().flat_map(ContainerRef::containers) {
             self.record_below(
                 Some(id),

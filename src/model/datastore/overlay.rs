@@ -11,37 +11,38 @@ use crate::yang::tree::{Tree, diff};
 /// The difference between two trees. The data that are equal in both mean nothing.
 #[derive(Debug, Clone)]
 pub struct Overlay {
-    sides: [Tree; 2],
+    before_after: [Tree; 2],
     footprint: Footprint,
 }
 
 impl Overlay {
     /// Returns the change from the first tree to the second.
-    pub fn new(schema: &Schema, sides: [Tree; 2]) -> Self {
-        let footprint = Footprint::of_diff(schema, &sides[0], &diff(&sides[0], &sides[1]));
-        Self { sides, footprint }
+    pub fn new(schema: &Schema, before_after: [Tree; 2]) -> Self {
+        let footprint =
+            Footprint::of_diff(schema, &before_after[0], &diff(&before_after[0], &before_after[1]));
+        Self { before_after, footprint }
     }
 
-    pub fn sides(&self) -> &[Tree; 2] {
-        &self.sides
+    pub fn before_after(&self) -> &[Tree; 2] {
+        &self.before_after
     }
 
     /// Returns `view` with the changed data as they are after the change. Those inside of list entries
     /// that are gone are left out.
     pub fn applied(&self, schema: &Schema, view: Tree) -> Tree {
-        self.copied(schema, &self.sides[1], view).0
+        self.copied(schema, &self.before_after[1], view).0
     }
 
     /// Does the same with the data before the change.
     pub fn undone(&self, schema: &Schema, view: Tree) -> Tree {
-        self.copied(schema, &self.sides[0], view).0
+        self.copied(schema, &self.before_after[0], view).0
     }
 
     /// Returns the change as a candidate, which conflicts with other changes of the same data. Returns
     /// `None` if a list entry around these data is gone.
     pub fn candidate(&self, schema: &Schema, view: &Tree) -> Option<Candidate> {
         let [(base, fits), (tree, _)] =
-            self.sides.each_ref().map(|side| self.copied(schema, side, view.clone()));
+            self.before_after.each_ref().map(|side| self.copied(schema, side, view.clone()));
         // No revision has this number, so the candidate is always compared with running.
         let (revision, explicit) = (Revision(u64::MAX), ExplicitData::nothing(view.seed));
         fits.then(|| Candidate::from_parts(revision, base, tree, self.footprint.clone(), explicit))

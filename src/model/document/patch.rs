@@ -65,16 +65,17 @@ pub type PrintInstance = fn(&Arc<Schema>, NodeId, Child, Option<Provenance>) -> 
 pub fn compared_edits(
     schema: &Arc<Schema>,
     compare: &Compare,
-    sides: &[ComparedSide; 2],
+    before_after: &[ComparedSide; 2],
     print: PrintInstance,
 ) -> Result<Option<Vec<PatchEdit>>, RequestError> {
-    if compare.filter.is_some() && sides.iter().all(|side| side.selected.root.is_empty()) {
+    if compare.filter.is_some() && before_after.iter().all(|side| side.selected.root.is_empty()) {
         return Ok(None);
     }
 
-    let origins =
-        sides.each_ref().map(|side| side.provenance.as_ref().filter(|_| compare.reports_origin));
-    let edits = edits_with_origins(schema, changes_between(schema, sides)?, origins, print);
+    let origins = before_after
+        .each_ref()
+        .map(|side| side.provenance.as_ref().filter(|_| compare.reports_origin));
+    let edits = edits_with_origins(schema, changes_between(schema, before_after)?, origins, print);
     // The reply repeats the text of the edits.
     growth::take(edits.iter().flatten().map(PatchEdit::bytes).sum())?;
 

@@ -59,7 +59,8 @@ struct ChangeWalk<'a> {
 
 impl ChangeWalk<'_> {
     fn children(&mut self, content: ChangedContent<'_>) -> Result<(), NoMemory> {
-        let has = |node| content.sides.map(|side| side.is_some_and(|it| it.get(node).is_some()));
+        let has =
+            |node| content.before_after.map(|side| side.is_some_and(|it| it.get(node).is_some()));
         // Removals come first, because a node of another case of a choice would remove them, too.
         let (removed, others): (Vec<_>, Vec<_>) = content.nodes().partition(|node| !has(*node)[1]);
         for node in removed.into_iter().chain(others) {
@@ -93,7 +94,9 @@ impl ChangeWalk<'_> {
         content: ChangedContent<'_>,
         instances: &[ChangedInstance<'_>],
     ) -> Result<(), NoMemory> {
-        let (schema, [_, Some(parent)]) = (self.schema, content.sides) else { return Ok(()) };
+        let (schema, [_, Some(parent)]) = (self.schema, content.before_after) else {
+            return Ok(());
+        };
         // New entries at the end of the list get their places by the order of their creation.
         let mut following = None;
         let appended = instances.iter().rev().take_while(|it| {
@@ -120,7 +123,8 @@ impl ChangeWalk<'_> {
     }
 
     fn data(&mut self, node: NodeId, content: ChangedContent<'_>, key: Option<&Key>) {
-        let [old, new] = content.sides.map(|parent| part_of(self.schema, parent?, node, key));
+        let [old, new] =
+            content.before_after.map(|parent| part_of(self.schema, parent?, node, key));
         self.add(node, ChangeKind::Data { old, new });
     }
 

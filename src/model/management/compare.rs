@@ -22,7 +22,7 @@ pub const MODULE: &str = "ietf-nmda-compare";
 #[derive(Debug, Clone, PartialEq)]
 pub struct Compare {
     /// The source and the target.
-    pub sides: [DataSource; 2],
+    pub datastores: [DataSource; 2],
     /// True if state is compared with a datastore that has none.
     pub is_for_all: bool,
     pub reports_origin: bool,
@@ -33,12 +33,12 @@ impl Compare {
     /// Returns the reads whose results are compared.
     pub fn reads(&self) -> [Read; 2] {
         let operational =
-            self.sides.iter().filter(|it| matches!(it, DataSource::Operational(_))).count();
+            self.datastores.iter().filter(|it| matches!(it, DataSource::Operational(_))).count();
         let narrowing = Narrowing {
             config: (operational == 1 && !self.is_for_all).then_some(true),
             ..Narrowing::default()
         };
-        self.sides.map(|source| {
+        self.datastores.map(|source| {
             // Operational has the defaults in use. They are no difference from a configuration that lacks them.
             let mode = if matches!(source, DataSource::Operational(_)) {
                 RetrievalMode::Trim

@@ -54,7 +54,7 @@ pub struct ConditionalRead {
     /// The node with the access rules, if they apply to the user. Their change can show other data anywhere.
     pub rules: Option<VersionedNode>,
     /// Running, and the datastore that is read.
-    pub sides: [Tree; 2],
+    pub trees: [Tree; 2],
 }
 
 impl ConditionalRead {
@@ -63,14 +63,14 @@ impl ConditionalRead {
         Some(self.id_of(
             None,
             *self.etags.get(&None)?,
-            self.sides.each_ref().map(|it| Some(it.root.as_ref())),
+            self.trees.each_ref().map(|it| Some(it.root.as_ref())),
         ))
     }
 
     /// Gives the containers of a reply their ids, and empties those that the client has already.
     pub fn mark(&self, reply: &mut Tree) {
-        let sides = self.sides.each_ref().map(|it| Some(it.root.as_ref()));
-        self.mark_below(&mut reply.root, self.etags.get(&None).copied(), sides);
+        let trees = self.trees.each_ref().map(|it| Some(it.root.as_ref()));
+        self.mark_below(&mut reply.root, self.etags.get(&None).copied(), trees);
     }
 
     /// The recursion is as deep as the schema.
@@ -78,17 +78,17 @@ impl ConditionalRead {
         &self,
         data: &mut Container,
         inherited: Option<Option<Etag>>,
-        sides: [Option<ContainerRef<'_>>; 2],
+        trees: [Option<ContainerRef<'_>>; 2],
     ) {
         for (id, child) in data.clone().iter() {
             let ChildRef::Container(inner) = child else { continue };
-            let (mut inner, sides) = (inner.to_owned(), sides.map(|side| side?.container(id)));
+            let (mut inner, trees) = (inner.to_owned(), trees.map(|side| side?.container(id)));
             let etag = self.etags.get(&Some(id)).copied().or(inherited);
-            let own = etag.map(|etag| self.id_of(Some(id), etag, sides));
+            let own = etag.map(|etag| self.id_of(Some(id), etag, trees));
             if own.as_deref() == Some(UNCHANGED) {
                 inner = Container::default();
             }
-            self.mark_below(&mut inner, etag, sides);
+            self.mark_below(&mut inner, etag, trees);
             own.into_iter().for_each(|own| add_etag(id, &mut inner, &own));
             data.set(id, Child::Container(inner));
         }
@@ -98,9 +98,9 @@ impl ConditionalRead {
         &self,
         node: VersionedNode,
         etag: Option<Etag>,
-        sides: [Option<ContainerRef<'_>>; 2],
+        trees: [Option<ContainerRef<'_>>; 2],
     ) -> String {
-        let is_as_running = match sides {
+        let is_as_running = match trees {
             [Some(running), Some(read)] => running.known_equal(read),
             [running, read] => running.or(read).is_none(),
         };

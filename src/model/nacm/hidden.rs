@@ -20,12 +20,16 @@ impl Rights {
     ///
     /// # Errors
     /// `steps` are used up.
-    pub fn deletes_hidden(&self, sides: [&Tree; 2], steps: &Steps<'_>) -> Result<bool, Stopped> {
+    pub fn deletes_hidden(
+        &self,
+        before_after: [&Tree; 2],
+        steps: &Steps<'_>,
+    ) -> Result<bool, Stopped> {
         let mut search =
             HiddenSearch { schema: &self.schema, cursor: RuleCursor::top(self), steps };
-        let diff = diff_within(sides[0], sides[1], steps)?;
+        let diff = diff_within(before_after[0], before_after[1], steps)?;
 
-        search.has_lost(ChangedContent::of(sides, &diff), false)
+        search.has_lost(ChangedContent::of(before_after, &diff), false)
     }
 }
 

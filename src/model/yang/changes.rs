@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 /// The content of the root, a container or a list entry, before and after a change.
 #[derive(Clone, Copy, Default)]
 pub struct ChangedContent<'a> {
-    pub sides: [Option<ContainerRef<'a>>; 2],
+    pub before_after: [Option<ContainerRef<'a>>; 2],
     /// `None` if a side is missing, or if both are equal.
     pub diff: Option<&'a Diff>,
 }
@@ -64,12 +64,12 @@ type Found<'a, T> = Box<dyn Iterator<Item = T> + 'a>;
 impl<'a> ChangedContent<'a> {
     /// Returns the roots of two trees with their difference.
     pub fn of(trees: [&'a Tree; 2], diff: &'a Diff) -> Self {
-        Self { sides: trees.map(|tree| Some(tree.root.as_ref())), diff: Some(diff) }
+        Self { before_after: trees.map(|tree| Some(tree.root.as_ref())), diff: Some(diff) }
     }
 
     /// Returns the children that differ, in the order of the schema.
     pub fn nodes(self) -> impl Iterator<Item = NodeId> + 'a {
-        let [old, new] = self.sides;
+        let [old, new] = self.before_after;
         let changed = self.diff.into_iter().flat_map(|diff| &diff.changes).map(|(node, _)| *node);
         changed.chain(old.xor(new).into_iter().flat_map(ContainerRef::iter).map(|(node, _)| node))
     }
@@ -78,7 +78,7 @@ impl<'a> ChangedContent<'a> {
     /// a `placement` in their new order. A list that only one side has keeps its own order.
     pub fn instances(self, node: NodeId, unchanged: Unchanged) -> Found<'a, ChangedInstance<'a>> {
         let change = self.diff.and_then(|diff| change_at(&diff.changes, &node));
-        let children @ [old, new] = self.sides.map(|side| side?.get(node));
+        let children @ [old, new] = self.before_after.map(|side| side?.get(node));
         let is_equal = change.is_none() && old.is_some() && new.is_some();
         let bare = ChangedInstance::bare(node);
         match new.or(old).filter(|_| !is_equal || unchanged == Unchanged::Included) {
@@ -94,34 +94,42 @@ impl<'a> ChangedContent<'a> {
                     Some(NodeChange::Container { inner, .. }) => old.and(new).map(|_| inner),
                     _ => None,
                 };
-                let content = Self { sides: self.sides.map(|side| side?.container(node)), diff };
+                let content = Self {
+                    before_after: self.before_after.map(|side| side?.container(node)),
+                    diff,
+                };
                 Box::new(std::iter::once(ChangedInstance { content, ..bare }))
             }
             Some(ChildRef::List(_)) => {
                 let change = if let Some(NodeChange::List(it)) = change { Some(it) } else { None };
-                let found = entries(self.sides.map(|side| side?.list(node)), change, unchanged);
-                Box::new(found.map(move |ChangedEntry { key, sides, diff, placement, follows }| {
-                    ChangedInstance {
-                        key: Some(key),
-                        content: Self { sides, diff },
-                        placement,
-                        follows,
-                        ..bare
-                    }
-                }))
+                let found =
+                    entries(self.before_after.map(|side| side?.list(node)), change, unchanged);
+                Box::new(found.map(
+                    move |ChangedEntry { key, before_after, diff, placement, follows }| {
+                        ChangedInstance {
+                            key: Some(key),
+                            content: Self { before_after, diff },
+                            placement,
+                            follows,
+                            ..bare
+                        }
+                    },
+                ))
             }
             Some(ChildRef::LeafList(_)) => {
                 let change =
                     if let Some(NodeChange::LeafList(it)) = change { Some(it) } else { None };
                 let found =
-                    entries(self.sides.map(|side| side?.leaf_list(node)), change, unchanged);
+                    entries(self.before_after.map(|side| side?.leaf_list(node)), change, unchanged);
                 Box::new(found.map(
-                    move |ChangedEntry { key, sides, placement, follows, .. }| ChangedInstance {
-                        key: Some(key),
-                        values: sides,
-                        placement,
-                        follows,
-                        ..bare
+                    move |ChangedEntry { key, before_after, placement, follows, .. }| {
+                        ChangedInstance {
+                            key: Some(key),
+                            values: before_after,
+                            placement,
+                            follows,
+                            ..bare
+                        }
                     },
                 ))
             }
@@ -147,7 +155,7 @@ impl ChangedInstance<'_> {
         let Some(key) = self.placement.map(|it| it.after.as_ref()).or(self.follows)? else {
             return Some(PreviousEntry(None));
         };
-        let selector = match parent.sides[1]?.get(self.node)? {
+        let selector = match parent.before_after[1]?.get(self.node)? {
             ChildRef::List(list) => schema.selector_of(self.node, list.get(key)?),
             ChildRef::LeafList(values) => Selector::Value(values.get(key)?.into()),
             ChildRef::Leaf(_) | ChildRef::Container(_) | ChildRef::Any(_) => return None,
@@ -157,7 +165,7 @@ impl ChangedInstance<'_> {
 
     /// Returns what has happened to the instance.
     pub fn effect(&self) -> Effect {
-        match (self.values, self.content.sides) {
+        match (self.values, self.content.before_after) {
             ([None, _], [None, _]) => Effect::Created,
             ([_, None], [_, None]) => Effect::Deleted,
             ([old, new], _) if old != new => Effect::Modified,
@@ -168,7 +176,7 @@ impl ChangedInstance<'_> {
 
     /// Returns the last step of its path.
     pub fn step(&self, schema: &Schema) -> InstanceStep {
-        let ([old_value, new_value], [old, new]) = (self.values, self.content.sides);
+        let ([old_value, new_value], [old, new]) = (self.values, self.content.before_after);
         let selector = match (self.key, new.or(old), new_value.or(old_value)) {
             (Some(_), Some(entry), _) => schema.selector_of(self.node, entry),
             (Some(_), _, Some(value)) => Selector::Value(Text::new(value)),
@@ -180,7 +188,7 @@ impl ChangedInstance<'_> {
 
 struct ChangedEntry<'a, V: TreeValue, D> {
     key: &'a Key,
-    sides: [Option<V::Ref<'a>>; 2],
+    before_after: [Option<V::Ref<'a>>; 2],
     diff: Option<&'a D>,
     follows: Option<Option<&'a Key>>,
     placement: Option<&'a Placed>,
@@ -195,7 +203,7 @@ fn entries<'a, V: TreeValue, D>(
         let (is_placed, mut last) = (new.is_some() && only.order() == OrderedBy::User, None);
         return Box::new(only.iter().map(move |(key, entry)| ChangedEntry {
             key,
-            sides: lists.map(|list| list.map(|_| entry)),
+            before_after: lists.map(|list| list.map(|_| entry)),
             diff: None,
             placement: None,
             follows: is_placed.then(|| last.replace(key)),
@@ -220,7 +228,7 @@ fn entries<'a, V: TreeValue, D>(
             };
             ChangedEntry {
                 key,
-                sides: lists.map(|list| list?.get(key)),
+                before_after: lists.map(|list| list?.get(key)),
                 diff,
                 placement,
                 follows: None,

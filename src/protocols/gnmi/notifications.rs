@@ -102,7 +102,7 @@ enum WalkPosition {
 
 /// The data at one path before and after an update, as far as they exist.
 #[derive(Clone, Copy)]
-struct Sides<T> {
+struct BeforeAfter<T> {
     old: Option<T>,
     new: Option<T>,
 }
@@ -121,22 +121,22 @@ impl UpdateWalk<'_> {
     fn instance(
         &mut self,
         node: Option<NodeId>,
-        sides: Sides<ContainerRef<'_>>,
+        before_after: BeforeAfter<ContainerRef<'_>>,
         filter: DataFilter<'_>,
     ) -> Result<(), Halt> {
         self.values.steps.take(1)?;
         if self.extent == Extent::Changes
-            && let Sides { old: Some(old), new: Some(new) } = sides
+            && let BeforeAfter { old: Some(old), new: Some(new) } = before_after
             && old.same(new)
         {
             return Ok(());
         }
 
         match node {
-            Some(node) if sides.new.is_some() && self.is_atomic(node, filter) => {
-                self.atomic(node, sides, filter)
+            Some(node) if before_after.new.is_some() && self.is_atomic(node, filter) => {
+                self.atomic(node, before_after, filter)
             }
-            _ => self.content(node, sides, filter),
+            _ => self.content(node, before_after, filter),
         }
     }
 
@@ -144,24 +144,24 @@ impl UpdateWalk<'_> {
     fn content(
         &mut self,
         node: Option<NodeId>,
-        sides: Sides<ContainerRef<'_>>,
+        before_after: BeforeAfter<ContainerRef<'_>>,
         filter: DataFilter<'_>,
     ) -> Result<(), Halt> {
         if let Some((step, pattern)) = filter.pattern.split_first() {
             if !self.values.shows(step.node, ALL_LEVELS) {
                 return Ok(());
             }
-            let children = sides.and_then(|parent| parent.get(step.node));
+            let children = before_after.and_then(|parent| parent.get(step.node));
             let below = DataFilter { pattern, ..filter };
             return self.child(step.node, Some(step), children, below);
         }
 
-        let Some(new) = sides.new else { return self.delete() };
+        let Some(new) = before_after.new else { return self.delete() };
         if let Some(WalkPosition::Child(from)) = self.progress.positions.pop() {
-            return self.children(sides.old, new, from, filter.levels);
+            return self.children(before_after.old, new, from, filter.levels);
         }
 
-        if self.is_one_value(node, sides.old, new) {
+        if self.is_one_value(node, before_after.old, new) {
             self.update(node, ChildRef::Container(new), filter.levels)?;
 
             // In a subscription, the old children still need their deletes.
@@ -169,7 +169,7 @@ impl UpdateWalk<'_> {
                 return Ok(());
             }
         }
-        self.children(sides.old, new, NodeId(0), filter.levels)
+        self.children(before_after.old, new, NodeId(0), filter.levels)
     }
 
     /// Returns whether an instance is sent as one value, instead of leaf by leaf.
@@ -205,7 +205,7 @@ impl UpdateWalk<'_> {
         loop {
             let heads = olds.peek().into_iter().chain(news.peek());
             let Some(node) = heads.map(|(id, _)| *id).min() else { return Ok(()) };
-            let sides = Sides {
+            let before_after = BeforeAfter {
                 old: olds.next_if(|(id, _)| *id == node).map(|(_, child)| child),
                 new: news.next_if(|(id, _)| *id == node).map(|(_, child)| child),
             };
@@ -213,7 +213,8 @@ impl UpdateWalk<'_> {
                 continue;
             }
 
-            let visited = self.check_capacity().and_then(|()| self.child(node, None, sides, below));
+            let visited =
+                self.check_capacity().and_then(|()| self.child(node, None, before_after, below));
             if let Err(halt) = visited {
                 self.progress.positions.push(WalkPosition::Child(node));
                 return Err(halt);
@@ -226,10 +227,10 @@ impl UpdateWalk<'_> {
         &mut self,
         node: NodeId,
         step: Option<&PatternStep>,
-        sides: Sides<ChildRef<'_>>,
+        before_after: BeforeAfter<ChildRef<'_>>,
         filter: DataFilter<'_>,
     ) -> Result<(), Halt> {
-        let Some(data) = sides.latest() else { return Ok(()) };
+        let Some(data) = before_after.latest() else { return Ok(()) };
         let name = match step.and_then(|step| step.name.as_deref()) {
             Some(name) => Cow::Borrowed(name),
             None => self.values.name(node),
@@ -239,18 +240,21 @@ impl UpdateWalk<'_> {
         match data {
             ChildRef::Container(_) => {
                 self.enter(&name, &[]);
-                self.instance(Some(node), sides.containers(), filter)?;
+                self.instance(Some(node), before_after.containers(), filter)?;
             }
             // No path can name an entry without keys, so such a list is one value.
             ChildRef::List(_) if !self.values.schema.keys(node).is_empty() => {
-                self.entries(VisitedList { node, name: &name, step, filter }, sides.lists())?;
+                self.entries(
+                    VisitedList { node, name: &name, step, filter },
+                    before_after.lists(),
+                )?;
             }
-            _ if self.extent == Extent::Changes && sides.are_equal() => {
+            _ if self.extent == Extent::Changes && before_after.are_equal() => {
                 self.values.steps.take(1)?
             }
             _ => {
                 self.enter(&name, &[]);
-                match sides.new {
+                match before_after.new {
                     Some(new) => self.update(Some(node), new, filter.levels)?,
                     None => self.delete()?,
                 }
@@ -353,26 +357,26 @@ impl UpdateWalk<'_> {
     }
 }
 
-impl<T> Sides<T> {
+impl<T> BeforeAfter<T> {
     /// Returns the new data, or the old ones if they were deleted.
     fn latest(self) -> Option<T> {
         self.new.or(self.old)
     }
 
-    fn and_then<U>(self, part_of: impl Fn(T) -> Option<U>) -> Sides<U> {
-        Sides { old: self.old.and_then(&part_of), new: self.new.and_then(&part_of) }
+    fn and_then<U>(self, part_of: impl Fn(T) -> Option<U>) -> BeforeAfter<U> {
+        BeforeAfter { old: self.old.and_then(&part_of), new: self.new.and_then(&part_of) }
     }
 }
 
-impl<'a> Sides<ChildRef<'a>> {
-    fn containers(self) -> Sides<ContainerRef<'a>> {
+impl<'a> BeforeAfter<ChildRef<'a>> {
+    fn containers(self) -> BeforeAfter<ContainerRef<'a>> {
         self.and_then(|child| match child {
             ChildRef::Container(container) => Some(container),
             _ => None,
         })
     }
 
-    fn lists(self) -> Sides<ListRef<'a>> {
+    fn lists(self) -> BeforeAfter<ListRef<'a>> {
         self.and_then(|child| match child {
             ChildRef::List(list) => Some(list),
             _ => None,

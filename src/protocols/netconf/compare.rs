@@ -24,7 +24,7 @@ impl RpcInput<'_, '_> {
             Ok(())
         })?;
         let sides = [required(source, "source")?, required(target, "target")?];
-        Ok(Compare { sides, is_for_all, reports_origin, filter })
+        Ok(Compare { datastores: sides, is_for_all, reports_origin, filter })
     }
 }
 

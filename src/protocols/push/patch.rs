@@ -152,7 +152,7 @@ impl EditWalk<'_> {
     }
 
     fn add_content(&mut self, content: ChangedContent<'_>) -> Result<(), Stopped> {
-        let [_, after] = content.sides;
+        let [_, after] = content.before_after;
         if content.nodes().any(|node| self.lacks_identifiers(content, node)) {
             let operation = if after.is_some() { ChangeType::Replace } else { ChangeType::Delete };
             return self.add(operation, None);
@@ -227,7 +227,8 @@ impl EditWalk<'_> {
             return false;
         }
 
-        let mut versions = content.sides.into_iter().flatten().filter_map(|side| side.get(node));
+        let mut versions =
+            content.before_after.into_iter().flatten().filter_map(|side| side.get(node));
         versions.any(|child| match child {
             ChildRef::List(_) => self.schema.keys(node).is_empty(),
             // A repeated value is stored under another key than its own.

@@ -46,7 +46,7 @@ pub fn comparison(
     };
 
     Ok(Compare {
-        sides: [side("source")?, side("target")?],
+        datastores: [side("source")?, side("target")?],
         is_for_all: parameter("all").is_some(),
         reports_origin: parameter("report-origin").is_some(),
         filter,

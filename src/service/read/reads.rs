@@ -222,7 +222,7 @@ impl ClientSession {
             etags,
             versions: view.versions.clone(),
             rules,
-            sides: [view.running.clone(), source],
+            trees: [view.running.clone(), source],
         };
 
         let etag = conditional.root();

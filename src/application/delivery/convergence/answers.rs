@@ -31,9 +31,9 @@ impl Convergence {
             return unapplied;
         }
 
-        let sides = [before.clone(), after.tree.clone()];
+        let before_after = [before.clone(), after.tree.clone()];
         let listed = self.unapplied.paths().cloned().collect();
-        Some(PathQuery::Touched { sides, listed, other: unapplied.map(Box::new) })
+        Some(PathQuery::Touched { before_after, listed, other: unapplied.map(Box::new) })
     }
 
     /// Adds the question for the changed nodes inside the entries with which the hooks have failed.

@@ -323,8 +323,8 @@ impl World {
                     "a repair ends no change"
                 );
                 self.repairs += u64::from(full_sync.is_repair);
-                let sides = [&Tree::empty(Seed(1)), &full_sync.content.tree];
-                let mut text = self.print(sides, Some(&full_sync.additions));
+                let before_after = [&Tree::empty(Seed(1)), &full_sync.content.tree];
+                let mut text = self.print(before_after, Some(&full_sync.additions));
                 text["params"]["lost"] = json!(full_sync.additions.lost.number);
                 self.record_attempts(&text, full_sync.content.revision);
 

@@ -72,9 +72,9 @@ enum Proposal {
 /// The state of the last provisional change in the form for the disk. A digest follows it there.
 #[derive(Serialize, Deserialize)]
 enum ProvisionalRecord {
-    InUse { lineage: Lineage, user: SmolStr, sides: [Vec<u8>; 2] },
+    InUse { lineage: Lineage, user: SmolStr, before_after: [Vec<u8>; 2] },
     TakenBack(String),
-    FallenBack { lineage: Lineage, user: SmolStr, sides: [Vec<u8>; 2], to: Revision },
+    FallenBack { lineage: Lineage, user: SmolStr, before_after: [Vec<u8>; 2], to: Revision },
 }
 
 /// The result of checking the view of this member, as long as the log does not say that it is valid.
@@ -112,14 +112,16 @@ impl MemberRole {
     /// Continues with the provisional change of an earlier boot.
     pub(in crate::agent) fn load_provisional(&mut self, ctx: &mut AgentContext) {
         let bytes = std::mem::take(&mut ctx.parameters.provisional);
-        let (lineage, user, sides, back_to) = match ProvisionalRecord::decode(&bytes) {
+        let (lineage, user, before_after, back_to) = match ProvisionalRecord::decode(&bytes) {
             _ if bytes.is_empty() => return,
             ProvisionalRecord::TakenBack(reason) => {
                 return self.own_data.refusal = Some(reason);
             }
-            ProvisionalRecord::InUse { lineage, user, sides } => (lineage, user, sides, None),
-            ProvisionalRecord::FallenBack { lineage, user, sides, to } => {
-                (lineage, user, sides, Some(to))
+            ProvisionalRecord::InUse { lineage, user, before_after } => {
+                (lineage, user, before_after, None)
+            }
+            ProvisionalRecord::FallenBack { lineage, user, before_after, to } => {
+                (lineage, user, before_after, Some(to))
             }
         };
         if lineage != ctx.parameters.lineage {
@@ -136,7 +138,7 @@ impl MemberRole {
                 Ok(Ok(())) | Err(Stopped) => Ok(tree),
             }
         };
-        match sides.map(read) {
+        match before_after.map(read) {
             [Ok(before), Ok(after)] => {
                 let change = Overlay::new(&ctx.schema, [before, after]);
                 self.own_data.provisional =
@@ -440,8 +442,10 @@ impl MemberRole {
                         .with_view(name, committed, ctx.rules.local_owner())
                         .local(name);
                 }
-                provisional.change =
-                    Overlay::new(&ctx.schema, [committed, provisional.change.sides()[1].clone()]);
+                provisional.change = Overlay::new(
+                    &ctx.schema,
+                    [committed, provisional.change.before_after()[1].clone()],
+                );
                 let record = self.own_data.provisional.as_ref().map(|it| record_of(ctx, it));
                 // Without space, the older record stays, which is only worse after a crash.
                 if let Some(record) = record {
@@ -460,7 +464,8 @@ impl MemberRole {
             (_, Err(mut errors)) => {
                 let conflicts = errors.iter_mut().filter(|it| is_conflict(it));
                 conflicts.for_each(|it| CHANGED_BY_OTHERS.clone_into(&mut it.message));
-                let reason = ctx.first_error(&errors, &provisional.change.sides().each_ref());
+                let reason =
+                    ctx.first_error(&errors, &provisional.change.before_after().each_ref());
                 self.end_provisional(ctx, Some(reason));
             }
         }
@@ -495,15 +500,15 @@ impl MemberRole {
 }
 
 fn record_of(ctx: &AgentContext, provisional: &Provisional) -> ProvisionalRecord {
-    let sides = provisional.change.sides().each_ref().map(|side| {
+    let before_after = provisional.change.before_after().each_ref().map(|side| {
         let mut bytes = Vec::new();
         encode_tree(side, &*ctx.schema, &mut |chunk| bytes.extend_from_slice(chunk));
         bytes
     });
     let (lineage, user) = (ctx.parameters.lineage, provisional.user.clone());
     match provisional.back_to {
-        Some(to) => ProvisionalRecord::FallenBack { lineage, user, sides, to },
-        None => ProvisionalRecord::InUse { lineage, user, sides },
+        Some(to) => ProvisionalRecord::FallenBack { lineage, user, before_after, to },
+        None => ProvisionalRecord::InUse { lineage, user, before_after },
     }
 }
 

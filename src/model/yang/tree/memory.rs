@@ -143,37 +143,37 @@ impl<'a> MemoryCount<'a> {
         own: &'a Pages<V>,
         other: Option<&'a Pages<V>>,
     ) -> [Vec<&'a BtreeNode<V>>; 2] {
-        let mut sides =
+        let mut versions =
             [Some(own), other].map(|it| Vec::from_iter(it.and_then(|it| it.root.as_deref())));
         for level in (0..=own.height().max(other.map_or(0, Pages::height))).rev() {
-            remove_shared(&mut sides);
-            let here = sides[0].iter().filter(|node| node.level() == level);
+            remove_shared(&mut versions);
+            let here = versions[0].iter().filter(|node| node.level() == level);
             self.bytes += here.map(|node| node_bytes(node)).sum::<usize>();
-            if sides[0].is_empty() || self.bytes > self.limit {
+            if versions[0].is_empty() || self.bytes > self.limit {
                 return [Vec::new(), Vec::new()];
             }
-            if let [&[own], &[other]] = sides.each_ref().map(Vec::as_slice)
+            if let [&[own], &[other]] = versions.each_ref().map(Vec::as_slice)
                 && level > 0
                 && own.level() == other.level()
             {
-                for (side, children) in sides.iter_mut().zip(unshared_children([own, other])) {
+                for (side, children) in versions.iter_mut().zip(unshared_children([own, other])) {
                     side.clear();
                     side.extend(children.iter().map(|it| &*it.1));
                 }
                 continue;
             }
-            for side in &mut sides {
+            for side in &mut versions {
                 if level > 0 && side.first().is_some_and(|node| node.level() == level) {
                     *side = side.iter().flat_map(|node| node.children()).map(|it| &*it.1).collect();
                 }
             }
         }
-        sides
+        versions
     }
 }
 
-fn remove_shared<T>(sides: &mut [Vec<&T>; 2]) {
-    let [own, other] = sides;
+fn remove_shared<T>(versions: &mut [Vec<&T>; 2]) {
+    let [own, other] = versions;
     let is_same = |(a, b): &(&&T, &&T)| ptr::eq(**a, **b);
     let end = own.iter().rev().zip(other.iter().rev()).take_while(is_same).count();
     own.truncate(own.len() - end);
@@ -186,7 +186,7 @@ fn remove_shared<T>(sides: &mut [Vec<&T>; 2]) {
         all.sort_unstable();
         let twice = all.chunk_by(PartialEq::eq).filter_map(|same| same.get(1).copied());
         let shared: Vec<_> = twice.collect();
-        for side in sides {
+        for side in versions {
             side.retain(|it| shared.binary_search(&ptr::from_ref(*it)).is_err());
         }
     }

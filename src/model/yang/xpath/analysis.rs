@@ -195,9 +195,9 @@ impl<'a> Analysis<'a> {
                 }
                 Some(AnchoredNodes::new())
             }
-            Expr::Compare(_, sides) | Expr::Arithmetic(_, sides) => {
-                self.value(&sides.left, context, current)?;
-                self.value(&sides.right, context, current)?;
+            Expr::Compare(_, operands) | Expr::Arithmetic(_, operands) => {
+                self.value(&operands.left, context, current)?;
+                self.value(&operands.right, context, current)?;
                 Some(AnchoredNodes::new())
             }
             Expr::Negate(inner) => {

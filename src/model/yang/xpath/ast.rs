@@ -259,8 +259,8 @@ impl Expr {
             Self::Or(parts) | Self::And(parts) | Self::Union(parts) | Self::Call(_, parts) => {
                 parts.iter_mut().collect()
             }
-            Self::Compare(_, sides) | Self::Arithmetic(_, sides) => {
-                vec![&mut sides.left, &mut sides.right]
+            Self::Compare(_, operands) | Self::Arithmetic(_, operands) => {
+                vec![&mut operands.left, &mut operands.right]
             }
             Self::Negate(inner) | Self::Path(LocationPath { start: Start::Expr(inner, _), .. }) => {
                 vec![inner]
@@ -287,8 +287,8 @@ impl Expr {
     pub(super) fn context_use(&self) -> ContextUse {
         match self {
             Self::Or(parts) | Self::And(parts) | Self::Union(parts) => ContextUse::of_all(parts),
-            Self::Compare(_, sides) | Self::Arithmetic(_, sides) => {
-                sides.left.context_use().and(sides.right.context_use())
+            Self::Compare(_, operands) | Self::Arithmetic(_, operands) => {
+                operands.left.context_use().and(operands.right.context_use())
             }
             Self::Negate(inner) => inner.context_use(),
             Self::Path(path) => match &path.start {

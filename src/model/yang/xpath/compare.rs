@@ -55,26 +55,29 @@ impl<'a> Evaluator<'a> {
         &mut self,
         frame: &mut EvaluationFrame,
         how: ComparisonOperator,
-        sides: &'a Operands,
+        operands: &'a Operands,
         context: EvaluationContext,
     ) -> Result<bool, EvaluationError> {
-        if let Some(holds) = self.compare_stored(frame, how, sides, context.node) {
+        if let Some(holds) = self.compare_stored(frame, how, operands, context.node) {
             return self.charge(STEPS_PER_STORED).map(|()| holds);
         }
-        let left = self.eval(frame, &sides.left, context)?;
-        let right = self.eval(frame, &sides.right, context)?;
+        let left = self.eval(frame, &operands.left, context)?;
+        let right = self.eval(frame, &operands.right, context)?;
         match (left, right) {
             (XpathValue::Nodes(left), XpathValue::Nodes(right)) => {
                 self.compare_nodes(frame, how, &left, &right)
             }
-            (XpathValue::Nodes(nodes), other) => {
-                self.compare_any(frame, how, &nodes, Operand { value: other, expr: &sides.right })
-            }
+            (XpathValue::Nodes(nodes), other) => self.compare_any(
+                frame,
+                how,
+                &nodes,
+                Operand { value: other, expr: &operands.right },
+            ),
             (other, XpathValue::Nodes(nodes)) => self.compare_any(
                 frame,
                 how.reversed(),
                 &nodes,
-                Operand { value: other, expr: &sides.left },
+                Operand { value: other, expr: &operands.left },
             ),
             (left, right) => Ok(compare_values(how, &left, &right)),
         }
@@ -85,15 +88,15 @@ impl<'a> Evaluator<'a> {
         &self,
         frame: &EvaluationFrame,
         how: ComparisonOperator,
-        sides: &Operands,
+        operands: &Operands,
         context: XpathNode,
     ) -> Option<bool> {
         let short = |expr| {
             self.stored_leaf(expr, context)
                 .filter(|it| it.1.len() <= STEPS_PER_STORED * BYTES_PER_STEP)
         };
-        let (leaf, text) = short(&sides.left)?;
-        Some(match (&sides.right, how.is_equality()) {
+        let (leaf, text) = short(&operands.left)?;
+        Some(match (&operands.right, how.is_equality()) {
             (Expr::Literal(literal), true) => {
                 how.of_equality(self.is_literal(frame, Some(leaf), text, literal))
             }

@@ -105,8 +105,10 @@ impl<'e> ConditionFinder<'_, 'e> {
                 let each: Option<Vec<_>> = parts.iter().map(best).collect();
                 self.found.extend(each.map(|each| each.concat()));
             }
-            Expr::Compare(ComparisonOperator::Equal, sides) => {
-                for (path, value) in [(&sides.left, &sides.right), (&sides.right, &sides.left)] {
+            Expr::Compare(ComparisonOperator::Equal, operands) => {
+                for (path, value) in
+                    [(&operands.left, &operands.right), (&operands.right, &operands.left)]
+                {
                     if !value.context_use().node && value.value_type() != ValueType::Boolean {
                         self.test(node, path, RequiredValue::Equal(value));
                     }

@@ -205,12 +205,12 @@ impl<'a> Evaluator<'a> {
         let value = match expr {
             Expr::Or(parts) => XpathValue::Boolean(self.any(frame, parts, context)?),
             Expr::And(parts) => XpathValue::Boolean(self.all(frame, parts, context)?),
-            Expr::Compare(how, sides) => {
-                XpathValue::Boolean(self.compare(frame, *how, sides, context)?)
+            Expr::Compare(how, operands) => {
+                XpathValue::Boolean(self.compare(frame, *how, operands, context)?)
             }
-            Expr::Arithmetic(how, sides) => {
-                let left = self.number(frame, &sides.left, context)?;
-                let right = self.number(frame, &sides.right, context)?;
+            Expr::Arithmetic(how, operands) => {
+                let left = self.number(frame, &operands.left, context)?;
+                let right = self.number(frame, &operands.right, context)?;
                 XpathValue::Number(how.apply(left, right))
             }
             Expr::Negate(inner) => XpathValue::Number(-self.number(frame, inner, context)?),

@@ -89,8 +89,10 @@ impl<'a> Evaluator<'a> {
                 }
                 Ok(Some(any))
             }
-            Expr::Compare(ComparisonOperator::Equal, sides) => {
-                for (key, value) in [(&sides.left, &sides.right), (&sides.right, &sides.left)] {
+            Expr::Compare(ComparisonOperator::Equal, operands) => {
+                for (key, value) in
+                    [(&operands.left, &operands.right), (&operands.right, &operands.left)]
+                {
                     if let Some(at) = key_nodes.position(self.schema, key)
                         && !value.context_use().node
                     {

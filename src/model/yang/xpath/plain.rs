@@ -93,15 +93,15 @@ fn add_keys(
     if let Expr::And(parts) = predicate {
         return parts.iter().try_for_each(|part| add_keys(schema, list, part, keys));
     }
-    let Expr::Compare(ComparisonOperator::Equal, sides) = predicate else { return None };
-    let Expr::Path(path) = &sides.left else { return None };
+    let Expr::Compare(ComparisonOperator::Equal, operands) = predicate else { return None };
+    let Expr::Path(path) = &operands.left else { return None };
     let ([step], Start::Context) = (path.steps.as_slice(), &path.start) else { return None };
     let key = only_child(schema, Some(list), &step.test)?;
     let type_id = schema.type_of(key).filter(|_| schema.node(key).is_key())?;
     if step.axis != Axis::Child || !step.predicates.is_empty() {
         return None;
     }
-    let text = match &sides.right {
+    let text = match &operands.right {
         Expr::Literal(literal) => Text::new(&literal.text),
         Expr::Number(number) => super::keys::number_value(schema, type_id, *number)?,
         _ => return None,

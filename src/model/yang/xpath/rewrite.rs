@@ -48,11 +48,11 @@ impl Rewriter<'_> {
                     ..Self { current: Some(leaf), ..*self }.part(&mut path, None)?
                 });
             }
-            Expr::Compare(ComparisonOperator::Equal, sides) if is_wide(0) != is_wide(1) => {
+            Expr::Compare(ComparisonOperator::Equal, operands) if is_wide(0) != is_wide(1) => {
                 let (path, value) = if is_wide(0) {
-                    (&sides.left, &sides.right)
+                    (&operands.left, &operands.right)
                 } else {
-                    (&sides.right, &sides.left)
+                    (&operands.right, &operands.left)
                 };
                 let mut value = value.clone();
                 if entry.is_none() {

@@ -254,9 +254,9 @@ impl<'a> Tracer<'a> {
             Expr::Or(parts) | Expr::And(parts) | Expr::Call(_, parts) => {
                 parts.iter().try_for_each(|it| self.expr(frame, it, context).map(drop))?
             }
-            Expr::Compare(_, sides) | Expr::Arithmetic(_, sides) => {
-                self.value(frame, &sides.left, context)?;
-                self.value(frame, &sides.right, context)?;
+            Expr::Compare(_, operands) | Expr::Arithmetic(_, operands) => {
+                self.value(frame, &operands.left, context)?;
+                self.value(frame, &operands.right, context)?;
             }
             Expr::Negate(inner) => drop(self.value(frame, inner, context)?),
             Expr::Literal(_) | Expr::Number(_) => {}

@@ -1,6 +1,6 @@
 //! Sends a container or an entry with `telemetry-atomic` in one notification (gNMI 0.11, 2.1.1).
 
-use super::{DataFilter, Extent, Sides, UpdateWalk};
+use super::{BeforeAfter, DataFilter, Extent, UpdateWalk};
 use crate::gnmi::values::Halt;
 use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::ContainerRef;
@@ -18,17 +18,18 @@ impl UpdateWalk<'_> {
     pub(super) fn atomic(
         &mut self,
         node: NodeId,
-        sides: Sides<ContainerRef<'_>>,
+        before_after: BeforeAfter<ContainerRef<'_>>,
         filter: DataFilter<'_>,
     ) -> Result<(), Halt> {
         self.is_in_atomic = true;
-        let has_changed = sides.old.is_none() || self.only_deletes(node, sides, filter)?;
+        let has_changed =
+            before_after.old.is_none() || self.only_deletes(node, before_after, filter)?;
 
         if has_changed || self.extent != Extent::Changes {
             self.end_notification(None);
 
             let prefix = std::mem::take(&mut self.path);
-            self.content(Some(node), Sides { old: None, ..sides }, filter)?;
+            self.content(Some(node), BeforeAfter { old: None, ..before_after }, filter)?;
             self.end_notification(Some(&prefix));
             self.path = prefix;
         }
@@ -40,12 +41,12 @@ impl UpdateWalk<'_> {
     fn only_deletes(
         &mut self,
         node: NodeId,
-        sides: Sides<ContainerRef<'_>>,
+        before_after: BeforeAfter<ContainerRef<'_>>,
         filter: DataFilter<'_>,
     ) -> Result<bool, Halt> {
         let visited_before = self.visited_values;
         self.omits_updates = true;
-        self.content(Some(node), sides, filter)?;
+        self.content(Some(node), before_after, filter)?;
         self.omits_updates = false;
         Ok(self.visited_values > visited_before)
     }

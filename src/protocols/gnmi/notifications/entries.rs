@@ -1,6 +1,6 @@
 //! Visits the entries of a list with keys.
 
-use super::{DataFilter, Extent, Sides, UpdateWalk, WalkPosition};
+use super::{BeforeAfter, DataFilter, Extent, UpdateWalk, WalkPosition};
 use crate::gnmi::path::PatternStep;
 use crate::gnmi::values::{Halt, entries_after};
 use crate::gnmi::wire::{self, put_map_entry};
@@ -26,38 +26,42 @@ impl UpdateWalk<'_> {
     pub(super) fn entries(
         &mut self,
         list: VisitedList<'_>,
-        sides: Sides<ListRef<'_>>,
+        before_after: BeforeAfter<ListRef<'_>>,
     ) -> Result<(), Halt> {
         let position = self.progress.positions.pop();
         let is_resent = match &position {
             Some(WalkPosition::Clearing(_) | WalkPosition::Resending(_)) => true,
             Some(_) => false,
-            None => self.is_reordered(list, sides)?,
+            None => self.is_reordered(list, before_after)?,
         };
         if is_resent {
-            return self.resend(list, sides, position);
+            return self.resend(list, before_after, position);
         }
 
         // A small change of a long list must not cost a visit of each entry.
         if self.extent == Extent::Changes
-            && let Sides { old: Some(old), new: Some(new) } = sides
+            && let BeforeAfter { old: Some(old), new: Some(new) } = before_after
             && let WalkPosition::Unshared(from) =
                 position.as_ref().unwrap_or(&WalkPosition::Unshared(0))
         {
             let unshared = old.unshared(new, self.values.steps)?;
             if unshared.len() <= UNSHARED_ENTRIES_MAX {
                 for (index, [old, new]) in unshared.into_iter().enumerate().skip(*from) {
-                    self.entry(list, Sides { old, new }, &|| WalkPosition::Unshared(index))?;
+                    self.entry(list, BeforeAfter { old, new }, &|| WalkPosition::Unshared(index))?;
                 }
                 return Ok(());
             }
         }
 
-        visit_all(sides, position, |entry, here| self.entry(list, entry, here))
+        visit_all(before_after, position, |entry, here| self.entry(list, entry, here))
     }
 
-    fn is_reordered(&self, list: VisitedList<'_>, sides: Sides<ListRef<'_>>) -> Result<bool, Halt> {
-        let Sides { old: Some(old), new: Some(new) } = sides else { return Ok(false) };
+    fn is_reordered(
+        &self,
+        list: VisitedList<'_>,
+        before_after: BeforeAfter<ListRef<'_>>,
+    ) -> Result<bool, Halt> {
+        let BeforeAfter { old: Some(old), new: Some(new) } = before_after else { return Ok(false) };
         let is_one_entry = list.step.is_some_and(PatternStep::has_all_keys);
         Ok(!is_one_entry && old.is_reordered_in(new, self.values.steps)?)
     }
@@ -67,7 +71,7 @@ impl UpdateWalk<'_> {
     fn resend(
         &mut self,
         list: VisitedList<'_>,
-        sides: Sides<ListRef<'_>>,
+        before_after: BeforeAfter<ListRef<'_>>,
         position: Option<WalkPosition>,
     ) -> Result<(), Halt> {
         let (cleared, resent) = match position {
@@ -77,7 +81,7 @@ impl UpdateWalk<'_> {
         };
 
         if resent.is_none() {
-            visit_all(Sides { new: None, ..sides }, cleared, |entry, here| {
+            visit_all(BeforeAfter { new: None, ..before_after }, cleared, |entry, here| {
                 self.entry(list, entry, &|| WalkPosition::Clearing(Box::new(here())))
             })?;
 
@@ -85,7 +89,7 @@ impl UpdateWalk<'_> {
             self.end_notification(None);
         }
 
-        visit_all(Sides { old: None, ..sides }, resent, |entry, here| {
+        visit_all(BeforeAfter { old: None, ..before_after }, resent, |entry, here| {
             self.entry(list, entry, &|| WalkPosition::Resending(Box::new(here())))
         })
     }
@@ -94,7 +98,7 @@ impl UpdateWalk<'_> {
     fn entry(
         &mut self,
         list: VisitedList<'_>,
-        entry: Sides<ContainerRef<'_>>,
+        entry: BeforeAfter<ContainerRef<'_>>,
         here: &dyn Fn() -> WalkPosition,
     ) -> Result<(), Halt> {
         let mut keys = std::mem::take(&mut self.keys);
@@ -116,7 +120,12 @@ impl UpdateWalk<'_> {
 
     /// Appends the keys of an entry, as fields of a `PathElem`. Clients compare them as texts, so those
     /// that the client has named keep its spelling.
-    fn put_keys(&self, list: VisitedList<'_>, entry: Sides<ContainerRef<'_>>, out: &mut Vec<u8>) {
+    fn put_keys(
+        &self,
+        list: VisitedList<'_>,
+        entry: BeforeAfter<ContainerRef<'_>>,
+        out: &mut Vec<u8>,
+    ) {
         let schema = self.values.schema;
         for (index, key) in schema.keys(list.node).iter().enumerate() {
             let value = entry.latest().and_then(|entry| entry.leaf(*key)).unwrap_or_default();
@@ -132,9 +141,9 @@ impl UpdateWalk<'_> {
 /// Visits the entries of the new list, and then those that only the old list has. With a
 /// `position`, it continues there.
 fn visit_all(
-    lists: Sides<ListRef<'_>>,
+    lists: BeforeAfter<ListRef<'_>>,
     position: Option<WalkPosition>,
-    mut visit: impl FnMut(Sides<ContainerRef<'_>>, &dyn Fn() -> WalkPosition) -> Result<(), Halt>,
+    mut visit: impl FnMut(BeforeAfter<ContainerRef<'_>>, &dyn Fn() -> WalkPosition) -> Result<(), Halt>,
 ) -> Result<(), Halt> {
     let kept = match position {
         Some(WalkPosition::OldEntry { after }) => {
@@ -156,10 +165,10 @@ fn visit_all(
 /// Visits the entries of the new list after `last`. Counts in `kept` those that the old list has
 /// too, and returns that number.
 fn visit_new<'a>(
-    lists: Sides<ListRef<'a>>,
+    lists: BeforeAfter<ListRef<'a>>,
     mut last: Option<&'a Key>,
     mut kept: usize,
-    mut visit: impl FnMut(Sides<ContainerRef<'_>>, &dyn Fn() -> WalkPosition) -> Result<(), Halt>,
+    mut visit: impl FnMut(BeforeAfter<ContainerRef<'_>>, &dyn Fn() -> WalkPosition) -> Result<(), Halt>,
 ) -> Result<usize, Halt> {
     let Some(new) = lists.new else { return Ok(kept) };
     let mut olds = lists.old.map(|old| entries_after(old, last)).into_iter().flatten();
@@ -172,7 +181,7 @@ fn visit_new<'a>(
         };
 
         let here = || WalkPosition::NewEntry { after: last.cloned(), kept };
-        visit(Sides { old, new: Some(entry) }, &here)?;
+        visit(BeforeAfter { old, new: Some(entry) }, &here)?;
         kept += usize::from(old.is_some());
         last = Some(key);
     }
@@ -181,16 +190,16 @@ fn visit_new<'a>(
 
 /// Visits the entries after `last` that only the old list has.
 fn visit_deleted<'a>(
-    lists: Sides<ListRef<'a>>,
+    lists: BeforeAfter<ListRef<'a>>,
     mut last: Option<&'a Key>,
-    mut visit: impl FnMut(Sides<ContainerRef<'_>>, &dyn Fn() -> WalkPosition) -> Result<(), Halt>,
+    mut visit: impl FnMut(BeforeAfter<ContainerRef<'_>>, &dyn Fn() -> WalkPosition) -> Result<(), Halt>,
 ) -> Result<(), Halt> {
     let Some(old) = lists.old else { return Ok(()) };
 
     for (key, entry) in entries_after(old, last) {
         if lists.new.and_then(|new| new.get(key)).is_none() {
             let here = || WalkPosition::OldEntry { after: last.cloned() };
-            visit(Sides { old: Some(entry), new: None }, &here)?;
+            visit(BeforeAfter { old: Some(entry), new: None }, &here)?;
         }
         last = Some(key);
     }

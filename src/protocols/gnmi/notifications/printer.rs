@@ -1,6 +1,6 @@
 //! Divides the notifications for one path into pieces.
 
-use super::{DataFilter, Extent, Sides, UpdateWalk, WalkPosition, timestamp};
+use super::{BeforeAfter, DataFilter, Extent, UpdateWalk, WalkPosition, timestamp};
 use crate::gnmi::proto::{Notification, Path};
 use crate::gnmi::query::Query;
 use crate::gnmi::values::{Halt, JsonNode, JsonText, ValueWriter};
@@ -35,7 +35,7 @@ pub struct NotificationPrinter {
 #[derive(Clone, Copy)]
 struct Pass<'a> {
     extent: Extent,
-    roots: Sides<ContainerRef<'a>>,
+    roots: BeforeAfter<ContainerRef<'a>>,
 }
 
 /// The state of a walk between two pieces.
@@ -246,15 +246,17 @@ impl LongJson {
 }
 
 fn passes(update: &DataUpdate, extent: Extent) -> Vec<Pass<'_>> {
-    let roots =
-        Sides { old: Some(update.before.root.as_ref()), new: Some(update.after.root.as_ref()) };
+    let roots = BeforeAfter {
+        old: Some(update.before.root.as_ref()),
+        new: Some(update.after.root.as_ref()),
+    };
 
     match (&update.current, extent) {
         // The data of a failed provider are neither deleted nor repeated. So the first pass finds
         // the deletes with these data, and the second one writes the updates without them.
         (Some(current), Extent::Everything { .. }) => vec![
             Pass { extent: Extent::Changes, roots },
-            Pass { extent, roots: Sides { old: None, new: Some(current.root.as_ref()) } },
+            Pass { extent, roots: BeforeAfter { old: None, new: Some(current.root.as_ref()) } },
         ],
         _ => vec![Pass { extent, roots }],
     }

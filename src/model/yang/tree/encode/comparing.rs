@@ -52,19 +52,19 @@ impl<'a> EncodedComparison<'a, '_> {
     fn children(
         &mut self,
         parent: Option<NodeId>,
-        sides @ [old, new]: [ContainerRef<'a>; 2],
+        before_after @ [old, new]: [ContainerRef<'a>; 2],
     ) -> Result<(), Stopped> {
         if old.known_equal(new) {
             return Ok(());
         }
-        if sides.iter().all(|side| side.as_unpacked().is_none_or(Container::is_packed)) {
-            return self.by_diff(parent, sides);
+        if before_after.iter().all(|side| side.as_unpacked().is_none_or(Container::is_packed)) {
+            return self.by_diff(parent, before_after);
         }
 
         for node in BTreeSet::from_iter(old.iter().chain(new.iter()).map(|(node, _)| node)) {
             self.steps.take(1)?;
             let head = |tag| ItemHead::Child { tag, parent, node };
-            match sides.map(|side| side.get(node)) {
+            match before_after.map(|side| side.get(node)) {
                 [Some(ChildRef::Container(old)), Some(ChildRef::Container(new))] => {
                     self.within(head(CONTAINER), |this| this.children(Some(node), [old, new]))?;
                 }
@@ -87,9 +87,10 @@ impl<'a> EncodedComparison<'a, '_> {
     fn by_diff(
         &mut self,
         parent: Option<NodeId>,
-        sides: [ContainerRef<'_>; 2],
+        before_after: [ContainerRef<'_>; 2],
     ) -> Result<(), Stopped> {
-        for (node, change) in &compare_containers(sides, DiffScope::ALL, self.steps)?.changes {
+        for (node, change) in &compare_containers(before_after, DiffScope::ALL, self.steps)?.changes
+        {
             self.write_heads()?;
             if let Some(content) = self.encoder.change(parent, *node, change) {
                 self.encoder.content(content)?;

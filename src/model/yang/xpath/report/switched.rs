@@ -20,7 +20,7 @@ pub struct DefaultSearch<'a> {
     /// The influences on `within`.
     pub influences: &'a Influences,
     /// The configuration before and after the change.
-    pub sides: [&'a Tree; 2],
+    pub before_after: [&'a Tree; 2],
     pub difference: &'a Diff,
     pub baseline: Baseline,
 }
@@ -40,7 +40,7 @@ type DefaultVisitor<'v> =
 /// The recursion of its methods is at most as deep as the schema.
 struct DefaultWalk<'a, 'v> {
     search: &'a DefaultSearch<'a>,
-    sides: [ReportedTree<'a>; 2],
+    before_after: [ReportedTree<'a>; 2],
     path: InstancePath,
     visit: DefaultVisitor<'v>,
 }
@@ -66,14 +66,16 @@ impl DefaultSearch<'_> {
         if self.within.last().is_some_and(|last| !self.schema.node(*last).has_defaults) {
             return Ok(());
         }
-        let sides = self
-            .sides
+        let before_after = self
+            .before_after
             .map(|it| ReportedTree::new(self.schema, it, RetrievalMode::ReportAll, None, steps));
         let (mut nodes, diff) =
-            (sides.each_ref().map(|side| Some(side.root())), Some(self.difference));
-        nodes[0].take_if(|_| self.baseline == Baseline::Known && self.sides[0].root.is_empty());
+            (before_after.each_ref().map(|side| Some(side.root())), Some(self.difference));
+        nodes[0]
+            .take_if(|_| self.baseline == Baseline::Known && self.before_after[0].root.is_empty());
         let root = ComparedNode { nodes, diff, is_influenced: false, is_expected: false };
-        DefaultWalk { search: self, sides, path: InstancePath::default(), visit }.children(root)
+        DefaultWalk { search: self, before_after, path: InstancePath::default(), visit }
+            .children(root)
     }
 }
 
@@ -86,7 +88,7 @@ impl<'a> DefaultWalk<'a, '_> {
         let is_one_sided = at.nodes.contains(&None);
         let children =
             within.get(self.path.0.len()).map_or(schema.children(owner), std::slice::from_ref);
-        self.sides[0].steps.take_count(children.len())?;
+        self.before_after[0].steps.take_count(children.len())?;
         for &id in children {
             let node = schema.node(id);
             let change = at.diff.and_then(|it| it.changes.iter().find(|(other, _)| *other == id));
@@ -119,7 +121,7 @@ impl<'a> DefaultWalk<'a, '_> {
         );
         let (mut parents, mut nodes) = (at.nodes, [None; 2]);
         parents[0].take_if(|_| is_deleted && self.search.baseline == Baseline::Known);
-        for ((side, parent), node) in self.sides.iter_mut().zip(parents).zip(&mut nodes) {
+        for ((side, parent), node) in self.before_after.iter_mut().zip(parents).zip(&mut nodes) {
             *node = parent.map_or(Ok(None), |it| side.enter_container(it, id)).map_err(stopped)?;
         }
         let diff =
@@ -137,7 +139,7 @@ impl<'a> DefaultWalk<'a, '_> {
         change: Option<&'a NodeChange>,
     ) -> Result<(), Stopped> {
         let mut lists: [Option<ListRef<'a>>; 2] = [None; 2];
-        for ((side, parent), list) in self.sides.iter().zip(at.nodes).zip(&mut lists) {
+        for ((side, parent), list) in self.before_after.iter().zip(at.nodes).zip(&mut lists) {
             *list = parent.and_then(|parent| side.stored(parent).list(id));
         }
         let [old, Some(new)] = lists else { return Ok(()) };
@@ -154,7 +156,7 @@ impl<'a> DefaultWalk<'a, '_> {
             let mut nodes = [None; 2];
             let found = [old.and_then(|old| old.get(key)), Some(entry)];
             for (((side, parent), entry), node) in
-                self.sides.iter_mut().zip(at.nodes).zip(found).zip(&mut nodes)
+                self.before_after.iter_mut().zip(at.nodes).zip(found).zip(&mut nodes)
             {
                 *node = parent
                     .zip(entry)
@@ -184,7 +186,7 @@ impl<'a> DefaultWalk<'a, '_> {
             self.children(at)?;
         }
         self.path.0.pop();
-        let entered = self.sides.iter_mut().zip(at.nodes).filter(|(_, node)| node.is_some());
+        let entered = self.before_after.iter_mut().zip(at.nodes).filter(|(_, node)| node.is_some());
         entered.for_each(|(side, _)| side.leave());
         Ok(())
     }
@@ -192,7 +194,8 @@ impl<'a> DefaultWalk<'a, '_> {
     /// Compares the defaults of a leaf or leaf-list.
     fn values(&mut self, at: ComparedNode<'a>, id: NodeId) -> Result<(), Stopped> {
         let (node, mut in_use) = (self.search.schema.node(id), [false; 2]);
-        for ((side, parent), in_use) in self.sides.iter_mut().zip(at.nodes).zip(&mut in_use) {
+        for ((side, parent), in_use) in self.before_after.iter_mut().zip(at.nodes).zip(&mut in_use)
+        {
             let Some(parent) = parent else { continue };
             match side.stored(parent).get(id) {
                 None => *in_use = side.evaluator.has_child(parent, id).map_err(stopped)?,

@@ -8,7 +8,7 @@ use crate::limits::{
     APPLICATION_PATHS_MAX, REPORTED_PATHS_BYTES_MAX,
 };
 use quorate_model::base::limits::PARTICIPANT_DEADLINE_MS;
-use quorate_model::base::validators::ValidatorTerms;
+use quorate_model::base::validators::ValidatorOptions;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::keyed_path::{KeyedPath, PathKeys, is_data};
 use quorate_model::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
@@ -347,7 +347,7 @@ impl Attach {
     }
 
     /// Returns the terms with which it stops changes while it is away, if it does.
-    pub(crate) fn validator_terms(&self) -> Option<ValidatorTerms> {
+    pub(crate) fn validator_options(&self) -> Option<ValidatorOptions> {
         let served = self.trial.as_ref().map_or(&[][..], |trial| &trial.checked);
         if self.is_advisory || !self.is_validator() && served.is_empty() {
             return None;
@@ -361,7 +361,7 @@ impl Attach {
         }
 
         let (paths, amends) = (paths.into_iter().collect(), self.has(ChangePhase::Amend));
-        Some(ValidatorTerms { paths, deadline_ms: self.deadline_ms, amends })
+        Some(ValidatorOptions { paths, deadline_ms: self.deadline_ms, amends })
     }
 
     /// Returns the parameters that a node remembers across a restart.

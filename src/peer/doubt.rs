@@ -200,7 +200,7 @@ pub(super) async fn is_removal_proved(shared: &PeerContext, address: &str) -> bo
 pub(super) async fn invites_back(shared: &PeerContext, address: &str) -> Option<bool> {
     let MemberName { lineage, incarnation, .. } = shared.own.name;
     let request = SeedRequest::Removal(lineage, incarnation);
-    let reply = Box::pin(shared.terms.secret?.query(address, request)).await.ok()?;
+    let reply = Box::pin(shared.join_options.secret?.query(address, request)).await.ok()?;
     Some(matches!(reply, SeedReply::Removed))
 }
 

@@ -395,7 +395,7 @@ pub(super) async fn connect(
 
 /// The conditions under which a member admits nodes.
 #[derive(Default)]
-pub(crate) struct JoinTerms {
+pub(crate) struct JoinOptions {
     /// See `JoinSettings::datastores`.
     pub(crate) datastores: String,
     /// Without it, only tokens admit nodes.
@@ -407,7 +407,7 @@ pub(super) struct JoinContext<'a> {
     pub(super) own: &'a LocalMember,
     pub(super) tree_seed: [u8; 16],
     pub(super) source: SocketAddr,
-    pub(super) terms: &'a JoinTerms,
+    pub(super) join_options: &'a JoinOptions,
     pub(super) refusals: &'a RareLine,
 }
 
@@ -415,7 +415,7 @@ impl JoinContext<'_> {
     /// Checks that the node has the datastores of this member.
     pub(super) fn check_fit(&self, datastores: &str, agent: &AgentHandle) -> Result<(), String> {
         let level = FeatureLevel(agent.view().cluster.feature_level);
-        let ours = compared_datastores(&self.terms.datastores, level);
+        let ours = compared_datastores(&self.join_options.datastores, level);
         let theirs = compared_datastores(datastores, level);
         if theirs != ours {
             let theirs = one_line(&theirs);

@@ -26,7 +26,7 @@ pub(super) async fn watch_lost_members(shared: &Arc<PeerContext>, mut shutdown: 
     let own = shared.own.name;
     let has_joined_since =
         last.fork.survivor != own.incarnation || last.fork.lineage == own.lineage;
-    if has_joined_since || shared.terms.secret.is_some() {
+    if has_joined_since || shared.join_options.secret.is_some() {
         return;
     }
 

@@ -47,7 +47,7 @@ pub(super) async fn watch_seeds(
 }
 
 async fn visit(shared: Arc<PeerContext>, seed: String) {
-    let Some(secret) = shared.terms.secret else { return };
+    let Some(secret) = shared.join_options.secret else { return };
     let own = shared.own.name.lineage;
     loop {
         clock::next_multiple(VISIT_PAUSE_MS).await;
@@ -86,7 +86,7 @@ pub(super) fn report(shared: &PeerContext, address: &str, side: Option<OtherSide
 
 /// Returns whether the member at an address proves the secret, and has another lineage (T10).
 pub(super) async fn has_other_lineage(shared: &PeerContext, address: &str) -> bool {
-    let Some(secret) = shared.terms.secret else { return false };
+    let Some(secret) = shared.join_options.secret else { return false };
     let lineage = Box::pin(secret.lineage(address, None)).await;
     lineage.is_some_and(|lineage| lineage != shared.own.name.lineage)
 }
@@ -137,7 +137,7 @@ pub(super) async fn tell_of_takeover(
     // Without seeds, another leader of this side meets nobody, so it cannot be the one to give way.
     let mut own = own_side(shared);
     let follows = own.has_leader && shared.agent.view().cluster.role != "leader";
-    if follows && shared.terms.secret.is_none() {
+    if follows && shared.join_options.secret.is_none() {
         own.held_ms = Some(u64::MAX);
     }
 

@@ -272,7 +272,7 @@ pub(super) async fn serve(
             .inspect_err(|why| context.refused(&name, why));
         token.map_or_else(SeedReply::Refused, SeedReply::Token)
     };
-    if let Err(error) = answer(stream, context.terms.secret, reply).await {
+    if let Err(error) = answer(stream, context.join_options.secret, reply).await {
         context.refused("", &error.to_string());
     }
 }

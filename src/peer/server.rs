@@ -63,7 +63,7 @@ pub(crate) struct PeerSettings {
     pub(crate) contacts: Vec<String>,
     /// The setting `seeds`.
     pub(crate) seeds: Vec<String>,
-    pub(crate) terms: join::JoinTerms,
+    pub(crate) join_options: join::JoinOptions,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) schema: Arc<Schema>,
 }
@@ -96,7 +96,7 @@ pub(super) struct PeerContext {
     pub(super) contacts: Vec<String>,
     pub(super) addresses: SeenAddresses,
     pub(super) forks: Vec<StoredFork>,
-    pub(super) terms: join::JoinTerms,
+    pub(super) join_options: join::JoinOptions,
     pub(super) agent: AgentHandle,
     pub(super) receiving: Receiving,
     last_errors: Mutex<LastErrors>,
@@ -163,7 +163,7 @@ impl PeerServer {
             admission,
             roster,
             contacts,
-            terms: settings.terms,
+            join_options: settings.join_options,
             agent,
             receiving: Receiving::default(),
             last_errors: Mutex::default(),
@@ -392,7 +392,13 @@ impl PeerContext {
         permit.keys_exchanged();
         let protocol = stream.get_ref().1.alpn_protocol();
         let (own, tree_seed, refusals) = (&self.own, self.tree_seed, &self.refusals);
-        let request = join::JoinContext { own, tree_seed, source, terms: &self.terms, refusals };
+        let request = join::JoinContext {
+            own,
+            tree_seed,
+            source,
+            join_options: &self.join_options,
+            refusals,
+        };
         if protocol == Some(PEER_PROTOCOL) {
             if let Err(reason) = self.serve_member(stream, permit).await {
                 tracing::debug!(%source, %reason, "could not accept the connection of a member");

@@ -120,7 +120,7 @@ impl Member {
         let incarnation = own.name.incarnation;
         let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(directory.path()).unwrap());
         let settings = PeerSettings {
-            terms: Default::default(),
+            join_options: Default::default(),
             own,
             tree_seed: [5; 16],
             proof,

@@ -2,7 +2,7 @@
 
 use super::backlog::{FullConfig, NewRevision};
 use super::convergence::{
-    CommitError, CommitOutcome, Occasion, PendingMark, RevisionSpan, Terms, Version,
+    CommitError, CommitOutcome, DeliveryOptions, Occasion, PendingMark, RevisionSpan, Version,
 };
 use super::sequence::Sequence;
 use crate::application::attach::ChangePhase;
@@ -61,13 +61,13 @@ pub(crate) enum Event {
     Admitted,
 
     /// The application is absent, and has had these terms.
-    Expected(Terms),
+    Expected(DeliveryOptions),
     /// The stored revisions belong to another history.
     HistoryLost,
     /// The hooks are there. An unknown `instance` counts as a new process.
     Connected {
         sequence: Box<Sequence>,
-        terms: Terms,
+        options: DeliveryOptions,
         instance: Option<String>,
         running: Option<FullConfig>,
     },

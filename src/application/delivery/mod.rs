@@ -13,7 +13,7 @@ mod tests;
 
 pub(crate) use self::backlog::{FullConfig, HookKind, NewRevision};
 pub(crate) use self::convergence::{
-    Convergence, Occasion, RevisionSpan, StoredConvergence, Terms, Version,
+    Convergence, DeliveryOptions, Occasion, RevisionSpan, StoredConvergence, Version,
 };
 pub(crate) use self::event::{
     Action, CommitAnswer, Event, FullSyncRequest, HookRequest, Inquiry, PrintedChange, Recall,
@@ -84,15 +84,15 @@ impl Delivery {
                 self.follower().into_iter().for_each(Sequence::announce);
             }
 
-            Event::Expected(terms) => {
-                self.role.is_active_only = terms.is_active_only;
-                device.expect(terms);
+            Event::Expected(options) => {
+                self.role.is_active_only = options.is_active_only;
+                device.expect(options);
                 self.follow_role();
             }
             Event::HistoryLost => device.lose_history(),
-            Event::Connected { sequence, terms, instance, running } => {
-                self.role.is_active_only = terms.is_active_only;
-                device.connected(now, terms, instance);
+            Event::Connected { sequence, options, instance, running } => {
+                self.role.is_active_only = options.is_active_only;
+                device.connected(now, options, instance);
                 self.begin_sequence(sequence, running);
             }
             Event::Misfit(reason) => device.refuse(&reason),

@@ -133,17 +133,17 @@ impl World {
 
 fn random_world(schema: &Arc<Schema>, dice: &mut Dice) -> World {
     if dice.below(4) == 0 {
-        let terms = json!({ "linked": dice.below(2) == 0, "leftovers": "sweep" });
-        return World::new(schema, terms, Driver::default());
+        let options = json!({ "linked": dice.below(2) == 0, "leftovers": "sweep" });
+        return World::new(schema, options, Driver::default());
     }
 
     // Half of the drivers name no option.
     let leftovers = ["report", "send", "sweep"].get(dice.below(6));
     let driver = Driver::new(dice.below(2) == 0, dice.below(2) == 0);
     let (pipeline, protocol) = (dice.below(2) == 0, 2 + dice.below(2));
-    let mut terms = json!({ "pipeline": pipeline, "protocol": protocol });
-    leftovers.into_iter().for_each(|leftovers| terms["leftovers"] = json!(leftovers));
-    World::new(schema, terms, driver)
+    let mut options = json!({ "pipeline": pipeline, "protocol": protocol });
+    leftovers.into_iter().for_each(|leftovers| options["leftovers"] = json!(leftovers));
+    World::new(schema, options, driver)
 }
 
 /// Returns the first violation of the rules.

@@ -65,8 +65,8 @@ impl Agent {
                 self.ctx.parameters.common.insert(name, value);
                 self.ctx.answer(reply, Answer::Ok);
             }
-            SessionEvent::Validator(name, terms) => {
-                self.ctx.set_validator(name, terms);
+            SessionEvent::Validator(name, options) => {
+                self.ctx.set_validator(name, options);
                 self.validators_changed();
                 self.ctx.answer(reply, Answer::Ok);
             }

@@ -13,7 +13,7 @@ use quorate_model::base::host_keys::HostKeys;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{Digest, Incarnation, Revision, SessionId, SessionKey};
 use quorate_model::base::time::WallTime;
-use quorate_model::base::validators::ValidatorTerms;
+use quorate_model::base::validators::ValidatorOptions;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::request::ViewScope;
@@ -223,7 +223,7 @@ pub enum SessionEvent {
         value: String,
     },
     /// An application of this node has attached, or is withdrawn. Without terms, it is no known validator.
-    Validator(String, Option<ValidatorTerms>),
+    Validator(String, Option<ValidatorOptions>),
 }
 
 /// A session that the agent ends. Its connection must be closed without another reply.

@@ -9,7 +9,7 @@ use crate::level::KNOWN_VALIDATORS;
 use crate::replication::message::{PeerMessage, ValidatorNews};
 use crate::replication::state::{Member, State};
 use quorate_model::base::ids::Incarnation;
-use quorate_model::base::validators::{KnownValidators, ValidatorState, ValidatorTerms};
+use quorate_model::base::validators::{KnownValidators, ValidatorOptions, ValidatorState};
 use quorate_model::management::error::RequestError;
 use quorate_model::management::operational::cluster::NAMESPACE;
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,7 @@ pub struct OwnValidators {
 pub(super) struct ValidatorCopy<'a> {
     pub(super) member: &'a Member,
     pub(super) name: &'a str,
-    pub(super) terms: &'a ValidatorTerms,
+    pub(super) options: &'a ValidatorOptions,
 }
 
 impl OwnValidators {
@@ -40,7 +40,7 @@ impl OwnValidators {
         state: &'a State,
         own: Incarnation,
         member: Incarnation,
-    ) -> impl Iterator<Item = (&'a String, &'a ValidatorTerms)> {
+    ) -> impl Iterator<Item = (&'a String, &'a ValidatorOptions)> {
         let known =
             if member == own { &self.known } else { &state.validators.on_member(member).known };
         known.iter().filter(|(name, _)| !self.retired.contains(*name))
@@ -87,10 +87,10 @@ impl AgentContext {
     }
 
     /// Adds a validator of this node, or withdraws one without terms.
-    pub(super) fn set_validator(&mut self, name: String, terms: Option<ValidatorTerms>) {
+    pub(super) fn set_validator(&mut self, name: String, options: Option<ValidatorOptions>) {
         let known = &mut Arc::make_mut(&mut self.parameters.validators).known;
-        match terms {
-            Some(terms) => known.insert(name, terms),
+        match options {
+            Some(options) => known.insert(name, options),
             None => known.remove(&name),
         };
     }
@@ -104,7 +104,7 @@ impl AgentContext {
         let members = state.members.iter().filter(|_| self.knows_validators(state));
         members.flat_map(move |member| {
             let known = self.parameters.validators.known_on(state, own, member.incarnation);
-            known.map(move |(name, terms)| ValidatorCopy { member, name, terms })
+            known.map(move |(name, options)| ValidatorCopy { member, name, options })
         })
     }
 
@@ -166,8 +166,8 @@ impl AgentContext {
     /// Returns whether the log has the terms of an application of this node, as far as it can.
     pub(super) fn is_logged_validator(&self, name: &str) -> bool {
         let logged = &self.state.validators.on_member(self.parameters.incarnation).known;
-        let terms = self.parameters.validators.known.get(name);
-        self.state.level < KNOWN_VALIDATORS || terms.is_none() || terms == logged.get(name)
+        let options = self.parameters.validators.known.get(name);
+        self.state.level < KNOWN_VALIDATORS || options.is_none() || options == logged.get(name)
     }
 
     /// Tells the leader that a validator of this node can vote again, or has missed a deadline.

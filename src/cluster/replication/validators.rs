@@ -5,7 +5,7 @@ use super::apply::{Applied, Effect, is_closed, note};
 use super::entry::RequestHead;
 use super::state::{Member, State};
 use quorate_model::base::ids::{Incarnation, TxId};
-use quorate_model::base::validators::{KnownValidators, ValidatorTerms};
+use quorate_model::base::validators::{KnownValidators, ValidatorOptions};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ pub enum ValidatorChange {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidatorUpdate {
     /// A validator without terms is withdrawn.
-    pub(crate) known: Vec<(String, Option<ValidatorTerms>)>,
+    pub(crate) known: Vec<(String, Option<ValidatorOptions>)>,
     /// The releases that the member has had before the log could hold them.
     pub(crate) released: Vec<String>,
     /// The releases that have ended. A later release of the same application stays.
@@ -57,9 +57,9 @@ impl Validators {
 
     fn update(&mut self, txid: TxId, update: &ValidatorUpdate) {
         let MemberValidators { known, released } = self.0.entry(txid.incarnation).or_default();
-        for (name, terms) in &update.known {
-            match terms {
-                Some(terms) => known.insert(name.clone(), terms.clone()),
+        for (name, options) in &update.known {
+            match options {
+                Some(options) => known.insert(name.clone(), options.clone()),
                 None => known.remove(name),
             };
         }

@@ -11,7 +11,7 @@ use crate::agent::event::{ReplyTo, SessionEvent};
 use quorate_model::api::hook::{
     Attached, CallId, Hook, HookAnswer, ParticipantId, Proposed, ValidatorEvent,
 };
-use quorate_model::base::validators::ValidatorTerms;
+use quorate_model::base::validators::ValidatorOptions;
 use quorate_model::management::request::ClusterRequest;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -86,7 +86,7 @@ impl World {
 
     /// Returns what the data directory of a node remembers.
     pub(super) fn remembered_validators(&self, n: usize) -> Arc<OwnValidators> {
-        let known = self.guard_terms(n).map(|terms| (NAME.to_owned(), terms));
+        let known = self.guard_options(n).map(|options| (NAME.to_owned(), options));
         Arc::new(OwnValidators { known: known.into_iter().collect(), ..OwnValidators::default() })
     }
 
@@ -117,18 +117,18 @@ impl World {
         self.give(n, NodeInput::Hook(id, HookAnswer::Yes));
     }
 
-    fn guard_terms(&self, n: usize) -> Option<ValidatorTerms> {
+    fn guard_options(&self, n: usize) -> Option<ValidatorOptions> {
         let SimGuard { is_known, amends, .. } = self.nodes[n].guard;
         let names =
             self.model.path(SPOT).into_iter().map(|node| &self.model.schema.node(node).name);
         let path = names.fold(String::new(), |path, name| format!("{path}/m:{name}"));
-        is_known.then(|| ValidatorTerms { paths: vec![path], deadline_ms: DEADLINE_MS, amends })
+        is_known.then(|| ValidatorOptions { paths: vec![path], deadline_ms: DEADLINE_MS, amends })
     }
 
     fn set_guard_known(&mut self, n: usize, is_known: bool) {
         self.nodes[n].guard.is_known = is_known;
         self.next_reply += 1;
-        let event = SessionEvent::Validator(NAME.to_owned(), self.guard_terms(n));
+        let event = SessionEvent::Validator(NAME.to_owned(), self.guard_options(n));
         self.give(n, NodeInput::Request(ReplyTo(self.next_reply), event));
     }
 

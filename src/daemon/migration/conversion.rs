@@ -23,7 +23,7 @@ mod startup;
 mod views;
 
 use self::pieces::StoredView;
-use self::prepared::{PreparedConversion, StartData, StartTerms};
+use self::prepared::{PreparedConversion, StartData, StartOptions};
 use super::converter::{Bounds, TooLong, convert};
 use super::former;
 use super::set_aside::short;
@@ -150,7 +150,7 @@ impl ModelChange<'_> {
         raft: &RecoveredLog,
         snapshot: State,
         initial: anyhow::Result<Option<Edit>>,
-        terms: StartTerms,
+        start_options: StartOptions,
     ) -> anyhow::Result<StartData> {
         let is_unused = initial.is_err() && has_data(raft, &snapshot);
         let earlier = self.state_of_earlier_models(raft, snapshot)?;
@@ -166,16 +166,17 @@ impl ModelChange<'_> {
             return Ok(StartData { conversion: None, initial, cannot_convert: false });
         };
 
-        let can_go_back = terms.switch.is_some() && state.former.is_some();
-        let terms = StartTerms { switch: terms.switch.filter(|_| can_go_back), ..terms };
+        let can_go_back = start_options.switch.is_some() && state.former.is_some();
+        let start_options =
+            StartOptions { switch: start_options.switch.filter(|_| can_go_back), ..start_options };
 
         // A single node can start again with its earlier models, too.
         let is_attempt = !can_go_back
             && state.former.is_some()
             && self.settings.converts_at_start
-            && terms.is_alone;
-        let refuses_loss = is_attempt || terms.switch == Some(OnLoss::Refuse);
-        let convert = || self.convert(&state, initial.as_ref(), terms, refuses_loss);
+            && start_options.is_alone;
+        let refuses_loss = is_attempt || start_options.switch == Some(OnLoss::Refuse);
+        let convert = || self.convert(&state, initial.as_ref(), start_options, refuses_loss);
 
         let may_refuse = can_go_back || is_attempt;
         let converted =
@@ -234,18 +235,18 @@ impl ModelChange<'_> {
         &self,
         state: &State,
         initial: Option<&Edit>,
-        terms: StartTerms,
+        start_options: StartOptions,
         refuses_loss: bool,
     ) -> anyhow::Result<Conversion> {
         anyhow::ensure!(
-            terms.switch.is_none() || terms.has_own_models,
+            start_options.switch.is_none() || start_options.has_own_models,
             "it has other ones in its files"
         );
 
-        let mut prepared = self.prepared(state, initial, terms.prepared)?;
+        let mut prepared = self.prepared(state, initial, start_options.prepared)?;
         anyhow::ensure!(!refuses_loss || prepared.loss().is_none(), WouldLose);
 
-        if terms.switch.is_some() {
+        if start_options.switch.is_some() {
             prepared.set_unsaved_aside(state, &state.shared_models(self.schema));
         } else {
             prepared.check_memory(state)?;

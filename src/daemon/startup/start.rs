@@ -12,7 +12,7 @@ use crate::daemon::configuration::served::ModelSwitch;
 use crate::daemon::configuration::{Settings, StartupChoice, value};
 use crate::daemon::engine;
 use crate::daemon::engine::{Parts, RunningEngine, Usage};
-use crate::daemon::migration::conversion::prepared::{StartData, StartTerms};
+use crate::daemon::migration::conversion::prepared::{StartData, StartOptions};
 use crate::daemon::migration::dry_run::DryRunner;
 use crate::daemon::migration::handover::HandoverContent;
 use crate::daemon::migration::{conversion, directory, former};
@@ -149,7 +149,7 @@ pub(crate) fn start(
     // Another thread applies the log, and could not use the memory that this one has freed.
     allocator::give_back();
 
-    let terms = StartTerms {
+    let start_options = StartOptions {
         switch: models.switch(&*disk),
         has_own_models: models.offered.is_none(),
         is_alone: is_alone(&identity, &raft),
@@ -157,7 +157,7 @@ pub(crate) fn start(
     };
     let kept_state = (!model_change.needs_memory_of(&state, &raft)).then(|| state.clone());
     let StartData { conversion, initial, cannot_convert } =
-        model_change.prepare(&raft, state, initial, terms)?;
+        model_change.prepare(&raft, state, initial, start_options)?;
     let state = match kept_state {
         Some(state) => state,
         None => {
@@ -272,7 +272,10 @@ pub(crate) fn start(
         members,
         contacts: settings.cluster.contacts.clone(),
         seeds: settings.cluster.seeds.iter().flat_map(|seeds| seeds.addresses.clone()).collect(),
-        terms: peer::join::JoinTerms { datastores: settings.datastores.to_string(), secret },
+        join_options: peer::join::JoinOptions {
+            datastores: settings.datastores.to_string(),
+            secret,
+        },
         disk: Arc::clone(&disk),
         schema: Arc::clone(schema),
     });

@@ -5,7 +5,7 @@ use super::record::ApplicationRecord;
 use super::registry::{KnownApplication, Registry, RegistryState};
 use super::trial::TrialRecord;
 use crate::application::attach::Attach;
-use crate::application::delivery::{Event, HookKind, Sequence, Terms};
+use crate::application::delivery::{DeliveryOptions, Event, HookKind, Sequence};
 use crate::application::losses::Losses;
 use crate::application::message::{invalid, parameters};
 use crate::limits::APPLICATION_RECORDS_MAX;
@@ -74,8 +74,9 @@ impl Registry {
 
         let kind = HookKind::Application(Arc::clone(&attach));
         let sequence = Sequence::new(kind, Arc::clone(schema), memory::shares().backlog());
-        let (terms, instance) = (Terms::of(&attach), attach.instance.clone().or(process));
-        record.handle(Event::Connected { sequence, terms, instance, running });
+        let (options, instance) =
+            (DeliveryOptions::of(&attach), attach.instance.clone().or(process));
+        record.handle(Event::Connected { sequence, options, instance, running });
         state.connected.insert(id, Arc::clone(&mailbox));
         if attach.trial.is_some() {
             self.hand_out_copy_soon();
@@ -138,7 +139,7 @@ impl RegistryState {
         let validators = &self.validators.known;
         if validators.len() >= APPLICATION_RECORDS_MAX
             && !validators.contains_key(name)
-            && attach.validator_terms().is_some()
+            && attach.validator_options().is_some()
         {
             let message = format!(
                 "this node knows {APPLICATION_RECORDS_MAX} validators: remove one with `quorate applications --forget`"

@@ -5,8 +5,8 @@ use super::record::ApplicationRecord;
 use super::registry::Registry;
 use crate::application::attach::{Attach, ChangePhase, configuration_path};
 use crate::application::delivery::{
-    Action, CommitAnswer, Event, FullConfig, FullSyncRequest, HookKind, HookRequest, NewRevision,
-    Reservation, Sequence, Terms,
+    Action, CommitAnswer, DeliveryOptions, Event, FullConfig, FullSyncRequest, HookKind,
+    HookRequest, NewRevision, Reservation, Sequence,
 };
 use crate::application::message::printable;
 use crate::application::reasons::GivenData;
@@ -165,8 +165,8 @@ impl Registered {
         let kind = HookKind::Linked { has_pipeline: self.has_pipeline };
         let sequence = Sequence::new(kind, Arc::clone(schema), u64::MAX);
         let deadline_ms = deadline.as_millis().try_into().unwrap_or(u64::MAX);
-        let terms = Terms::of_linked(paths, deadline_ms, self.can_repair);
-        record.handle(Event::Connected { sequence, terms, instance: None, running: None });
+        let options = DeliveryOptions::of_linked(paths, deadline_ms, self.can_repair);
+        record.handle(Event::Connected { sequence, options, instance: None, running: None });
         record
     }
 }

@@ -6,7 +6,9 @@ use super::record::{ApplicationRecord, RecordSignals};
 use super::remembered::ApplicationsFile;
 use super::trial::{TrialCopy, TrialRecord};
 use crate::application::attach::Attach;
-use crate::application::delivery::{Delivery, Event, FullConfig, StoredConvergence, Terms};
+use crate::application::delivery::{
+    Delivery, DeliveryOptions, Event, FullConfig, StoredConvergence,
+};
 use crate::device::awaited::ProviderPaths;
 use crate::limits::APPLICATION_RECORDS_MAX;
 use crate::runtime::lock;
@@ -105,7 +107,7 @@ impl Registry {
     pub(crate) fn expect(&self, attach: Attach) {
         let mut state = lock(&self.state);
         let known = state.know(&attach.name, &self.signals);
-        known.record.handle(Event::Expected(Terms::of(&attach)));
+        known.record.handle(Event::Expected(DeliveryOptions::of(&attach)));
         known.attach = Some(Arc::new(attach));
     }
 

@@ -4,7 +4,7 @@ use super::registry::Registry;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::lock;
 use quorate_cluster::agent::OwnValidators;
-use quorate_model::base::validators::ValidatorTerms;
+use quorate_model::base::validators::ValidatorOptions;
 
 impl Registry {
     /// Returns the validators for the start of the agent.
@@ -26,11 +26,11 @@ impl Registry {
     }
 
     /// Remembers a validator, or forgets one without terms. Returns whether that is news.
-    pub(crate) fn set_validator(&self, name: &str, terms: Option<&ValidatorTerms>) -> bool {
+    pub(crate) fn set_validator(&self, name: &str, options: Option<&ValidatorOptions>) -> bool {
         let validators = &mut lock(&self.state).validators;
-        match terms.filter(|_| !validators.retired.contains(name)) {
-            Some(terms) => {
-                validators.known.insert(name.to_owned(), terms.clone()).as_ref() != Some(terms)
+        match options.filter(|_| !validators.retired.contains(name)) {
+            Some(options) => {
+                validators.known.insert(name.to_owned(), options.clone()).as_ref() != Some(options)
             }
             None => validators.known.remove(name).is_some(),
         }

@@ -256,7 +256,7 @@ impl ApplicationConnection<'_> {
         if let Some(enrolment) = &enrolment {
             enrolment.confirm();
             sessions.applications().remember_providers(sessions.device());
-            sessions.set_validator(&name, enrolment.attach.validator_terms()).await;
+            sessions.set_validator(&name, enrolment.attach.validator_options()).await;
             let (account, process) = (self.client.identity.user.as_str(), self.process);
             tracing::info!(application = name, account, process, "application attached");
         }

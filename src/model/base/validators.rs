@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The validators of one member, by their names.
-pub type KnownValidators = BTreeMap<String, ValidatorTerms>;
+pub type KnownValidators = BTreeMap<String, ValidatorOptions>;
 
 /// The last registration of an application that validates, prepares or amends changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ValidatorTerms {
+pub struct ValidatorOptions {
     /// The paths of its subscriptions, which can have keys.
     pub paths: Vec<String>,
     pub deadline_ms: u64,

@@ -113,14 +113,14 @@ impl<'s> SubscriptionNodes<'s> {
     }
 
     /// Returns the entry of `/filters` that a subscription or a request names.
-    pub fn filter_of(&self, root: &Container, terms: &Part) -> Option<Part> {
+    pub fn filter_of(&self, root: &Container, options: &Part) -> Option<Part> {
         let node = self.filters?;
         let filters = Part::new(node, root.container(node)?);
 
         let references =
             [("stream-filter-name", "stream-filter"), ("selection-filter-ref", "selection-filter")];
         references.into_iter().find_map(|(reference, list)| {
-            filters.entry(self.schema, list, terms.leaf(self.schema, reference)?)
+            filters.entry(self.schema, list, options.leaf(self.schema, reference)?)
         })
     }
 

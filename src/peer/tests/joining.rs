@@ -31,7 +31,7 @@ async fn a_received_snapshot_is_durable_and_decoded_and_both_sides_know_it() {
     let socket = bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let listen = socket.local_addr().unwrap();
     let (handle, mut events, server) = open(PeerSettings {
-        terms: Default::default(),
+        join_options: Default::default(),
         own: own(1),
         tree_seed: [5; 16],
         proof: Proof::Certified(credentials(&authority, &name)),

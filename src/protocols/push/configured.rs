@@ -3,7 +3,7 @@
 use super::messages::PushEncoding;
 use super::parameters::Parameters;
 use super::refusal::{Reason, refusal};
-use super::terms::Terms;
+use super::terms::SubscriptionOptions;
 use super::udp_notif::{DATAGRAM_BYTES_MAX, SEGMENT_BYTES_MIN, SEGMENT_BYTES_USUAL, Segmentation};
 use core::net::IpAddr;
 use quorate_model::base::time::EventTime;
@@ -25,7 +25,7 @@ const UNSUPPORTED_IN_UDP: [&str; 2] = ["local-address", "local-port"];
 
 /// A subscription that the agent can serve.
 pub struct ConfiguredSubscription {
-    pub terms: Terms,
+    pub options: SubscriptionOptions,
     /// True if each receiver first gets all stored events.
     pub replays: bool,
     pub receivers: Vec<Receiver>,
@@ -85,12 +85,12 @@ impl ConfiguredSubscription {
         }
 
         // A stop-time in the past is no error, because such a subscription stays in the configuration.
-        let terms = Terms::parse(server, root, input, &encodings, EventTime(0))?;
+        let options = SubscriptionOptions::parse(server, root, input, &encodings, EventTime(0))?;
         let parse = |(receiver, instance): &(Part, Option<Part>)| {
             Receiver::parse(schema, entry, receiver, instance.as_ref())
         };
         Ok(Self {
-            terms,
+            options,
             replays: entry.leaf(schema, "configured-replay").is_some(),
             receivers: receivers.iter().map(parse).collect::<Result<_, _>>()?,
         })

@@ -29,7 +29,7 @@ const CONFIG_AND_STATE: &str = "config-changes state-changes";
 #[derive(Clone)]
 pub struct ListedSubscription {
     id: u32,
-    pub terms: Parameters,
+    pub options: Parameters,
     receiver: String,
     pub sent: u64,
     pub excluded: u64,
@@ -80,8 +80,8 @@ pub struct StateWriter<'a> {
 
 impl ListedSubscription {
     /// Returns an active subscription that has sent nothing yet.
-    pub fn new(id: u32, terms: Parameters, receiver: String) -> Self {
-        Self { id, terms, receiver, sent: 0, excluded: 0, is_suspended: false }
+    pub fn new(id: u32, options: Parameters, receiver: String) -> Self {
+        Self { id, options, receiver, sent: 0, excluded: 0, is_suspended: false }
     }
 
     /// Returns a subscription to the operational datastore without further terms, or `None` if
@@ -91,9 +91,9 @@ impl ListedSubscription {
         let container = schema.child_in_module(None, SUBSCRIPTIONS, "subscriptions").found()?;
         let list = schema.child(Some(container), None, "subscription").found()?;
 
-        let terms =
+        let options =
             Parameters::empty(schema, list).with("datastore", "ietf-datastores:operational");
-        Some(Self::new(id, terms, receiver))
+        Some(Self::new(id, options, receiver))
     }
 
     /// Returns the entry for the list `subscription`.
@@ -105,7 +105,7 @@ impl ListedSubscription {
             "state": if self.is_suspended { "suspended" } else { "active" },
         });
 
-        let mut entry = Parameters::empty(schema, list).merged(&self.terms).with("id", self.id);
+        let mut entry = Parameters::empty(schema, list).merged(&self.options).with("id", self.id);
         let receivers = entry.child("receivers")?;
         let content = from_json(schema, receivers, &json!({ "receiver": [receiver] }))?;
         entry.content.set(receivers, content);

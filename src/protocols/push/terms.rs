@@ -30,7 +30,7 @@ const FILTER_REFERENCES: [(&str, TargetKind); 2] =
 
 /// The terms of a subscription.
 #[derive(Clone)]
-pub struct Terms {
+pub struct SubscriptionOptions {
     /// The parameters from which the other fields were parsed.
     pub input: Parameters,
     /// The entry of `/filters` that they name.
@@ -61,7 +61,7 @@ struct ParsedFilter {
     text: String,
 }
 
-impl Terms {
+impl SubscriptionOptions {
     /// Parses the input of `establish-subscription`. `encodings` are those of the transport, and
     /// the first one is the default. `running` has the named filters.
     pub fn parse(

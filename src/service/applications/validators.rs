@@ -4,16 +4,16 @@ use crate::limits::WITHDRAWAL_WAIT_MS;
 use crate::runtime::tasks::spawn_blocking;
 use crate::service::SessionService;
 use quorate_cluster::agent::event::SessionEvent;
-use quorate_model::base::validators::ValidatorTerms;
+use quorate_model::base::validators::ValidatorOptions;
 use quorate_model::management::view::View;
 use std::time::Duration;
 
 impl SessionService {
     /// Remembers the terms of an application that has attached. Without terms, its absence stops no change.
-    pub(crate) async fn set_validator(&self, name: &str, terms: Option<ValidatorTerms>) {
-        if self.applications.set_validator(name, terms.as_ref()) {
+    pub(crate) async fn set_validator(&self, name: &str, options: Option<ValidatorOptions>) {
+        if self.applications.set_validator(name, options.as_ref()) {
             self.store_applications().await;
-            self.agent.request(SessionEvent::Validator(name.to_owned(), terms)).await;
+            self.agent.request(SessionEvent::Validator(name.to_owned(), options)).await;
         }
     }
 

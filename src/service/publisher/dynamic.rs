@@ -17,7 +17,7 @@ use quorate_protocols::push::operation::SubscriptionOperation::{
 use quorate_protocols::push::parameters::Parameters;
 use quorate_protocols::push::refusal::{Reason, no_such_subscription, of_operation, refusal};
 use quorate_protocols::push::state::ListedSubscription;
-use quorate_protocols::push::terms::Terms;
+use quorate_protocols::push::terms::SubscriptionOptions;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -103,13 +103,13 @@ impl<'a> DynamicSubscriptions<'a> {
         }
 
         let session = self.session;
-        let terms = parse_terms(session, input, &self.encodings)?;
+        let options = parse_options(session, input, &self.encodings)?;
         let slot = session.subscription_slot()?;
         let id = slot.id;
 
-        let mut out = Outbox::new(session, id, terms.encoding);
-        let listed = ListedSubscription::new(id, terms.input.clone(), receiver_name(session));
-        let mut subscription = Box::new(ServedSubscription::start(slot, terms, &mut out).await?);
+        let mut out = Outbox::new(session, id, options.encoding);
+        let listed = ListedSubscription::new(id, options.input.clone(), receiver_name(session));
+        let mut subscription = Box::new(ServedSubscription::start(slot, options, &mut out).await?);
         if let Source::Stream(events) = &mut subscription.source
             && let Some(time) = events.revised_start()
         {
@@ -149,15 +149,15 @@ impl<'a> DynamicSubscriptions<'a> {
             }
             Modify => {
                 // Parameters that the request leaves out keep their values.
-                let input = subscription.terms.input.clone().merged(input);
-                let terms = parse_terms(session, input, &self.encodings)?;
+                let input = subscription.options.input.clone().merged(input);
+                let options = parse_options(session, input, &self.encodings)?;
 
                 // With RESTCONF, the reply is not part of the stream of notifications. So the
                 // stream needs a mark at which the new terms begin (RFC 8650).
                 if let Some(uri) = &self.uri {
-                    out.add_terms(MODIFIED, &terms.input.clone().with("uri", uri));
+                    out.add_options(MODIFIED, &options.input.clone().with("uri", uri));
                 }
-                subscription.modify(terms, &mut out).await?;
+                subscription.modify(options, &mut out).await?;
             }
             Resync => subscription.resync(&mut out).await?,
             Establish | Kill => unreachable!("{operation:?} is carried out elsewhere"),
@@ -184,10 +184,10 @@ impl<'a> DynamicSubscriptions<'a> {
 
         // A subscription that begins with a `push-update` starts again, with the present data.
         let mut out = subscription.outbox();
-        if let Target::Data { trigger, .. } = &subscription.terms.target
+        if let Target::Data { trigger, .. } = &subscription.options.target
             && !matches!(trigger, Trigger::OnChange { sync_on_start: false, .. })
         {
-            subscription.source = Source::start(&subscription.terms.target, &mut out).await?;
+            subscription.source = Source::start(&subscription.options.target, &mut out).await?;
         }
         Ok(count_sent(subscription, out))
     }
@@ -206,7 +206,7 @@ impl<'a> DynamicSubscriptions<'a> {
     pub(crate) async fn take(&mut self, id: u32) -> Vec<PushMessage> {
         let Some(subscription) = self.by_id.get_mut(&id) else { return Vec::new() };
         let running = self.session.service.agent.view().running.clone();
-        let (mut out, progress) = match subscription.terms.is_outdated_by(&running.root) {
+        let (mut out, progress) = match subscription.options.is_outdated_by(&running.root) {
             true => Box::pin(follow_filter(self.session, subscription, self.uri.as_deref())).await,
             false => subscription.take().await,
         };
@@ -224,13 +224,19 @@ impl<'a> DynamicSubscriptions<'a> {
     }
 }
 
-fn parse_terms(
+fn parse_options(
     session: &ClientSession,
     input: Parameters,
     encodings: &[PushEncoding],
-) -> Result<Terms, RequestError> {
+) -> Result<SubscriptionOptions, RequestError> {
     let view = session.service.agent.view();
-    Terms::parse(&session.service.server, &view.running.root, input, encodings, clock::event_time())
+    SubscriptionOptions::parse(
+        &session.service.server,
+        &view.running.root,
+        input,
+        encodings,
+        clock::event_time(),
+    )
 }
 
 /// Goes on with the new content of a named filter, if it still has a usable one (RFC 8639, 2.7.2).
@@ -239,17 +245,17 @@ async fn follow_filter<'a>(
     subscription: &mut ServedSubscription<'a>,
     uri: Option<&str>,
 ) -> (Outbox<'a>, Progress) {
-    let Terms { input, encoding, .. } = &subscription.terms;
-    if let Ok(terms) = parse_terms(session, input.clone(), &[*encoding]) {
+    let SubscriptionOptions { input, encoding, .. } = &subscription.options;
+    if let Ok(options) = parse_options(session, input.clone(), &[*encoding]) {
         // The user may not be allowed to read the content, so the notification has only the name.
-        let mut announced = terms.input.clone();
+        let mut announced = options.input.clone();
         if let Some(uri) = uri {
             announced = announced.with("uri", uri);
         }
 
         let mut out = subscription.outbox();
-        out.add_terms(MODIFIED, &announced);
-        if subscription.modify(terms, &mut out).await.is_ok() {
+        out.add_options(MODIFIED, &announced);
+        if subscription.modify(options, &mut out).await.is_ok() {
             return (out, Progress::Continues);
         }
     }
@@ -258,12 +264,12 @@ async fn follow_filter<'a>(
 
 /// Waits until a subscription has something to take, or its named filter has changed.
 async fn ready(session: &ClientSession, subscription: &mut ServedSubscription<'_>) {
-    if !subscription.terms.has_named_filter() {
+    if !subscription.options.has_named_filter() {
         return subscription.ready().await;
     }
 
-    let terms = subscription.terms.clone();
-    let is_outdated = |view: &View| terms.is_outdated_by(&view.running.root).then_some(());
+    let options = subscription.options.clone();
+    let is_outdated = |view: &View| options.is_outdated_by(&view.running.root).then_some(());
     tokio::select! {
         () = subscription.ready() => {}
         Some(()) = session.service.agent.seen(Duration::MAX, is_outdated) => {}

@@ -49,19 +49,19 @@ impl<'a> Outbox<'a> {
     }
 
     /// Adds `subscription-started` or `subscription-modified`, with the terms that it announces.
-    pub(super) fn add_terms(&mut self, name: &str, terms: &Parameters) {
-        self.add_terms_with(name, terms, |notice| notice);
+    pub(super) fn add_options(&mut self, name: &str, options: &Parameters) {
+        self.add_options_with(name, options, |notice| notice);
     }
 
     /// Adds a notification with the terms, and with the nodes that only the notification has.
-    pub(super) fn add_terms_with(
+    pub(super) fn add_options_with(
         &mut self,
         name: &str,
-        terms: &Parameters,
+        options: &Parameters,
         more: impl FnOnce(Parameters) -> Parameters,
     ) {
         let path = format!("/{SUBSCRIPTIONS}:{name}");
-        let fill = |notice: Parameters| more(notice.merged(terms).with("id", self.id));
+        let fill = |notice: Parameters| more(notice.merged(options).with("id", self.id));
         let message = self.encoding.notice(self.session.schema(), clock::event_time(), &path, fill);
         self.messages.extend(message);
     }

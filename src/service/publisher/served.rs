@@ -14,7 +14,7 @@ use quorate_model::management::notification::Subscribe;
 use quorate_protocols::push::messages::{PushEncoding, PushMessage};
 use quorate_protocols::push::operation::SubscriptionOperation::{Establish, Modify, Resync};
 use quorate_protocols::push::refusal::{Reason, no_such_subscription};
-use quorate_protocols::push::terms::{Target, Terms, Trigger};
+use quorate_protocols::push::terms::{SubscriptionOptions, Target, Trigger};
 use std::time::Duration;
 
 // The paths of notifications about a subscription.
@@ -27,7 +27,7 @@ pub(super) struct ServedSubscription<'a> {
     pub(super) id: u32,
     pub(super) slot: SubscriptionSlot,
     permit: StreamPermit,
-    pub(super) terms: Terms,
+    pub(super) options: SubscriptionOptions,
     /// Invariant: it is of the same kind as the target in `terms`.
     pub(super) source: Source<'a>,
     /// The cause of `Progress::Terminated`, for a configured subscription, which is only suspended.
@@ -52,11 +52,11 @@ impl<'a> ServedSubscription<'a> {
     /// Begins the subscription of `out`, and adds its first update there.
     pub(super) async fn start(
         slot: SubscriptionSlot,
-        terms: Terms,
+        options: SubscriptionOptions,
         out: &mut Outbox<'a>,
     ) -> Result<Self, RequestError> {
-        let source = Source::start(&terms.target, out).await?;
-        slot.set_on_change_selection(terms.on_change_selection());
+        let source = Source::start(&options.target, out).await?;
+        slot.set_on_change_selection(options.on_change_selection());
 
         let permit = out.session.stream_permit(Establish.qualified_name());
         Ok(Self {
@@ -64,7 +64,7 @@ impl<'a> ServedSubscription<'a> {
             id: out.id,
             slot,
             permit,
-            terms,
+            options,
             source,
             suspension: Reason::InsufficientResources,
         })
@@ -76,19 +76,19 @@ impl<'a> ServedSubscription<'a> {
     }
 
     pub(super) fn outbox(&self) -> Outbox<'a> {
-        Outbox::new(self.session, self.id, self.terms.encoding)
+        Outbox::new(self.session, self.id, self.options.encoding)
     }
 
     /// Continues with other terms. An error changes nothing.
     pub(super) async fn modify(
         &mut self,
-        terms: Terms,
+        options: SubscriptionOptions,
         out: &mut Outbox<'_>,
     ) -> Result<(), RequestError> {
-        match (&mut self.source, &terms.target) {
+        match (&mut self.source, &options.target) {
             (Source::Stream(events), Target::Stream(request)) => events.modify(request),
             (Source::Data(data), Target::Data { selection, trigger }) => {
-                if follow_same_changes(&self.terms, &terms) {
+                if follow_same_changes(&self.options, &options) {
                     // The receiver has these data, so it needs no new `push-update`.
                     data.trigger = trigger.clone();
                 } else {
@@ -101,16 +101,16 @@ impl<'a> ServedSubscription<'a> {
             }
         }
 
-        self.slot.update_listing(|listed| listed.terms = terms.input.clone());
-        self.slot.set_on_change_selection(terms.on_change_selection());
-        self.terms = terms;
+        self.slot.update_listing(|listed| listed.options = options.input.clone());
+        self.slot.set_on_change_selection(options.on_change_selection());
+        self.options = options;
         Ok(())
     }
 
     /// Sends all selected data again (RFC 8641, 4.4.4).
     pub(super) async fn resync(&mut self, out: &mut Outbox<'_>) -> Result<(), RequestError> {
         if let Source::Data(data) = &mut self.source
-            && let Target::Data { selection, trigger } = &self.terms.target
+            && let Target::Data { selection, trigger } = &self.options.target
             && let Trigger::OnChange { dampening_ms, excluded, .. } = trigger.clone()
         {
             let trigger = Trigger::OnChange { dampening_ms, excluded, sync_on_start: true };
@@ -123,7 +123,7 @@ impl<'a> ServedSubscription<'a> {
     /// Waits until there is something to take. Nothing is lost if this is cancelled.
     pub(super) async fn ready(&mut self) {
         let source = async {
-            match (&mut self.source, self.terms.stop) {
+            match (&mut self.source, self.options.stop) {
                 // A subscription to a stream watches its stop time itself.
                 (Source::Stream(events), _) => events.ready().await,
                 (Source::Data(data), None) => data.ready().await,
@@ -173,7 +173,7 @@ impl<'a> ServedSubscription<'a> {
 
         match &mut self.source {
             Source::Data(data) => {
-                if self.terms.stop.is_some_and(|stop| stop <= clock::event_time()) {
+                if self.options.stop.is_some_and(|stop| stop <= clock::event_time()) {
                     return Progress::Completed;
                 }
 
@@ -228,7 +228,7 @@ impl<'a> Source<'a> {
 }
 
 /// Returns whether both terms are on-change, and select the same data.
-fn follow_same_changes(old: &Terms, new: &Terms) -> bool {
+fn follow_same_changes(old: &SubscriptionOptions, new: &SubscriptionOptions) -> bool {
     match (old.on_change_selection(), new.on_change_selection()) {
         (Some(old), Some(new)) => old.name == new.name,
         _ => false,

@@ -81,16 +81,16 @@ impl Convergence {
             }
             CommitKind::FullSync { is_stale, .. } => {
                 let versions = self.missed_versions(&after);
-                if versions.is_empty() || *is_stale && self.terms.removes_leftovers() {
+                if versions.is_empty() || *is_stale && self.options.removes_leftovers() {
                     return None;
                 }
-                if self.terms.tries_deletions()
-                    || !self.knows_its_entries() && self.terms.may_keep_leftovers()
+                if self.options.tries_deletions()
+                    || !self.knows_its_entries() && self.options.may_keep_leftovers()
                 {
                     return Some(self.deletions_between(versions, after));
                 }
 
-                let is_moot = self.terms.removes_leftovers() && error.is_none();
+                let is_moot = self.options.removes_leftovers() && error.is_none();
                 (!is_moot).then_some(PathQuery::Deleted { versions, after, only: None })
             }
         }
@@ -161,11 +161,11 @@ impl Convergence {
             _ => after.revision,
         };
 
-        self.unapplied.add_skipped_deletions(&self.terms, after.revision, &paths);
+        self.unapplied.add_skipped_deletions(&self.options, after.revision, &paths);
         match kind {
             CommitKind::Change { .. } => {
                 if let Some(touched) = &touched {
-                    self.unapplied.drop_changed(&self.terms, touched, outcome.error());
+                    self.unapplied.drop_changed(&self.options, touched, outcome.error());
                 }
                 self.change_answered(now, after.revision, outcome, paths);
             }
@@ -175,15 +175,15 @@ impl Convergence {
                 self.repairs.plan(now, Occasion::Pause);
             }
             CommitKind::FullSync { is_stale, loss, .. } => {
-                let (terms, revision) = (&self.terms.clone(), after.revision);
+                let (options, revision) = (&self.options.clone(), after.revision);
                 let error = outcome.error();
                 self.full_sync_answered(
-                    FullSyncOutcome { terms, revision, is_stale, is_repair, loss, error },
+                    FullSyncOutcome { options, revision, is_stale, is_repair, loss, error },
                     paths,
                 );
             }
         }
-        self.unapplied.drop_recreated(&self.terms, |path| has(schema, &after, path));
+        self.unapplied.drop_recreated(&self.options, |path| has(schema, &after, path));
 
         if let Some(CommitError { reason, .. }) = outcome.error() {
             let is_new = self.failure.is_none() || !is_repair && self.unapplied.len() > listed;
@@ -193,8 +193,8 @@ impl Convergence {
             if is_repair {
                 self.repairs.rest(since, now);
             }
-            if self.terms.repairs == Repairs::Periodic {
-                self.repairs.plan_after_pause(now, is_new, &self.terms);
+            if self.options.repairs == Repairs::Periodic {
+                self.repairs.plan_after_pause(now, is_new, &self.options);
             }
         }
 
@@ -256,17 +256,17 @@ impl Convergence {
         match outcome {
             CommitOutcome::Skipped => {}
             CommitOutcome::Failed(error) => {
-                self.unapplied.commit_failed(&self.terms, revision, error, paths);
+                self.unapplied.commit_failed(&self.options, revision, error, paths);
                 self.repairs.on_failed_change();
             }
             CommitOutcome::Applied if is_planted(Bug::SuccessEndsAlarm) => self.end_failure(),
             CommitOutcome::Applied => {
                 let Some(failure) = &mut self.failure else { return };
                 failure.is_stated = false;
-                self.unapplied.drop_repeated(&self.terms, |_| true);
+                self.unapplied.drop_repeated(&self.options, |_| true);
                 self.repairs.on_applied_change();
                 // Only the proof is missing, and that takes the hooks little time.
-                if self.terms.lets_failures_wait && !self.unapplied.has_failures() {
+                if self.options.lets_failures_wait && !self.unapplied.has_failures() {
                     self.repairs.end_rest();
                 }
                 self.request_repair(now, Occasion::Change);
@@ -277,7 +277,7 @@ impl Convergence {
     /// Returns whether a failure stays although the hooks have started. The `start` of a linked
     /// participant may have no way to fail, so it proves nothing if there is a `repair`.
     fn outlasts_start(&self, outcome: CommitOutcome<'_>) -> bool {
-        let needs_repair = self.terms.needs_repair && !is_planted(Bug::StartEndsFailure);
+        let needs_repair = self.options.needs_repair && !is_planted(Bug::StartEndsFailure);
         needs_repair && self.failure.is_some() && outcome.error().is_none()
     }
 
@@ -286,24 +286,24 @@ impl Convergence {
         self.link = Link::Following;
         let has_deletions = !paths.deletions.is_empty() || self.has_untried_deletions();
         let is_owed =
-            self.terms.removes_leftovers() || self.terms.tries_deletions() && has_deletions;
-        self.owes_removal = is_stale && self.terms.applies && is_owed;
+            self.options.removes_leftovers() || self.options.tries_deletions() && has_deletions;
+        self.owes_removal = is_stale && self.options.applies && is_owed;
 
         let mut found = FoundDeletions { paths, has_gap: false, is_inherited: false };
         if self.owes_removal {
             found.paths = ChangedPaths::default();
         } else {
             let versions = std::mem::take(&mut self.versions);
-            found.has_gap = versions.has_gap() && self.terms.applies;
+            found.has_gap = versions.has_gap() && self.options.applies;
             found.is_inherited = versions.is_inherited();
         }
         self.unapplied.full_sync_answered(outcome, found);
 
         if error.is_none() {
-            self.failure.take_if(|it| !(it.is_stated && self.terms.remembers_entries));
+            self.failure.take_if(|it| !(it.is_stated && self.options.remembers_entries));
             self.repairs = RepairSchedule::default();
             if let Some(reported) = &self.failure {
-                self.unapplied.add_unknown_failures(&self.terms, reported.last);
+                self.unapplied.add_unknown_failures(&self.options, reported.last);
             }
         }
     }
@@ -338,7 +338,7 @@ impl Convergence {
         } else {
             let revisions = self.told.0.saturating_sub(version.revision.0);
             self.behind = self.behind.saturating_sub(1).min(revisions).max(1);
-            self.versions.set_answered(self.terms.applies.then_some(version));
+            self.versions.set_answered(self.options.applies.then_some(version));
         }
     }
 }

@@ -22,14 +22,14 @@ impl Convergence {
         };
 
         let versions = self.missed_versions(&after.tree);
-        let is_needed = self.terms.tries_deletions() && !versions.is_empty();
+        let is_needed = self.options.tries_deletions() && !versions.is_empty();
         let is_needed = is_needed && !is_planted(Bug::AttemptUnrecorded);
         is_needed.then(|| self.deletions_between(versions, after.tree.clone()))
     }
 
     /// Returns the versions whose deletions are neither listed nor made.
     pub(super) fn missed_versions(&self, after: &Tree) -> Vec<Tree> {
-        if self.terms.tries_deletions() {
+        if self.options.tries_deletions() {
             self.versions.untried(after)
         } else {
             self.versions.other_than(after)
@@ -48,13 +48,13 @@ impl Convergence {
     /// Takes the answer to `attempts_needed`.
     pub(in crate::application::delivery) fn record_attempts(&mut self, paths: ChangedPaths) {
         let Some(OpenCommit { after, .. }) = self.open.back() else { return };
-        let (terms, revision) = (&self.terms, after.revision);
+        let (options, revision) = (&self.options, after.revision);
         let (knows_entries, is_inherited) =
             (self.knows_its_entries(), self.versions.is_inherited());
 
         let known =
             paths.deletions.into_iter().map(|deletion| OpenDeletion::new(deletion, revision));
-        let unknown = OpenDeletion::unknown(terms, revision).filter(|_| paths.has_more_deletions);
+        let unknown = OpenDeletion::unknown(options, revision).filter(|_| paths.has_more_deletions);
         let sent = Vec::from_iter(known.chain(unknown));
         if sent.iter().all(|open| knows_entries && !open.deletion.is_item) {
             return;
@@ -64,11 +64,11 @@ impl Convergence {
             // The library deletes the entries that it remembers, and their failures are ordinary ones.
             let is_remembered = knows_entries && !open.deletion.is_item;
             let attempt = if is_remembered { Attempt::None } else { Attempt::Open };
-            self.unapplied.add_deletion(terms, OpenDeletion { attempt, is_inherited, ..open });
+            self.unapplied.add_deletion(options, OpenDeletion { attempt, is_inherited, ..open });
         }
         for inner in paths.inner {
             let open = OpenDeletion::new(inner, revision);
-            self.unapplied.add_deletion(terms, OpenDeletion { is_inherited, ..open });
+            self.unapplied.add_deletion(options, OpenDeletion { is_inherited, ..open });
         }
 
         self.versions.mark_attempted(revision);
@@ -81,14 +81,14 @@ impl Convergence {
 
     /// Takes the answer to a whole content for the deletions that it has tried, or that its library has repeated.
     pub(super) fn settle_attempts(&mut self, error: Option<CommitError<'_>>) {
-        let terms = &self.terms;
+        let options = &self.options;
         self.unapplied.deletions.retain_mut(|open| {
             let was_sent = open.attempt == Attempt::Open;
             if was_sent {
                 (open.attempt, open.is_inherited) = (Attempt::Made, false);
             }
 
-            if open.is_excused() && (was_sent || open.is_remembered(terms)) {
+            if open.is_excused() && (was_sent || open.is_remembered(options)) {
                 return open.may_have_failed(error);
             }
             !was_sent || open.fails_with(error)
@@ -120,6 +120,6 @@ impl Convergence {
 
     pub(super) fn has_untried_deletions(&self) -> bool {
         let mut missed = self.unapplied.deletions.iter().filter(|open| open.failure.is_none());
-        missed.any(|open| open.awaits_attempt(&self.terms))
+        missed.any(|open| open.awaits_attempt(&self.options))
     }
 }

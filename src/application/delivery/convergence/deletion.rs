@@ -1,6 +1,6 @@
 //! A deletion that the device may lack, and the ways in which it ends.
 
-use super::terms::Terms;
+use super::terms::DeliveryOptions;
 use super::unapplied::{CommitError, FullSyncOutcome};
 use crate::application::attach::Leftovers;
 use crate::application::changed_paths::Deletion;
@@ -53,8 +53,11 @@ impl OpenDeletion {
     }
 
     /// Returns one deletion for each subscription.
-    pub(super) fn unknown(terms: &Terms, revision: Revision) -> impl Iterator<Item = Self> {
-        terms
+    pub(super) fn unknown(
+        options: &DeliveryOptions,
+        revision: Revision,
+    ) -> impl Iterator<Item = Self> {
+        options
             .roots
             .iter()
             .map(move |root| Self { is_unknown: true, ..Self::new(root.clone(), revision) })
@@ -62,10 +65,10 @@ impl OpenDeletion {
 
     /// Returns whether each whole content that is not stale repeats it. Without the application's consent,
     /// that is safe only for a node that this process has failed to delete.
-    pub(super) fn is_repeated(&self, terms: &Terms) -> bool {
+    pub(super) fn is_repeated(&self, options: &DeliveryOptions) -> bool {
         let is_own_failure = self.deletion.is_item && self.is_named && !self.is_inherited;
         !self.deletion.text.is_empty()
-            && match terms.leftovers {
+            && match options.leftovers {
                 Leftovers::Send => true,
                 Leftovers::Sweep => false,
                 Leftovers::Try | Leftovers::Report | Leftovers::None => is_own_failure,
@@ -73,12 +76,12 @@ impl OpenDeletion {
     }
 
     /// Returns whether the next whole content that is not stale tries it once.
-    pub(super) fn awaits_attempt(&self, terms: &Terms) -> bool {
-        terms.tries_deletions()
+    pub(super) fn awaits_attempt(&self, options: &DeliveryOptions) -> bool {
+        options.tries_deletions()
             && self.attempt == Attempt::None
             && !self.deletion.text.is_empty()
-            && !self.is_remembered(terms)
-            && !self.is_repeated(terms)
+            && !self.is_remembered(options)
+            && !self.is_repeated(options)
     }
 
     /// Returns whether it was missed and then tried. Its failure is no failure of the application.
@@ -87,8 +90,8 @@ impl OpenDeletion {
     }
 
     /// Returns whether the library of the present process repeats it with each whole content.
-    pub(super) fn is_remembered(&self, terms: &Terms) -> bool {
-        terms.remembers_entries && !self.deletion.is_item && !self.is_inherited
+    pub(super) fn is_remembered(&self, options: &DeliveryOptions) -> bool {
+        options.remembers_entries && !self.deletion.is_item && !self.is_inherited
     }
 
     /// Returns false if the answer to a request with this deletion shows its success.
@@ -102,11 +105,11 @@ impl OpenDeletion {
     /// Returns whether the node is gone if the application has applied the whole content.
     pub(super) fn is_covered(
         &self,
-        FullSyncOutcome { terms, is_stale, .. }: FullSyncOutcome<'_>,
+        FullSyncOutcome { options, is_stale, .. }: FullSyncOutcome<'_>,
     ) -> bool {
-        self.is_remembered(terms)
-            || terms.leftovers == Leftovers::None && self.is_inherited
-            || !is_stale && (terms.leftovers == Leftovers::Sweep || self.is_repeated(terms))
+        self.is_remembered(options)
+            || options.leftovers == Leftovers::None && self.is_inherited
+            || !is_stale && (options.leftovers == Leftovers::Sweep || self.is_repeated(options))
             || is_planted(Bug::DeletionsForgotten)
     }
 

@@ -18,7 +18,7 @@ mod versions;
 
 pub(crate) use self::schedule::Occasion;
 pub(crate) use self::status::StoredConvergence;
-pub(crate) use self::terms::Terms;
+pub(crate) use self::terms::DeliveryOptions;
 pub(super) use self::unapplied::CommitError;
 pub(crate) use self::versions::{RevisionSpan, Version};
 
@@ -49,7 +49,7 @@ use std::collections::VecDeque;
 /// Invariant: `behind` is 0 if and only if `target` is `None`. `open` is empty unless it is connected.
 #[derive(Debug, Default)]
 pub(crate) struct Convergence {
-    terms: Terms,
+    options: DeliveryOptions,
     /// The process or library instance that has connected last, if it is known.
     instance: Option<String>,
     link: Link,
@@ -185,19 +185,24 @@ impl<'a> CommitOutcome<'a> {
 
 impl Convergence {
     /// Takes the terms of an application that is expected, but not connected.
-    pub(super) fn expect(&mut self, terms: Terms) {
-        self.terms = terms;
+    pub(super) fn expect(&mut self, options: DeliveryOptions) {
+        self.options = options;
     }
 
     /// Begins a connection. An unknown `instance` counts as a new process.
-    pub(super) fn connected(&mut self, now: Timestamp, terms: Terms, instance: Option<String>) {
+    pub(super) fn connected(
+        &mut self,
+        now: Timestamp,
+        options: DeliveryOptions,
+        instance: Option<String>,
+    ) {
         if instance.is_none() || instance != self.instance {
             self.versions.inherit();
             self.unapplied.inherit();
             self.failure.iter_mut().for_each(|failure| failure.is_stated = false);
         }
 
-        self.terms = terms;
+        self.options = options;
         self.instance = instance;
         self.link = Link::Starting;
         self.restarts.connected(now);
@@ -213,7 +218,7 @@ impl Convergence {
             is_standby: true,
             is_proven: if was_active { !last.has_failed() } else { last.is_proven },
             link: if last.is_connected() { Link::Starting } else { Link::Absent },
-            terms: last.terms,
+            options: last.options,
             instance: last.instance,
             told_count: last.told_count,
             fitness: last.fitness,
@@ -266,7 +271,7 @@ impl Convergence {
         self.validating_since = None;
         self.pending = None;
         self.versions.interrupt();
-        for open in std::mem::take(&mut self.open).into_iter().filter(|_| self.terms.applies) {
+        for open in std::mem::take(&mut self.open).into_iter().filter(|_| self.options.applies) {
             self.versions.keep(open.after);
         }
     }
@@ -277,7 +282,7 @@ impl Convergence {
             self.is_proven = false;
             return;
         }
-        if self.target.is_none() && self.terms.applies {
+        if self.target.is_none() && self.options.applies {
             self.versions.set_answered(before);
         }
 
@@ -360,14 +365,14 @@ impl Convergence {
         let mut missed = FullSyncExtras { lost, ..FullSyncExtras::default() };
         self.unapplied.end_attempts();
         if !is_stale {
-            let repeated = self.unapplied.to_repeat(&self.terms);
+            let repeated = self.unapplied.to_repeat(&self.options);
             missed.repeated =
                 repeated.filter(|it| !has(schema, &after, &it.path)).cloned().collect();
-            self.unapplied.begin_attempts(&self.terms, |path| has(schema, &after, path));
+            self.unapplied.begin_attempts(&self.options, |path| has(schema, &after, path));
 
-            if matches!(self.terms.leftovers, Leftovers::Send | Leftovers::Try) {
+            if matches!(self.options.leftovers, Leftovers::Send | Leftovers::Try) {
                 missed.of_versions = self.missed_versions(&after.tree);
-                missed.skips_entries = self.terms.tries_deletions() && self.knows_its_entries();
+                missed.skips_entries = self.options.tries_deletions() && self.knows_its_entries();
             }
         }
 
@@ -400,7 +405,7 @@ impl Convergence {
         self.failure.iter_mut().for_each(|failure| failure.is_stated = true);
         self.repairs = RepairSchedule::default();
         if self.unapplied.len() == 0 {
-            self.unapplied.add_unknown_failures(&self.terms, revision);
+            self.unapplied.add_unknown_failures(&self.options, revision);
         }
     }
 
@@ -431,7 +436,7 @@ impl Convergence {
 
     /// Returns from when the next repair overtakes revisions and votes.
     pub(super) fn overdue_repair(&self) -> Option<Timestamp> {
-        let due = self.repairs.due().filter(|_| self.terms.lets_failures_wait)?;
+        let due = self.repairs.due().filter(|_| self.options.lets_failures_wait)?;
         Some(due.plus_ms(REPAIR_PATIENCE_MS))
     }
 
@@ -462,7 +467,7 @@ impl Convergence {
 
     /// Returns whether the process remembers the entries of the versions that the device may hold.
     fn knows_its_entries(&self) -> bool {
-        self.terms.remembers_entries && !self.versions.is_inherited()
+        self.options.remembers_entries && !self.versions.is_inherited()
     }
 
     /// Ends the alarms that no repair can end, because an operator has corrected the device.

@@ -1,6 +1,6 @@
 //! The time of the next repair.
 
-use super::terms::Terms;
+use super::terms::DeliveryOptions;
 use crate::limits::{REPAIR_PAUSE_MS, REPAIR_REST_FACTOR, REPAIR_REST_MS_MAX};
 use quorate_model::base::time::Timestamp;
 
@@ -51,7 +51,12 @@ impl RepairSchedule {
 
     /// Plans a periodic repair, unless these are used up. A new kind of failure begins with the shortest
     /// pause again.
-    pub(super) fn plan_after_pause(&mut self, now: Timestamp, is_new_failure: bool, terms: &Terms) {
+    pub(super) fn plan_after_pause(
+        &mut self,
+        now: Timestamp,
+        is_new_failure: bool,
+        options: &DeliveryOptions,
+    ) {
         if is_new_failure {
             (self.pause_ms, self.periodic_count) = (0, 0);
         } else if self.next.is_some() {
@@ -59,7 +64,7 @@ impl RepairSchedule {
         }
 
         self.periodic_count = self.periodic_count.saturating_add(1);
-        if !self.is_used_up(terms) {
+        if !self.is_used_up(options) {
             let doubled = self.pause_ms.saturating_mul(2);
             self.pause_ms = doubled.clamp(*REPAIR_PAUSE_MS.start(), *REPAIR_PAUSE_MS.end());
             self.plan(now.plus_ms(self.pause_ms), Occasion::Pause);
@@ -67,8 +72,8 @@ impl RepairSchedule {
     }
 
     /// Returns whether further repairs come only on demand.
-    pub(super) fn is_used_up(&self, terms: &Terms) -> bool {
-        terms.periodic_repairs_max.is_some_and(|max| self.periodic_count > max)
+    pub(super) fn is_used_up(&self, options: &DeliveryOptions) -> bool {
+        options.periodic_repairs_max.is_some_and(|max| self.periodic_count > max)
     }
 
     /// Gives a new connection its own periodic repairs.

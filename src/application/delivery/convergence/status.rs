@@ -160,7 +160,7 @@ impl Convergence {
 
     /// Returns whether a repair could end an alarm.
     pub(crate) fn can_be_repaired(&self) -> bool {
-        self.failure.is_some() && self.terms.repairs != Repairs::Never
+        self.failure.is_some() && self.options.repairs != Repairs::Never
     }
 
     /// Returns the revision up to which the device is known to have running, which is at `newest`.
@@ -196,7 +196,7 @@ impl Convergence {
         let validation = self.validating_since.zip(self.target.as_ref().map(|it| it.revision));
         let (since, revision) = commit.or(validation)?;
 
-        let hangs = now.ms_since(since) >= self.terms.hang_ms && !is_planted(Bug::HangUnnoticed);
+        let hangs = now.ms_since(since) >= self.options.hang_ms && !is_planted(Bug::HangUnnoticed);
         hangs.then_some(revision)
     }
 
@@ -289,7 +289,7 @@ impl Convergence {
         status.alarm = match (hanging, failed) {
             (Some(revision), _) => Some(format!(
                 "has not answered revision {revision} within {}",
-                duration(self.terms.hang_ms)
+                duration(self.options.hang_ms)
             )),
             (None, Some(revision)) => Some(format!("could not apply revision {revision}")),
             (None, None) => self.overdue.map(|it| format!("has not applied revision {it}")),
@@ -301,12 +301,12 @@ impl Convergence {
         status.is_proven = self.is_standby && self.is_proven;
         // After its answer to the whole content, it only waits for the agent to let it vote.
         let makes_progress = !self.open.is_empty() || self.link == Link::Following;
-        status.is_taking_over = self.terms.is_active_only && makes_progress && hanging.is_none();
+        status.is_taking_over = self.options.is_active_only && makes_progress && hanging.is_none();
         status.keeps_restarting = self.restarts.are_loop(now);
         status.repairs = match &self.failure {
             Some(failure) if failure.is_stated => Repairs::ByApplication,
-            Some(_) if self.repairs.is_used_up(&self.terms) => Repairs::OnDemand,
-            Some(_) => self.terms.repairs,
+            Some(_) if self.repairs.is_used_up(&self.options) => Repairs::OnDemand,
+            Some(_) => self.options.repairs,
             None => Repairs::Never,
         };
 
@@ -333,7 +333,7 @@ impl Convergence {
     }
 
     fn pending_paths(&self, now: Timestamp) -> Vec<UnappliedPath> {
-        if !self.is_held_up(now) || !self.terms.applies {
+        if !self.is_held_up(now) || !self.options.applies {
             return Vec::new();
         }
 
@@ -361,7 +361,7 @@ impl Convergence {
             || paths.is_some_and(|it| it.has_more_others)
         {
             all.extend(
-                self.terms.roots.iter().map(|it| listed(&it.path, UnappliedChange::Unknown)),
+                self.options.roots.iter().map(|it| listed(&it.path, UnappliedChange::Unknown)),
             );
         }
         all

@@ -7,7 +7,7 @@ use quorate_model::management::view::Repairs;
 
 /// The terms of the last connection.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Terms {
+pub(crate) struct DeliveryOptions {
     /// False if the application gets no `commit`.
     pub(super) applies: bool,
     pub(super) repairs: Repairs,
@@ -27,7 +27,7 @@ pub(crate) struct Terms {
     pub(super) roots: Vec<Deletion>,
 }
 
-impl Terms {
+impl DeliveryOptions {
     /// Returns the terms of an application on the socket.
     pub(crate) fn of(attach: &Attach) -> Self {
         let roots = attach.subscriptions.iter().map(|it| Deletion {

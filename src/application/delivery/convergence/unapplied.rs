@@ -1,7 +1,7 @@
 //! The list of the paths that an application has not applied.
 
 use super::deletion::{Attempt, OpenDeletion};
-use super::terms::Terms;
+use super::terms::DeliveryOptions;
 use crate::application::attach::Leftovers;
 use crate::application::changed_paths::{ChangedNodes, ChangedPaths, Deletion, TouchedPaths};
 use crate::application::losses::LossExtent;
@@ -42,7 +42,7 @@ pub(crate) struct CommitError<'a> {
 /// The answer to a whole content, with the facts that give it its meaning.
 #[derive(Clone, Copy)]
 pub(super) struct FullSyncOutcome<'a> {
-    pub(super) terms: &'a Terms,
+    pub(super) options: &'a DeliveryOptions,
     pub(super) revision: Revision,
     pub(super) is_stale: bool,
     pub(super) is_repair: bool,
@@ -75,34 +75,35 @@ impl UnappliedList {
     /// Adds the paths of a commit that has failed. `changed` has those that the error leaves open.
     pub(super) fn commit_failed(
         &mut self,
-        terms: &Terms,
+        options: &DeliveryOptions,
         revision: Revision,
         error: CommitError<'_>,
         changed: ChangedPaths,
     ) {
         match error.named {
             Some(named) => {
-                self.drop_repeated(terms, |path| !named.paths.contains_key(path));
-                self.add_named(terms, revision, named);
+                self.drop_repeated(options, |path| !named.paths.contains_key(path));
+                self.add_named(options, revision, named);
             }
             None => {
                 for (path, change) in changed.others {
-                    self.add_failed(terms, path, FailedPath::unnamed(change, revision));
+                    self.add_failed(options, path, FailedPath::unnamed(change, revision));
                 }
                 if changed.has_more_others {
-                    self.add_unknown_failures(terms, revision);
+                    self.add_unknown_failures(options, revision);
                 }
             }
         }
 
         let known = changed.deletions.into_iter().map(|it| OpenDeletion::new(it, revision));
-        let unknown = OpenDeletion::unknown(terms, revision).filter(|_| changed.has_more_deletions);
+        let unknown =
+            OpenDeletion::unknown(options, revision).filter(|_| changed.has_more_deletions);
         for mut open in known.chain(unknown) {
             if open.fails_with(Some(error)) {
-                self.add_deletion(terms, open);
+                self.add_deletion(options, open);
             }
         }
-        self.add_named_deletions(terms, revision, error);
+        self.add_named_deletions(options, revision, error);
     }
 
     /// Returns whether `add_skipped_deletions` can find any.
@@ -113,7 +114,7 @@ impl UnappliedList {
     /// Adds the deleted entries that an earlier process may have applied, and the present one has not.
     pub(super) fn add_skipped_deletions(
         &mut self,
-        terms: &Terms,
+        options: &DeliveryOptions,
         revision: Revision,
         changed: &ChangedPaths,
     ) {
@@ -124,7 +125,7 @@ impl UnappliedList {
 
         for deletion in skipped {
             self.add_deletion(
-                terms,
+                options,
                 OpenDeletion { is_inherited: true, ..OpenDeletion::new(deletion, revision) },
             );
         }
@@ -132,8 +133,12 @@ impl UnappliedList {
 
     /// Drops the failed paths that the application has repeated with success. Only a whole content covers
     /// the unknown ones.
-    pub(super) fn drop_repeated(&mut self, terms: &Terms, is_applied: impl Fn(&str) -> bool) {
-        if terms.repeats_all_failures() {
+    pub(super) fn drop_repeated(
+        &mut self,
+        options: &DeliveryOptions,
+        is_applied: impl Fn(&str) -> bool,
+    ) {
+        if options.repeats_all_failures() {
             self.failed
                 .retain(|path, it| it.change == UnappliedChange::Unknown || !is_applied(path));
         }
@@ -143,7 +148,7 @@ impl UnappliedList {
     /// a program has called its hook with the last version that it has applied.
     pub(super) fn drop_changed(
         &mut self,
-        terms: &Terms,
+        options: &DeliveryOptions,
         touched: &TouchedPaths,
         error: Option<CommitError<'_>>,
     ) {
@@ -152,7 +157,7 @@ impl UnappliedList {
                 it.named.is_some_and(|it| !it.has_more && !it.paths.contains_key(path))
             })
         };
-        if terms.remembers_entries && terms.lets_failures_wait {
+        if options.remembers_entries && options.lets_failures_wait {
             for path in touched.entries.iter().filter(|path| is_applied(path)) {
                 self.failed.remove(path);
             }
@@ -192,7 +197,7 @@ impl UnappliedList {
         outcome: FullSyncOutcome<'_>,
         found: FoundDeletions,
     ) {
-        let FullSyncOutcome { terms, revision, error, .. } = outcome;
+        let FullSyncOutcome { options, revision, error, .. } = outcome;
         let absent = self.failed.iter().filter(|(_, it)| it.is_uncreated() && !it.may_exist);
         let absent: BTreeSet<String> = absent.map(|(path, _)| path.clone()).collect();
 
@@ -200,44 +205,45 @@ impl UnappliedList {
             None => self.failed.clear(),
             Some(Some(named)) => {
                 self.failed.retain(|path, _| named.paths.contains_key(path));
-                self.add_named(terms, revision, named);
+                self.add_named(options, revision, named);
             }
             // Such a repair brings nothing new, so the list is still right.
             Some(None)
                 if outcome.is_repair && outcome.loss == LossExtent::None && self.has_failures() => {
             }
-            Some(None) => self.add_unknown_failures(terms, revision),
+            Some(None) => self.add_unknown_failures(options, revision),
         }
         self.deletions
             .retain_mut(|it| it.is_excused() || !it.is_covered(outcome) || it.fails_with(error));
 
         let FoundDeletions { paths, has_gap, is_inherited } = found;
-        if (is_inherited || outcome.loss == LossExtent::Parts) && terms.skips_unknown_deletions() {
+        if (is_inherited || outcome.loss == LossExtent::Parts) && options.skips_unknown_deletions()
+        {
             self.failed.iter_mut().for_each(|(path, it)| it.may_exist = !absent.contains(path));
         }
         for inner in paths.inner {
             self.add_deletion(
-                terms,
+                options,
                 OpenDeletion { is_inherited, ..OpenDeletion::new(inner, revision) },
             );
         }
 
-        let was_sent = terms.leftovers == Leftovers::Send;
+        let was_sent = options.leftovers == Leftovers::Send;
         let unknown =
-            |is_there: bool| OpenDeletion::unknown(terms, revision).filter(move |_| is_there);
+            |is_there: bool| OpenDeletion::unknown(options, revision).filter(move |_| is_there);
         let known = paths.deletions.into_iter().map(|it| OpenDeletion::new(it, revision));
         let listed = known.chain(unknown(paths.has_more_deletions)).map(|it| (it, was_sent));
         for (mut open, was_sent) in listed.chain(unknown(has_gap).map(|it| (it, false))) {
             open.is_inherited = is_inherited;
             if !(was_sent || open.is_covered(outcome)) || open.fails_with(error) {
-                self.add_deletion(terms, open);
+                self.add_deletion(options, open);
             }
         }
-        error.into_iter().for_each(|error| self.add_named_deletions(terms, revision, error));
+        error.into_iter().for_each(|error| self.add_named_deletions(options, revision, error));
     }
 
     /// Adds the named paths, except the deletions.
-    fn add_named(&mut self, terms: &Terms, revision: Revision, named: &NamedFailures) {
+    fn add_named(&mut self, options: &DeliveryOptions, revision: Revision, named: &NamedFailures) {
         let others = named.paths.iter().filter(|(_, (it, _))| *it != UnappliedChange::Delete);
         for (path, (change, reason)) in others {
             // In the whole content, a node is new even if the device has an earlier value of it.
@@ -245,47 +251,52 @@ impl UnappliedList {
                 self.failed.remove(path).filter(|it| it.change != UnappliedChange::Unknown);
             let failed = earlier.unwrap_or(FailedPath::unnamed(*change, revision));
             let failed = FailedPath { reason: Some(reason.clone()), ..failed };
-            self.add_failed(terms, path.clone(), failed);
+            self.add_failed(options, path.clone(), failed);
         }
         if named.has_more {
-            self.add_unknown_failures(terms, revision);
+            self.add_unknown_failures(options, revision);
         }
     }
 
     /// Adds the named deletions that only the application knows of.
-    fn add_named_deletions(&mut self, terms: &Terms, revision: Revision, error: CommitError<'_>) {
+    fn add_named_deletions(
+        &mut self,
+        options: &DeliveryOptions,
+        revision: Revision,
+        error: CommitError<'_>,
+    ) {
         let named = error.named.iter().flat_map(|it| &it.paths);
         for (path, _) in named.filter(|(_, (change, _))| *change == UnappliedChange::Delete) {
             if self.deletions.iter().all(|it| it.deletion.path != *path) {
                 let deletion = Deletion { path: path.clone(), ..Deletion::default() };
                 let mut open = OpenDeletion::new(deletion, revision);
                 open.fails_with(Some(error));
-                self.add_deletion(terms, open);
+                self.add_deletion(options, open);
             }
         }
     }
 
-    fn add_failed(&mut self, terms: &Terms, path: String, failed: FailedPath) {
+    fn add_failed(&mut self, options: &DeliveryOptions, path: String, failed: FailedPath) {
         if self.failed.len() >= UNAPPLIED_PATHS_MAX && !self.failed.contains_key(&path) {
-            return self.add_unknown_failures(terms, failed.revision);
+            return self.add_unknown_failures(options, failed.revision);
         }
         self.failed.entry(path).or_insert(failed);
     }
 
     /// Lists the subscriptions, because their failed paths are not known one by one.
-    pub(super) fn add_unknown_failures(&mut self, terms: &Terms, revision: Revision) {
-        for root in &terms.roots {
+    pub(super) fn add_unknown_failures(&mut self, options: &DeliveryOptions, revision: Revision) {
+        for root in &options.roots {
             let failed = FailedPath::unnamed(UnappliedChange::Unknown, revision);
             self.failed.entry(root.path.clone()).or_insert(failed);
         }
     }
 
-    pub(super) fn add_deletion(&mut self, terms: &Terms, mut new: OpenDeletion) {
+    pub(super) fn add_deletion(&mut self, options: &DeliveryOptions, mut new: OpenDeletion) {
         if self.deletions.len() >= UNAPPLIED_PATHS_MAX && !new.is_unknown {
-            for root in OpenDeletion::unknown(terms, new.revision) {
+            for root in OpenDeletion::unknown(options, new.revision) {
                 let (failure, is_inherited) = (new.failure.clone(), new.is_inherited);
                 let attempt = new.attempt;
-                self.add_deletion(terms, OpenDeletion { failure, is_inherited, attempt, ..root });
+                self.add_deletion(options, OpenDeletion { failure, is_inherited, attempt, ..root });
             }
             return;
         }
@@ -309,7 +320,7 @@ impl UnappliedList {
 
         let kept_bytes: usize = self.deletions.iter().map(|it| it.deletion.text.len()).sum();
         let may_be_repeated =
-            new.deletion.is_item || matches!(terms.leftovers, Leftovers::Send | Leftovers::Try);
+            new.deletion.is_item || matches!(options.leftovers, Leftovers::Send | Leftovers::Try);
         if !may_be_repeated
             || new.is_excused()
             || kept_bytes + new.deletion.text.len() > RESENT_BYTES_MAX
@@ -320,7 +331,11 @@ impl UnappliedList {
     }
 
     /// Drops the deletions of the nodes that are configured again.
-    pub(super) fn drop_recreated(&mut self, terms: &Terms, exists: impl Fn(&str) -> bool) {
+    pub(super) fn drop_recreated(
+        &mut self,
+        options: &DeliveryOptions,
+        exists: impl Fn(&str) -> bool,
+    ) {
         let recreated =
             self.deletions.extract_if(.., |it| !it.is_unknown && exists(&it.deletion.path));
 
@@ -329,20 +344,25 @@ impl UnappliedList {
             let is_named = self.failed.contains_key(&deletion.path);
             let path = if is_named { deletion.path } else { deletion.subscription };
             if let Some(failed) = self.failed.get_mut(&path) {
-                failed.may_exist |= is_inherited && terms.skips_unknown_deletions();
+                failed.may_exist |= is_inherited && options.skips_unknown_deletions();
             }
         }
     }
 
     /// Returns the deletions that come again with a whole content that is not stale.
-    pub(super) fn to_repeat(&self, terms: &Terms) -> impl Iterator<Item = &Deletion> {
-        let is_due = move |it: &&OpenDeletion| it.is_repeated(terms) || it.awaits_attempt(terms);
+    pub(super) fn to_repeat(&self, options: &DeliveryOptions) -> impl Iterator<Item = &Deletion> {
+        let is_due =
+            move |it: &&OpenDeletion| it.is_repeated(options) || it.awaits_attempt(options);
         self.deletions.iter().filter(is_due).map(|it| &it.deletion)
     }
 
     /// Notes that these deletions are on their way, unless their nodes are configured again.
-    pub(super) fn begin_attempts(&mut self, terms: &Terms, exists: impl Fn(&str) -> bool) {
-        let due = self.deletions.iter_mut().filter(|it| it.awaits_attempt(terms));
+    pub(super) fn begin_attempts(
+        &mut self,
+        options: &DeliveryOptions,
+        exists: impl Fn(&str) -> bool,
+    ) {
+        let due = self.deletions.iter_mut().filter(|it| it.awaits_attempt(options));
         due.filter(|it| !exists(&it.deletion.path)).for_each(|it| it.attempt = Attempt::Open);
     }
 

@@ -9,8 +9,8 @@ use quorate_model::base::unapplied::{Fitness, UnappliedCause, UnappliedChange};
 use quorate_model::management::view::{ApplicationPresence, Repairs};
 use serde_json::{Value, json};
 
-fn world(terms: Value, driver: Driver) -> World {
-    let mut world = World::new(&schema(), terms, driver);
+fn world(options: Value, driver: Driver) -> World {
+    let mut world = World::new(&schema(), options, driver);
     world.run_for(0);
     world
 }
@@ -19,8 +19,8 @@ fn ports(numbers: impl IntoIterator<Item = usize>) -> Value {
     json!({ "port": Vec::from_iter(numbers.into_iter().map(|it| json!({ "name": format!("a{it}") }))) })
 }
 
-fn failing(terms: Value, driver: Driver) -> World {
-    let mut world = world(terms, driver);
+fn failing(options: Value, driver: Driver) -> World {
+    let mut world = world(options, driver);
     world.driver.fails = true;
     world.commit(ports([1]));
     while world.step() {}
@@ -443,8 +443,8 @@ fn a_crash_at_a_missed_deletion_counts_as_its_failure() {
 
 #[test]
 fn a_failed_deletion_keeps_its_alarm_in_a_pipeline_of_the_first_protocol() {
-    let terms = json!({ "protocol": 1, "pipeline": true, "leftovers": "report" });
-    let mut world = world(terms, Driver::new(false, true));
+    let options = json!({ "protocol": 1, "pipeline": true, "leftovers": "report" });
+    let mut world = world(options, Driver::new(false, true));
     world.commit(ports([1]));
     world.run_for(0);
 

@@ -4,8 +4,8 @@ use super::hardware::{Driver, MODULE, entries};
 use crate::application::attach::{Attach, ChangePhase, Leftovers};
 use crate::application::changes::{ChangeRequest, FullSyncExtras, last_line};
 use crate::application::delivery::{
-    Action, CommitAnswer, Delivery, Event, FullConfig, HookKind, HookRequest, Inquiry, NewRevision,
-    Recall, Recalled, Reservation, RevisionSpan, Sequence, Terms, Version,
+    Action, CommitAnswer, Delivery, DeliveryOptions, Event, FullConfig, HookKind, HookRequest,
+    Inquiry, NewRevision, Recall, Recalled, Reservation, RevisionSpan, Sequence, Version,
 };
 use crate::application::losses::Losses;
 use quorate_model::api::hook::{CallId, HookAnswer, Proposed};
@@ -65,20 +65,20 @@ pub(super) fn schema() -> Arc<Schema> {
 }
 
 impl World {
-    /// `terms` are further parameters of `attach`, or `linked`.
-    pub(super) fn new(schema: &Arc<Schema>, mut terms: Value, driver: Driver) -> Self {
-        terms["application"] = json!("driver");
-        terms["phases"] = json!(["prepare", "commit"]);
-        if terms["protocol"].is_null() {
-            terms["protocol"] = json!(2);
+    /// `options` are further parameters of `attach`, or `linked`.
+    pub(super) fn new(schema: &Arc<Schema>, mut options: Value, driver: Driver) -> Self {
+        options["application"] = json!("driver");
+        options["phases"] = json!(["prepare", "commit"]);
+        if options["protocol"].is_null() {
+            options["protocol"] = json!(2);
         }
-        if terms["subscriptions"].is_null() {
-            terms["subscriptions"] = json!([{ "path": "/m:c/bridge" }, { "path": "/m:c/port" }]);
+        if options["subscriptions"].is_null() {
+            options["subscriptions"] = json!([{ "path": "/m:c/bridge" }, { "path": "/m:c/port" }]);
         }
 
         let mut world = Self {
-            attach: Attach::parse(schema, &terms.to_string()).unwrap(),
-            linked: terms["linked"].as_bool(),
+            attach: Attach::parse(schema, &options.to_string()).unwrap(),
+            linked: options["linked"].as_bool(),
             schema: Arc::clone(schema),
             now: Timestamp(1),
             machine: Delivery::default(),
@@ -168,11 +168,11 @@ impl World {
         newest.map(|(call, _)| self.handle(Event::Aborted(call))).is_some()
     }
 
-    fn terms(&self) -> Terms {
+    fn options(&self) -> DeliveryOptions {
         let paths = Vec::from_iter(self.attach.subscriptions.iter().map(|it| it.text.clone()));
         match self.linked {
-            Some(_) => Terms::of_linked(&paths, self.attach.deadline_ms, true),
-            None => Terms::of(&self.attach),
+            Some(_) => DeliveryOptions::of_linked(&paths, self.attach.deadline_ms, true),
+            None => DeliveryOptions::of(&self.attach),
         }
     }
 
@@ -198,8 +198,8 @@ impl World {
         };
 
         let sequence = Sequence::new(kind, Arc::clone(&self.schema), bytes_max);
-        let (terms, instance, running) = (self.terms(), Some(instance), Some(running));
-        self.handle(Event::Connected { sequence, terms, instance, running });
+        let (options, instance, running) = (self.options(), Some(instance), Some(running));
+        self.handle(Event::Connected { sequence, options, instance, running });
     }
 
     /// The driver may have applied the oldest open request, whose answer is lost.
@@ -246,7 +246,7 @@ impl World {
             return self.connect();
         }
 
-        self.handle(Event::Expected(self.terms()));
+        self.handle(Event::Expected(self.options()));
         self.handle(Event::Content { content: self.running(), call: None, is_concerned: false });
     }
 

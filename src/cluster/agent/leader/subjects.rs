@@ -82,7 +82,7 @@ pub(super) fn evaluation_on_head(
         .iter()
         .flat_map(|it| it.participants.iter())
         .any(|it| it.rewrites && it.number >= FIRST_APPLICATION)
-        || ctx.validator_copies(head).any(|copy| copy.terms.amends);
+        || ctx.validator_copies(head).any(|copy| copy.options.amends);
     Some(Evaluation {
         requester,
         author: Author::of(&ctx.schema, head, request),

@@ -44,7 +44,7 @@ pub(super) fn missing_validators(
         .filter(|copy| !exemption.is_some_and(|exemption| exemption.covers(copy.name)))
         .filter(|copy| !ctx.is_released(head, copy.member.incarnation, copy.name))
         .filter(|copy| is_concerned_copy(&ctx.schema, copy, &evaluated.difference.paths))
-        .map(|copy| (copy.name.to_owned(), copy.terms.deadline_ms))
+        .map(|copy| (copy.name.to_owned(), copy.options.deadline_ms))
         .collect()
 }
 
@@ -89,7 +89,7 @@ pub(super) fn unchecked_validators<'a>(
 
 fn is_concerned_copy(schema: &Schema, copy: &ValidatorCopy<'_>, changed: &ChangedPaths) -> bool {
     let changed = changed.in_view_of(&copy.member.name);
-    copy.terms.paths.iter().any(|path| touches(schema, path, changed))
+    copy.options.paths.iter().any(|path| touches(schema, path, changed))
 }
 
 fn is_concerned(schema: &Schema, it: &RegisteredParticipant, changed: &[KeyPath]) -> bool {

@@ -39,7 +39,7 @@ struct ConversionSource {
 }
 
 /// The circumstances of a start with other models.
-pub(in crate::daemon) struct StartTerms {
+pub(in crate::daemon) struct StartOptions {
     /// Exists if the start belongs to a switch, which can be taken back.
     pub(in crate::daemon) switch: Option<OnLoss>,
     /// False if the models are not those in the files, for which the converter is made.

@@ -142,10 +142,10 @@ impl ClientSession {
         old: Option<Definition>,
     ) -> Result<(), RequestError> {
         let server = &self.service.server;
-        let ConfiguredSubscription { terms, receivers, .. } =
+        let ConfiguredSubscription { options, receivers, .. } =
             ConfiguredSubscription::parse(server, &root.root, definition)?;
 
-        match &terms.target {
+        match &options.target {
             Target::Stream(request) => {
                 let stream = request.stream.as_deref().unwrap_or_default();
                 server.streams().events(&server.schema, stream)?;

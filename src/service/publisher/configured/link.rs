@@ -53,7 +53,7 @@ impl Link {
         };
         Ok(Self {
             member: cluster.node_name.clone(),
-            encoding: order.terms.encoding,
+            encoding: order.options.encoding,
             uses_envelope: order.uses_envelope,
             message_ids: Arc::clone(&order.message_ids),
             transport,

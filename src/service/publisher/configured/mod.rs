@@ -27,7 +27,7 @@ use quorate_model::yang::tree::Container;
 use quorate_protocols::push::configured::{ConfiguredSubscription, Destination, Receiver};
 use quorate_protocols::push::parameters::Parameters;
 use quorate_protocols::push::state::{ConfiguredState, ReceiverPhase};
-use quorate_protocols::push::terms::{Target, Terms};
+use quorate_protocols::push::terms::{SubscriptionOptions, Target};
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
@@ -82,8 +82,8 @@ impl Followed {
         }
     }
 
-    fn may_have_own_data(&self, terms: &Terms) -> bool {
-        match &terms.target {
+    fn may_have_own_data(&self, options: &SubscriptionOptions) -> bool {
+        match &options.target {
             Target::Stream(_) => true,
             Target::Data { selection, .. } => selection.read.has_state() || self.has_local_data,
         }
@@ -164,7 +164,7 @@ impl ConfiguredTable {
             errors.insert(definition.id, made.as_ref().err().cloned());
             for order in made.into_iter().flatten() {
                 valid.entry(definition.id).or_insert_with(Vec::new).push(order.receiver.clone());
-                if followed.leads || followed.may_have_own_data(&order.terms) {
+                if followed.leads || followed.may_have_own_data(&order.options) {
                     orders.insert((definition.id, order.receiver.name.clone()), order);
                 }
             }
@@ -189,17 +189,17 @@ impl ConfiguredTable {
         definition: &Definition,
     ) -> Result<Vec<Order>, String> {
         let parsed = ConfiguredSubscription::parse(&service.server, &followed.tops, definition);
-        let ConfiguredSubscription { mut terms, replays, receivers } =
+        let ConfiguredSubscription { mut options, replays, receivers } =
             parsed.map_err(|error| error.message)?;
         let owner = Owner::of(&service.server.schema, definition).ok_or(NO_OWNER)?;
 
-        if let Target::Stream(request) = &mut terms.target {
+        if let Target::Stream(request) = &mut options.target {
             // Each stream looks up the beginning of the event log.
             request.start = replays.then_some(EventTime::default());
         }
-        let (share, terms) = match followed.leads {
-            true => (Share::Everything, terms),
-            false => (Share::OwnData, terms.for_own_data()),
+        let (share, options) = match followed.leads {
+            true => (Share::Everything, options),
+            false => (Share::OwnData, options.for_own_data()),
         };
 
         let mut orders = Vec::new();
@@ -211,10 +211,10 @@ impl ConfiguredTable {
                 }
                 Destination::Application { .. } => Arc::default(),
             };
-            let (definition, terms, owner) = (definition.clone(), terms.clone(), owner.clone());
+            let (definition, options, owner) = (definition.clone(), options.clone(), owner.clone());
             orders.push(Order {
                 definition,
-                terms,
+                options,
                 owner,
                 share,
                 receiver,

@@ -12,7 +12,7 @@ use quorate_model::management::subscriptions::Definition;
 use quorate_model::management::subscriptions::owner::Owner;
 use quorate_protocols::push::configured::Receiver;
 use quorate_protocols::push::state::{ConfiguredState, ReceiverPhase, ReceiverState};
-use quorate_protocols::push::terms::{Target, Terms};
+use quorate_protocols::push::terms::{SubscriptionOptions, Target};
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 /// The order for the stream from this member to one receiver.
 pub(super) struct Order {
     pub(super) definition: Definition,
-    pub(super) terms: Terms,
+    pub(super) options: SubscriptionOptions,
     pub(super) owner: Owner,
     pub(super) share: Share,
     pub(super) receiver: Receiver,
@@ -82,13 +82,13 @@ impl Order {
     /// Returns whether the receiver would see no difference. Other receivers do not count.
     fn is_like(&self, other: &Self) -> bool {
         self.has_stream_of(other)
-            && self.terms.announced().content == other.terms.announced().content
+            && self.options.announced().content == other.options.announced().content
     }
 
     /// Returns whether the stream for `other` can go on with these terms.
     pub(super) fn has_stream_of(&self, other: &Self) -> bool {
         (&self.owner, self.share, &self.receiver) == (&other.owner, other.share, &other.receiver)
-            && self.terms.encoding == other.terms.encoding
+            && self.options.encoding == other.options.encoding
             && self.uses_envelope == other.uses_envelope
     }
 }
@@ -185,7 +185,7 @@ impl ReceiverTask {
 
     /// Sends until something ends the stream.
     async fn attempt(&mut self, order: Arc<Order>) -> End {
-        if order.terms.stop.is_some_and(|stop| stop <= clock::event_time()) {
+        if order.options.stop.is_some_and(|stop| stop <= clock::event_time()) {
             return End::Concluded;
         }
         let session = match session_of(&self.service, &order.owner).await {
@@ -247,7 +247,7 @@ impl ReceiverTask {
         }
         if error.is_some() {
             status.is_silent = false;
-            self.has_own_part |= matches!(order.terms.target, Target::Stream(_));
+            self.has_own_part |= matches!(order.options.target, Target::Stream(_));
         }
         (status.state.phase, status.state.error) = (phase, error);
 

@@ -98,9 +98,9 @@ impl<'a> Stream<'a> {
 
     /// Subscribes before it sends `subscription-started`, so that nothing after that is missed.
     async fn start(&mut self) -> Result<ServedSubscription<'a>, End> {
-        let mut terms = self.order.terms.clone();
+        let mut options = self.order.options.clone();
         let mut times = Vec::new();
-        if let Target::Stream(request) = &mut terms.target
+        if let Target::Stream(request) = &mut options.target
             && let Some(start) = &mut request.start
         {
             let log = self.session.service.events.replay_log();
@@ -111,7 +111,7 @@ impl<'a> Stream<'a> {
 
         let modules = announced_modules(self.session, &self.order).await;
         let mut out = self.outbox();
-        out.add_terms_with(STARTED, &terms.announced(), |mut notice| {
+        out.add_options_with(STARTED, &options.announced(), |mut notice| {
             for (name, time) in times {
                 notice = notice.with(name, time.date_and_time());
             }
@@ -120,7 +120,7 @@ impl<'a> Stream<'a> {
         self.held = Some(std::mem::take(&mut out.messages));
 
         let slot = self.session.subscription_slot()?;
-        let mut served = Box::pin(ServedSubscription::start(slot, terms, &mut out)).await?;
+        let mut served = Box::pin(ServedSubscription::start(slot, options, &mut out)).await?;
         match &mut served.source {
             Source::Stream(events) => events.omits_shared = self.order.share == Share::OwnData,
             Source::Data(data) => data.patch_bytes_max = self.link.patch_bytes_max(),
@@ -183,10 +183,10 @@ impl<'a> Stream<'a> {
 
         let mut out = self.outbox();
         let modules = announced_modules(self.session, &new).await;
-        out.add_terms_with(MODIFIED, &new.terms.announced(), |notice| {
+        out.add_options_with(MODIFIED, &new.options.announced(), |notice| {
             notice.with_versions(&modules)
         });
-        let modified = Box::pin(served.modify(new.terms.clone(), &mut out)).await;
+        let modified = Box::pin(served.modify(new.options.clone(), &mut out)).await;
         modified.map_err(|_refused| End::Restart)?;
 
         self.order = new;
@@ -202,8 +202,10 @@ impl<'a> Stream<'a> {
             && self.task.waits_for_own_part(&self.order)
         {
             // The later changes of an on-change subscription refer to its empty first update.
-            if matches!(served.terms.target, Target::Data { trigger: Trigger::OnChange { .. }, .. })
-                && held.len() == 1
+            if matches!(
+                served.options.target,
+                Target::Data { trigger: Trigger::OnChange { .. }, .. }
+            ) && held.len() == 1
             {
                 held.extend(out.messages);
             }
@@ -260,7 +262,7 @@ impl<'a> Stream<'a> {
     }
 
     fn outbox(&self) -> Outbox<'a> {
-        Outbox::new(self.session, self.order.definition.id, self.order.terms.encoding)
+        Outbox::new(self.session, self.order.definition.id, self.order.options.encoding)
     }
 }
 
@@ -272,12 +274,12 @@ async fn announced_modules(session: &ClientSession, order: &Arc<Order>) -> BTree
 
     let schema = Arc::clone(session.schema());
     let order = Arc::clone(order);
-    session.work(move || modules_of(&schema, &order.terms.target)).await
+    session.work(move || modules_of(&schema, &order.options.target)).await
 }
 
 /// Returns false if the orders are for different streams of events.
 fn has_same_stream(one: &Order, other: &Order) -> bool {
-    match (&one.terms.target, &other.terms.target) {
+    match (&one.options.target, &other.options.target) {
         (Target::Stream(one), Target::Stream(other)) => one.stream == other.stream,
         _ => true,
     }

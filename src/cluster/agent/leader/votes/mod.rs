@@ -92,7 +92,7 @@ impl Participation {
 
     /// Returns false if a validator amends changes, and was not asked to amend this one.
     pub(super) fn has_amended(&self, copy: &ValidatorCopy<'_>) -> bool {
-        !copy.terms.amends || self.amended.contains(copy.name)
+        !copy.options.amends || self.amended.contains(copy.name)
     }
 }
 

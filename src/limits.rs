@@ -255,7 +255,7 @@ pub(crate) const EVENT_SEARCH_MAX: usize = 1_024;
 /// than the event before it.
 pub(crate) const EVENT_AHEAD_MS_MAX: u64 = 1_000;
 /// Milliseconds after which a session stops filtering events, and looks for requests.
-pub(crate) const EVENT_TURN_MS: u64 = 5;
+pub(crate) const EVENT_TIME_SLICE_MS: u64 = 5;
 
 // The memory budget
 
@@ -275,7 +275,7 @@ pub(crate) const READ_COPY_FREE_BYTES: usize = 64 << 10;
 /// Bytes of memory for one change in a reply, with its path and its values.
 pub(crate) const MEMORY_OF_CHANGE: usize = 400;
 /// The time after which the copy of a read no longer keeps other reads waiting, if there is memory for both.
-pub(crate) const READ_COPY_TURN_MS: u64 = 1000;
+pub(crate) const READ_COPY_EXCLUSIVE_MS: u64 = 1000;
 /// Seconds for which a read waits until other reads have given their copies back.
 pub(crate) const READ_COPY_WAIT_S: u64 = 10;
 /// Bytes that a compilation of models takes in any case, for each byte of their texts, and for each node.
@@ -287,7 +287,7 @@ pub(crate) const FREE_GROWTH_BYTES: u64 = 1 << 20;
 /// The time for which one snapshot waits for memory, in all. Then it goes on, because the log grows.
 pub(crate) const SNAPSHOT_PAUSES_MS_MAX: u64 = 2000;
 /// The time for which a large import waits for a snapshot in a small budget, or a snapshot for such an import.
-pub(crate) const MEMORY_TURN_MS_MAX: u64 = 60_000;
+pub(crate) const IMPORT_LOCK_WAIT_MS_MAX: u64 = 60_000;
 /// The least bytes that are divided, however large the models are.
 pub(crate) const MEMORY_USABLE_MIN: u64 = 16 << 20;
 /// The largest budget in which the allocator saves memory instead of time.

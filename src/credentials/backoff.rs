@@ -47,7 +47,12 @@ impl Backoff {
     /// Returns the milliseconds that an attempt of `user` from `source` must wait. Then ask again,
     /// because another attempt may have come first. 0 means that the attempt may be checked now.
     /// Its result must then be reported with `failed` or `release`.
-    pub(crate) fn turn(&mut self, now: Timestamp, source: IpAddr, user: &str) -> u64 {
+    pub(crate) fn delay_before_attempt(
+        &mut self,
+        now: Timestamp,
+        source: IpAddr,
+        user: &str,
+    ) -> u64 {
         let source = attempts(source, user);
         let is_old = |failures: &Failures| now.ms_since(failures.last) >= FORGOTTEN_AFTER_MS;
         if self.sources.get(&source).is_some_and(is_old) {
@@ -145,16 +150,16 @@ mod tests {
         let delays: Vec<_> = (0..10)
             .map(|_| {
                 backoff.failed(NOW, source, "ann");
-                backoff.turn(NOW, source, "ann")
+                backoff.delay_before_attempt(NOW, source, "ann")
             })
             .collect();
         assert_eq!(delays, [0, 0, 250, 500, 1000, 2000, 4000, 8000, 8000, 8000]);
         for _ in 0..100 {
             backoff.failed(NOW, source, "ann");
         }
-        assert_eq!(backoff.turn(NOW, source, "ann"), 8000);
-        assert_eq!(backoff.turn(NOW.plus_ms(7000), source, "ann"), 1000);
-        assert_eq!(backoff.turn(NOW.plus_ms(9000), source, "ann"), 0);
+        assert_eq!(backoff.delay_before_attempt(NOW, source, "ann"), 8000);
+        assert_eq!(backoff.delay_before_attempt(NOW.plus_ms(7000), source, "ann"), 1000);
+        assert_eq!(backoff.delay_before_attempt(NOW.plus_ms(9000), source, "ann"), 0);
     }
 
     #[test]
@@ -163,26 +168,39 @@ mod tests {
         (0..3).for_each(|_| backoff.failed(NOW, source, "ann"));
         let later = NOW.plus_ms(250);
         assert_eq!(
-            [backoff.turn(later, source, "ann"), backoff.turn(later, source, "ann")],
+            [
+                backoff.delay_before_attempt(later, source, "ann"),
+                backoff.delay_before_attempt(later, source, "ann")
+            ],
             [0, RESULT_WAIT_MS]
         );
         backoff.failed(later, source, "tom");
         let later = later.plus_ms(500);
         assert_eq!(
-            [backoff.turn(later, source, "ann"), backoff.turn(later, source, "ann")],
+            [
+                backoff.delay_before_attempt(later, source, "ann"),
+                backoff.delay_before_attempt(later, source, "ann")
+            ],
             [0, RESULT_WAIT_MS]
         );
         backoff.release(source, "ann");
-        assert_eq!(backoff.turn(later, source, "ann"), 0, "the last attempt has succeeded");
+        assert_eq!(
+            backoff.delay_before_attempt(later, source, "ann"),
+            0,
+            "the last attempt has succeeded"
+        );
     }
 
     #[test]
     fn guesses_at_the_same_moment_do_not_avoid_the_delay() {
         let (mut backoff, source) = (Backoff::default(), address("192.0.2.1"));
-        assert_eq!((0..64).filter(|_| backoff.turn(NOW, source, "ann") == 0).count(), 3);
+        assert_eq!(
+            (0..64).filter(|_| backoff.delay_before_attempt(NOW, source, "ann") == 0).count(),
+            3
+        );
         for delay_ms in [RESULT_WAIT_MS, RESULT_WAIT_MS, 250] {
             backoff.failed(NOW, source, "ann");
-            assert_eq!(backoff.turn(NOW, source, "ann"), delay_ms);
+            assert_eq!(backoff.delay_before_attempt(NOW, source, "ann"), delay_ms);
         }
     }
 
@@ -190,10 +208,10 @@ mod tests {
     fn other_sources_do_not_wait_and_a_success_keeps_the_delay() {
         let mut backoff = Backoff::default();
         (0..5).for_each(|_| backoff.failed(NOW, address("192.0.2.1"), "ann"));
-        assert_eq!(backoff.turn(NOW, address("192.0.2.2"), "ann"), 0);
-        assert_eq!(backoff.turn(NOW, address("192.0.2.1"), OTHER), 0);
+        assert_eq!(backoff.delay_before_attempt(NOW, address("192.0.2.2"), "ann"), 0);
+        assert_eq!(backoff.delay_before_attempt(NOW, address("192.0.2.1"), OTHER), 0);
         backoff.release(address("192.0.2.1"), "ann");
-        assert_eq!(backoff.turn(NOW, address("192.0.2.1"), "ann"), 1000);
+        assert_eq!(backoff.delay_before_attempt(NOW, address("192.0.2.1"), "ann"), 1000);
     }
 
     #[test]
@@ -202,10 +220,10 @@ mod tests {
         for host in 1..=3 {
             backoff.failed(NOW, address(&format!("2001:db8:1:2::{host}")), "ann");
         }
-        assert_eq!(backoff.turn(NOW, address("2001:db8:1:2:ffff::9"), "ann"), 250);
-        assert_eq!(backoff.turn(NOW, address("2001:db8:1:3::1"), "ann"), 0);
+        assert_eq!(backoff.delay_before_attempt(NOW, address("2001:db8:1:2:ffff::9"), "ann"), 250);
+        assert_eq!(backoff.delay_before_attempt(NOW, address("2001:db8:1:3::1"), "ann"), 0);
         (0..3).for_each(|_| backoff.failed(NOW, address("::ffff:192.0.2.1"), "ann"));
-        assert_eq!(backoff.turn(NOW, address("192.0.2.1"), "ann"), 250);
+        assert_eq!(backoff.delay_before_attempt(NOW, address("192.0.2.1"), "ann"), 250);
     }
 
     #[test]
@@ -214,7 +232,7 @@ mod tests {
         (0..9).for_each(|_| backoff.failed(NOW, address("192.0.2.1"), "ann"));
         let later = NOW.plus_ms(FORGOTTEN_AFTER_MS);
         backoff.failed(later, address("192.0.2.1"), "ann");
-        assert_eq!(backoff.turn(later, address("192.0.2.1"), "ann"), 0);
+        assert_eq!(backoff.delay_before_attempt(later, address("192.0.2.1"), "ann"), 0);
     }
 
     #[test]

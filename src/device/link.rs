@@ -65,7 +65,7 @@ pub(crate) struct PendingRequest {
     /// The line of the request, until it is sent.
     unsent: Option<Vec<u8>>,
     is_cancellable: bool,
-    turn: Option<Arc<QueuePermit>>,
+    permit: Option<Arc<QueuePermit>>,
     chunks: mpsc::Receiver<ResponseChunk>,
 }
 
@@ -163,7 +163,7 @@ impl ApplicationLink {
             id,
             unsent: None,
             is_cancellable: false,
-            turn: None,
+            permit: None,
             chunks,
         }
     }
@@ -242,8 +242,8 @@ impl PendingRequest {
 
     /// Keeps a turn until the application has answered, even if the request is cancelled. An
     /// application that hangs is still working on it.
-    pub(crate) fn keep(&mut self, turn: Arc<QueuePermit>) {
-        self.turn = Some(turn);
+    pub(crate) fn keep(&mut self, permit: Arc<QueuePermit>) {
+        self.permit = Some(permit);
     }
 
     /// Lets the text that the application sends about this request go to `progress`.
@@ -272,7 +272,7 @@ impl Drop for PendingRequest {
         let mut responses = lock(&self.link.0.responses);
         responses.watched.remove(&self.id);
         if responses.expected.remove(&self.id).is_some() && self.is_cancellable {
-            responses.cancelled.extend(self.turn.take().map(|turn| (self.id, turn)));
+            responses.cancelled.extend(self.permit.take().map(|permit| (self.id, permit)));
             // If the application does not read, it will not miss this hint.
             let cancel = QueuedMessage::Line(message::notification_about("cancel", self.id));
             drop(self.link.0.outbox.try_send(cancel));

@@ -17,7 +17,7 @@ pub(crate) struct LoginChecker {
     pub(crate) link: ApplicationLink,
     pub(crate) deadline_ms: u64,
     /// The addresses of the clients take turns.
-    turns: Arc<FairQueue>,
+    queue: Arc<FairQueue>,
 }
 
 /// The proof that a client offers.
@@ -50,7 +50,7 @@ impl LoginChecker {
         Self {
             link,
             deadline_ms,
-            turns: Arc::new(FairQueue::new(APPLICATION_LOGINS_MAX, usize::MAX)),
+            queue: Arc::new(FairQueue::new(APPLICATION_LOGINS_MAX, usize::MAX)),
         }
     }
 
@@ -75,9 +75,9 @@ impl LoginChecker {
 
         let answer = async {
             // The limit of unauthenticated connections is that of this queue.
-            let Ok(turn) = self.turns.enter(&source).await else { return ResponseChunk::Gone };
+            let Ok(permit) = self.queue.enter(&source).await else { return ResponseChunk::Gone };
             let mut pending = self.link.request("login", params.to_string());
-            pending.keep(Arc::new(turn));
+            pending.keep(Arc::new(permit));
             pending.next().await
         };
 

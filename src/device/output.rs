@@ -59,8 +59,8 @@ impl Printing {
         let (sender, chunks) = mpsc::channel(1);
         // The thread needs no owner: it ends soon after the receiver is dropped.
         let thread = std::thread::Builder::new().name("application".to_owned()).spawn(move || {
-            let turn = priority::usual_turn();
-            if turn.is_none() {
+            let permit = priority::try_normal_permit();
+            if permit.is_none() {
                 priority::lower();
             }
 

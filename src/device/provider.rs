@@ -43,7 +43,7 @@ pub(super) struct Provider {
     pub(super) link: ApplicationLink,
     worker: StateWorker,
     /// The reads that the application may have open. The users take turns.
-    turns: FairQueue,
+    queue: FairQueue,
     is_gone: AtomicBool,
     /// True once a piece has had entries.
     pub(super) has_sent_entries: AtomicBool,
@@ -125,12 +125,12 @@ impl ReadError {
 
 impl Provider {
     pub(super) fn new(offer: ProviderOffer, link: ApplicationLink, worker: StateWorker) -> Self {
-        let turns = FairQueue::new(usize::try_from(offer.parallel).unwrap_or(1), usize::MAX);
+        let queue = FairQueue::new(usize::try_from(offer.parallel).unwrap_or(1), usize::MAX);
         Self {
             offer,
             link,
             worker,
-            turns,
+            queue,
             is_gone: AtomicBool::new(false),
             has_sent_entries: AtomicBool::new(false),
             has_own_cursors: AtomicBool::new(false),
@@ -178,7 +178,7 @@ impl Provider {
             tokio::select! {
                 biased;
                 _ = shared.answer.wait() => {}
-                () = self.answer_in_turn(&user, &query, deadline, &shared) => {}
+                () = self.answer_with_permit(&user, &query, deadline, &shared) => {}
             }
             shared.answer.wait().await
         };
@@ -274,7 +274,7 @@ impl Provider {
     }
 
     /// Sets the shared answer, when it is the user's turn and no identical read is asking.
-    async fn answer_in_turn(
+    async fn answer_with_permit(
         &self,
         user: &Arc<str>,
         query: &ProviderQuery,
@@ -282,20 +282,20 @@ impl Provider {
         shared: &SharedAnswer,
     ) {
         loop {
-            let Ok(turn) = self.turns.enter(user).await.map(Arc::new) else {
+            let Ok(permit) = self.queue.enter(user).await.map(Arc::new) else {
                 unreachable!("the queue has no limit");
             };
             if let Ok(_asker) = shared.asker.try_acquire() {
                 if !shared.answer.initialized() {
                     shared.was_requested.store(true, Ordering::Relaxed);
                     // Only the holder of the permit sets the answer.
-                    drop(shared.answer.set(self.fetch(query, deadline, &turn).await));
+                    drop(shared.answer.set(self.fetch(query, deadline, &permit).await));
                 }
                 return;
             }
 
             // An identical read is asking. Other reads can have the turn until that one ends.
-            drop(turn);
+            drop(permit);
             drop(shared.asker.acquire().await);
         }
     }
@@ -304,7 +304,7 @@ impl Provider {
         &self,
         query: &ProviderQuery,
         deadline: Instant,
-        turn: &Arc<QueuePermit>,
+        permit: &Arc<QueuePermit>,
     ) -> Result<ProvidedState, ReadError> {
         if !self.is_connected() {
             return Err(ReadError::NotConnected);
@@ -314,7 +314,7 @@ impl Provider {
             return Ok(tree);
         }
 
-        let tree = self.send_read(query, deadline, turn).await?;
+        let tree = self.send_read(query, deadline, permit).await?;
         if self.offer.cache_ms > 0 && query.part == ListPart::All && self.is_connected() {
             let expires = Instant::now() + Duration::from_millis(self.offer.cache_ms);
             let cached = CachedAnswer { keys: query.keys.clone(), expires, state: tree.clone() };
@@ -328,7 +328,7 @@ impl Provider {
         &self,
         query: &ProviderQuery,
         deadline: Instant,
-        turn: &Arc<QueuePermit>,
+        permit: &Arc<QueuePermit>,
     ) -> Result<ProvidedState, ReadError> {
         let worker = &self.worker;
         let name = self.link.name();
@@ -344,7 +344,7 @@ impl Provider {
         let mut pending = self.link.request("read", params);
         // A cancelled read keeps its turn until it is answered, so a provider that hangs gets no
         // more of them.
-        pending.keep(Arc::clone(turn));
+        pending.keep(Arc::clone(permit));
 
         let mut answer = ProviderAnswer::new(path.node, path.keys.clone(), worker.seed, chunk);
         let mut total_bytes = 0;

@@ -35,7 +35,7 @@ pub(crate) struct AttendService {
     sessions: SessionService,
     shutdown: Shutdown,
     /// Locked while a process is connected. The reports of two processes would contradict each other.
-    turn: Arc<Mutex<AttendMemory>>,
+    memory: Arc<Mutex<AttendMemory>>,
 }
 
 /// The facts that outlast a connection.
@@ -83,7 +83,7 @@ impl AttendService {
     pub(crate) fn new(sessions: SessionService, shutdown: Shutdown, data_dir: PathBuf) -> Self {
         let taken = TakenAddresses::read(data_dir.clone());
         let memory = AttendMemory { taken, last_set: None, data_dir };
-        Self { sessions, shutdown, turn: Arc::new(Mutex::new(memory)) }
+        Self { sessions, shutdown, memory: Arc::new(Mutex::new(memory)) }
     }
 
     /// `held` are the addresses of the last report.
@@ -193,7 +193,7 @@ impl AttendService {
 
 impl Service for AttendService {
     async fn serve(&self, connection: Connection) -> Result<EndCause, SessionRefusal> {
-        let turn = connection.peer.identity.recovery.then(|| self.turn.try_lock().ok()).flatten();
+        let turn = connection.peer.identity.recovery.then(|| self.memory.try_lock().ok()).flatten();
         let Some(mut memory) = turn else {
             return Err(SessionRefusal("only one process of root may attend".to_owned()));
         };

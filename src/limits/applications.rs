@@ -113,7 +113,7 @@ pub(crate) const OUTCOME_REPORT_MS: u64 = 2_000;
 /// Such questions that are open at one member.
 pub(crate) const OUTCOME_REQUESTS_MAX: usize = 6;
 /// Milliseconds for which a client waits for the answer to another client's question, before it asks itself.
-pub(crate) const OUTCOME_TURN_MS: u64 = 20;
+pub(crate) const OUTCOME_SHARED_WAIT_MS: u64 = 20;
 
 /// Milliseconds after which an ok that waits for another member begins to watch whether that one has ended.
 pub(crate) const OUTCOME_WATCH_MS: u64 = 50;

@@ -25,14 +25,14 @@ use tokio_rustls::TlsStream;
 
 /// Allows one incoming snapshot at a time.
 pub(super) struct Receiving {
-    turn: Semaphore,
+    permit: Semaphore,
     /// The last member that had to wait.
     refused: watch::Sender<Incarnation>,
 }
 
 impl Default for Receiving {
     fn default() -> Self {
-        Self { turn: Semaphore::new(1), refused: watch::Sender::new(Incarnation(0)) }
+        Self { permit: Semaphore::new(1), refused: watch::Sender::new(Incarnation(0)) }
     }
 }
 
@@ -129,7 +129,7 @@ pub(super) async fn receive_snapshot(
     from: Incarnation,
     greeting: &Opening,
 ) -> Result<(), FrameError> {
-    let Ok(_turn) = shared.receiving.turn.try_acquire() else {
+    let Ok(_permit) = shared.receiving.permit.try_acquire() else {
         shared.receiving.refused.send_replace(from);
         let why = "this member is already receiving another snapshot".to_owned();
         return write_opening(&mut stream, &Opening::Refused(why)).await;

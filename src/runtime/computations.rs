@@ -201,7 +201,7 @@ impl Computations {
         user: &Arc<str>,
         task: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        self.in_turn(&self.messages, user, task).await
+        self.run_queued(&self.messages, user, task).await
     }
 
     /// Does the same for a task that computes the rights of a user, or the data that the user may read.
@@ -210,7 +210,7 @@ impl Computations {
         user: &Arc<str>,
         task: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        self.in_turn(&self.access, user, task).await
+        self.run_queued(&self.access, user, task).await
     }
 
     /// Does the same for a task that makes a large copy for a reply.
@@ -219,21 +219,24 @@ impl Computations {
         user: &Arc<str>,
         task: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        self.in_turn(&self.copies, user, task).await
+        self.run_queued(&self.copies, user, task).await
     }
 
     /// Waits until a request of this user may work with earlier revisions.
     ///
     /// # Errors
     /// If memory is tight then.
-    pub(crate) async fn history_turn(&self, user: &Arc<str>) -> Result<QueuePermit, RequestError> {
+    pub(crate) async fn history_permit(
+        &self,
+        user: &Arc<str>,
+    ) -> Result<QueuePermit, RequestError> {
         match self.history.enter(user).await {
             Ok(permit) if !memory::is_tight() => Ok(permit),
             Ok(_) | Err(QueueFull) => Err(memory_shortage()),
         }
     }
 
-    async fn in_turn<T: Send + 'static>(
+    async fn run_queued<T: Send + 'static>(
         &self,
         queue: &FairQueue,
         user: &Arc<str>,
@@ -294,10 +297,11 @@ impl Computations {
     ) -> T {
         let awaited = Awaited(Arc::new(AtomicBool::new(true)));
         let is_awaited = Arc::clone(&awaited.0);
-        let turn = priority::usual_turn();
-        let threads = if turn.is_some() { &self.threads.usual } else { &self.threads.low };
+        let priority_permit = priority::try_normal_permit();
+        let threads =
+            if priority_permit.is_some() { &self.threads.usual } else { &self.threads.low };
         let computed = threads.spawn_blocking(move || {
-            let _until_done = (permit, turn);
+            let _until_done = (permit, priority_permit);
             let began = clock::thread_cpu_time();
             let grant = || {
                 let is_over =

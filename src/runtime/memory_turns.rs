@@ -1,6 +1,6 @@
 //! Lets a snapshot and a large import take turns, because a small budget has no room for both.
 
-use crate::limits::MEMORY_TURN_MS_MAX;
+use crate::limits::IMPORT_LOCK_WAIT_MS_MAX;
 use portable_atomic::{AtomicU64, Ordering};
 use quorate_model::base::time::Timestamp;
 use std::time::Duration;
@@ -8,10 +8,10 @@ use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::time::timeout;
 
 /// All nodes of a process share its memory.
-pub(crate) static TURNS: MemoryTurns = MemoryTurns::new();
+pub(crate) static IMPORT_LOCK: ImportLock = ImportLock::new();
 
-/// The turns of snapshots and imports. Neither waits for the other longer than `MEMORY_TURN_MS_MAX`.
-pub(crate) struct MemoryTurns {
+/// The turns of snapshots and imports. Neither waits for the other longer than `IMPORT_LOCK_WAIT_MS_MAX`.
+pub(crate) struct ImportLock {
     /// Snapshots share it. An import that waits for it comes before further snapshots.
     lock: RwLock<()>,
     /// From this time on, snapshots no longer wait for the last import.
@@ -19,18 +19,18 @@ pub(crate) struct MemoryTurns {
 }
 
 /// Imports wait until this is dropped.
-pub(crate) type SnapshotTurn<'a> = RwLockReadGuard<'a, ()>;
+pub(crate) type SnapshotPermit<'a> = RwLockReadGuard<'a, ()>;
 
 /// Snapshots wait until this is dropped.
-pub(crate) type ImportTurn<'a> = RwLockWriteGuard<'a, ()>;
+pub(crate) type ImportPermit<'a> = RwLockWriteGuard<'a, ()>;
 
-impl MemoryTurns {
+impl ImportLock {
     const fn new() -> Self {
         Self { lock: RwLock::const_new(()), overdue_from: AtomicU64::new(0) }
     }
 
     /// Returns the turn of a snapshot, unless an import has its turn or waits for it.
-    pub(crate) fn for_snapshot(&self) -> Option<SnapshotTurn<'_>> {
+    pub(crate) fn for_snapshot(&self) -> Option<SnapshotPermit<'_>> {
         self.lock.try_read().ok()
     }
 
@@ -40,56 +40,60 @@ impl MemoryTurns {
     }
 
     /// Waits for the turn of an import. With `None`, the import tries without one.
-    pub(crate) async fn for_import(&self, clock: impl Fn() -> Timestamp) -> Option<ImportTurn<'_>> {
-        let postpone_snapshots =
-            || self.overdue_from.store(clock().plus_ms(MEMORY_TURN_MS_MAX).0, Ordering::Relaxed);
+    pub(crate) async fn for_import(
+        &self,
+        clock: impl Fn() -> Timestamp,
+    ) -> Option<ImportPermit<'_>> {
+        let postpone_snapshots = || {
+            self.overdue_from.store(clock().plus_ms(IMPORT_LOCK_WAIT_MS_MAX).0, Ordering::Relaxed)
+        };
 
         postpone_snapshots();
-        let limit = Duration::from_millis(MEMORY_TURN_MS_MAX);
-        let turn = timeout(limit, self.lock.write()).await.ok()?;
+        let limit = Duration::from_millis(IMPORT_LOCK_WAIT_MS_MAX);
+        let permit = timeout(limit, self.lock.write()).await.ok()?;
 
         postpone_snapshots();
-        Some(turn)
+        Some(permit)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Duration, MEMORY_TURN_MS_MAX, MemoryTurns, Timestamp, timeout};
+    use super::{Duration, IMPORT_LOCK_WAIT_MS_MAX, ImportLock, Timestamp, timeout};
 
     const NOW: Timestamp = Timestamp(5);
 
     #[tokio::test(start_paused = true)]
     async fn an_import_comes_between_two_snapshots() {
-        let turns = MemoryTurns::new();
-        let first = turns.for_snapshot().unwrap();
+        let lock = ImportLock::new();
+        let first = lock.for_snapshot().unwrap();
 
-        let mut waiting = std::pin::pin!(turns.for_import(|| NOW));
+        let mut waiting = std::pin::pin!(lock.for_import(|| NOW));
         assert!(timeout(Duration::from_secs(1), &mut waiting).await.is_err());
         drop(first);
-        assert!(turns.for_snapshot().is_none() && !turns.is_overdue(NOW));
+        assert!(lock.for_snapshot().is_none() && !lock.is_overdue(NOW));
 
         let import = waiting.await.unwrap();
-        assert!(turns.for_snapshot().is_none());
+        assert!(lock.for_snapshot().is_none());
         drop(import);
-        assert!(turns.for_snapshot().is_some());
+        assert!(lock.for_snapshot().is_some());
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_import_goes_on_beside_a_snapshot_that_hangs() {
-        let turns = MemoryTurns::new();
-        let _hanging = turns.for_snapshot().unwrap();
+        let lock = ImportLock::new();
+        let _hanging = lock.for_snapshot().unwrap();
 
-        assert!(turns.for_import(|| NOW).await.is_none());
-        assert!(turns.for_snapshot().is_some());
+        assert!(lock.for_import(|| NOW).await.is_none());
+        assert!(lock.for_snapshot().is_some());
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_snapshot_begins_beside_an_import_that_hangs() {
-        let turns = MemoryTurns::new();
-        let _hanging = turns.for_import(|| NOW).await.unwrap();
+        let lock = ImportLock::new();
+        let _hanging = lock.for_import(|| NOW).await.unwrap();
 
-        assert!(!turns.is_overdue(NOW.plus_ms(MEMORY_TURN_MS_MAX - 1)));
-        assert!(turns.is_overdue(NOW.plus_ms(MEMORY_TURN_MS_MAX)));
+        assert!(!lock.is_overdue(NOW.plus_ms(IMPORT_LOCK_WAIT_MS_MAX - 1)));
+        assert!(lock.is_overdue(NOW.plus_ms(IMPORT_LOCK_WAIT_MS_MAX)));
     }
 }

@@ -9,12 +9,12 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 const NICENESS: i32 = 10;
 
-static TURNS: LazyLock<Semaphore> =
+static NORMAL_PERMITS: LazyLock<Semaphore> =
     LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from)));
 
 /// Returns the right to compute at the usual priority, if a processor has no computation.
-pub(crate) fn usual_turn() -> Option<SemaphorePermit<'static>> {
-    TURNS.try_acquire().ok()
+pub(crate) fn try_normal_permit() -> Option<SemaphorePermit<'static>> {
+    NORMAL_PERMITS.try_acquire().ok()
 }
 
 /// Gives the calling thread the low priority. It cannot get the usual one again.

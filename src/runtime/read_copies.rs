@@ -5,14 +5,16 @@
 //! the memory together. Beyond it, they wait for each other, but not for one that has paused.
 
 use super::{lock, memory};
-use crate::limits::{FREE_GROWTH_BYTES, READ_COPY_FREE_BYTES, READ_COPY_TURN_MS, READ_COPY_WAIT_S};
+use crate::limits::{
+    FREE_GROWTH_BYTES, READ_COPY_EXCLUSIVE_MS, READ_COPY_FREE_BYTES, READ_COPY_WAIT_S,
+};
 use quorate_model::base::growth::NoMemory;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
-const TURN: Duration = Duration::from_millis(READ_COPY_TURN_MS);
+const EXCLUSIVE_PERIOD: Duration = Duration::from_millis(READ_COPY_EXCLUSIVE_MS);
 
 /// The copies of all readers of a node.
 pub(crate) struct ReadCopies {
@@ -82,7 +84,8 @@ impl ReadCopies {
         }
 
         // A client can stay at a pager for hours. Its copy is in the size of the process by now.
-        let recent = holding.iter().filter(|held| held.since.elapsed() < TURN).fold(bytes, add);
+        let recent =
+            holding.iter().filter(|held| held.since.elapsed() < EXCLUSIVE_PERIOD).fold(bytes, add);
         (recent == bytes || recent <= self.share) && (self.has_margin_for)(wide(recent))
     }
 
@@ -119,7 +122,7 @@ impl CountedCopies {
                 Verdict::Refused => return Err(NoMemory),
                 Verdict::Later if Instant::now() >= deadline => return Err(NoMemory),
                 // The turn of another reader also ends without a release.
-                Verdict::Later => timeout(TURN / 2, released).await.unwrap_or_default(),
+                Verdict::Later => timeout(EXCLUSIVE_PERIOD / 2, released).await.unwrap_or_default(),
             }
         }
     }
@@ -156,7 +159,9 @@ impl Drop for CountedCopies {
 
 #[cfg(test)]
 mod tests {
-    use super::{Duration, Instant, NoMemory, READ_COPY_WAIT_S, ReadCopies, TURN, Verdict};
+    use super::{
+        Duration, EXCLUSIVE_PERIOD, Instant, NoMemory, READ_COPY_WAIT_S, ReadCopies, Verdict,
+    };
 
     const MIB: usize = 1 << 20;
 
@@ -213,7 +218,7 @@ mod tests {
 
         let began = Instant::now();
         assert_eq!(second.reserve(2 * MIB).await, Ok(()));
-        assert_eq!((began.elapsed(), third.add(MIB)), (TURN, Err(NoMemory)));
+        assert_eq!((began.elapsed(), third.add(MIB)), (EXCLUSIVE_PERIOD, Err(NoMemory)));
 
         drop(second);
         assert_eq!(third.add(MIB), Ok(()));

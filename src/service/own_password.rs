@@ -146,11 +146,13 @@ impl ClientSession {
         let source = address.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
         let attempt = PasswordAttempt::new(&self.service.accounts, &self.user, password, source);
 
-        let Ok(turn) = timeout(Duration::from_secs(HTTP_PATIENCE_S), attempt.turn()).await else {
+        let Ok(permit) =
+            timeout(Duration::from_secs(HTTP_PATIENCE_S), attempt.wait_for_permit()).await
+        else {
             return Err(failed("too many logins have failed: try again later"));
         };
 
-        if let Err(refusal) = attempt.check(turn).await {
+        if let Err(refusal) = attempt.check(permit).await {
             let message = format!("the old password is not accepted: {refusal}");
             return Err(self.log_if_denied(access, operation_denied(None, &message)));
         }

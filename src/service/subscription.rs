@@ -1,6 +1,6 @@
 //! A subscription to the events of this node (RFC 5277).
 
-use crate::limits::EVENT_TURN_MS;
+use crate::limits::EVENT_TIME_SLICE_MS;
 use crate::runtime::clock;
 use crate::runtime::computations::{FilterError, filter_failed};
 use crate::service::ClientSession;
@@ -392,7 +392,7 @@ impl<'a> Subscription<'a> {
             self.add_events(&record, rights.as_ref(), &mut notices).await?;
 
             // The session must also get time for its requests.
-            if elapsed() >= Duration::from_millis(EVENT_TURN_MS) {
+            if elapsed() >= Duration::from_millis(EVENT_TIME_SLICE_MS) {
                 break;
             }
         }

@@ -172,7 +172,9 @@ impl Agent {
                 ctx.peers.preferences.heard(ctx.now.monotonic, from, preference)
             }
             PeerMessage::Pair(report) => ctx.pair.heard_report(&ctx.core, from, report),
-            PeerMessage::Activity(report) => ctx.peers.turns.heard(&mut ctx.core, from, report),
+            PeerMessage::Activity(report) => {
+                ctx.peers.remote_hooks.heard(&mut ctx.core, from, report)
+            }
             PeerMessage::Follow(secret) => self.follow_survivor(from, secret),
             PeerMessage::SwitchModels(order) => {
                 ctx.core.switchover.obey(ctx.core.now.monotonic, order)

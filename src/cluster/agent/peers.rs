@@ -92,7 +92,7 @@ pub(in crate::agent) struct Peers {
     pub(in crate::agent) devices: KnownDevices,
     pub(in crate::agent) trials: trials::Trials,
     pub(in crate::agent) tenures: tenure::Tenures,
-    pub(in crate::agent) turns: turns::Turns,
+    pub(in crate::agent) remote_hooks: turns::RemoteHooks,
 }
 
 /// The present ability of this member to write, to lead and to answer reads.
@@ -153,7 +153,7 @@ impl Peers {
             devices: KnownDevices::default(),
             trials: trials::Trials::default(),
             tenures: tenure::Tenures::default(),
-            turns: turns::Turns::default(),
+            remote_hooks: turns::RemoteHooks::default(),
             strangers: false,
             keepalive_at: Timestamp::default(),
             keepalive_sent: Timestamp::default(),

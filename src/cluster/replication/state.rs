@@ -282,12 +282,12 @@ pub(crate) const FIRST_EARLY_ID: u32 = u32::MAX - EARLY_SESSION_IDS * EARLY_SESS
 /// (`State::incarnation_after`). They identify the member, so that its sessions can be killed
 /// through any member.
 pub(crate) fn early_session_ids(incarnation: Incarnation) -> std::ops::RangeInclusive<u32> {
-    let turn = u32::try_from(early_turn(incarnation)).unwrap_or_default();
-    let first = FIRST_EARLY_ID + turn * EARLY_SESSION_IDS;
+    let range = u32::try_from(early_id_range(incarnation)).unwrap_or_default();
+    let first = FIRST_EARLY_ID + range * EARLY_SESSION_IDS;
     first..=first + (EARLY_SESSION_IDS - 1)
 }
 
-fn early_turn(incarnation: Incarnation) -> u64 {
+fn early_id_range(incarnation: Incarnation) -> u64 {
     incarnation.0 % u64::from(EARLY_SESSION_MEMBERS)
 }
 
@@ -483,10 +483,10 @@ impl State {
     /// Returns the incarnation of the member that joins after `last`: the next one whose reserved
     /// session-ids no member has. There is always one, because there are more ranges than members.
     pub(crate) fn incarnation_after(&self, last: Incarnation) -> u64 {
-        let turns: Vec<u64> =
-            self.members.iter().map(|member| early_turn(member.incarnation)).collect();
+        let ranges: Vec<u64> =
+            self.members.iter().map(|member| early_id_range(member.incarnation)).collect();
         let mut next = last.0.saturating_add(1);
-        while turns.contains(&early_turn(Incarnation(next))) && next < u64::MAX {
+        while ranges.contains(&early_id_range(Incarnation(next))) && next < u64::MAX {
             next = next.saturating_add(1);
         }
         next

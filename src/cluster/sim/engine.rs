@@ -103,7 +103,7 @@ impl World {
             log,
             peers: BTreeSet::new(),
             inbox: Vec::new(),
-            turn_due: false,
+            is_scheduled: false,
             course: None,
             is_flushing: false,
             flushes: SimFlushes::default(),
@@ -265,7 +265,7 @@ impl World {
     }
 
     /// Lets the thread process its inputs.
-    pub(super) fn turn(&mut self, n: usize) -> Result<(), Violation> {
+    pub(super) fn process_inputs(&mut self, n: usize) -> Result<(), Violation> {
         let Node { clock, disk, life, .. } = &mut self.nodes[n];
         let now = clock.now(self.time);
         let Some(life) = life else { return Ok(()) };
@@ -273,7 +273,7 @@ impl World {
             // The thread is waiting, and processes its inputs afterwards.
             return Ok(());
         }
-        life.turn_due = false;
+        life.is_scheduled = false;
         let free = disk.free_bytes();
         if life.agent.free_space().is_full()
             && free.is_ok_and(|free| free > 2 * RESERVE.bytes)
@@ -347,7 +347,7 @@ impl World {
             && life.course.is_none()
             && !life.inbox.is_empty()
         {
-            self.for_life(n, 0, |node, life| WorldEvent::Turn { node, life });
+            self.for_life(n, 0, |node, life| WorldEvent::Wake { node, life });
         }
         Ok(())
     }
@@ -384,7 +384,7 @@ impl World {
             if life.wake_at.is_none_or(|wake| wake > at || wake <= self.time) {
                 life.wake_at = Some(at);
                 let number = life.number;
-                self.at(at, WorldEvent::Turn { node: n, life: number });
+                self.at(at, WorldEvent::Wake { node: n, life: number });
             }
         }
         Ok(())

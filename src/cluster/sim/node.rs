@@ -163,7 +163,7 @@ pub(super) struct Life {
     pub(super) peers: BTreeSet<Incarnation>,
     pub(super) inbox: Vec<NodeInput>,
     /// True if the thread is already scheduled to process the inbox.
-    pub(super) turn_due: bool,
+    pub(super) is_scheduled: bool,
     /// The remaining effects, if the thread has to wait before it can carry them out.
     pub(super) course: Option<Course>,
     /// True if the thread waits for the disk.

@@ -48,7 +48,7 @@ pub(super) enum WorldPhase {
 /// A scheduled event.
 pub(super) enum WorldEvent {
     /// The thread of a node processes its inputs, or does the work that is due.
-    Turn {
+    Wake {
         node: usize,
         life: u64,
     },
@@ -341,8 +341,8 @@ impl World {
         let takes = self.chance.below(100);
         let Some(life) = &mut self.nodes[n].life else { return };
         life.inbox.push(input);
-        if !std::mem::replace(&mut life.turn_due, true) {
-            self.for_life(n, takes, |node, life| WorldEvent::Turn { node, life });
+        if !std::mem::replace(&mut life.is_scheduled, true) {
+            self.for_life(n, takes, |node, life| WorldEvent::Wake { node, life });
         }
     }
 
@@ -362,7 +362,7 @@ impl World {
     /// Returns the node and the process that must be running for an event.
     fn runs_on(event: &WorldEvent) -> Option<(usize, u64)> {
         match event {
-            WorldEvent::Turn { node, life }
+            WorldEvent::Wake { node, life }
             | WorldEvent::Flushed { node, life }
             | WorldEvent::Synced { node, life, .. }
             | WorldEvent::LongWritten { node, life }
@@ -413,7 +413,7 @@ impl World {
 
     fn handle_event(&mut self, event: WorldEvent) -> Result<(), Violation> {
         match event {
-            WorldEvent::Turn { node, .. } => self.turn(node),
+            WorldEvent::Wake { node, .. } => self.process_inputs(node),
             WorldEvent::Flushed { node, .. } => self.flushed(node),
             WorldEvent::Synced { node, last, .. } => self.synced(node, last),
             WorldEvent::LongWritten { node, .. } => self.long_written(node),

@@ -3,7 +3,7 @@
 use super::{Engine, EngineError, now};
 use crate::daemon::snapshots::{self, CleanUp};
 use crate::limits::RESUME_LOG_BYTES;
-use crate::runtime::memory_turns::TURNS;
+use crate::runtime::memory_turns::IMPORT_LOCK;
 use crate::runtime::{clock, memory};
 use quorate_cluster::agent::effects::SnapshotPurpose;
 use quorate_cluster::agent::input::Input;
@@ -79,9 +79,9 @@ impl Engine {
 
     /// Begins a snapshot, unless it can wait for an import that needs the memory.
     fn write_snapshot(&mut self) {
-        let turn = TURNS.for_snapshot();
+        let permit = IMPORT_LOCK.for_snapshot();
         let (space, is_full) = (self.space, self.agent.free_space().is_full());
-        if turn.is_none() && !is_full && !TURNS.is_overdue(clock::now()) {
+        if permit.is_none() && !is_full && !IMPORT_LOCK.is_overdue(clock::now()) {
             return;
         }
 
@@ -90,7 +90,7 @@ impl Engine {
         let (disk, schema) = (Arc::clone(&self.disk), Arc::clone(&self.schema));
         let events = self.events.clone();
         self.in_background(move || {
-            let _turn = turn;
+            let _permit = permit;
             events.make_durable();
             memory::yield_to_requests(state.kept.largest_bytes());
             match snapshots::write(&disk, meta.clone(), state, space, &schema) {

@@ -16,7 +16,11 @@ pub(super) struct CommitOrder {
 impl CommitOrder {
     /// Waits for the turn of an application, and returns the names of those that it overtakes. Half
     /// of its deadline is left for the commit itself, and for a vote behind it.
-    pub(super) async fn turn(&mut self, enrolment: &Enrolment, revision: Revision) -> Vec<&String> {
+    pub(super) async fn wait_for_predecessors(
+        &mut self,
+        enrolment: &Enrolment,
+        revision: Revision,
+    ) -> Vec<&String> {
         let Enrolment { registry, attach, record, .. } = enrolment;
         let deadline = Instant::now() + Duration::from_millis(attach.deadline_ms / 2);
         self.overtaken.retain(|name, missed| !registry.has_passed(name, *missed));

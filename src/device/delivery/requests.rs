@@ -96,8 +96,8 @@ impl<'a> RequestSender<'a> {
     }
 
     /// Waits until a revision may be sent. Returns the member `overtaken`, if the request needs it.
-    async fn turn(&mut self, revision: Revision) -> String {
-        let names = self.order.turn(self.enrolment, revision).await;
+    async fn wait_for_predecessors(&mut self, revision: Revision) -> String {
+        let names = self.order.wait_for_predecessors(self.enrolment, revision).await;
         if names.is_empty() { String::new() } else { format!("\"overtaken\":{},", json!(names)) }
     }
 
@@ -130,7 +130,7 @@ impl<'a> RequestSender<'a> {
             if is_repair { "\"repair\":true," } else { "" },
             if is_stale { "\"stale\":true," } else { "" },
             &lost.unwrap_or_default(),
-            &self.turn(revision).await,
+            &self.wait_for_predecessors(revision).await,
             &format!("\"revision\":{},", revision.0),
             &self.office,
         ];
@@ -148,7 +148,7 @@ impl<'a> RequestSender<'a> {
         let NewRevision { revision, change, is_own, merged_since, .. } = commit;
         let (request_id, printed) = reservation.map(|it| (it.request_id, it.printed)).unzip();
         let members = [
-            self.turn(revision).await,
+            self.wait_for_predecessors(revision).await,
             format!("\"revision\":{},", revision.0),
             self.office.clone(),
             request_id.map(|id| format!("\"question\":{id},")).unwrap_or_default(),

@@ -362,12 +362,12 @@ impl ApplicationConnection<'_> {
                     return Parting::Closed;
                 }
             } else if request.method == "notify" {
-                let (turn, next) = oneshot::channel();
+                let (done, next) = oneshot::channel();
                 let previous = std::mem::replace(&mut last_event, next);
                 let (user, outbox) = (Arc::clone(user), self.outbox.clone());
                 others.spawn(boxed(async move {
                     // If the connection has ended, nobody needs the response.
-                    drop(outbox.send(user.notify(request, previous, turn).await).await);
+                    drop(outbox.send(user.notify(request, previous, done).await).await);
                     drop(permit);
                 }));
             } else if request.method == "trace" {

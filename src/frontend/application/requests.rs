@@ -170,16 +170,16 @@ impl ApplicationUser {
         answer.unwrap_or_else(|error| QueuedMessage::Line(message::refusal(&id, &error, schema)))
     }
 
-    /// Does the same for a `notify`. It waits until `previous` is closed, and closes `turn` when the next one
+    /// Does the same for a `notify`. It waits until `previous` is closed, and closes `done` when the next one
     /// may follow. So events keep their order, although they share a sync.
     pub(super) async fn notify(
         &self,
         ApplicationRequest { id, params, .. }: ApplicationRequest,
         previous: oneshot::Receiver<()>,
-        turn: oneshot::Sender<()>,
+        done: oneshot::Sender<()>,
     ) -> QueuedMessage {
         previous.await.unwrap_or_default();
-        QueuedMessage::Line(match self.tell(params, turn).await {
+        QueuedMessage::Line(match self.tell(params, done).await {
             Ok(is_stored) => {
                 message::response(&id, if is_stored { "{}" } else { "{\"stored\":false}" })
             }
@@ -187,13 +187,13 @@ impl ApplicationUser {
         })
     }
 
-    async fn tell(&self, params: String, turn: oneshot::Sender<()>) -> Result<bool, RequestError> {
+    async fn tell(&self, params: String, done: oneshot::Sender<()>) -> Result<bool, RequestError> {
         let (trusted, seed) =
             (self.session.trusted(&self.rules, "send notifications")?, self.session.seed());
         let parsed =
             self.parse(params, move |it, params| notification_of(&it.schema, seed, params));
         match parsed.await? {
-            (event, None) => trusted.notify(self.link.name(), event, || drop(turn)).await,
+            (event, None) => trusted.notify(self.link.name(), event, || drop(done)).await,
             (event, Some(id)) => {
                 trusted.notify_session(self.link.name(), event, id).await.map(|()| false)
             }

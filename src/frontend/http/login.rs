@@ -168,7 +168,7 @@ impl WebClient {
 
         // Wrong passwords delay further attempts, and so do checks that are still open.
         let wait_max = READ_TIMEOUT / 2 + attempt.application_deadline();
-        let turn = self.keep_open_during(pin!(timeout(wait_max, attempt.turn()))).await;
+        let turn = self.keep_open_during(pin!(timeout(wait_max, attempt.wait_for_permit()))).await;
         let Ok(turn) = turn else {
             line.failed("too many logins have failed");
             let message = "too many logins have failed: try again later";

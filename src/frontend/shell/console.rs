@@ -27,7 +27,7 @@ use tokio::time::timeout;
 const READ_BYTES: usize = 4 << 10;
 
 /// Bytes of lines that are made and filtered before other sessions get a turn.
-const TURN_BYTES: usize = 8 << 10;
+const BATCH_BYTES: usize = 8 << 10;
 
 const CTRL_C: u8 = 3;
 
@@ -439,10 +439,10 @@ impl<'a> Console<'a> {
         let mut rows = 0;
         loop {
             let is_costly = pipes.has_pattern();
-            let turn = move || (pipes.take(&mut lines, TURN_BYTES), lines, pipes);
+            let batch = move || (pipes.take(&mut lines, BATCH_BYTES), lines, pipes);
             let (passed, has_ended);
             ((passed, has_ended), lines, pipes) =
-                if is_costly { self.session.work(turn).await } else { turn() };
+                if is_costly { self.session.work(batch).await } else { batch() };
             for line in passed {
                 if !pipes.is_unpaged && !self.pause_if_screen_is_full(&line, &mut rows).await? {
                     return Ok(false);

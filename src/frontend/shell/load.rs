@@ -3,7 +3,7 @@
 use super::console::{Typed, Unseen};
 use super::{ShellResult, ShellSession};
 use crate::limits::{FREE_GROWTH_BYTES, IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
-use crate::runtime::memory_turns::{ImportTurn, TURNS};
+use crate::runtime::memory_turns::{IMPORT_LOCK, ImportPermit};
 use crate::runtime::{clock, memory};
 use crate::service::write::candidate::LoadedText;
 use quorate_model::base::text::decode;
@@ -23,7 +23,7 @@ impl ShellSession<'_> {
                 .print("Enter the text. End it with Ctrl-D, or with a line that has only a dot.");
         }
 
-        let _turn = self.turn_for_file(length.unwrap_or_default()).await;
+        let _permit = self.wait_for_import_permit(length.unwrap_or_default()).await;
         let text = match length {
             Some(length) => self.read_file(length).await,
             None => self.read_text().await.map(String::into_bytes),
@@ -46,7 +46,7 @@ impl ShellSession<'_> {
     }
 
     /// Waits for a snapshot to end, if it could take the memory that a file needs until it is parsed.
-    async fn turn_for_file(&mut self, length: usize) -> Option<ImportTurn<'static>> {
+    async fn wait_for_import_permit(&mut self, length: usize) -> Option<ImportPermit<'static>> {
         let bytes = u64::try_from(length).unwrap_or(u64::MAX);
         let is_large = bytes > FREE_GROWTH_BYTES && !memory::has_plenty_for(bytes);
         let is_refused_anyway = length > memory::shares().received();
@@ -56,7 +56,7 @@ impl ShellSession<'_> {
         if !may_wait || !is_large || is_refused_anyway {
             return None;
         }
-        TURNS.for_import(clock::now).await
+        IMPORT_LOCK.for_import(clock::now).await
     }
 
     /// Reads a text whose length is known, so that a cut one is never loaded.

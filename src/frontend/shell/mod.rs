@@ -220,7 +220,7 @@ impl<'a> ShellSession<'a> {
         loop {
             let number = self.console.lines_read + 1;
             let (prompt, mut line) = (self.prompt(), String::new());
-            let Err(stop) = self.take_turn(&prompt, &mut line).await else { continue };
+            let Err(stop) = self.read_and_run_line(&prompt, &mut line).await else { continue };
             let mut error = self.error_from(stop)?;
             if self.console.screen.is_none() {
                 error
@@ -238,7 +238,7 @@ impl<'a> ShellSession<'a> {
     }
 
     /// Reads one line into `line`, and carries it out.
-    async fn take_turn(&mut self, prompt: &str, line: &mut String) -> ShellResult {
+    async fn read_and_run_line(&mut self, prompt: &str, line: &mut String) -> ShellResult {
         if let Some(level) =
             self.level().filter(|it| !it.0.is_empty() && self.console.screen.is_some())
         {

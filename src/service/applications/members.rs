@@ -1,7 +1,7 @@
 //! Asks another member about its applications, and answers such questions (PROTOCOL E5).
 
 use crate::device::delivery::receipts::{Laggard, WaitLimit};
-use crate::limits::{OUTCOME_REQUESTS_MAX, OUTCOME_TURN_MS};
+use crate::limits::{OUTCOME_REQUESTS_MAX, OUTCOME_SHARED_WAIT_MS};
 use crate::runtime::lock;
 use crate::service::SessionService;
 use crate::service::relay::RelayedMessage;
@@ -54,7 +54,7 @@ pub(in crate::service) struct MemberOutcomes(Mutex<BTreeMap<String, Arc<MemberQu
 
 /// Clients take turns to ask a healthy member, and most of them then find their answer in the last one.
 struct MemberQueries {
-    turn: tokio::sync::Mutex<()>,
+    in_flight: tokio::sync::Mutex<()>,
     /// The last `applied_through`, and whether it has covered the revision of its own question.
     last: Mutex<(Revision, bool)>,
     /// With these, the questions cannot use up the requests that members relay.
@@ -65,7 +65,7 @@ impl MemberQueries {
     fn new() -> Arc<Self> {
         let (last, permits) =
             (Mutex::new((Revision(0), true)), Semaphore::new(OUTCOME_REQUESTS_MAX));
-        Arc::new(Self { turn: tokio::sync::Mutex::default(), last, permits })
+        Arc::new(Self { in_flight: tokio::sync::Mutex::default(), last, permits })
     }
 
     fn has_answer_to(&self, query: &ApplicationsQuery) -> bool {
@@ -161,9 +161,9 @@ impl SessionService {
         // The open question may wait for an application that this change does not concern. And the
         // answers of a member with a fault hold only for their own revision.
         let (_, are_answers_shared) = *lock(&queries.last);
-        let patience = Duration::from_millis(OUTCOME_TURN_MS);
-        let _turn = match are_answers_shared {
-            true => timeout(patience, queries.turn.lock()).await.ok(),
+        let patience = Duration::from_millis(OUTCOME_SHARED_WAIT_MS);
+        let _guard = match are_answers_shared {
+            true => timeout(patience, queries.in_flight.lock()).await.ok(),
             false => None,
         };
         if queries.has_answer_to(query) {

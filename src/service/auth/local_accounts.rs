@@ -101,15 +101,15 @@ impl LocalAccounts {
             }
             answer => answer,
         };
-        self.in_turn(async { spawn_blocking(query).await? }).await
+        self.with_permit(async { spawn_blocking(query).await? }).await
     }
 
     /// Runs a look-up as soon as few enough others are running.
-    async fn in_turn<T>(&self, look_up: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    async fn with_permit<T>(&self, look_up: impl Future<Output = io::Result<T>>) -> io::Result<T> {
         let Ok(_waiting) = self.waiting.try_acquire() else {
             return Err(io::Error::other("too many connections wait for the name service"));
         };
-        let _turn = timeout(PATIENCE, self.running.acquire()).await?.map_err(io::Error::other)?;
+        let _permit = timeout(PATIENCE, self.running.acquire()).await?.map_err(io::Error::other)?;
         look_up.await
     }
 }
@@ -327,7 +327,8 @@ mod tests {
                 sleep(2 * PATIENCE).await;
                 Ok(())
             };
-            clients.spawn(async move { (accounts.in_turn(slow).await.is_ok(), start.elapsed()) });
+            clients
+                .spawn(async move { (accounts.with_permit(slow).await.is_ok(), start.elapsed()) });
         }
         let mut expected = vec![(false, Duration::ZERO)];
         expected.extend([(false, PATIENCE); ACCOUNT_LOOKUPS_WAITING_MAX - ACCOUNT_LOOKUPS_MAX]);

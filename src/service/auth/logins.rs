@@ -42,7 +42,7 @@ pub(crate) struct PasswordAttempt {
 /// The permission to make an attempt. It must be passed to `check`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[must_use]
-pub(crate) enum PasswordTurn {
+pub(crate) enum PasswordPermit {
     /// Other attempts of the source may wait for its result.
     Counted,
     /// The same password has failed before.
@@ -92,16 +92,20 @@ impl PasswordAttempt {
     }
 
     /// Waits until the attempt may be made.
-    pub(crate) async fn turn(&self) -> PasswordTurn {
+    pub(crate) async fn wait_for_permit(&self) -> PasswordPermit {
         loop {
-            if let Some(turn) = self.known_refusal() {
+            if let Some(permit) = self.known_refusal() {
                 sleep(Duration::from_millis(KNOWN_REFUSAL_MS)).await;
-                return turn;
+                return permit;
             }
 
-            let delay_ms = lock(self.backoff()).turn(clock::now(), self.source, &self.short_name);
+            let delay_ms = lock(self.backoff()).delay_before_attempt(
+                clock::now(),
+                self.source,
+                &self.short_name,
+            );
             if delay_ms == 0 {
-                return PasswordTurn::Counted;
+                return PasswordPermit::Counted;
             }
             sleep(Duration::from_millis(delay_ms)).await;
         }
@@ -110,19 +114,19 @@ impl PasswordAttempt {
     /// Returns where the user is defined and the proof, if the password is right.
     pub(crate) async fn check(
         &self,
-        turn: PasswordTurn,
+        permit: PasswordPermit,
     ) -> Result<(DefinedIn, LoginProof), PasswordRefusal> {
-        if turn == PasswordTurn::LockedOut {
+        if permit == PasswordPermit::LockedOut {
             return Err(PasswordRefusal::LockedOut);
         }
 
         // This task reports the result even if the connection ends in the meantime.
         let attempt = self.clone();
         let check = spawn(async move {
-            let admitted = attempt.decide(turn).await;
+            let admitted = attempt.decide(permit).await;
             match admitted {
-                Ok(_) => attempt.succeeded(turn),
-                Err(_) => attempt.failed(turn),
+                Ok(_) => attempt.succeeded(permit),
+                Err(_) => attempt.failed(permit),
             }
             admitted
         });
@@ -130,9 +134,12 @@ impl PasswordAttempt {
         check.await.unwrap_or(Err(PasswordRefusal::Wrong))
     }
 
-    async fn decide(&self, turn: PasswordTurn) -> Result<(DefinedIn, LoginProof), PasswordRefusal> {
+    async fn decide(
+        &self,
+        permit: PasswordPermit,
+    ) -> Result<(DefinedIn, LoginProof), PasswordRefusal> {
         let defined_in = self.accounts.defined_in(&self.user);
-        if turn == PasswordTurn::Counted {
+        if permit == PasswordPermit::Counted {
             let Self { accounts, user, password, .. } = self.clone();
             let check = spawn_blocking(move || accounts.is_password(&user, &password));
             if check.await.unwrap_or_default() {
@@ -162,25 +169,25 @@ impl PasswordAttempt {
     }
 
     /// Returns the turn of an attempt that is known to fail without computing a hash.
-    fn known_refusal(&self) -> Option<PasswordTurn> {
+    fn known_refusal(&self) -> Option<PasswordPermit> {
         let wrong = lock(&self.accounts.wrong_passwords);
         if wrong.locks_out(clock::now(), self.accounts.policy(), &self.user, &self.hash) {
-            return Some(PasswordTurn::LockedOut);
+            return Some(PasswordPermit::LockedOut);
         }
-        wrong.knows(self.digest).then_some(PasswordTurn::Repeated)
+        wrong.knows(self.digest).then_some(PasswordPermit::Repeated)
     }
 
-    fn succeeded(&self, turn: PasswordTurn) {
-        match turn {
-            PasswordTurn::Counted => lock(self.backoff()).release(self.source, &self.short_name),
-            PasswordTurn::Repeated | PasswordTurn::LockedOut => {
+    fn succeeded(&self, permit: PasswordPermit) {
+        match permit {
+            PasswordPermit::Counted => lock(self.backoff()).release(self.source, &self.short_name),
+            PasswordPermit::Repeated | PasswordPermit::LockedOut => {
                 lock(&self.accounts.wrong_passwords).remove(self.digest)
             }
         }
     }
 
-    fn failed(&self, turn: PasswordTurn) {
-        if turn != PasswordTurn::Counted {
+    fn failed(&self, permit: PasswordPermit) {
+        if permit != PasswordPermit::Counted {
             return;
         }
 
@@ -239,7 +246,7 @@ impl RememberedLogins {
     pub(crate) async fn check(
         &self,
         mut attempt: PasswordAttempt,
-        turn: PasswordTurn,
+        permit: PasswordPermit,
         on_new: impl FnOnce(),
     ) -> Result<(DefinedIn, LoginProof), PasswordRefusal> {
         // These clients have no session that could wait for the confirmation.
@@ -247,13 +254,13 @@ impl RememberedLogins {
 
         let id = self.id_of(&attempt);
         if let Some(defined_in) = self.recall(&id, clock::now())
-            && turn == PasswordTurn::Counted
+            && permit == PasswordPermit::Counted
         {
-            attempt.succeeded(turn);
+            attempt.succeeded(permit);
             return Ok((defined_in, attempt.proof(&attempt.hash)));
         }
 
-        let (defined_in, proof) = attempt.check(turn).await?;
+        let (defined_in, proof) = attempt.check(permit).await?;
         on_new();
 
         // The password may be the one from before a pending commit, or it may just have changed.

@@ -31,8 +31,8 @@ pub(crate) struct OwnedChanges {
 
 impl ClientSession {
     /// Waits for the right to compare or restore a revision, which lasts until the result is dropped.
-    pub(in crate::service) async fn history_turn(&self) -> Result<QueuePermit, RequestError> {
-        self.service.computations.history_turn(&self.user).await
+    pub(in crate::service) async fn history_permit(&self) -> Result<QueuePermit, RequestError> {
+        self.service.computations.history_permit(&self.user).await
     }
 
     /// Returns the data of all members at a revision. It checks no rights.
@@ -88,7 +88,7 @@ impl ClientSession {
         &self,
         revision: u64,
     ) -> Result<Vec<OwnedChanges>, RequestError> {
-        let _turn = self.history_turn().await?;
+        let _permit = self.history_permit().await?;
         let (_, new) = self.earlier(RevisionName::Number(revision)).await?;
         let before = self.earlier(RevisionName::Number(revision.saturating_sub(1))).await;
         let (_, old) = before.map_err(|error| RequestError {

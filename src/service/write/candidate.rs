@@ -191,11 +191,11 @@ impl PrivateCandidate<'_> {
         &mut self,
         revision: Option<u64>,
     ) -> Result<Vec<TreeChange>, RequestError> {
-        let (earlier, _turn) = match revision {
+        let (earlier, _permit) = match revision {
             Some(number) => {
-                let turn = self.session.history_turn().await?;
+                let permit = self.session.history_permit().await?;
                 let (_, running) = self.session.earlier(RevisionName::Number(number)).await?;
-                (Some(running), Some(turn))
+                (Some(running), Some(permit))
             }
             None => (None, None),
         };
@@ -359,7 +359,7 @@ impl PrivateCandidate<'_> {
         let (view, access) = self.begin("edit-config").await?;
         self.session.authorize_rollback(&view).await?;
 
-        let _turn = self.session.history_turn().await?;
+        let _permit = self.session.history_permit().await?;
         let (revision, earlier) = self.session.earlier(name).await?;
         let revision = revision.0;
         let newest = unedited(&view, &self.scope)?;

@@ -106,14 +106,14 @@ impl ClientSession {
         memory: Option<Arc<MemoryReservation>>,
     ) -> Option<Answer> {
         let no_commits = Arc::clone(&file.open_commits).write_owned().await;
-        let turn = file.turn().await;
+        let guard = file.lock_for_write().await;
 
         let agent = self.service.agent.clone();
         let saves_confirmation = Arc::clone(&file.saves_confirmation);
         let is_commit = changes_running(&event);
         let task = spawn(async move {
             // Keep both until the request is decided, even if the client leaves.
-            let _turn = turn;
+            let _guard = guard;
             let _no_commits = no_commits;
             let answer = agent.request_with_reservation(event, memory).await;
 
@@ -137,8 +137,8 @@ async fn save_running(
     file: Arc<StartupFile>,
     user: &Arc<str>,
 ) -> Result<(), RequestError> {
-    let turn = file.turn().await;
-    let saved = file.save(turn, service, user, None).await;
+    let guard = file.lock_for_write().await;
+    let saved = file.save(guard, service, user, None).await;
 
     saved.map_err(|error| {
         tracing::warn!(user = &**user, error = error.message, "could not save a commit");

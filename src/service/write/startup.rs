@@ -48,7 +48,7 @@ pub(crate) struct StartupFile {
     /// `None` until it is needed, and after memory has become tight.
     content: Mutex<Option<Tree>>,
     /// Held while the file is written, or a lock on it is requested.
-    turn: Arc<tokio::sync::Mutex<()>>,
+    write_lock: Arc<tokio::sync::Mutex<()>>,
     /// Each commit that will be saved holds it for reading until it is saved. Take it before
     /// `turn`.
     pub(super) open_commits: Arc<RwLock<()>>,
@@ -90,7 +90,7 @@ impl StartupFile {
             directory: PlainFiles(data_directory.to_owned()),
             keys: keys.clone(),
             content: Mutex::default(),
-            turn: Arc::default(),
+            write_lock: Arc::default(),
             open_commits: Arc::default(),
             saves_confirmation: Arc::default(),
         }
@@ -177,8 +177,8 @@ impl StartupFile {
     }
 
     /// Waits until nobody else writes the file, or requests a lock on it.
-    pub(super) async fn turn(&self) -> OwnedMutexGuard<()> {
-        Arc::clone(&self.turn).lock_owned().await
+    pub(super) async fn lock_for_write(&self) -> OwnedMutexGuard<()> {
+        Arc::clone(&self.write_lock).lock_owned().await
     }
 
     /// Replaces the content by `tree`, or else by running. The caller has checked the lock on
@@ -205,7 +205,7 @@ impl StartupFile {
         let tree = tree.unwrap_or_else(|| view.running.clone());
         let write = move || {
             // Keep the turn until the write ends, even if the client leaves.
-            let _turn = turn;
+            let _guard = turn;
             self.write(&schema, tree)
         };
         let written = service.computations.work(user, write).await;
@@ -235,12 +235,12 @@ impl ClientSession {
             return Err(not_ready("this node is starting".to_owned()));
         }
 
-        let turn = file.turn().await;
+        let turn = file.lock_for_write().await;
         let schema = Arc::clone(self.schema());
         let running = view.running.clone();
         let load = move || {
             // Loading may write the file, so keep the turn even if the client leaves.
-            let _turn = turn;
+            let _guard = turn;
             memory::watched(|| file.load(&schema, running))
         };
 
@@ -294,7 +294,7 @@ impl ClientSession {
         };
 
         // Take the turn first, so that nobody gets the lock between the check and the write.
-        let turn = file.turn().await;
+        let turn = file.lock_for_write().await;
         let view = self.service.leased().await?;
         self.check_startup_lock(&view)?;
 

@@ -231,14 +231,14 @@ impl<S: Service> SshConnection<S> {
 
         let attempt = PasswordAttempt::new(&self.shared.accounts, user, password, self.source.ip());
         // Nobody waits for the authentication any more if the server has closed the connection.
-        let turn = tokio::select! {
+        let permit = tokio::select! {
             biased;
-            turn = attempt.turn() => Some(turn),
+            permit = attempt.wait_for_permit() => Some(permit),
             _ = async { self.authenticated.as_mut()?.closed().await; Some(()) } => None,
         };
-        let Some(turn) = turn else { return self.reject_password().await };
+        let Some(permit) = permit else { return self.reject_password().await };
 
-        match attempt.check(turn).await {
+        match attempt.check(permit).await {
             Ok((defined_in, proof)) => self.accept_as(user, method, defined_in, proof),
             Err(refusal) => {
                 self.line(user, method).failed(&refusal.to_string());

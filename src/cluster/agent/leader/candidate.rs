@@ -35,7 +35,7 @@ use std::sync::Arc;
 /// The requests that wait for the candidate. No request changes it while a commit or a costly edit is
 /// undecided.
 #[derive(Default)]
-pub(super) struct CandidateTurns {
+pub(super) struct CandidateQueue {
     current: Option<TxId>,
     waiting: VecDeque<LeaderRequest>,
     /// The facts on which the evaluation of the last edit depends.
@@ -45,7 +45,7 @@ pub(super) struct CandidateTurns {
     old_base: OldBaseWatch,
 }
 
-impl CandidateTurns {
+impl CandidateQueue {
     /// Returns false if too many requests wait.
     pub(super) fn add(&mut self, request: LeaderRequest) -> bool {
         let has_space = self.waiting.len() < TX_QUEUE_MAX;
@@ -259,17 +259,17 @@ impl LeaderRole {
     /// Empties the candidate if it keeps too much of an old revision in memory (Q7).
     fn limit_old_base(&mut self, ctx: &mut AgentContext) {
         let Some(head) = ctx.head.state() else { return };
-        let turns = self.candidate_turns();
+        let queue = self.candidate_queue();
         let Some(SharedCandidate { member, candidate, rollback: rollback_state, .. }) =
             head.candidate.as_deref()
         else {
-            turns.index = None;
+            queue.index = None;
             return;
         };
 
         let watched = WatchedCandidate { member, candidate, rollback_state };
         let may_evict = head.level >= ONE_CANDIDATE && ctx.rules.hold(Rule::OldBaseIsEvicted);
-        if !may_evict || !turns.old_base.is_exceeded(ctx, head, watched) {
+        if !may_evict || !queue.old_base.is_exceeded(ctx, head, watched) {
             return;
         }
 

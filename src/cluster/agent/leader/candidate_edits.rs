@@ -159,8 +159,8 @@ impl LeaderRole {
         };
 
         let head = ctx.core.head.deciding();
-        let turns = self.candidate_turns();
-        turns.edit_start = EditStart {
+        let queue = self.candidate_queue();
+        queue.edit_start = EditStart {
             member: shared.member.clone(),
             candidate: head.candidate.as_ref().map(Arc::downgrade),
             trial: head.confirmed.as_ref().map(Trial::of),
@@ -168,7 +168,7 @@ impl LeaderRole {
         };
 
         let mut candidate = Box::new(shared.visible_to(request.session()).clone());
-        candidate.index.clone_from(&turns.index);
+        candidate.index.clone_from(&queue.index);
         let subject = Subject::Candidate(CandidateEdit {
             bytes_max: smallest_capacity(ctx, head).0,
             unconfirmed_bytes_max: limit_on_unconfirmed_base(ctx, head, &candidate),
@@ -207,7 +207,7 @@ impl LeaderRole {
         if is_out_of_use(head) {
             return self.abort(ctx, txid, vec![fault::candidate_discarded(LossCause::Replaced)]);
         }
-        if self.candidate_turns().edit_start.is_outdated(head) {
+        if self.candidate_queue().edit_start.is_outdated(head) {
             return self.edit_shared(ctx, request.clone());
         }
 
@@ -240,7 +240,7 @@ impl LeaderRole {
     ) {
         let index = candidate.index.take();
         let edited =
-            SharedCandidate::new(self.candidate_turns().edit_start.member.clone(), candidate);
+            SharedCandidate::new(self.candidate_queue().edit_start.member.clone(), candidate);
         match entry_for(ctx, request, edited) {
             Ok(Some(body)) => self.propose_or_abort(ctx, request, body),
             Ok(None) => self.propose_discard(ctx, request),
@@ -252,6 +252,6 @@ impl LeaderRole {
         let update = |(index, shared): (Index, &SharedCandidate)| {
             index.at(&ctx.schema, shared.candidate.tree())
         };
-        self.candidate_turns().index = index.zip(logged).map(update);
+        self.candidate_queue().index = index.zip(logged).map(update);
     }
 }

@@ -12,7 +12,7 @@ use crate::agent::fault;
 use crate::agent::head::Head;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::absences::Absences;
-use crate::agent::leader::candidate::CandidateTurns;
+use crate::agent::leader::candidate::CandidateQueue;
 use crate::agent::leader::queue::WaitingRequest;
 use crate::agent::leader::subjects::view_at;
 use crate::agent::notice::Notice;
@@ -73,7 +73,7 @@ pub(super) struct Decisions {
     pub(super) waits_for_second: Option<Timestamp>,
     /// True if the layout contains the paths that the YANG modules mark.
     pub(super) has_marks: bool,
-    pub(super) shared: CandidateTurns,
+    pub(super) shared: CandidateQueue,
     pub(super) absences: Absences,
 }
 
@@ -408,7 +408,7 @@ impl LeaderRole {
             .all(|(txid, known)| Some(*txid) == open || matches!(known, Known::Concluded(_)))
     }
 
-    pub(super) fn candidate_turns(&mut self) -> &mut CandidateTurns {
+    pub(super) fn candidate_queue(&mut self) -> &mut CandidateQueue {
         &mut self.decisions.shared
     }
 

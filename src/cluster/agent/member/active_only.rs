@@ -85,7 +85,7 @@ impl Instance {
                 is_news.then_some((Stage::Active(tenure), RoleStep::Extend(tenure.until)))?
             }
             (Stage::Active(_), _) => (Stage::Releasing, RoleStep::Standby),
-            (Stage::New | Stage::Standby, Some(tenure)) if self.has_turn(ctx, name, tenure) => {
+            (Stage::New | Stage::Standby, Some(tenure)) if self.may_activate(ctx, name, tenure) => {
                 let Tenure { number, until, .. } = tenure;
                 (Stage::Active(tenure), RoleStep::Activate { tenure: number, until })
             }
@@ -97,7 +97,7 @@ impl Instance {
         Some(step)
     }
 
-    fn has_turn(&self, ctx: &AgentContext, name: &str, tenure: Tenure) -> bool {
+    fn may_activate(&self, ctx: &AgentContext, name: &str, tenure: Tenure) -> bool {
         ctx.now.monotonic.ms_since(tenure.since) >= self.deadline_ms
             || !ctx.peers.may_run_elsewhere(ctx, name, self.deadline_ms)
             || !ctx.rules.hold(Rule::HookReturnsFirst)
@@ -108,7 +108,7 @@ impl MemberRole {
     /// Follows the role of this member. It is fast if no member has an active-only application.
     pub(in crate::agent) fn look_after_active_only(&mut self, ctx: &mut AgentContext) {
         let has_any = !self.active_only.all.is_empty();
-        if !has_any && ctx.peers.turns.is_unused() {
+        if !has_any && ctx.peers.remote_hooks.is_unused() {
             return;
         }
 
@@ -202,7 +202,7 @@ impl MemberRole {
     pub(super) fn is_active_only(&self, ctx: &AgentContext, name: &String) -> bool {
         self.active_only.all.contains_key(name)
             || self.participants.applications.unseen.contains(name)
-                && ctx.peers.turns.is_active_only(name)
+                && ctx.peers.remote_hooks.is_active_only(name)
     }
 
     /// Returns what this member tells a second cluster (PROTOCOL T11).

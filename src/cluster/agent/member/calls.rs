@@ -69,7 +69,7 @@ impl Participants {
     /// Records the answer to a call, if it was in the pipeline of a linked participant.
     fn record_pace(&mut self, now: Now, call: OpenCall) {
         if self.linked(call.validator).is_some_and(|it| it.has_pipeline) {
-            let is_quick = now.monotonic.ms_since(self.turn_of(call)) <= VALIDATOR_QUICK_MS;
+            let is_quick = now.monotonic.ms_since(self.call_started_at(call)) <= VALIDATOR_QUICK_MS;
             self.paces.insert(call.validator, Pace { answered_at: now.monotonic, is_quick });
         }
     }

@@ -179,11 +179,11 @@ impl Participants {
 
     /// Returns when a call to a linked participant times out. `Applications` watches the other calls.
     pub(super) fn deadline_of_call(&self, call: OpenCall) -> Option<Timestamp> {
-        Some(self.turn_of(call).plus_ms(self.linked(call.validator)?.deadline_ms))
+        Some(self.call_started_at(call).plus_ms(self.linked(call.validator)?.deadline_ms))
     }
 
     /// Returns when the time for a call has begun. In a pipeline, it waits for the calls before it.
-    pub(super) fn turn_of(&self, call: OpenCall) -> Timestamp {
+    pub(super) fn call_started_at(&self, call: OpenCall) -> Timestamp {
         self.paces.get(&call.validator).map_or(call.made_at, |it| it.answered_at.max(call.made_at))
     }
 

@@ -157,9 +157,10 @@ impl Pairing {
         let Some(partner) = self.partner else { return };
 
         // If only the link is broken, the active card wins.
-        let turn = if Self::was_last_leader(core) { 1 } else { 2 };
-        let wait_ms =
-            Self::fence_after_ms(core).saturating_mul(turn).saturating_add(self.extra_timeout_ms());
+        let factor = if Self::was_last_leader(core) { 1 } else { 2 };
+        let wait_ms = Self::fence_after_ms(core)
+            .saturating_mul(factor)
+            .saturating_add(self.extra_timeout_ms());
         let failover = &self.failover;
         let is_due = failover.silent_ms >= wait_ms && core.now.monotonic >= failover.retry_at;
         if !is_due || core.node.is_only_voter() || self.stops {

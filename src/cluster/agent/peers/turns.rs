@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The reports of the members about their hooks.
 #[derive(Debug, Default)]
-pub(in crate::agent) struct Turns {
+pub(in crate::agent) struct RemoteHooks {
     own: ActivityReport,
     told: BTreeSet<Incarnation>,
     told_at: Timestamp,
@@ -33,7 +33,7 @@ struct HeardReport {
     unsettled: BTreeSet<String>,
 }
 
-impl Turns {
+impl RemoteHooks {
     /// Returns whether no member has reported anything.
     pub(in crate::agent) fn is_unused(&self) -> bool {
         self.others.is_empty()
@@ -72,17 +72,17 @@ impl Turns {
 impl Peers {
     /// Notes that the fence has ended all hooks of the partner.
     pub(in crate::agent) fn end_hooks_of(&mut self, partner: Incarnation) {
-        self.turns.fenced = self.boots.get(&partner).map(|boot| (partner, *boot));
-        if let Some(heard) = self.turns.others.get_mut(&partner) {
+        self.remote_hooks.fenced = self.boots.get(&partner).map(|boot| (partner, *boot));
+        if let Some(heard) = self.remote_hooks.others.get_mut(&partner) {
             heard.report.hooks.values_mut().for_each(|hooks| *hooks = Hooks::Rest);
-            self.turns.rested.append(&mut heard.unsettled);
+            self.remote_hooks.rested.append(&mut heard.unsettled);
         }
     }
 
     /// Returns the applications whose hooks have ended on another member since the last call. A member
     /// that has left during its last hook never says so, and counts as at rest after a while.
     pub(in crate::agent) fn take_rested(&mut self, now: Timestamp) -> BTreeSet<String> {
-        let Turns { others, rested, .. } = &mut self.turns;
+        let RemoteHooks { others, rested, .. } = &mut self.remote_hooks;
         for (member, heard) in others {
             let has_left = !self.connected.contains(member) && !heard.report.is_active;
             if has_left && now.ms_since(heard.at) >= PARTICIPANT_DEADLINE_MS {
@@ -108,8 +108,8 @@ impl Peers {
                 && (self.connected.contains(member) || has_just_left)
         };
         let is_unheard = |member: &Incarnation| {
-            let heard = self.turns.others.get(member);
-            let is_fenced = self.turns.fenced.is_some_and(|(fenced, boot)| {
+            let heard = self.remote_hooks.others.get(member);
+            let is_fenced = self.remote_hooks.fenced.is_some_and(|(fenced, boot)| {
                 fenced == *member && self.boots.get(member) == Some(&boot)
             });
             may_have_led_last(core, *member)
@@ -117,7 +117,7 @@ impl Peers {
                 && heard.is_none_or(|it| it.report.term < core.node.term())
         };
 
-        self.turns.others.iter().any(has_open_hook) || self.connected.iter().any(is_unheard)
+        self.remote_hooks.others.iter().any(has_open_hook) || self.connected.iter().any(is_unheard)
     }
 
     /// Sends the report of this member to those that may not know it.
@@ -128,25 +128,25 @@ impl Peers {
     ) {
         let (now, term) = (core.now.monotonic, core.node.term());
         let is_active = self.tenures.present.is_some();
-        let repeats = now.ms_since(self.turns.told_at) >= LINKS_REPORT_MS
-            && self.may_repeat(core, self.turns.told_at);
+        let repeats = now.ms_since(self.remote_hooks.told_at) >= LINKS_REPORT_MS
+            && self.may_repeat(core, self.remote_hooks.told_at);
         let receivers = BTreeSet::from_iter(self.started_members(&core.state));
 
-        let turns = &mut self.turns;
-        let report = ActivityReport { serial: turns.own.serial, term, is_active, hooks };
-        if report != turns.own || repeats {
-            turns.own = report;
-            turns.own.serial.advance(core.parameters.boot.counter);
-            turns.told.clear();
-            turns.told_at = now;
+        let remote = &mut self.remote_hooks;
+        let report = ActivityReport { serial: remote.own.serial, term, is_active, hooks };
+        if report != remote.own || repeats {
+            remote.own = report;
+            remote.own.serial.advance(core.parameters.boot.counter);
+            remote.told.clear();
+            remote.told_at = now;
         }
 
-        for to in receivers.difference(&turns.told).copied() {
-            let message = PeerMessage::Activity(turns.own.clone());
+        for to in receivers.difference(&remote.told).copied() {
+            let message = PeerMessage::Activity(remote.own.clone());
             core.effects.sends.push(ToPeer { to, message });
         }
-        turns.told = receivers;
-        turns.others.retain(|member, _| {
+        remote.told = receivers;
+        remote.others.retain(|member, _| {
             core.state.member(*member).is_some() || member.0 >= core.state.next_incarnation
         });
     }

@@ -72,7 +72,7 @@ impl Delivery {
     ) -> Result<(), LinkError> {
         let is_long = chunks.total_bytes() > SHORT_DELIVERY_BYTES;
         let long_delivery = &session.service.publisher.configured.long_delivery;
-        let _turn = if is_long { long_delivery.acquire().await.ok() } else { None };
+        let _permit = if is_long { long_delivery.acquire().await.ok() } else { None };
         if is_long && memory::is_short() {
             return Err(LinkError::Unreachable(memory::SHORTAGE.to_owned()));
         }

@@ -211,11 +211,11 @@ pub(crate) const LOG_READER_WAIT_MS: i32 = 50;
 /// Milliseconds before the end of a permit at which the connections to the addresses are closed.
 pub(crate) const ADDRESS_LAST_CALL_MS: u64 = 100;
 /// Milliseconds by which a follower delays the answer to a repeated report of `quorate attend`.
-pub(crate) const ATTEND_FOLLOWER_REST_MS: u64 = 200;
+pub(crate) const VIP_FOLLOWER_DELAY_MS: u64 = 200;
 /// The same for a leader. The delay shortens the permit.
-pub(crate) const ATTEND_HOLDER_REST_MS: u64 = 40;
+pub(crate) const VIP_HOLDER_DELAY_MS: u64 = 40;
 /// Milliseconds of a permit whose proof is as new as usual.
-pub(crate) const ATTEND_FRESH_PERMIT_MS: u64 = 550;
+pub(crate) const VIP_FRESH_PERMIT_MS: u64 = 550;
 
 // The audit trail and traces
 

@@ -191,7 +191,7 @@ impl Batch {
     /// Returns whether it has more than the events that an idle member gets all the time.
     fn has_work(&self) -> bool {
         let is_routine = |(request, _): &AgentRequest| {
-            matches!(request, SessionEvent::Attend(_) | SessionEvent::Read { .. })
+            matches!(request, SessionEvent::VipReport(_) | SessionEvent::Read { .. })
         };
         let is_message = |event: &PeerEvent| matches!(event, PeerEvent::Message { .. });
         let is_report = |event: &PeerEvent| matches!(event, PeerEvent::Message { message, .. } if message.is_report());

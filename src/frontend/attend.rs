@@ -4,8 +4,8 @@ mod addresses;
 
 use self::addresses::TakenAddresses;
 use crate::limits::{
-    ADDRESS_LAST_CALL_MS, ATTEND_FOLLOWER_REST_MS, ATTEND_FRESH_PERMIT_MS, ATTEND_HOLDER_REST_MS,
-    ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS,
+    ADDRESS_LAST_CALL_MS, VIP_FOLLOWER_DELAY_MS, VIP_FRESH_PERMIT_MS, VIP_HOLDER_DELAY_MS,
+    VIP_MESSAGE_BYTES_MAX, VIP_SILENCE_MS,
 };
 use crate::runtime::connection::{Connection, Service, SessionRefusal};
 use crate::runtime::shutdown::Shutdown;
@@ -15,7 +15,7 @@ use crate::service::SessionService;
 use quorate_cluster::agent::event::EndCause;
 use quorate_model::attend::FAREWELL;
 use quorate_model::attend::fence::{FenceOrder, FenceResult, failure_line};
-use quorate_model::attend::{AttendAnswer, AttendReport, AttendTrouble};
+use quorate_model::attend::{HelperAnswer, HelperProblem, HelperReport};
 use quorate_model::base::limits::ADDRESS_GONE_MS;
 use quorate_model::base::time::Timestamp;
 use std::io;
@@ -27,7 +27,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
-const SILENCE: Duration = Duration::from_millis(ATTEND_SILENCE_MS);
+const SILENCE: Duration = Duration::from_millis(VIP_SILENCE_MS);
 
 /// Passes reports to the agent, and its permits and orders back.
 #[derive(Clone)]
@@ -49,7 +49,7 @@ struct AttendMemory {
 impl AttendMemory {
     /// A new process waits for the addresses of a killed one only if it has the same. Otherwise, it
     /// cannot promise that none is set.
-    fn add_leftovers(&self, report: &mut AttendReport) {
+    fn add_leftovers(&self, report: &mut HelperReport) {
         if let Some((addresses, gone_at)) = &self.last_set
             && report.configured.as_ref() != Some(addresses)
             && clock::now() < *gone_at
@@ -59,7 +59,7 @@ impl AttendMemory {
     }
 
     /// Lets the next start know whether this card has an absence check.
-    async fn store_wait(&self, report: &AttendReport) {
+    async fn store_wait(&self, report: &HelperReport) {
         let wait_ms = report.absence.as_ref().map(|absence| absence.wait_ms);
         let data_dir = self.data_dir.clone();
         let stored = spawn_blocking(move || lone_start::write_wait(&data_dir, wait_ms)).await;
@@ -68,7 +68,7 @@ impl AttendMemory {
         }
     }
 
-    fn record_permit(&mut self, report: &AttendReport, permit_ms: u64) {
+    fn record_permit(&mut self, report: &HelperReport, permit_ms: u64) {
         if let Some(addresses) =
             report.configured.as_ref().filter(|list| permit_ms > 0 && !list.is_empty())
         {
@@ -94,12 +94,12 @@ impl AttendService {
         memory: &mut AttendMemory,
     ) -> io::Result<()> {
         let mut reader = BufReader::new(reader);
-        let mut last: Option<(AttendReport, u64)> = None;
+        let mut last: Option<(HelperReport, u64)> = None;
         loop {
             let mut line = String::new();
-            timeout(SILENCE, (&mut reader).take(ATTEND_MESSAGE_BYTES_MAX).read_line(&mut line))
+            timeout(SILENCE, (&mut reader).take(VIP_MESSAGE_BYTES_MAX).read_line(&mut line))
                 .await??;
-            let mut report: AttendReport = serde_json::from_str(&line)?;
+            let mut report: HelperReport = serde_json::from_str(&line)?;
             report
                 .held
                 .iter_mut()
@@ -119,7 +119,7 @@ impl AttendService {
             }
 
             let is_stopping = self.shutdown.is_requested();
-            report.trouble = is_stopping.then_some(AttendTrouble::Absent).or(report.trouble);
+            report.trouble = is_stopping.then_some(HelperProblem::Absent).or(report.trouble);
             let is_last = is_stopping && report.held.is_none();
             let mut gone = std::mem::replace(held, report.addresses());
             gone.retain(|it| !held.contains(it));
@@ -155,8 +155,8 @@ impl AttendService {
         drop(cluster);
 
         let rest_ms = match permit_ms {
-            0 if follows => ATTEND_FOLLOWER_REST_MS,
-            ATTEND_FRESH_PERMIT_MS.. => ATTEND_HOLDER_REST_MS,
+            0 if follows => VIP_FOLLOWER_DELAY_MS,
+            VIP_FRESH_PERMIT_MS.. => VIP_HOLDER_DELAY_MS,
             _ => return,
         };
         let mut shutdown = self.shutdown.clone();
@@ -171,13 +171,13 @@ impl AttendService {
         permit_ms: u64,
         fence: Option<FenceOrder>,
         addresses: Option<String>,
-    ) -> AttendAnswer {
+    ) -> HelperAnswer {
         let (serves, cluster) = (self.sessions.has_data(), self.sessions.cluster());
         let (node, leader) = (cluster.node_name.clone(), cluster.leader.clone());
         let (term, revision) = (cluster.term, cluster.revision);
         let members = cluster.members.iter().filter(|member| member.connected).count();
         let connected = members.saturating_add(cluster.foreign_members.len());
-        AttendAnswer {
+        HelperAnswer {
             permit_ms,
             serves,
             node,

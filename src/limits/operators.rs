@@ -11,9 +11,9 @@ pub(crate) const SHELL_PREVIEW_STEPS_MAX: u64 = 2_000_000;
 /// Milliseconds of a pause that ends pasted text, if the terminal does not mark it.
 pub(crate) const SHELL_PASTE_PAUSE_MS: u64 = 200;
 /// Milliseconds of silence after which the agent and `quorate attend` count each other as gone.
-pub(crate) const ATTEND_SILENCE_MS: u64 = 2_000;
+pub(crate) const VIP_SILENCE_MS: u64 = 2_000;
 /// Bytes of one message between the agent and `quorate attend`.
-pub(crate) const ATTEND_MESSAGE_BYTES_MAX: u64 = 64 << 10;
+pub(crate) const VIP_MESSAGE_BYTES_MAX: u64 = 64 << 10;
 /// Seconds that a hook may take.
 pub(crate) const HOOK_TIMEOUT_S: u64 = 30;
 /// Seconds between two health checks. A check may take as long.

@@ -4,7 +4,7 @@ use super::{SessionService, process_metrics};
 use crate::runtime::audit::{LOST_BY_LIMIT, LOST_BY_STDERR, LOST_BY_SYSLOG};
 use crate::runtime::tasks::spawn_blocking;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
-use quorate_model::attend::AttendReport;
+use quorate_model::attend::HelperReport;
 use quorate_model::attend::fence::FenceOrder;
 use quorate_model::base::host_keys::HostKeys;
 use quorate_model::management::error::RequestError;
@@ -97,9 +97,9 @@ impl SessionService {
     /// permit, and the order for the fence.
     pub(crate) async fn attend(
         &self,
-        report: Option<AttendReport>,
+        report: Option<HelperReport>,
     ) -> Option<(u64, Option<FenceOrder>)> {
-        match self.agent.request(SessionEvent::Attend(report)).await? {
+        match self.agent.request(SessionEvent::VipReport(report)).await? {
             Answer::Permit(permit_ms, fence) => Some((permit_ms, fence)),
             _ => None,
         }

@@ -1,6 +1,6 @@
 //! The process `quorate attend`. Each message to or from the agent is one line of JSON.
 
-use quorate_model::attend::{AttendAnswer, AttendReport, AttendTrouble, FAREWELL};
+use quorate_model::attend::{FAREWELL, HelperAnswer, HelperProblem, HelperReport};
 mod fence;
 mod gate;
 mod network;
@@ -11,7 +11,7 @@ pub(crate) use self::fence::FenceSettings;
 use self::fence::FenceRunner;
 use self::gate::KernelGates;
 use self::network::AddressedNetwork;
-use crate::limits::{ATTEND_FOLLOWER_REST_MS, ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS};
+use crate::limits::{VIP_FOLLOWER_DELAY_MS, VIP_MESSAGE_BYTES_MAX, VIP_SILENCE_MS};
 use crate::runtime::clock;
 use quorate_cluster::limits::ATTEND_REPORT_MS;
 use quorate_model::attend::fence::{AbsenceReport, PartnerProgram};
@@ -30,7 +30,7 @@ use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
 
 const REPORT_PAUSE: Duration = Duration::from_millis(ATTEND_REPORT_MS);
-const IDLE_PAUSE: Duration = Duration::from_millis(2 * ATTEND_FOLLOWER_REST_MS);
+const IDLE_PAUSE: Duration = Duration::from_millis(2 * VIP_FOLLOWER_DELAY_MS);
 
 /// The settings of `quorate attend`.
 #[derive(Debug)]
@@ -154,7 +154,7 @@ impl AgentLink<'_> {
         let mut answers = BufReader::new(reader.take(0)).lines();
         let mut last_answer = None;
         loop {
-            answers.get_mut().get_mut().set_limit(ATTEND_MESSAGE_BYTES_MAX);
+            answers.get_mut().get_mut().set_limit(VIP_MESSAGE_BYTES_MAX);
             let (report, sent) = (self.report(), clock::now());
             writer.write_all((serde_json::to_string(&report)? + "\n").as_bytes()).await?;
             let line = loop {
@@ -164,14 +164,14 @@ impl AgentLink<'_> {
                 if let Ok(line) = timeout(pause, answers.next_line()).await {
                     break line?.ok_or(io::ErrorKind::UnexpectedEof)?;
                 }
-                let is_silent = clock::now().ms_since(sent) >= ATTEND_SILENCE_MS;
+                let is_silent = clock::now().ms_since(sent) >= VIP_SILENCE_MS;
 
                 // An agent whose first answer is only slow has not stopped.
                 if is_silent || last_answer.is_some() {
                     self.act(last_answer.as_ref().filter(|_| !is_silent));
                 }
             };
-            let answer: AttendAnswer = serde_json::from_str(&line)?;
+            let answer: HelperAnswer = serde_json::from_str(&line)?;
             if let Some(addresses) = &answer.addresses
                 && self.settings.takes_addresses()
                 && answer.addresses != self.offered
@@ -191,7 +191,7 @@ impl AgentLink<'_> {
             }
             let held = self.holder.holds();
             self.act(last_answer.as_ref());
-            if report.trouble == Some(AttendTrouble::Absent) && report.held.is_none() {
+            if report.trouble == Some(HelperProblem::Absent) && report.held.is_none() {
                 return Ok(());
             }
             // The next leader waits for the report of a removal.
@@ -202,7 +202,7 @@ impl AgentLink<'_> {
     }
 
     /// Replaces the addresses by those of the cluster. After an error, hooks and the fence go on.
-    async fn take_addresses(&mut self, list: &str, last_answer: Option<&AttendAnswer>) {
+    async fn take_addresses(&mut self, list: &str, last_answer: Option<&HelperAnswer>) {
         self.offered = Some(list.to_owned());
         let addresses = match VirtualAddress::list_of_cluster(list) {
             Ok(addresses) => addresses,
@@ -227,16 +227,16 @@ impl AgentLink<'_> {
         }
     }
 
-    fn report(&mut self) -> AttendReport {
+    fn report(&mut self) -> HelperReport {
         let troubles = [
-            (self.shared.ends.get(), AttendTrouble::Absent),
-            (!self.network.is_usable(), AttendTrouble::NoInterface),
-            (self.shared.check.get().lasts(clock::now()), AttendTrouble::CheckFails),
+            (self.shared.ends.get(), HelperProblem::Absent),
+            (!self.network.is_usable(), HelperProblem::NoInterface),
+            (self.shared.check.get().lasts(clock::now()), HelperProblem::CheckFails),
         ];
         let trouble = troubles.into_iter().find_map(|(applies, it)| applies.then_some(it));
         let may_hold = self.holder.report() || self.network.may_have_leftovers();
         let wait_ms = self.settings.partner_wait_s.saturating_mul(1_000);
-        AttendReport {
+        HelperReport {
             absence: self.absence_check.report().map(|check| AbsenceReport { wait_ms, check }),
             held: may_hold.then(|| self.network.describe()),
             trouble,
@@ -248,7 +248,7 @@ impl AgentLink<'_> {
     }
 
     /// Carries out the steps that are due, and tells the hooks.
-    fn act(&mut self, last_answer: Option<&AttendAnswer>) {
+    fn act(&mut self, last_answer: Option<&HelperAnswer>) {
         while let Some(step) = self.holder.next_step(clock::now()) {
             match step {
                 AddressStep::OpenGate(end) => self.open_gates(end),

@@ -58,8 +58,8 @@ impl Agent {
             SessionEvent::Initial { user, edit } => {
                 self.session.first_configuration(&mut self.ctx, reply, user, edit)
             }
-            SessionEvent::Attend(report) => {
-                self.ctx.peers.attend(&mut self.ctx.core, &mut self.ctx.pair, reply, report)
+            SessionEvent::VipReport(report) => {
+                self.ctx.peers.on_vip_report(&mut self.ctx.core, &mut self.ctx.pair, reply, report)
             }
             SessionEvent::Setting { name, value } => {
                 self.ctx.parameters.common.insert(name, value);
@@ -95,8 +95,8 @@ impl Agent {
                 Answer::Ok
             }
             SessionEvent::Setting { .. } | SessionEvent::Validator(..) => Answer::Ok,
-            SessionEvent::Attend(report) => {
-                return self.ctx.peers.attend(
+            SessionEvent::VipReport(report) => {
+                return self.ctx.peers.on_vip_report(
                     &mut self.ctx.core,
                     &mut self.ctx.pair,
                     reply,

@@ -7,7 +7,7 @@ use crate::replication::message::Invitee;
 use crate::replication::revisions::Recall;
 use crate::replication::state::Authority;
 use crate::replication::web_logins::WebLoginChange;
-use quorate_model::attend::AttendReport;
+use quorate_model::attend::HelperReport;
 use quorate_model::attend::fence::FenceOrder;
 use quorate_model::base::host_keys::HostKeys;
 use quorate_model::base::identity::Identity;
@@ -143,7 +143,7 @@ pub enum Answer {
     Output(Vec<(&'static str, String)>),
     /// The answer to `SessionEvent::Join`: the node is a member now.
     Admitted(Box<Admission>),
-    /// The answer to `SessionEvent::Attend`: the milliseconds in which the addresses may be set,
+    /// The answer to `SessionEvent::VipReport`: the milliseconds in which the addresses may be set,
     /// and the run of the fence for which the agent waits.
     Permit(u64, Option<FenceOrder>),
     /// The answer to `SessionEvent::Earlier`: running at this revision.
@@ -207,7 +207,7 @@ pub enum SessionEvent {
     /// released and its unconfirmed commit is rolled back.
     Ended(SessionKey),
     /// A report of `quorate attend`, or `None` if its connection is lost.
-    Attend(Option<AttendReport>),
+    VipReport(Option<HelperReport>),
     /// A question for an earlier content of running. The answer is `Earlier` or `Errors`.
     Earlier(RevisionName),
     /// A node at this site has proved the secret of the cluster. The answer is `Output` with a token of these random bytes,

@@ -10,7 +10,7 @@ use crate::limits::{ATTEND_REPORT_MS, GATE_CLOSED_MS};
 use quorate_model::attend::fence::PartnerProgram;
 use quorate_model::attend::gate::opening_ms;
 use quorate_model::attend::holder::{AddressHolder, AddressStep};
-use quorate_model::attend::{AttendReport, AttendTrouble};
+use quorate_model::attend::{HelperProblem, HelperReport};
 use quorate_model::base::limits::{ADDRESS_GONE_MS, ADDRESS_LIFETIME_S, GATE_STEP_MS};
 use quorate_model::base::time::Timestamp;
 
@@ -32,7 +32,7 @@ pub(super) struct SimAttendant {
     promised_gate: bool,
     /// The answer, until it is read.
     permit_ms: Option<u64>,
-    trouble: Option<AttendTrouble>,
+    trouble: Option<HelperProblem>,
     trouble_until: u64,
     /// The time until which it is paused or dead.
     away_until: u64,
@@ -113,7 +113,7 @@ impl World {
             20.. => return self.freeze_after_cut(holder),
             _ => {
                 let trouble =
-                    if kind < 12 { AttendTrouble::Absent } else { AttendTrouble::CheckFails };
+                    if kind < 12 { HelperProblem::Absent } else { HelperProblem::CheckFails };
                 (attendant.trouble, attendant.trouble_until) =
                     (Some(trouble), self.time + 150 * MS);
             }
@@ -155,7 +155,7 @@ impl World {
             let held = attendant.holder.report().then(String::new);
             let has_gate = attendant.holder.has_gate();
             attendant.promised_gate = has_gate;
-            let report = AttendReport {
+            let report = HelperReport {
                 held,
                 trouble,
                 configured: None,
@@ -171,10 +171,10 @@ impl World {
         Ok(())
     }
 
-    fn send_report(&mut self, n: usize, report: Option<AttendReport>) -> ReplyTo {
+    fn send_report(&mut self, n: usize, report: Option<HelperReport>) -> ReplyTo {
         self.next_reply += 1;
         let reply = ReplyTo(self.next_reply);
-        self.give(n, NodeInput::Request(reply, SessionEvent::Attend(report)));
+        self.give(n, NodeInput::Request(reply, SessionEvent::VipReport(report)));
         reply
     }
 

@@ -1,6 +1,6 @@
 //! Finds the virtual addresses for a `quorate attend` that has only an interface.
 
-use crate::limits::ATTEND_MESSAGE_BYTES_MAX;
+use crate::limits::VIP_MESSAGE_BYTES_MAX;
 use crate::runtime::clock;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::tasks::spawn_blocking;
@@ -23,7 +23,7 @@ pub(super) struct TakenAddresses {
 impl TakenAddresses {
     /// Reads the file. This blocks.
     pub(super) fn read(data_dir: PathBuf) -> Self {
-        let bytes_max = usize::try_from(ATTEND_MESSAGE_BYTES_MAX).unwrap_or_default();
+        let bytes_max = usize::try_from(VIP_MESSAGE_BYTES_MAX).unwrap_or_default();
         let bytes = PlainFiles(data_dir.clone()).read(FILE, bytes_max).unwrap_or_default();
         Self { data_dir, is_told: false, content: String::from_utf8(bytes).unwrap_or_default() }
     }

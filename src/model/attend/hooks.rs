@@ -1,6 +1,6 @@
 //! Decides for which events the hooks run.
 
-use super::AttendAnswer;
+use super::HelperAnswer;
 use crate::base::time::Timestamp;
 
 /// Milliseconds without a leader until hooks hear of it. An election takes less.
@@ -37,13 +37,13 @@ pub struct HookQueue {
     state: Option<HookEvent>,
     leaderless_since: Option<Timestamp>,
     /// The last answer of the agent.
-    standing: AttendAnswer,
+    standing: HelperAnswer,
     waiting: Vec<HookEvent>,
 }
 
 impl HookQueue {
     /// Takes the state of the node. `standing` is `None` if the agent does not answer.
-    pub fn observe(&mut self, now: Timestamp, standing: Option<&AttendAnswer>, holds: bool) {
+    pub fn observe(&mut self, now: Timestamp, standing: Option<&HelperAnswer>, holds: bool) {
         let standing = standing.filter(|standing| standing.serves);
         let has_leader = standing.is_none_or(|standing| standing.leader.is_some());
         self.leaderless_since = (!has_leader).then(|| self.leaderless_since.unwrap_or(now));
@@ -68,7 +68,7 @@ impl HookQueue {
     /// Takes the next event, with the environment of its hooks.
     pub fn take(&mut self) -> Option<(HookEvent, [(&'static str, String); 5])> {
         let event = (!self.waiting.is_empty()).then(|| self.waiting.remove(0))?;
-        let AttendAnswer { node, leader, term, revision, .. } = &self.standing;
+        let HelperAnswer { node, leader, term, revision, .. } = &self.standing;
         let leader = leader.clone().filter(|_| event != HookEvent::Stopped);
         let environment = [
             ("QUORATE_EVENT", event.name().to_owned()),
@@ -85,8 +85,8 @@ impl HookQueue {
 mod tests {
     use super::*;
 
-    fn standing(leader: Option<&str>) -> AttendAnswer {
-        AttendAnswer { serves: true, leader: leader.map(str::to_owned), ..AttendAnswer::default() }
+    fn standing(leader: Option<&str>) -> HelperAnswer {
+        HelperAnswer { serves: true, leader: leader.map(str::to_owned), ..HelperAnswer::default() }
     }
 
     fn taken(queue: &mut HookQueue) -> Vec<&'static str> {

@@ -17,11 +17,11 @@ use std::time::Duration;
 
 /// A message of `quorate attend` to its agent. The next one follows only after the answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AttendReport {
+pub struct HelperReport {
     /// The addresses with their interfaces, as a text for people. `None` promises that none of them is
     /// set, and that none will be set unless a later answer permits it.
     pub held: Option<String>,
-    pub trouble: Option<AttendTrouble>,
+    pub trouble: Option<HelperProblem>,
     /// All configured addresses, sorted.
     pub configured: Option<String>,
     pub fence: Option<FenceReport>,
@@ -34,7 +34,7 @@ pub struct AttendReport {
     pub absence: Option<AbsenceReport>,
 }
 
-impl AttendReport {
+impl HelperReport {
     /// Returns the addresses in `held`.
     pub fn addresses(&self) -> Vec<IpAddr> {
         let words = self.held.iter().flat_map(|it| it.split([' ', ',']));
@@ -44,7 +44,7 @@ impl AttendReport {
 
 /// A reason why a member should not lead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum AttendTrouble {
+pub enum HelperProblem {
     /// `quorate attend` does not run, or is about to end.
     Absent,
     CheckFails,
@@ -54,7 +54,7 @@ pub enum AttendTrouble {
 
 /// The answer of the agent to a report.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AttendAnswer {
+pub struct HelperAnswer {
     /// Milliseconds from the sending of the report in which the addresses may be set.
     pub permit_ms: u64,
     /// True if the node has started and has data.
@@ -67,7 +67,7 @@ pub struct AttendAnswer {
     /// The number of connected members, with those of a second cluster.
     #[serde(default)]
     pub connected: usize,
-    /// The addresses of the cluster, in the form of `AttendReport::configured`, if they are wanted.
+    /// The addresses of the cluster, in the form of `HelperReport::configured`, if they are wanted.
     pub addresses: Option<String>,
 }
 

@@ -8,7 +8,7 @@ use super::failures::FailedChanges;
 use super::member_facts::MemberInfo;
 use super::pair::PairState;
 use super::split::AddressClaim;
-use crate::attend::AttendTrouble;
+use crate::attend::HelperProblem;
 use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Digest, Revision, SessionId, SessionKey};
 use crate::base::models::{ModelOffer, ServedModels};
@@ -268,7 +268,7 @@ pub struct ClusterState {
     /// Without `memory-mib`: the bytes of running that leave room for its copies, if it has more.
     pub exceeded_safe_memory: Option<usize>,
     /// The reason why this node could not serve at the virtual addresses (PROTOCOL VA5).
-    pub attend_trouble: Option<AttendTrouble>,
+    pub helper_problem: Option<HelperProblem>,
     /// The virtual addresses that are set on this machine, with their interfaces.
     pub held_addresses: Option<String>,
     pub address_claim: AddressClaim,

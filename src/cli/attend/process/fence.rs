@@ -3,9 +3,9 @@
 //! Nothing here waits for the program, so the reports and permits go on while it runs.
 
 use super::programs::{RunningProgram, check_owner, command_for};
-use crate::limits::{ATTEND_SILENCE_MS, FENCE_STDERR_BYTES_MAX};
+use crate::limits::{FENCE_STDERR_BYTES_MAX, VIP_SILENCE_MS};
 use crate::runtime::clock;
-use quorate_model::attend::AttendAnswer;
+use quorate_model::attend::HelperAnswer;
 use quorate_model::attend::fence::{
     FenceId, FenceOrder, FenceReport, FenceResult, PartnerProgram, failure_line,
 };
@@ -63,7 +63,7 @@ impl FenceRunner {
     }
 
     /// Follows the answer to the report that was sent at the time `sent`.
-    pub(super) fn follow(&mut self, answer: &AttendAnswer, sent: Timestamp) {
+    pub(super) fn follow(&mut self, answer: &HelperAnswer, sent: Timestamp) {
         let order = answer.fence.as_ref().filter(|order| order.program == self.kind);
         let ordered = order.map(|order| order.id);
         if self.run.as_ref().is_some_and(|run| Some(run.id) != ordered) {
@@ -75,7 +75,7 @@ impl FenceRunner {
         let has_run = self.last.as_ref().is_some_and(|last| last.id == order.id);
 
         // If this process was paused, the agent may have given up. Otherwise, it repeats the order.
-        let is_outdated = clock::now().ms_since(sent) >= ATTEND_SILENCE_MS;
+        let is_outdated = clock::now().ms_since(sent) >= VIP_SILENCE_MS;
         if self.run.is_some() || has_run || is_outdated {
             return;
         }

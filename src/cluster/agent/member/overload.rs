@@ -172,7 +172,7 @@ impl MemberRole {
             Some("about to end")
         } else if ctx.is_witness(ctx.parameters.incarnation) {
             Some("a witness")
-        } else if ctx.peers.attend_trouble(ctx).is_some() {
+        } else if ctx.peers.vip_problem(ctx).is_some() {
             Some("not able to serve at the virtual addresses")
         } else if ctx.peers.has_no_addresses(ctx) {
             Some("without the virtual addresses")
@@ -196,7 +196,7 @@ impl MemberRole {
         let led_ms = ctx.now.monotonic.ms_since(ctx.head.since());
         // A new leader takes all members for fit, until their keepalives have come or are overdue.
         let misses_addresses =
-            ctx.peers.attend_trouble(ctx).is_some() || ctx.peers.has_no_addresses(ctx);
+            ctx.peers.vip_problem(ctx).is_some() || ctx.peers.has_no_addresses(ctx);
         let least_ms = if misses_addresses { 3 * KEEPALIVE_MS } else { LEAD_AT_LEAST_MS };
         let partner = ctx.pair.successor(ctx, &ctx.peers);
         let is_urgent = self.overload.ends || partner.is_some();

@@ -4,7 +4,7 @@ use crate::agent::context::Core;
 use crate::agent::pair::Pairing;
 use crate::limits::FENCE_RESULT_MS;
 use crate::replication::pair::FenceHealth;
-use quorate_model::attend::AttendReport;
+use quorate_model::attend::HelperReport;
 use quorate_model::attend::fence::{FenceId, FenceOrder, FenceReport, PartnerProgram};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
@@ -111,9 +111,9 @@ impl Fence {
 
 impl Pairing {
     /// Handles the part of a report of `quorate attend` about the fence, and returns its order.
-    pub(in crate::agent) fn attend_fence(
+    pub(in crate::agent) fn on_fence_report(
         &mut self,
-        report: Option<&AttendReport>,
+        report: Option<&HelperReport>,
     ) -> Option<FenceOrder> {
         self.fence.is_attended = report.is_some();
         let check = self.lone_start.follow(report.and_then(|report| report.absence.as_ref()));

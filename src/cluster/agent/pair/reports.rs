@@ -11,7 +11,7 @@ use crate::replication::message::PeerMessage;
 use crate::replication::pair::{CardState, PairReport, YieldReason};
 use crate::replication::shared::Serial;
 use crate::rules::Rule;
-use quorate_model::attend::AttendTrouble;
+use quorate_model::attend::HelperProblem;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
 
@@ -179,7 +179,7 @@ impl Pairing {
             is_sound: Self::is_sound(core) && core.phase != Phase::Recovering,
             fence: self.fence.health(),
             lacks_application: self.is_application_missing,
-            lacks_interface: peers.attend_trouble(core) == Some(AttendTrouble::NoInterface),
+            lacks_interface: peers.vip_problem(core) == Some(HelperProblem::NoInterface),
             yields: self.yield_reason(core, peers),
             decides_alone: Self::decides_alone(core),
             lets_partner_stop: self.lets_partner_stop(core, peers),

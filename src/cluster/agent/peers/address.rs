@@ -11,7 +11,7 @@ use crate::agent::peers::Peers;
 use crate::limits::{ADDRESS_MISSED_MS, GATE_CLOSED_MS};
 use crate::replication::message::PeerMessage;
 use crate::rules::Rule;
-use quorate_model::attend::{AttendReport, AttendTrouble};
+use quorate_model::attend::{HelperProblem, HelperReport};
 use quorate_model::base::ids::{Incarnation, Term};
 use quorate_model::base::limits::ADDRESS_PERMIT_MS;
 use quorate_model::base::time::Timestamp;
@@ -21,7 +21,7 @@ use quorate_model::management::split::AddressClaim;
 #[derive(Debug, Default)]
 pub(in crate::agent) struct AddressState {
     /// The last report, or `None` while `quorate attend` is not connected.
-    report: Option<AttendReport>,
+    report: Option<HelperReport>,
     /// True if an address may be set here: the last report or its answer said so.
     may_hold: bool,
     /// A term in which this member has led, and in which the addresses of all earlier terms were gone.
@@ -55,7 +55,7 @@ impl AddressState {
     /// Returns what this member tells a second cluster about the addresses (T11).
     pub(in crate::agent) fn claim(&self, leads: bool) -> AddressClaim {
         let Some(report) = &self.report else { return AddressClaim::default() };
-        let is_able = report.trouble.is_none_or(|trouble| trouble == AttendTrouble::CheckFails);
+        let is_able = report.trouble.is_none_or(|trouble| trouble == HelperProblem::CheckFails);
         AddressClaim {
             configured: report.configured.clone().unwrap_or_default(),
             can_hold: leads && is_able,
@@ -94,15 +94,15 @@ impl AddressState {
 
 impl Peers {
     /// Answers a report of `quorate attend` with its permit. `None` means that its connection is lost.
-    pub(in crate::agent) fn attend(
+    pub(in crate::agent) fn on_vip_report(
         &mut self,
         core: &mut Core,
         pair: &mut Pairing,
         reply: ReplyTo,
-        report: Option<AttendReport>,
+        report: Option<HelperReport>,
     ) {
-        let fence = pair.attend_fence(report.as_ref());
-        let stays = report.as_ref().is_some_and(|it| it.trouble != Some(AttendTrouble::Absent));
+        let fence = pair.on_fence_report(report.as_ref());
+        let stays = report.as_ref().is_some_and(|it| it.trouble != Some(HelperProblem::Absent));
         core.view_is_stale |= self.address.report != report;
         let is_held = report.as_ref().is_some_and(|report| report.held.is_some());
         let held_since = self.address.held_since.unwrap_or(core.now.monotonic);
@@ -122,7 +122,7 @@ impl Peers {
 
         if let Some(report) = &address.report {
             address.may_hold = permit_ms > 0 || report.held.is_some();
-            if report.trouble.is_none_or(|it| it == AttendTrouble::CheckFails) {
+            if report.trouble.is_none_or(|it| it == HelperProblem::CheckFails) {
                 (address.able_at, address.has_passed_on) = (core.now.monotonic, false);
             }
         }
@@ -157,9 +157,9 @@ impl Peers {
     }
 
     /// Returns why this member could not serve at the virtual addresses.
-    pub(in crate::agent) fn attend_trouble(&self, core: &Core) -> Option<AttendTrouble> {
+    pub(in crate::agent) fn vip_problem(&self, core: &Core) -> Option<HelperProblem> {
         let report = self.address.report.as_ref();
-        let trouble = report.map_or(Some(AttendTrouble::Absent), |report| report.trouble);
+        let trouble = report.map_or(Some(HelperProblem::Absent), |report| report.trouble);
         trouble.filter(|_| core.parameters.is_attended)
     }
 
@@ -175,7 +175,7 @@ impl Peers {
     pub(in crate::agent) fn take_last_resort(&mut self, core: &Core) -> Option<Incarnation> {
         let AddressState { able_at, has_passed_on, .. } = self.address;
         let missed_ms = core.now.monotonic.ms_since(able_at.max(core.head.since()));
-        if self.attend_trouble(core).is_none() || has_passed_on || missed_ms < ADDRESS_MISSED_MS {
+        if self.vip_problem(core).is_none() || has_passed_on || missed_ms < ADDRESS_MISSED_MS {
             return None;
         }
         let (own, disks_full) = (core.parameters.incarnation, self.disks_full(core));

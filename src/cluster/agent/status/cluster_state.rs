@@ -14,7 +14,7 @@ use crate::raft::{PeerState, RaftStatus, Role};
 use crate::replication::editors::Editors;
 use crate::replication::history_marks;
 use crate::replication::state::{Committed, Member, State};
-use quorate_model::attend::AttendTrouble;
+use quorate_model::attend::HelperProblem;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, Term};
 use quorate_model::base::limits::CLOCK_DIFFERENCE_MS_MAX;
 use quorate_model::base::models::{ModelOffer, ServedModels};
@@ -77,7 +77,7 @@ impl Agent {
             slowness: self.member.slowness(),
             running_bytes_max: self.ctx.memory_for_running(),
             devices: self.ctx.peers.devices.clone(),
-            attend_trouble: self.ctx.peers.attend_trouble(&self.ctx.core),
+            helper_problem: self.ctx.peers.vip_problem(&self.ctx.core),
             held_addresses: self.ctx.peers.held_addresses(),
             address_claim: self.member.claim(&self.ctx),
             keeps_data: parameters.keeps_data,
@@ -167,7 +167,7 @@ struct Snapshot {
     slowness: Slowness,
     running_bytes_max: usize,
     devices: KnownDevices,
-    attend_trouble: Option<AttendTrouble>,
+    helper_problem: Option<HelperProblem>,
     held_addresses: Option<String>,
     address_claim: AddressClaim,
     keeps_data: bool,
@@ -285,7 +285,7 @@ impl Snapshot {
             own_data: self.own_data.clone(),
             before_unconfirmed: self.before_unconfirmed.map(|revision| revision.0),
             events_ahead: self.events_ahead(),
-            attend_trouble: self.attend_trouble,
+            helper_problem: self.helper_problem,
             held_addresses: self.held_addresses.clone(),
             address_claim: self.address_claim.clone(),
             keeps_data: self.keeps_data,

@@ -3,7 +3,7 @@
 use super::AlarmSeverity::{Critical, Major, Minor};
 use super::members::{is_this_node, names};
 use super::{CLUSTER, NodeAlarm, UNATTENDED};
-use crate::attend::AttendTrouble;
+use crate::attend::HelperProblem;
 use crate::base::advice::shell_operand;
 use crate::base::limits::{SLOW_DISK_MS, SLOW_THREAD_MS};
 use crate::management::access::Enforcement;
@@ -275,16 +275,16 @@ fn own_data(state: &ClusterState) -> impl Iterator<Item = NodeAlarm> {
 
 /// Reports why this node avoids holding the virtual addresses (PROTOCOL VA5).
 fn unattended(state: &ClusterState) -> Option<NodeAlarm> {
-    let (reason, remedy) = match state.attend_trouble? {
-        AttendTrouble::Absent => (
+    let (reason, remedy) = match state.helper_problem? {
+        HelperProblem::Absent => (
             "its process for virtual addresses and hooks does not run",
             "Start the service quorate-attend. If it runs, see its log.",
         ),
-        AttendTrouble::CheckFails => (
+        HelperProblem::CheckFails => (
             "its health check fails, or has failed a short while ago",
             "Repair the service that is checked. The log of quorate-attend has the result of the check.",
         ),
-        AttendTrouble::NoInterface => (
+        HelperProblem::NoInterface => (
             "it cannot set and remove a virtual address",
             "The log of quorate-attend names the address and the reason.",
         ),

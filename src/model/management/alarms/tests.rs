@@ -3,7 +3,7 @@
 use super::samples::{active_card, full, member, own, progress, silent, state, three};
 use super::transports::{TransportSource, TransportState};
 use super::{ALARM_IDS, NodeAlarm, alarms};
-use crate::attend::AttendTrouble;
+use crate::attend::HelperProblem;
 use crate::base::ids::Revision;
 use crate::base::limits::ALARM_LAG_ENTRIES;
 use crate::base::models::{ModelOffer, SwitchProspect};
@@ -69,9 +69,9 @@ fn of_node() -> Vec<Situation> {
         ("an unconfirmed commit", changed(|it| it.before_unconfirmed = Some(41))),
         ("a fallback by hand", ClusterState { own_data: by_hand, ..without_leader(three()) }),
         ("maintenance", changed(|it| it.is_read_only = true)),
-        ("no attend", changed(|it| it.attend_trouble = Some(AttendTrouble::Absent))),
-        ("a failing check", changed(|it| it.attend_trouble = Some(AttendTrouble::CheckFails))),
-        ("no interface", changed(|it| it.attend_trouble = Some(AttendTrouble::NoInterface))),
+        ("no attend", changed(|it| it.helper_problem = Some(HelperProblem::Absent))),
+        ("a failing check", changed(|it| it.helper_problem = Some(HelperProblem::CheckFails))),
+        ("no interface", changed(|it| it.helper_problem = Some(HelperProblem::NoInterface))),
         ("a clock", changed(|it| it.events_ahead = Some(crate::base::time::WallTime(0)))),
         ("too large", changed(|it| it.exceeded_memory = Some(6 << 20))),
         ("slow", changed(|it| (it.is_disk_slow, it.is_thread_slow) = (true, true))),

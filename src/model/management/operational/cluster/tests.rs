@@ -145,7 +145,7 @@ fn leader() -> ClusterState {
         is_thread_slow: false,
         exceeded_memory: None,
         exceeded_safe_memory: None,
-        attend_trouble: None,
+        helper_problem: None,
         member_applications: Vec::new(),
         removed_members: Vec::new(),
         held_addresses: None,

@@ -6,7 +6,7 @@ use crate::agent::evaluated::ReadEntry;
 use crate::agent::member::applied::AppliedEntry;
 use crate::agent::peers::Peers;
 use crate::agent::peers::claims::Claim;
-use crate::agent::session::candidate::TrialEnd;
+use crate::agent::session::candidate::ConfirmedCommitEnd;
 use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::raft::{CommittedEntry, EntryToApply, MembershipChange, SnapshotMeta};
@@ -172,8 +172,12 @@ impl Agent {
             }
             self.session.audit(&mut self.ctx, position.index, &before, &entry.body);
             self.session.candidate_follows(&self.ctx, committed_candidate);
-            let end = if entry.body.confirms() { TrialEnd::Confirmed } else { TrialEnd::Undone };
-            self.session.candidate_follows_trial(&self.ctx, end);
+            let end = if entry.body.confirms() {
+                ConfirmedCommitEnd::Confirmed
+            } else {
+                ConfirmedCommitEnd::Undone
+            };
+            self.session.undo_ended_commit_in_candidate(&self.ctx, end);
             self.session.track_rollback(&self.ctx, &entry.body);
             self.member.deliver_revision(&mut self.ctx, &before, &entry.body);
             logging::debug!(revision = revision.0, index = position.index.0, "revision committed");

@@ -2,7 +2,7 @@
 
 use crate::agent::capacity::smallest_capacity;
 use crate::agent::surroundings::AgentContext;
-use crate::replication::footing::{RollbackState, Trial};
+use crate::replication::footing::{PendingCommitId, RollbackState};
 use crate::replication::state::State;
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::candidate::Candidate;
@@ -69,7 +69,7 @@ pub(super) fn limit_on_unconfirmed_base(
     state: &State,
     candidate: &Candidate,
 ) -> Option<usize> {
-    let pending = state.confirmed.as_ref().map(Trial::of)?;
+    let pending = state.confirmed.as_ref().map(PendingCommitId::of)?;
     pending.underlies(candidate).then(|| budget(ctx, state) / UNCONFIRMED_BASE_DIVISOR)
 }
 

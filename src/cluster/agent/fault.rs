@@ -421,7 +421,7 @@ pub(super) fn is_passing(error: &RequestError) -> bool {
 }
 
 /// The reason why a required application that follows a converted copy refuses a change (PROTOCOL K6).
-pub(super) const ON_TRIAL: &str = "this application is required for these data, but cannot check them \
+pub(super) const APPLICATION_AWAITS_MODELS: &str = "this application is required for these data, but cannot check them \
     before the switch to its new models: finish the update first";
 
 /// The error text for the readers of a quarantined member.

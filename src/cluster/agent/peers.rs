@@ -90,7 +90,7 @@ pub(in crate::agent) struct Peers {
     missed: Option<LogIndex>,
     /// A copy of the applications that `Sharing` knows.
     pub(in crate::agent) devices: KnownDevices,
-    pub(in crate::agent) trials: trials::Trials,
+    pub(in crate::agent) leader_failures: trials::LeaderFailures,
     pub(in crate::agent) tenures: tenure::Tenures,
     pub(in crate::agent) remote_hooks: turns::RemoteHooks,
 }
@@ -151,7 +151,7 @@ impl Peers {
             logs: BTreeMap::new(),
             claims: BTreeMap::new(),
             devices: KnownDevices::default(),
-            trials: trials::Trials::default(),
+            leader_failures: trials::LeaderFailures::default(),
             tenures: tenure::Tenures::default(),
             remote_hooks: turns::RemoteHooks::default(),
             strangers: false,

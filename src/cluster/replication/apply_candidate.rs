@@ -6,7 +6,7 @@ use super::candidate_step::{CandidateStep, ExplicitForm, StepBase};
 use super::confirmed::ConfirmedCommit;
 use super::editors::Editor;
 use super::entry::RequestHead;
-use super::footing::{Trial, Undoing};
+use super::footing::{PendingCommitId, Undoing};
 use super::lost_edits::{LossCause, LostEdits};
 use super::state::{LockTarget, State};
 use crate::level::ONE_CANDIDATE;
@@ -72,7 +72,7 @@ fn apply_step(
     };
 
     if let Some(shared) = edited.as_mut().filter(|_| state.level >= CONVERGENCE) {
-        let pending = state.confirmed.as_ref().map(Trial::of);
+        let pending = state.confirmed.as_ref().map(PendingCommitId::of);
         shared.rollback.record_edit(schema, &shared.candidate, session, pending);
     }
     if let Some(shared) = edited.as_mut().filter(|_| state.level >= ONE_CANDIDATE) {
@@ -118,7 +118,8 @@ pub(super) fn follow_rollback(
 
     let mut shared = shared.clone();
     let running = state.running.view(&shared.member);
-    let undoing = Undoing { trial: Trial::of(undone), revision: state.revision, running };
+    let undoing =
+        Undoing { commit: PendingCommitId::of(undone), revision: state.revision, running };
     shared.rollback.undo(state.models(own), &mut shared.candidate, &undoing);
 
     // The author's commit would bring back the undone one without the data of other members.

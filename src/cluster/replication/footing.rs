@@ -28,7 +28,7 @@ pub(crate) enum RollbackState {
 
 /// The facts about a confirmed commit that matter to a candidate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Trial {
+pub(crate) struct PendingCommitId {
     /// The revision before the first commit of the sequence, which identifies it.
     pub(crate) base_revision: Revision,
     pub(crate) owner: SessionKey,
@@ -37,13 +37,13 @@ pub(crate) struct Trial {
 /// The end of a confirmed commit without a confirmation.
 #[derive(Debug, Clone)]
 pub(crate) struct Undoing {
-    pub(crate) trial: Trial,
+    pub(crate) commit: PendingCommitId,
     /// The revision that has restored `running`.
     pub(crate) revision: Revision,
     pub(crate) running: Tree,
 }
 
-impl Trial {
+impl PendingCommitId {
     pub(crate) fn of(pending: &ConfirmedCommit) -> Self {
         Self { base_revision: pending.base_revision, owner: pending.owner }
     }
@@ -108,7 +108,7 @@ impl RollbackState {
         schema: &Schema,
         edited: &Candidate,
         session: SessionKey,
-        pending: Option<Trial>,
+        pending: Option<PendingCommitId>,
     ) {
         match self {
             Self::Undone { author, remaining } if *author == session => {
@@ -127,8 +127,8 @@ impl RollbackState {
 
     /// Takes an undone commit out of the candidate, if its base contains it. Doing it twice is harmless.
     pub(crate) fn undo(&mut self, schema: &Schema, edited: &mut Candidate, undoing: &Undoing) {
-        let Undoing { trial, revision, running } = undoing;
-        let is_concerned = trial.underlies(edited) && edited.base_revision() < *revision;
+        let Undoing { commit, revision, running } = undoing;
+        let is_concerned = commit.underlies(edited) && edited.base_revision() < *revision;
         if !is_concerned || self.author().is_some() {
             return;
         }

@@ -7,7 +7,7 @@ use crate::application::delivery::Version;
 use crate::daemon::configuration::Settings;
 use crate::daemon::startup::initial::read_initial;
 use crate::device::delivery::registry::Registry;
-use crate::device::delivery::trial::TrialCopy;
+use crate::device::delivery::trial::ConvertedCopy;
 use crate::limits::MEMORY_AFTER_MODELS;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::memory;
@@ -50,7 +50,7 @@ impl DryRunner {
             // The log lines of a conversion would report as done what is only tried.
             let watched = || memory::watched(|| self.run(State::clone(&state)));
             let run = || with_default(NoSubscriber::new(), watched);
-            let failed = |result| (result, TrialCopy::Failed);
+            let failed = |result| (result, ConvertedCopy::Failed);
             let (result, copy) = match catch_unwind(AssertUnwindSafe(run)) {
                 Ok(Ok(outcome)) => outcome,
                 Ok(Err(error)) if error.is::<NoMemory>() => failed(self.without_memory(&state)),
@@ -77,14 +77,14 @@ impl DryRunner {
         ))
     }
 
-    fn run(&self, state: State) -> anyhow::Result<(DryRunResult, TrialCopy)> {
+    fn run(&self, state: State) -> anyhow::Result<(DryRunResult, ConvertedCopy)> {
         // The switch begins with this, beside both sets of models.
         growth::take(saving_bytes(&self.offered))?;
 
         if state.revision == Revision(0) {
             let empty =
                 Version { revision: state.revision, tree: Tree::empty(state.running.shared.seed) };
-            return Ok((DryRunResult::default(), TrialCopy::Converted(empty)));
+            return Ok((DryRunResult::default(), ConvertedCopy::Converted(empty)));
         }
 
         let disk = ReadOnlyDisk::without_lock(&self.settings.data_dir)?;
@@ -107,7 +107,7 @@ impl DryRunner {
         let result = prepared.result();
         let copy = match result.loss {
             None => prepared.copy_for(&self.member, &state, &self.served),
-            Some(_) => TrialCopy::Failed,
+            Some(_) => ConvertedCopy::Failed,
         };
         self.handover.content().prepared = Some(prepared);
         Ok((result, copy))

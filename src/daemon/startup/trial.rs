@@ -70,10 +70,10 @@ pub(crate) fn child() -> Command {
 /// If libyang crashes or reports an error, or with `InsufficientMemory`.
 pub(super) fn compile_recipe(recipe: &ModelRecipe) -> anyhow::Result<Option<Vec<u8>>> {
     match run_task(child(), ChildTask::Compile(recipe.clone())) {
-        Ok(TrialOutcome::Passed(content)) => Ok(Some(content)),
-        Ok(TrialOutcome::NoMemory) => Err(InsufficientMemory::for_files().into()),
-        Ok(TrialOutcome::Refused(_)) => explain(&child, &recipe.options(None)?).map(|()| None),
-        Ok(TrialOutcome::Crashed(status)) => {
+        Ok(ChildOutcome::Passed(content)) => Ok(Some(content)),
+        Ok(ChildOutcome::NoMemory) => Err(InsufficientMemory::for_files().into()),
+        Ok(ChildOutcome::Refused(_)) => explain(&child, &recipe.options(None)?).map(|()| None),
+        Ok(ChildOutcome::Crashed(status)) => {
             try_models(&recipe.options(None)?)?;
             anyhow::bail!(
                 "the models cannot be served: their compilation has crashed ({status}). Try the \
@@ -108,10 +108,10 @@ pub(super) fn compile_texts(
     };
 
     match outcome_of(running, ChildTask::CompileTexts(texts, key.program, key.settings))? {
-        TrialOutcome::Passed(content) => Ok(content),
-        TrialOutcome::NoMemory => Err(InsufficientMemory::for_stored_data(memory_bytes).into()),
-        TrialOutcome::Refused(reason) => Err(anyhow::Error::msg(reason)),
-        TrialOutcome::Crashed(status) => anyhow::bail!("their compilation has crashed ({status})"),
+        ChildOutcome::Passed(content) => Ok(content),
+        ChildOutcome::NoMemory => Err(InsufficientMemory::for_stored_data(memory_bytes).into()),
+        ChildOutcome::Refused(reason) => Err(anyhow::Error::msg(reason)),
+        ChildOutcome::Crashed(status) => anyhow::bail!("their compilation has crashed ({status})"),
     }
 }
 
@@ -122,10 +122,10 @@ pub(super) fn compile_texts(
 /// skipped, and the compilation in this process reports any error.
 pub(crate) fn try_models(options: &CompileOptions) -> anyhow::Result<()> {
     match compile_in_child(child(), options) {
-        Ok(TrialOutcome::Passed(_)) => Ok(()),
-        Ok(TrialOutcome::NoMemory) => Err(InsufficientMemory::for_files().into()),
-        Ok(TrialOutcome::Refused(_)) => explain(&child, options),
-        Ok(TrialOutcome::Crashed(status)) => {
+        Ok(ChildOutcome::Passed(_)) => Ok(()),
+        Ok(ChildOutcome::NoMemory) => Err(InsufficientMemory::for_files().into()),
+        Ok(ChildOutcome::Refused(_)) => explain(&child, options),
+        Ok(ChildOutcome::Crashed(status)) => {
             Err(crashing_module(&|fewer| compile_in_child(child(), fewer), options, status))
         }
         Err(error) => {
@@ -143,9 +143,9 @@ pub(crate) fn try_search(search: ErrorSearch, options: &CompileOptions) -> anyho
     let attempt =
         |options: &CompileOptions| run_task(child(), ChildTask::Search(search, options.clone()));
     match attempt(options) {
-        Ok(TrialOutcome::Crashed(status)) => Err(crashing_module(&attempt, options, status)),
-        Ok(TrialOutcome::NoMemory) => Err(InsufficientMemory::for_files().into()),
-        Ok(TrialOutcome::Passed(_) | TrialOutcome::Refused(_)) | Err(_) => Ok(()),
+        Ok(ChildOutcome::Crashed(status)) => Err(crashing_module(&attempt, options, status)),
+        Ok(ChildOutcome::NoMemory) => Err(InsufficientMemory::for_files().into()),
+        Ok(ChildOutcome::Passed(_) | ChildOutcome::Refused(_)) | Err(_) => Ok(()),
     }
 }
 
@@ -156,7 +156,7 @@ fn warn_of_missing_child(error: &anyhow::Error) {
     );
 }
 
-enum TrialOutcome {
+enum ChildOutcome {
     /// The models are valid. Contains the output of the child.
     Passed(Vec<u8>),
     /// The models have an error. Contains the message of the child.
@@ -167,13 +167,13 @@ enum TrialOutcome {
     Crashed(ExitStatus),
 }
 
-fn compile_in_child(child: Command, options: &CompileOptions) -> anyhow::Result<TrialOutcome> {
+fn compile_in_child(child: Command, options: &CompileOptions) -> anyhow::Result<ChildOutcome> {
     run_task(child, ChildTask::Try(options.clone()))
 }
 
-fn run_task(child: Command, task: ChildTask) -> anyhow::Result<TrialOutcome> {
+fn run_task(child: Command, task: ChildTask) -> anyhow::Result<ChildOutcome> {
     match start(child) {
-        Err(error) if error.kind() == ErrorKind::OutOfMemory => Ok(TrialOutcome::NoMemory),
+        Err(error) if error.kind() == ErrorKind::OutOfMemory => Ok(ChildOutcome::NoMemory),
         running => outcome_of(running.context("cannot start a child process")?, task),
     }
 }
@@ -182,7 +182,7 @@ fn start(mut child: Command) -> io::Result<Child> {
     child.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()
 }
 
-fn outcome_of(mut child: Child, task: ChildTask) -> anyhow::Result<TrialOutcome> {
+fn outcome_of(mut child: Child, task: ChildTask) -> anyhow::Result<ChildOutcome> {
     let mut input = BufWriter::new(child.stdin.take().context("it has no standard input")?);
     // If the child has ended already, its status says why.
     let sent = serde_json::to_writer(&mut input, &task).map_err(io::Error::from);
@@ -196,15 +196,15 @@ fn outcome_of(mut child: Child, task: ChildTask) -> anyhow::Result<TrialOutcome>
     let message = String::from_utf8_lossy(&output.stderr);
     let is_killed = output.status.signal() == Some(Signal::KILL.as_raw());
     Ok(match output.status {
-        status if status.success() => TrialOutcome::Passed(output.stdout),
-        _ if is_killed || message.to_lowercase().contains(NO_MEMORY) => TrialOutcome::NoMemory,
-        status if is_crash(status) => TrialOutcome::Crashed(status),
+        status if status.success() => ChildOutcome::Passed(output.stdout),
+        _ if is_killed || message.to_lowercase().contains(NO_MEMORY) => ChildOutcome::NoMemory,
+        status if is_crash(status) => ChildOutcome::Crashed(status),
         status if status.signal().is_some() => {
             anyhow::bail!("the child process was stopped: {status}")
         }
         _ => {
             sent.context("cannot write to its standard input")?;
-            TrialOutcome::Refused(message.trim().trim_start_matches("quorate: ").to_owned())
+            ChildOutcome::Refused(message.trim().trim_start_matches("quorate: ").to_owned())
         }
     })
 }
@@ -225,7 +225,7 @@ fn explain(child: &dyn Fn() -> Command, options: &CompileOptions) -> anyhow::Res
     let passes = |features: &[Feature]| {
         let mut more = alone.clone();
         more.features.extend_from_slice(features);
-        matches!(compile_in_child(child(), &more), Ok(TrialOutcome::Passed(_)))
+        matches!(compile_in_child(child(), &more), Ok(ChildOutcome::Passed(_)))
     };
     let needed = needed_features(&features_off(&alone), &passes);
     if needed.is_empty() {
@@ -279,7 +279,7 @@ fn needed_features(all: &[Feature], passes: &dyn Fn(&[Feature]) -> bool) -> Vec<
 /// Finds the module that crashes libyang: the last one of the shortest prefix of the module list
 /// with which it crashes.
 fn crashing_module(
-    attempt: &dyn Fn(&CompileOptions) -> anyhow::Result<TrialOutcome>,
+    attempt: &dyn Fn(&CompileOptions) -> anyhow::Result<ChildOutcome>,
     options: &CompileOptions,
     status: ExitStatus,
 ) -> anyhow::Error {
@@ -289,9 +289,9 @@ fn crashing_module(
         let is_included = |module: &String| fewer.modules.iter().any(|(name, _)| name == module);
         fewer.features.retain(|(module, _)| is_included(module));
         match attempt(&fewer)? {
-            TrialOutcome::NoMemory => anyhow::bail!("there is too little memory"),
-            TrialOutcome::Crashed(_) => Ok(true),
-            TrialOutcome::Passed(_) | TrialOutcome::Refused(_) => Ok(false),
+            ChildOutcome::NoMemory => anyhow::bail!("there is too little memory"),
+            ChildOutcome::Crashed(_) => Ok(true),
+            ChildOutcome::Passed(_) | ChildOutcome::Refused(_) => Ok(false),
         }
     };
     let (mut passed, mut crashed) = (0, options.modules.len());
@@ -350,7 +350,7 @@ fn write_output(content: &[u8]) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Feature, TrialOutcome, compile_in_child, crashing_module, needed_features};
+    use super::{ChildOutcome, Feature, compile_in_child, crashing_module, needed_features};
     use quorate_model::yang::libyang::CompileOptions;
     use std::process::Command;
 
@@ -394,17 +394,17 @@ mod tests {
             ..CompileOptions::default()
         };
         let bad = options(&["a", "first", "b", "second", "c", "d"]);
-        let Ok(TrialOutcome::Crashed(status)) = compile_in_child(child(), &bad) else {
+        let Ok(ChildOutcome::Crashed(status)) = compile_in_child(child(), &bad) else {
             panic!("it did not crash")
         };
         let why = crashing_module(&attempt, &bad, status).to_string();
         assert!(why.contains("the module second ") && why.contains("signal: 11"), "{why}");
         let outcome = |names: &[&str]| compile_in_child(child(), &options(names)).unwrap();
-        assert!(matches!(outcome(&["a", "second"]), TrialOutcome::Passed(_)));
-        assert!(matches!(outcome(&["refused"]), TrialOutcome::Refused(_)));
+        assert!(matches!(outcome(&["a", "second"]), ChildOutcome::Passed(_)));
+        assert!(matches!(outcome(&["refused"]), ChildOutcome::Refused(_)));
         // No module is blamed for a lack of memory.
-        assert!(matches!(outcome(&["killed", "a"]), TrialOutcome::NoMemory));
-        assert!(matches!(outcome(&["starved"]), TrialOutcome::NoMemory));
+        assert!(matches!(outcome(&["killed", "a"]), ChildOutcome::NoMemory));
+        assert!(matches!(outcome(&["starved"]), ChildOutcome::NoMemory));
         let bad = options(&["first", "second", "a", "b", "killed", "c", "d", "e"]);
         let why = crashing_module(&attempt, &bad, status).to_string();
         assert!(why.contains("the module second "), "{why}");

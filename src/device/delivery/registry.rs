@@ -4,7 +4,7 @@ use super::mailbox::Mailbox;
 use super::receipts::Receipt;
 use super::record::{ApplicationRecord, RecordSignals};
 use super::remembered::ApplicationsFile;
-use super::trial::{TrialCopy, TrialRecord};
+use super::trial::{ConvertedCopy, TrialRecord};
 use crate::application::attach::Attach;
 use crate::application::delivery::{
     Delivery, DeliveryOptions, Event, FullConfig, StoredConvergence,
@@ -53,7 +53,7 @@ pub(super) struct RegistryState {
     followed_by_linked: BTreeSet<Option<NodeId>>,
     pub(super) connections_so_far: u32,
     pub(super) leads: bool,
-    pub(super) copy: TrialCopy,
+    pub(super) copy: ConvertedCopy,
     /// The last revision for which the client of another member has waited in vain.
     pub(super) missed_revision: Option<Revision>,
     /// The sessions with an open request. They are listed only if some member has applications.

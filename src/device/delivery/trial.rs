@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// The result of the last dry run, for the view of this member.
 #[derive(Clone, Default)]
-pub(crate) enum TrialCopy {
+pub(crate) enum ConvertedCopy {
     #[default]
     Untried,
     /// The dry run has failed, has lacked memory, or would lose data.
@@ -40,14 +40,16 @@ impl TrialRecord {
     }
 
     /// Passes on a copy. After the first one, the hooks get only what differs.
-    fn follow(&mut self, copy: &TrialCopy, is_stale: bool) {
+    fn follow(&mut self, copy: &ConvertedCopy, is_stale: bool) {
         let version = match (copy, &self.attach.trial) {
-            (TrialCopy::Converted(version), _) => version,
-            (TrialCopy::Failed, Some(trial)) => {
+            (ConvertedCopy::Converted(version), _) => version,
+            (ConvertedCopy::Failed, Some(trial)) => {
                 self.record.handle(Event::NotConverted(trial.replaced.clone()));
                 return;
             }
-            (TrialCopy::Untried | TrialCopy::Failed | TrialCopy::Unchanged(..), _) => return,
+            (ConvertedCopy::Untried | ConvertedCopy::Failed | ConvertedCopy::Unchanged(..), _) => {
+                return;
+            }
         };
 
         let Version { revision, tree } = version.clone();
@@ -71,7 +73,7 @@ impl TrialRecord {
 
 impl Registry {
     /// Takes the result of a dry run. This can block the thread.
-    pub(crate) fn take_copy(&self, copy: TrialCopy) {
+    pub(crate) fn take_copy(&self, copy: ConvertedCopy) {
         lock(&self.state).copy = copy;
         self.hand_out_copy();
     }
@@ -92,12 +94,12 @@ impl Registry {
             return;
         }
 
-        if let TrialCopy::Unchanged(version, served) = copy {
+        if let ConvertedCopy::Unchanged(version, served) = copy {
             let converted = memory::watched(|| for_offered(&version, &served));
             let mut state = lock(&self.state);
-            if matches!(&state.copy, TrialCopy::Unchanged(last, _) if last.revision == version.revision)
+            if matches!(&state.copy, ConvertedCopy::Unchanged(last, _) if last.revision == version.revision)
             {
-                state.copy = converted.map_or(TrialCopy::Failed, TrialCopy::Converted);
+                state.copy = converted.map_or(ConvertedCopy::Failed, ConvertedCopy::Converted);
             }
         }
 

@@ -212,7 +212,7 @@ impl ApplicationConnection<'_> {
         let fitted = offered.map(|offered| without_later_paths(params, served, offered, &withheld));
         let params = fitted.as_deref().unwrap_or(params);
         let (mut attach, models) = Attach::with_its_models(served, params, withheld.changes)?;
-        let trial_server = attach.trial.as_ref().map(|_| sessions.server().with_schema(&models));
+        let offered_server = attach.trial.as_ref().map(|_| sessions.server().with_schema(&models));
         let name = attach.name.clone();
         let (mut enrolment, mut offers, protocol) = (None, None, attach.protocol);
         session.follows_changes = !attach.subscriptions.is_empty();
@@ -246,7 +246,7 @@ impl ApplicationConnection<'_> {
             link,
             mailbox: enrolment.as_ref().map(|enrolment| Arc::clone(&enrolment.mailbox)),
             awaited_validation: 0.into(),
-            trial_server,
+            offered_server,
         };
         let offered = offers.map(|it| sessions.device().attach(&user.link, it)).transpose();
         if let (Err(_), Some(enrolment)) = (&offered, &mut enrolment) {

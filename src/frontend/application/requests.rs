@@ -56,7 +56,7 @@ pub(super) struct ApplicationUser {
     /// The id of the last vote for which a request has waited.
     pub(super) awaited_validation: AtomicU64,
     /// The offered models, if the application is on trial.
-    pub(super) trial_server: Option<Arc<Server>>,
+    pub(super) offered_server: Option<Arc<Server>>,
 }
 
 /// Returns whether a request goes to the agent. Those are carried out one after the other.
@@ -138,7 +138,7 @@ pub(super) async fn report_of_device(
 impl ApplicationUser {
     /// Returns the server with the models in which the application gets its changes.
     pub(super) fn server_of_changes(&self) -> &Arc<Server> {
-        self.trial_server.as_ref().unwrap_or(self.session.service().server())
+        self.offered_server.as_ref().unwrap_or(self.session.service().server())
     }
 
     /// Carries out a request, and returns its response.
@@ -214,7 +214,7 @@ impl ApplicationUser {
     }
 
     async fn get(&self, id: &str, params: String) -> Result<QueuedMessage, RequestError> {
-        let server = match &self.trial_server {
+        let server = match &self.offered_server {
             Some(server) if Get::reads_open_change(&params) => server,
             Some(_) | None => self.session.service().server(),
         };

@@ -14,7 +14,7 @@ use crate::level::ONE_CANDIDATE;
 use crate::replication::candidate::{CandidateUpdate, SharedCandidate, SharedRequest};
 use crate::replication::candidate_step::{CandidateStep, ExplicitForm, StepBase};
 use crate::replication::entry::Body;
-use crate::replication::footing::Trial;
+use crate::replication::footing::PendingCommitId;
 use crate::replication::lost_edits::LossCause;
 use crate::replication::message::FreeSpace;
 use crate::replication::state::{LockTarget, State};
@@ -37,7 +37,7 @@ pub(super) struct EditStart {
     member: SmolStr,
     candidate: Option<Weak<SharedCandidate>>,
     /// The confirmed commit that was pending.
-    trial: Option<Trial>,
+    pending_commit: Option<PendingCommitId>,
     layout: LayoutPaths,
 }
 
@@ -45,7 +45,7 @@ impl EditStart {
     /// Returns whether the result of the edit would bring back what the head no longer has.
     fn is_outdated(&self, head: &State) -> bool {
         let pending = head.confirmed.as_ref().map(|pending| pending.base_revision);
-        self.trial.is_some_and(|trial| Some(trial.base_revision) != pending)
+        self.pending_commit.is_some_and(|commit| Some(commit.base_revision) != pending)
             || self.candidate.as_ref().map(Weak::as_ptr) != head.candidate.as_ref().map(Arc::as_ptr)
             || self.layout != head.running.layout_paths()
     }
@@ -163,7 +163,7 @@ impl LeaderRole {
         queue.edit_start = EditStart {
             member: shared.member.clone(),
             candidate: head.candidate.as_ref().map(Arc::downgrade),
-            trial: head.confirmed.as_ref().map(Trial::of),
+            pending_commit: head.confirmed.as_ref().map(PendingCommitId::of),
             layout: head.running.layout_paths(),
         };
 

@@ -58,7 +58,7 @@ impl StuckLeader {
             return search.explain_stay(ctx, application);
         };
         if now < self.next_handover
-            || ctx.peers.trials.is_paused(now)
+            || ctx.peers.leader_failures.is_paused(now)
             || ctx.node.transferring_to().is_some()
             || ctx.pair.partner_yields(ctx, &ctx.peers)
         {
@@ -103,8 +103,9 @@ impl Search {
 
     fn explain_stay(&mut self, ctx: &AgentContext, application: &str) {
         let peers = &ctx.peers;
-        let only_looks_well =
-            |voter| peers.trials.expected(voter).is_some() && !peers.devices.has_trouble(voter);
+        let only_looks_well = |voter| {
+            peers.leader_failures.expected(voter).is_some() && !peers.devices.has_trouble(voter)
+        };
         if self.has_explained_stay || self.outdone_since.is_some() {
             return;
         }

@@ -63,7 +63,7 @@ pub(super) enum Attendance {
     /// It is active only, and has not got the whole content since its member became active.
     Standby,
     /// It works, but with other models than those of the votes (PROTOCOL K6).
-    OnTrial,
+    OtherModels,
 }
 
 impl Application {
@@ -89,7 +89,7 @@ impl Application {
     fn deadline(&self) -> Option<Timestamp> {
         match self.presence {
             Attendance::Gone => Some(self.since.plus_ms(VALIDATOR_AWAY_MS)),
-            Attendance::Late | Attendance::OnTrial => None,
+            Attendance::Late | Attendance::OtherModels => None,
             Attendance::Standby => {
                 let since = self.awaited_since.filter(|_| !self.is_given_up)?;
                 Some(since.plus_ms(self.registration.deadline_ms))
@@ -153,8 +153,8 @@ impl Applications {
     pub(super) fn await_standby(&mut self, now: Now, validators: &[u32]) -> bool {
         let mut is_awaited = false;
         for (number, it) in &mut self.attached {
-            let Attached { name, is_on_trial, .. } = &it.registration;
-            if it.presence != Attendance::Standby || it.is_given_up || *is_on_trial {
+            let Attached { name, is_on_trial: has_other_models, .. } = &it.registration;
+            if it.presence != Attendance::Standby || it.is_given_up || *has_other_models {
                 continue;
             }
 
@@ -168,9 +168,9 @@ impl Applications {
         is_awaited
     }
 
-    pub(super) fn is_on_trial(&self, name: &str) -> bool {
+    pub(super) fn has_other_models(&self, name: &str) -> bool {
         let mut all = self.attached.values();
-        all.any(|it| it.registration.name == name && it.presence == Attendance::OnTrial)
+        all.any(|it| it.registration.name == name && it.presence == Attendance::OtherModels)
     }
 
     /// Gives the applications their whole deadline again, because this member does not lead.
@@ -265,7 +265,7 @@ impl MemberRole {
         let is_ready = |name: &String| {
             let mut named =
                 applications.attached.values().filter(|it| it.registration.name == *name);
-            named.any(|it| matches!(it.presence, Attendance::Standby | Attendance::OnTrial))
+            named.any(|it| matches!(it.presence, Attendance::Standby | Attendance::OtherModels))
         };
         applications.missing().any(|(name, _)| !is_ready(name))
     }
@@ -366,12 +366,13 @@ impl MemberRole {
                 unreachable!("an admitted application is attached")
             };
             unseen.retain(|name| *name != it.registration.name);
-            let is_on_trial = it.registration.is_on_trial;
-            it.presence = if is_on_trial { Attendance::OnTrial } else { Attendance::Validating };
+            let has_other_models = it.registration.is_on_trial;
+            it.presence =
+                if has_other_models { Attendance::OtherModels } else { Attendance::Validating };
             it.on_probation_since = Some(ctx.now.monotonic);
             ctx.view_is_stale = true;
             ctx.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Validating });
-            if !is_on_trial {
+            if !has_other_models {
                 ctx.report_validator(&it.registration.name, true);
             }
         }

@@ -4,7 +4,7 @@
 //! A stacked change follows the one below it call by call. It does not wait for the answers to that
 //! one, because an answer takes a round through the agent's thread, which also waits for the disk.
 
-use crate::agent::fault::{AWAY, ON_TRIAL, release_advice};
+use crate::agent::fault::{APPLICATION_AWAITS_MODELS, AWAY, release_advice};
 use crate::agent::member::MemberRole;
 use crate::agent::member::applications::{Attendance, is_in_log};
 use crate::agent::member::participants::{
@@ -192,8 +192,11 @@ impl MemberRole {
                 continue;
             }
             if !self.may_abstain(ctx, name, data, request) {
-                let reason =
-                    if participants.applications.is_on_trial(name) { ON_TRIAL } else { AWAY };
+                let reason = if participants.applications.has_other_models(name) {
+                    APPLICATION_AWAITS_MODELS
+                } else {
+                    AWAY
+                };
                 let verdict = Verdict::No { participant: name.clone(), reason: reason.to_owned() };
                 self.finish_validation(ctx, slot, verdict);
                 return true;

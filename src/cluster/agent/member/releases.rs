@@ -159,7 +159,7 @@ impl MemberRole {
                         && !ctx.is_released(&ctx.state, leader.incarnation, name)
                 })
             }
-            Attendance::Waiting | Attendance::Late | Attendance::Gone | Attendance::OnTrial => {
+            Attendance::Waiting | Attendance::Late | Attendance::Gone | Attendance::OtherModels => {
                 false
             }
         }

@@ -38,7 +38,7 @@ impl Peers {
 
     /// Returns whether a move to this voter, for its links or its preference, costs the device nothing.
     pub(super) fn serves_as_well(&self, core: &Core, voter: Incarnation) -> bool {
-        if self.devices.is_unsettled(voter) || self.trials.expected(voter).is_some() {
+        if self.devices.is_unsettled(voter) || self.leader_failures.expected(voter).is_some() {
             return false;
         }
 
@@ -72,7 +72,7 @@ impl Peers {
     ) -> DeviceBacklog {
         let mut unapplied = self.devices.unapplied(member);
         let is_follower = member != core.parameters.incarnation;
-        if let Some(expected) = self.trials.expected(member).filter(|_| is_follower) {
+        if let Some(expected) = self.leader_failures.expected(member).filter(|_| is_follower) {
             unapplied.add(expected);
         }
         unapplied

@@ -17,8 +17,8 @@ use std::collections::BTreeMap;
 
 /// The members that were stuck while they led.
 #[derive(Debug, Default)]
-pub(in crate::agent) struct Trials {
-    tried: BTreeMap<Incarnation, Trial>,
+pub(in crate::agent) struct LeaderFailures {
+    tried: BTreeMap<Incarnation, LeaderFailure>,
     /// The present term, and the time since which this node knows its leader.
     office: (Term, Timestamp),
     /// The last time at which that leader had any trouble.
@@ -30,7 +30,7 @@ pub(in crate::agent) struct Trials {
 }
 
 #[derive(Debug)]
-struct Trial {
+struct LeaderFailure {
     term: Term,
     unapplied: DeviceBacklog,
     /// The digests of the configuration at the paths of `unapplied`.
@@ -42,10 +42,10 @@ struct Trial {
     of_successor: Option<DeviceBacklog>,
 }
 
-impl Trials {
+impl LeaderFailures {
     /// Returns the trouble that a member is expected to have again as the leader.
     pub(in crate::agent) fn expected(&self, member: Incarnation) -> Option<&DeviceBacklog> {
-        self.tried.get(&member).map(Trial::expected).filter(|it| !it.is_flawless())
+        self.tried.get(&member).map(LeaderFailure::expected).filter(|it| !it.is_flawless())
     }
 
     pub(in crate::agent) fn is_paused(&self, now: Timestamp) -> bool {
@@ -101,7 +101,10 @@ impl Trials {
         let earlier =
             last.and_then(|it| if it.term == term { it.earlier } else { Some(it.unapplied) });
         let contents = contents(core, leader, &unapplied);
-        self.tried.insert(leader, Trial { term, unapplied, contents, earlier, of_successor: None });
+        self.tried.insert(
+            leader,
+            LeaderFailure { term, unapplied, contents, earlier, of_successor: None },
+        );
     }
 
     /// Drops the trials of former members, and those at whose paths the configuration has changed.
@@ -119,7 +122,7 @@ impl Trials {
     }
 }
 
-impl Trial {
+impl LeaderFailure {
     fn expected(&self) -> &DeviceBacklog {
         self.of_successor.as_ref().unwrap_or(&self.unapplied)
     }

@@ -5,7 +5,7 @@ use crate::agent::effects::ToPeer;
 use crate::agent::fault;
 use crate::agent::notice::Notice;
 use crate::agent::session::SessionRole;
-use crate::agent::session::candidate::TrialEnd;
+use crate::agent::session::candidate::ConfirmedCommitEnd;
 use crate::agent::session::pending::{Pending, PendingStage};
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{ACK_REPORT_MS, ACK_TIMEOUT_MS, NO_LEADER_WAIT_MS};
@@ -154,7 +154,7 @@ impl SessionRole {
         let decided: Vec<TxId> = own.into_iter().filter(decided).collect();
         let candidate = decided.iter().any(|txid| self.commits_candidate(*txid));
         self.candidate_follows(ctx, candidate);
-        self.candidate_follows_trial(ctx, TrialEnd::Unknown);
+        self.undo_ended_commit_in_candidate(ctx, ConfirmedCommitEnd::Unknown);
         for txid in decided {
             let revision = ctx.state.outcomes.get(&txid).copied();
             if let Some(revision) = revision.filter(|revision| *revision > previous) {

@@ -11,7 +11,7 @@ use crate::agent::status::blocker;
 use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::replication::editors::{Editor, Editors};
-use crate::replication::footing::{RollbackState, Trial, Undoing};
+use crate::replication::footing::{PendingCommitId, RollbackState, Undoing};
 use crate::replication::lost_edits::{LossCause, LostEdits};
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::base::steps::{Steps, Stopped};
@@ -35,7 +35,7 @@ pub(in crate::agent) struct NodeCandidate {
     candidate: Candidate,
     rollback_state: RollbackState,
     /// The confirmed commit that was pending after the last revision.
-    trial: Option<Trial>,
+    confirmed_commit: Option<PendingCommitId>,
     /// A rollback during the evaluation of an edit, whose result may still contain the undone commit.
     undoing: Option<Undoing>,
     lock: Option<(SessionKey, Blocker)>,
@@ -49,7 +49,7 @@ pub(in crate::agent) struct NodeCandidate {
 
 /// The way in which a confirmed commit has ended, if it has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::agent) enum TrialEnd {
+pub(in crate::agent) enum ConfirmedCommitEnd {
     Confirmed,
     Undone,
     /// A snapshot has replaced the entry that ended it.
@@ -61,7 +61,7 @@ impl NodeCandidate {
         Self {
             candidate: Candidate::new(revision, running),
             rollback_state: RollbackState::Common,
-            trial: None,
+            confirmed_commit: None,
             undoing: None,
             lock: None,
             editor: None,
@@ -99,11 +99,11 @@ impl NodeCandidate {
         let (user, member) = (ctx.origin.user(session.id), ctx.own_name().into());
         self.editors.add(Editor { session, user, member, at: ctx.now.wall });
 
-        let trial = self.undoing.as_ref().map(|it| it.trial);
-        let trial = trial.or(ctx.state.confirmed.as_ref().map(Trial::of));
+        let commit = self.undoing.as_ref().map(|it| it.commit);
+        let commit = commit.or(ctx.state.confirmed.as_ref().map(PendingCommitId::of));
         self.candidate = edited;
         self.editor = Some(session);
-        self.rollback_state.record_edit(&ctx.schema, &self.candidate, session, trial);
+        self.rollback_state.record_edit(&ctx.schema, &self.candidate, session, commit);
 
         if let Some(undoing) = &self.undoing {
             self.rollback_state.undo(&ctx.schema, &mut self.candidate, undoing);
@@ -185,25 +185,29 @@ impl SessionRole {
 
     /// Takes a confirmed commit out of the candidate if it has just ended, unless it is confirmed
     /// (PROTOCOL Q4).
-    pub(in crate::agent) fn candidate_follows_trial(&mut self, ctx: &AgentContext, end: TrialEnd) {
+    pub(in crate::agent) fn undo_ended_commit_in_candidate(
+        &mut self,
+        ctx: &AgentContext,
+        end: ConfirmedCommitEnd,
+    ) {
         let Some(own) = &mut self.candidate else { return };
-        let pending = ctx.state.confirmed.as_ref().map(Trial::of);
-        let earlier = std::mem::replace(&mut own.trial, pending);
+        let pending = ctx.state.confirmed.as_ref().map(PendingCommitId::of);
+        let earlier = std::mem::replace(&mut own.confirmed_commit, pending);
 
         let has_ended =
-            |it: &Trial| pending.is_none_or(|now| now.base_revision != it.base_revision);
-        let Some(trial) = earlier.filter(has_ended) else { return };
+            |it: &PendingCommitId| pending.is_none_or(|now| now.base_revision != it.base_revision);
+        let Some(commit) = earlier.filter(has_ended) else { return };
         match end {
-            TrialEnd::Confirmed => return,
-            TrialEnd::Undone => {}
+            ConfirmedCommitEnd::Confirmed => return,
+            ConfirmedCommitEnd::Undone => {}
             // The edits alone fit running in both cases.
-            TrialEnd::Unknown if own.rollback_state.author().is_none() => {
+            ConfirmedCommitEnd::Unknown if own.rollback_state.author().is_none() => {
                 own.rollback_state = RollbackState::Common
             }
-            TrialEnd::Unknown => {}
+            ConfirmedCommitEnd::Unknown => {}
         }
 
-        let undoing = Undoing { trial, revision: ctx.state.revision, running: ctx.own_view() };
+        let undoing = Undoing { commit, revision: ctx.state.revision, running: ctx.own_view() };
         own.rollback_state.undo(&ctx.schema, &mut own.candidate, &undoing);
         if own.busy {
             own.undoing.get_or_insert(undoing);

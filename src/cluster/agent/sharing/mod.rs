@@ -260,7 +260,7 @@ impl Agent {
             return;
         }
         if matches!(event, ShareEvent::Request(_, ShareRequest::Retried)) {
-            self.ctx.peers.trials.forget(self.ctx.core.now.monotonic);
+            self.ctx.peers.leader_failures.forget(self.ctx.core.now.monotonic);
         }
 
         // A relayed request changes no report, and there can be one for each commit.
@@ -294,7 +294,7 @@ impl Agent {
         if may_change_reports {
             let peers = &mut self.ctx.peers;
             peers.devices = self.sharing.reports.devices();
-            peers.trials.look(&self.ctx.core, &peers.devices);
+            peers.leader_failures.look(&self.ctx.core, &peers.devices);
         }
     }
 }

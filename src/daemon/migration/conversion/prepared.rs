@@ -5,7 +5,7 @@ use super::views::ConvertedViews;
 use super::{DATA_BYTES_MAX, LOG_SPACE_BYTES, Method, ModelChange, data_to_convert};
 use crate::application::delivery::Version;
 use crate::daemon::migration::set_aside::write_parts;
-use crate::device::delivery::trial::TrialCopy;
+use crate::device::delivery::trial::ConvertedCopy;
 use crate::limits::{LOSS_PART_CHARS_MAX, LOSS_PARTS_MAX};
 use quorate_cluster::agent::member::start::Conversion;
 use quorate_cluster::replication::state::State;
@@ -141,13 +141,13 @@ impl PreparedConversion {
         member: &str,
         state: &State,
         served: &Arc<Schema>,
-    ) -> TrialCopy {
+    ) -> ConvertedCopy {
         let (data, revision) = data_to_convert(state);
         match &self.converted {
             Some(converted) => {
-                TrialCopy::Converted(Version { revision, tree: converted.running.view(member) })
+                ConvertedCopy::Converted(Version { revision, tree: converted.running.view(member) })
             }
-            None => TrialCopy::Unchanged(
+            None => ConvertedCopy::Unchanged(
                 Version { revision, tree: data.view(member) },
                 Arc::clone(served),
             ),

@@ -430,7 +430,7 @@ impl Validations {
         let member = ctx.head.state().and_then(|head| head.member(member));
         let member = member.map_or("", |member| &member.name);
         let mut error = fault::refused(member, &why.participant, &why.reason);
-        let is_away = [fault::AWAY, fault::ON_TRIAL].contains(&&*why.reason);
+        let is_away = [fault::AWAY, fault::APPLICATION_AWAITS_MODELS].contains(&&*why.reason);
         if is_away && ctx.needs_release(&ctx.state, &why.participant) {
             error.message += &fault::release_advice(&why.participant);
         }

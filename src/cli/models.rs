@@ -153,7 +153,7 @@ impl ModelCheckArguments {
             (FindingKind::Ignored, "ignored", "ignored extensions"),
             (FindingKind::Secret, "secret", "readable secrets"),
             (FindingKind::Hidden, "hidden", "leafs hidden by name"),
-            (FindingKind::Misfit, "misfit", "misfits"),
+            (FindingKind::Mismatch, "misfit", "misfits"),
         ] {
             let Some(lines) = findings.get(&kind) else { continue };
             text.extend(
@@ -164,7 +164,7 @@ impl ModelCheckArguments {
         writeln!(io::stdout(), "{text}{}", counts.join(", ")).or_else(|error| {
             if error.kind() == io::ErrorKind::BrokenPipe { Ok(()) } else { Err(error) }
         })?;
-        let is_fit = [FindingKind::Error, FindingKind::Misfit]
+        let is_fit = [FindingKind::Error, FindingKind::Mismatch]
             .iter()
             .all(|kind| findings.get(kind).is_none_or(Vec::is_empty));
         Ok(if is_fit { ExitCode::SUCCESS } else { ExitCode::FAILURE })

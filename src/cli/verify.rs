@@ -149,7 +149,7 @@ fn report_text(report: &VerificationReport) -> String {
         writeln!(text, "! {}", super::one_line(finding)).unwrap_or_default();
     }
     let verdict = match report.findings.len() {
-        0 if !report.misfit_reasons.is_empty() => {
+        0 if !report.mismatch_reasons.is_empty() => {
             "No damage found, but some data do not fit these models. Name the models of the node \
              with --config."
                 .to_owned()

@@ -22,34 +22,39 @@ pub const CHUNK_BYTES: usize = 64 << 10;
 ///
 /// Either the data are invalid, or a value, a key or the order of a list would change under
 /// `schema`. Each reason is a line with the path. There are none if the data fit.
-pub fn misfits(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
-    let mut misfits = Vec::new();
+pub fn find_mismatches(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
+    let mut mismatches = Vec::new();
     each_chunk(schema, tree, CHUNK_BYTES, &mut |chunk| {
-        if misfits.len() < VALIDATION_ERRORS_MAX && !growth::is_refused() {
-            misfits.extend(differences(schema, &chunk));
+        if mismatches.len() < VALIDATION_ERRORS_MAX && !growth::is_refused() {
+            mismatches.extend(differences(schema, &chunk));
         }
     });
-    misfits.dedup();
-    misfits.truncate(VALIDATION_ERRORS_MAX);
-    if misfits.is_empty() {
-        misfits.extend(rival_case(schema, tree.root.as_ref()));
+    mismatches.dedup();
+    mismatches.truncate(VALIDATION_ERRORS_MAX);
+    if mismatches.is_empty() {
+        mismatches.extend(rival_case(schema, tree.root.as_ref()));
     }
 
     let (nothing, index) = (Tree::empty(tree.seed), Index::empty(tree.seed));
     let before =
         TreeBefore { tree: &DiffBase::new(&nothing), known: Before::Unknown, index: &index };
     if let Ok(Err(errors)) = settle(schema, before, tree, &|_| Ok(true), &growth::steps()) {
-        misfits.extend(errors.iter().map(|error| located(schema, error)));
+        mismatches.extend(errors.iter().map(|error| located(schema, error)));
     }
-    misfits
+    mismatches
 }
 
 /// Does the same for a file in XML or JSON.
-pub fn misfits_of_text(schema: &Arc<Schema>, text: &str) -> Result<Vec<String>, DocumentError> {
+pub fn find_mismatches_in_text(
+    schema: &Arc<Schema>,
+    text: &str,
+) -> Result<Vec<String>, DocumentError> {
     let (edit, mut found) = read_fitting_document(text, schema)?;
     found.extend(
-        apply_edit(schema, &Tree::default(), &edit)
-            .map_or_else(|error| vec![error.message], |edited| misfits(schema, &edited.tree)),
+        apply_edit(schema, &Tree::default(), &edit).map_or_else(
+            |error| vec![error.message],
+            |edited| find_mismatches(schema, &edited.tree),
+        ),
     );
     Ok(found)
 }
@@ -108,7 +113,7 @@ fn located(schema: &Schema, error: &DataError) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Arc, misfits};
+    use super::{Arc, find_mismatches};
     use crate::replication::models::renumbered;
     use quorate_model::datastore::apply::tree_of;
     use quorate_model::document::read_fragment;
@@ -128,7 +133,7 @@ mod tests {
         let edit = read_fragment(&format!("<c xmlns='urn:m'><a>1</a>{values}</c>"), &from).unwrap();
         let tree = tree_of(&from, Seed(1), &edit).unwrap();
 
-        misfits(&to, &renumbered(&tree, &from, &to).unwrap()).concat()
+        find_mismatches(&to, &renumbered(&tree, &from, &to).unwrap()).concat()
     }
 
     #[test]

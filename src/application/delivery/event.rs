@@ -72,7 +72,7 @@ pub(crate) enum Event {
         running: Option<FullConfig>,
     },
     /// The generated code of the absent application does not fit the models.
-    Misfit(String),
+    SchemaMismatch(String),
     Disconnected,
     /// Another application waits for this one, so revisions are not merged any longer.
     Hurried,

@@ -95,7 +95,7 @@ impl Delivery {
                 device.connected(now, options, instance);
                 self.begin_sequence(sequence, running);
             }
-            Event::Misfit(reason) => device.refuse(&reason),
+            Event::SchemaMismatch(reason) => device.refuse(&reason),
             Event::Disconnected => {
                 device.disconnected(now);
                 self.sequence = None;

@@ -44,7 +44,7 @@ pub(super) struct Core {
     pub(super) schema: Arc<Schema>,
     pub(super) parameters: Parameters,
     /// Returns the reasons why stored data do not fit the YANG modules.
-    pub(super) misfits: fn(&Arc<Schema>, &Tree) -> Vec<String>,
+    pub(super) find_mismatches: fn(&Arc<Schema>, &Tree) -> Vec<String>,
     pub(super) rules: Rules,
     pub(super) node: RaftNode,
     pub(super) state: State,
@@ -122,8 +122,17 @@ impl Core {
     /// # Errors
     /// If the log contradicts itself.
     pub(super) fn new(start: AgentStart) -> Result<Self, RaftStartError> {
-        let AgentStart { schema, parameters, raft, log, state, free_space, misfits, rules, .. } =
-            start;
+        let AgentStart {
+            schema,
+            parameters,
+            raft,
+            log,
+            state,
+            free_space,
+            find_mismatches,
+            rules,
+            ..
+        } = start;
         let applied = log.base();
         let seed = state.running.shared.seed;
 
@@ -144,7 +153,7 @@ impl Core {
             ),
             schema,
             parameters,
-            misfits,
+            find_mismatches,
             rules,
             node,
             state,

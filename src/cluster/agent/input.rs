@@ -43,7 +43,7 @@ pub struct AgentStart {
     /// first leader with the new modules.
     pub conversion: Option<Conversion>,
     /// Returns the reasons why stored data do not fit the YANG modules, each with its path.
-    pub misfits: fn(&Arc<Schema>, &Tree) -> Vec<String>,
+    pub find_mismatches: fn(&Arc<Schema>, &Tree) -> Vec<String>,
     pub rules: Rules,
 }
 
@@ -200,7 +200,7 @@ impl AgentStart {
             state: State::new(Tree::empty(Seed(1))),
             free_space: FreeSpace::ENOUGH,
             conversion: None,
-            misfits: crate::misfits::misfits,
+            find_mismatches: crate::misfits::find_mismatches,
             rules: Rules::default(),
         }
     }

@@ -148,7 +148,7 @@ impl World {
             log,
             state,
             free_space: room,
-            misfits: |_, _| Vec::new(),
+            find_mismatches: |_, _| Vec::new(),
             rules: self.rules,
         };
         let bad = |error| Violation::new("S6", format!("{n} cannot start: {error}"));

@@ -38,7 +38,7 @@ use crate::service::auth::hashing;
 use quorate_cluster::agent::member::start::Conversion;
 use quorate_cluster::agent::replay::replay;
 use quorate_cluster::limits::LOG_ENTRY_BYTES_MAX;
-use quorate_cluster::misfits::misfits;
+use quorate_cluster::misfits::find_mismatches;
 use quorate_cluster::raft::RecoveredLog;
 use quorate_cluster::replication::entry::{Body, Entry};
 use quorate_cluster::replication::models::renumbered;
@@ -52,7 +52,7 @@ use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::footprint::instance_path;
 use quorate_model::datastore::running::Running;
-use quorate_model::document::{Misfit, read_fitting, stream_document};
+use quorate_model::document::{SchemaMismatch, read_fitting, stream_document};
 use quorate_model::management::passwords::PasswordLeafs;
 use quorate_model::management::subscriptions::owner::OwnerWriter;
 use quorate_model::nacm::configuration::without_rules;
@@ -96,13 +96,13 @@ pub(in crate::daemon) struct WouldLose;
 /// A configuration that is not validated yet, and the parts that could not be parsed.
 struct ParsedConfiguration {
     tree: Tree,
-    misfits: Vec<Misfit>,
+    mismatches: Vec<SchemaMismatch>,
 }
 
 /// The part of a configuration that fits the models of this node, and the parts that do not.
 struct FittedConfiguration {
     tree: Tree,
-    misfits: Vec<Misfit>,
+    mismatches: Vec<SchemaMismatch>,
     /// False if no data are left except `/nacm`. The tree may still contain nodes of the initial
     /// configuration.
     has_data: bool,
@@ -269,7 +269,7 @@ impl ModelChange<'_> {
         !self.loses_denial(from, tree)
             && growth::take(tree.bytes_beside(&Tree::default(), usize::MAX)).is_ok()
             && renumbered(tree, from, self.schema).is_ok_and(|tree| {
-                misfits(self.schema, &tree).is_empty()
+                find_mismatches(self.schema, &tree).is_empty()
                     && !PasswordLeafs::of(self.schema).are_in(tree.root.as_ref())
             })
     }
@@ -384,7 +384,7 @@ impl ModelChange<'_> {
         let nothing = Tree::empty(before.seed);
         let tree = initial.and_then(|edit| tree_of(self.schema, before.seed, edit).ok());
         let fitted = tree.and_then(|tree| self.fit(tree, &nothing).ok());
-        let valid = fitted.filter(|fitted| fitted.misfits.is_empty());
+        let valid = fitted.filter(|fitted| fitted.mismatches.is_empty());
         Initial {
             is_given: valid.is_some(),
             tree: valid.map_or(nothing, |fitted| without_rules(self.schema, &fitted.tree)),
@@ -401,7 +401,7 @@ impl ModelChange<'_> {
     }
 
     fn parse(&self, text: Vec<u8>, seed: Seed) -> Result<ParsedConfiguration, String> {
-        let (mut edit, misfits) =
+        let (mut edit, mismatches) =
             read_fitting(&text, self.schema).map_err(|error| error.to_string())?;
         drop(text);
 
@@ -413,7 +413,7 @@ impl ModelChange<'_> {
             );
         }
         let tree = tree_of(self.schema, seed, &edit).map_err(|error| error.without_values())?;
-        Ok(ParsedConfiguration { tree, misfits })
+        Ok(ParsedConfiguration { tree, mismatches })
     }
 
     fn usable_part(
@@ -421,19 +421,21 @@ impl ModelChange<'_> {
         parsed: ParsedConfiguration,
         initial: &Initial,
     ) -> Result<FittedConfiguration, String> {
-        let ParsedConfiguration { tree, mut misfits } = parsed;
+        let ParsedConfiguration { tree, mut mismatches } = parsed;
         let mut fitted = self.fit(tree, &initial.tree)?;
-        misfits.append(&mut fitted.misfits);
+        mismatches.append(&mut fitted.mismatches);
         if let Some(owners) = OwnerWriter::of(self.schema) {
-            let lost = Vec::from_iter(misfits.iter().map(|misfit| &*misfit.path));
+            let lost = Vec::from_iter(mismatches.iter().map(|mismatch| &*mismatch.path));
             owners.disown_damaged(&mut fitted.tree, &lost);
         }
 
-        match misfits.first() {
-            Some(Misfit { path, logged_reason, .. }) if !fitted.has_data && initial.is_given => {
+        match mismatches.first() {
+            Some(SchemaMismatch { path, logged_reason, .. })
+                if !fitted.has_data && initial.is_given =>
+            {
                 Err(format!("no part of it fits the YANG modules. {path}: {logged_reason}"))
             }
-            _ => Ok(FittedConfiguration { misfits, ..fitted }),
+            _ => Ok(FittedConfiguration { mismatches, ..fitted }),
         }
     }
 
@@ -445,7 +447,7 @@ impl ModelChange<'_> {
                 // Memory is short, so the caller discards this result.
                 return FittedConfiguration {
                     tree: initial.tree.clone(),
-                    misfits: Vec::new(),
+                    mismatches: Vec::new(),
                     has_data: false,
                 };
             };
@@ -465,9 +467,15 @@ impl ModelChange<'_> {
             let (path, namespace) = ("/".to_owned(), "".into());
             let xml = String::from_utf8_lossy(&text).into_owned();
             let (logged_reason, reason) = (reason.as_str().into(), reason.into());
-            let misfits =
-                vec![Misfit { path, reason, logged_reason, namespace, prefixes: Vec::new(), xml }];
-            FittedConfiguration { tree: initial.tree.clone(), misfits, has_data: false }
+            let mismatches = vec![SchemaMismatch {
+                path,
+                reason,
+                logged_reason,
+                namespace,
+                prefixes: Vec::new(),
+                xml,
+            }];
+            FittedConfiguration { tree: initial.tree.clone(), mismatches, has_data: false }
         })
     }
 
@@ -494,13 +502,13 @@ impl ModelChange<'_> {
                  {DATA_BYTES_MAX}"
             ));
         }
-        let misfit = |path: Option<&InstancePath>, error: &DataError, xml| {
+        let mismatch = |path: Option<&InstancePath>, error: &DataError, xml| {
             // A top-level element declares its namespace itself.
             let steps = path.map_or(&[][..], |path| &path.0);
             let nested = steps.get(1..).and_then(<[_]>::last);
             let namespace =
                 nested.map(|step| self.schema.module_of(step.node).namespace.to_string());
-            Misfit {
+            SchemaMismatch {
                 path: path.map_or("/".to_owned(), |path| path_text::print(self.schema, path)),
                 reason: error.message.as_str().into(),
                 logged_reason: error.without_values().into(),
@@ -512,16 +520,16 @@ impl ModelChange<'_> {
         let removed = removed.into_iter().map(|Removed { path, reason, part }| {
             let path = instance_path(self.schema, &path, &[&all, initial]);
             let xml = print_all(self.schema, &part);
-            misfit(Some(&path), &reason, String::from_utf8_lossy(&xml).into_owned())
+            mismatch(Some(&path), &reason, String::from_utf8_lossy(&xml).into_owned())
         });
         let lacking =
-            lacking.into_iter().map(|error| misfit(error.path.as_ref(), &error, String::new()));
+            lacking.into_iter().map(|error| mismatch(error.path.as_ref(), &error, String::new()));
         // The required nodes of the initial configuration are in the tree in any case.
         let (nothing, steps) = (Tree::empty(initial.seed), Steps::only(FITTING_STEPS_MAX));
         let required = valid_part(self.schema, &nothing, initial, &steps);
         let has_data =
             !required.is_ok_and(|required| required.tree == without_rules(self.schema, &tree));
-        Ok(FittedConfiguration { tree, misfits: removed.chain(lacking).collect(), has_data })
+        Ok(FittedConfiguration { tree, mismatches: removed.chain(lacking).collect(), has_data })
     }
 }
 

@@ -19,7 +19,7 @@ use crate::daemon::startup::start::FOUNDER;
 use anyhow::Context;
 use quorate_cluster::agent::input::SnapshotContent;
 use quorate_cluster::level::FIRST_STORED;
-use quorate_cluster::misfits::misfits;
+use quorate_cluster::misfits::find_mismatches;
 use quorate_cluster::raft::{ConfState, LogPosition, RecoveredLog, SnapshotMeta};
 use quorate_cluster::replication::state::State;
 use quorate_cluster::storage::{
@@ -117,9 +117,9 @@ pub(in crate::daemon) fn old_state(
     }
     // Data that do not fit keep the old id, so that they are converted as after a change of models.
     let restored = state.confirmed.iter().map(|it| (it.base_revision, &it.base));
-    let fits = restored
-        .chain([(state.revision, &state.running)])
-        .all(|(revision, it)| revision == Revision(0) || misfits(schema, &it.shared).is_empty());
+    let fits = restored.chain([(state.revision, &state.running)]).all(|(revision, it)| {
+        revision == Revision(0) || find_mismatches(schema, &it.shared).is_empty()
+    });
     if fits {
         state.schema_id = schema.schema_id;
     }

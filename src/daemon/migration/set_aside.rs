@@ -5,7 +5,7 @@ use crate::service::write::startup::STARTUP_FILE;
 use quorate_cluster::storage::{Disk, DiskError, read_file};
 use quorate_model::base::ids::Digest;
 use quorate_model::datastore::running::Running;
-use quorate_model::document::Misfit;
+use quorate_model::document::SchemaMismatch;
 use quorate_model::yang::schema::Schema;
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -80,9 +80,12 @@ pub(in crate::daemon) fn short(schema_id: Digest) -> String {
 }
 
 /// Writes the content of a file with the parts that did not fit, and their paths.
-pub(in crate::daemon) fn write_parts(misfits: &[Misfit], out: &mut dyn Write) -> io::Result<()> {
+pub(in crate::daemon) fn write_parts(
+    mismatches: &[SchemaMismatch],
+    out: &mut dyn Write,
+) -> io::Result<()> {
     let mut text = b"<set-aside>".to_vec();
-    for Misfit { path, reason, namespace, prefixes, xml, .. } in misfits {
+    for SchemaMismatch { path, reason, namespace, prefixes, xml, .. } in mismatches {
         if text.len() > 64 << 10 {
             out.write_all(&std::mem::take(&mut text))?;
         }

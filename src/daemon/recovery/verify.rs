@@ -21,8 +21,8 @@ use anyhow::Context;
 use quorate_cluster::agent::effects::NextStart;
 use quorate_cluster::agent::member::start::WAY_OUT;
 use quorate_cluster::level::FeatureLevel;
-use quorate_cluster::misfits::misfits;
-use quorate_cluster::misfits::misfits_of_text;
+use quorate_cluster::misfits::find_mismatches;
+use quorate_cluster::misfits::find_mismatches_in_text;
 use quorate_cluster::replication::models::renumbered;
 use quorate_cluster::replication::state::State;
 use quorate_cluster::storage::{
@@ -69,7 +69,7 @@ pub(crate) struct VerificationReport {
     pub(crate) notes: Vec<String>,
     /// The notes about data that do not fit, without their advice.
     #[serde(skip)]
-    pub(crate) misfit_reasons: Vec<String>,
+    pub(crate) mismatch_reasons: Vec<String>,
     /// Problems, each with advice.
     pub(crate) findings: Vec<String>,
 }
@@ -164,7 +164,7 @@ pub(crate) fn verify(
     let mut report = verification.report;
     if settings.modules.is_empty()
         && settings.yang_library.is_none()
-        && report.misfits().next().is_some()
+        && report.mismatches().next().is_some()
     {
         let note =
             "no modules were given, so nothing fits: add --config with the settings of the agent";
@@ -188,7 +188,7 @@ pub(in crate::daemon) fn verify_disk(
 
 impl VerificationReport {
     /// Returns the notes about data that a start would set aside.
-    pub(in crate::daemon) fn misfits(&self) -> impl Iterator<Item = &String> {
+    pub(in crate::daemon) fn mismatches(&self) -> impl Iterator<Item = &String> {
         self.notes.iter().filter(|note| note.contains("does not fit the models"))
     }
 }
@@ -451,7 +451,7 @@ impl Verification<'_> {
         if is_known
             && !same
             && self.report.findings.is_empty()
-            && self.report.misfits().next().is_none()
+            && self.report.mismatches().next().is_none()
         {
             self.report.notes.push(
                 "the models have changed since the last start, and the stored configuration fits \
@@ -478,28 +478,31 @@ impl Verification<'_> {
                 .sum(),
             digest: running.digest(state.models(&self.schema)).to_string(),
         });
-        let misfits_of = |view: &Tree| match &state.former {
-            None => misfits(&self.schema, view),
+        let mismatches_of = |view: &Tree| match &state.former {
+            None => find_mismatches(&self.schema, view),
             Some(former) => {
-                let found = renumbered(view, former, &self.schema)
-                    .map_or_else(|reason| vec![reason], |view| misfits(&self.schema, &view));
+                let found = renumbered(view, former, &self.schema).map_or_else(
+                    |reason| vec![reason],
+                    |view| find_mismatches(&self.schema, &view),
+                );
                 if found.is_empty() {
                     return found;
                 }
 
                 // A conversion reads the text, which may fit although a type has changed.
                 let text = write_document(former, view);
-                misfits_of_text(&self.schema, &String::from_utf8_lossy(&text)).unwrap_or(found)
+                find_mismatches_in_text(&self.schema, &String::from_utf8_lossy(&text))
+                    .unwrap_or(found)
             }
         };
-        let mut misfits: Vec<String> = Vec::new();
-        for misfit in state.valid_views(running).iter().flat_map(misfits_of) {
+        let mut mismatches: Vec<String> = Vec::new();
+        for mismatch in state.valid_views(running).iter().flat_map(mismatches_of) {
             // The shared data are in every view.
-            misfits.extend(Some(misfit).filter(|it| !misfits.contains(it)));
+            mismatches.extend(Some(mismatch).filter(|it| !mismatches.contains(it)));
         }
         if state.former.is_some() {
-            let mut notes = Vec::from_iter(misfits.iter().map(|misfit| {
-                format!("{name} does not fit the models: {}", misfit.trim_end_matches('.'))
+            let mut notes = Vec::from_iter(mismatches.iter().map(|mismatch| {
+                format!("{name} does not fit the models: {}", mismatch.trim_end_matches('.'))
             }));
             if let Some(last) = notes.last_mut() {
                 last.push_str(
@@ -507,7 +510,9 @@ impl Verification<'_> {
                      `quorate cluster switch-models --accept-loss` saves it to a file and serves the rest",
                 );
             }
-            self.report.misfit_reasons.extend(misfits.iter().map(|it| format!("{name}: {it}")));
+            self.report
+                .mismatch_reasons
+                .extend(mismatches.iter().map(|it| format!("{name}: {it}")));
             return self.report.notes.extend(notes);
         }
         let advice = match same_models {
@@ -517,8 +522,8 @@ impl Verification<'_> {
                 .to_owned(),
             false => format!("To keep it, {WAY_OUT}"),
         };
-        for misfit in misfits {
-            self.add_finding(format!("{name} does not fit the models: {misfit}. {advice}"));
+        for mismatch in mismatches {
+            self.add_finding(format!("{name} does not fit the models: {mismatch}. {advice}"));
         }
     }
 }

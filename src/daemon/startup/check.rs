@@ -18,7 +18,7 @@ use crate::runtime::memory;
 use crate::runtime::storage_keys::StorageKeys;
 use anyhow::Context;
 use anyhow::{anyhow, ensure};
-use quorate_cluster::misfits::misfits;
+use quorate_cluster::misfits::find_mismatches;
 use quorate_cluster::storage::{Disk, IDENTITY_FILE};
 use quorate_model::base::encoding::decode_file;
 use quorate_model::base::validators::release_command;
@@ -90,14 +90,15 @@ pub(crate) fn check(settings: &Settings) -> anyhow::Result<StartCheck> {
         }
         checked => problems.extend(checked.err()),
     }
-    problems.extend(report.findings.iter().chain(report.misfits()).map(|it| anyhow!(it.clone())));
+    problems
+        .extend(report.findings.iter().chain(report.mismatches()).map(|it| anyhow!(it.clone())));
     if let Some(converter) = &settings.data_converter {
         let name = converter.display();
         let runs = rustix::fs::access(converter, rustix::fs::Access::EXEC_OK);
         problems.extend(
             runs.err().map(|error| anyhow!("cannot start the data-converter {name}: {error}")),
         );
-        if !report.misfit_reasons.is_empty() {
+        if !report.mismatch_reasons.is_empty() {
             problems.push(anyhow!(
                 "the data-converter {name} was not tried: it may make these parts fit"
             ));
@@ -207,7 +208,7 @@ fn check_initial(settings: &Settings, schema: &Arc<Schema>) -> anyhow::Result<()
         Ok(edited) => {
             let bytes = edited.tree.bytes_beside(&Tree::default(), usize::MAX);
             warn_of_memory("the initial configuration", bytes);
-            misfits(schema, &edited.tree)
+            find_mismatches(schema, &edited.tree)
         }
         Err(error) => vec![error.message],
     };

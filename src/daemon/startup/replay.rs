@@ -29,7 +29,7 @@ pub(in crate::daemon) fn recovered_state(
     };
     let index = snapshot.position.index;
     let mut reader = SnapshotReader::open(Arc::clone(disk), index)?;
-    let misfit = |error| match error {
+    let mismatch = |error| match error {
         SnapshotError::TooNew(_) => anyhow::Error::from(error),
         SnapshotError::Unreadable(_) => anyhow::anyhow!(
             "the configuration in the snapshot of entry {index} does not fit the models: {error}. \
@@ -39,9 +39,9 @@ pub(in crate::daemon) fn recovered_state(
     let earlier = schema.earlier_models();
     let mut decoder = SnapshotDecoder::new(schema, &earlier).with_shelving(disk.shelving());
     while let Some(chunk) = reader.read()? {
-        decoder.push(&chunk).map_err(misfit)?;
+        decoder.push(&chunk).map_err(mismatch)?;
     }
-    decoder.finish().map_err(misfit)
+    decoder.finish().map_err(mismatch)
 }
 
 /// Returns the state after all entries of the log, including those that are not known to be committed.

@@ -7,7 +7,7 @@ use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
 use crate::runtime::progress_line;
 use anyhow::{Context, ensure};
-use quorate_cluster::misfits::misfits_of_text;
+use quorate_cluster::misfits::find_mismatches_in_text;
 use quorate_model::base::encoding::decode_file;
 use quorate_model::base::text::decode_lossy;
 use quorate_model::yang::libyang::CompileError;
@@ -26,7 +26,7 @@ pub(crate) enum FindingKind {
     Ignored,
     Secret,
     Hidden,
-    Misfit,
+    Mismatch,
 }
 
 /// Returns the findings of each kind that could be checked.
@@ -93,8 +93,8 @@ pub(crate) fn review(
     if let Some(data) = data {
         progress_line::step("Checking the data");
         findings.insert(
-            FindingKind::Misfit,
-            misfits_in(&settings, data, &Arc::new(schema))
+            FindingKind::Mismatch,
+            mismatches_in(&settings, data, &Arc::new(schema))
                 .with_context(|| format!("cannot check {}", data.display()))?,
         );
     }
@@ -105,7 +105,7 @@ fn lines(findings: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
     findings.into_iter().map(|it| it.to_string()).collect()
 }
 
-fn misfits_in(
+fn mismatches_in(
     settings: &Settings,
     data: &Path,
     schema: &Arc<Schema>,
@@ -123,11 +123,11 @@ fn misfits_in(
             report.revision.is_some() || !report.findings.is_empty(),
             "it has no data of an agent; for a directory with modules, use --yang-dir"
         );
-        return Ok(lines(report.findings.iter().chain(&report.misfit_reasons)));
+        return Ok(lines(report.findings.iter().chain(&report.mismatch_reasons)));
     };
     ensure!(
         text.trim_start().starts_with(['<', '{']),
         "it is neither XML nor JSON; for modules, use --yang-dir"
     );
-    Ok(misfits_of_text(schema, &text)?)
+    Ok(find_mismatches_in_text(schema, &text)?)
 }

@@ -39,7 +39,7 @@ use quorate_cluster::agent::member::participants::LocalParticipant;
 use quorate_cluster::agent::{ModelParameters, Parameters};
 use quorate_cluster::level;
 use quorate_cluster::limits::PARTICIPANTS_MAX;
-use quorate_cluster::misfits::misfits;
+use quorate_cluster::misfits::find_mismatches;
 use quorate_cluster::raft::{EntryKind, RaftConfig, RecoveredLog};
 use quorate_cluster::replication::message::FreeSpace;
 use quorate_cluster::replication::state::State;
@@ -259,7 +259,7 @@ pub(crate) fn start(
         state,
         free_space: room,
         conversion,
-        misfits,
+        find_mismatches,
         rules: Rules::default(),
     };
     let agent = RecordedAgent::new(start, settings.record.as_deref())?;

@@ -176,7 +176,7 @@ impl Registry {
             state.evict_if_full();
             let known = state.know(name, &self.signals);
             known.trial = None;
-            known.record.handle(Event::Misfit(reason.to_owned()));
+            known.record.handle(Event::SchemaMismatch(reason.to_owned()));
             self.signals.news.notify_one();
         }
     }

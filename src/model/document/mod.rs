@@ -18,7 +18,7 @@ use crate::base::encoding::decode_file;
 use crate::base::limits::VALIDATION_ERRORS_MAX;
 use crate::base::text::{NotText, line_at};
 use crate::datastore::edit::{DefaultOperation, Edit};
-pub use crate::document::payload::{Misfit, Operations};
+pub use crate::document::payload::{Operations, SchemaMismatch};
 use crate::document::payload::{read_config, read_config_beside, read_fitting_config};
 use crate::yang::error::DataError;
 use crate::yang::json::parse::SkippedMembers;
@@ -116,7 +116,10 @@ pub fn read_text(
 ///
 /// # Errors
 /// The document is not well-formed.
-pub fn read_fitting(bytes: &[u8], schema: &Schema) -> Result<(Edit, Vec<Misfit>), DocumentError> {
+pub fn read_fitting(
+    bytes: &[u8],
+    schema: &Schema,
+) -> Result<(Edit, Vec<SchemaMismatch>), DocumentError> {
     xml::read(&decode_file(bytes)?, schema, |reader, text| {
         read_fitting_config(reader, text, schema)
     })
@@ -128,10 +131,10 @@ pub fn read_fitting_document(
     schema: &Schema,
 ) -> Result<(Edit, Vec<String>), DocumentError> {
     if !text.trim_start().starts_with('{') {
-        let (edit, misfits) = read_fitting(text.as_bytes(), schema)?;
+        let (edit, mismatches) = read_fitting(text.as_bytes(), schema)?;
         return Ok((
             edit,
-            misfits
+            mismatches
                 .iter()
                 .take(VALIDATION_ERRORS_MAX)
                 .map(|it| format!("{}: {}", it.path, it.reason))
@@ -195,8 +198,8 @@ mod tests {
         let schema = compile_for_test(&[("t", model)]);
         let text = "<data xmlns='urn:t'><n>47110</n><e>47110</e><b>a 47110</b><x>47110</x></data>";
 
-        let (_, misfits) = read_fitting(text.as_bytes(), &schema).unwrap();
-        let reasons = Vec::from_iter(misfits.iter().map(|it| &*it.logged_reason));
+        let (_, mismatches) = read_fitting(text.as_bytes(), &schema).unwrap();
+        let reasons = Vec::from_iter(mismatches.iter().map(|it| &*it.logged_reason));
         let expected = [
             "the value is out of range",
             "the value is not in the enumeration",
@@ -214,9 +217,9 @@ mod tests {
         let schema = compile_for_test(&[("t", model)]);
         let entry = "<l><v>1</v></l>";
         let text = format!("<data xmlns='urn:t'><l><k>a</k></l>{entry}<l><k>b</k></l></data>");
-        let (edit, misfits) = read_fitting(text.as_bytes(), &schema).unwrap();
-        let [misfit] = &*misfits else { panic!("{misfits:#?}") };
-        assert_eq!((edit.nodes.len(), &*misfit.xml), (2, entry));
+        let (edit, mismatches) = read_fitting(text.as_bytes(), &schema).unwrap();
+        let [mismatch] = &*mismatches else { panic!("{mismatches:#?}") };
+        assert_eq!((edit.nodes.len(), &*mismatch.xml), (2, entry));
     }
 
     /// `old` is not defined any more, and a data converter can write the same container twice.
@@ -228,7 +231,7 @@ mod tests {
         let schema = compile_for_test(&[("t", model)]);
         let text = "<data xmlns='urn:t'><other>keep</other><a>1</a><c><old>x</old></c>\
                     <label/><label><text>t</text></label></data>";
-        let (edit, misfits) = read_fitting(text.as_bytes(), &schema).unwrap();
-        assert_eq!((edit.nodes.len(), misfits.len()), (3, 1), "{misfits:#?}");
+        let (edit, mismatches) = read_fitting(text.as_bytes(), &schema).unwrap();
+        assert_eq!((edit.nodes.len(), mismatches.len()), (3, 1), "{mismatches:#?}");
     }
 }

@@ -318,12 +318,12 @@ fn without_widened_rules(schema: &Schema, tree: &Tree, stored: Nacm<'_>) -> Opti
 }
 
 /// Returns `tree` without the rules that have lost their paths, if all of these are permit rules, and if they explain
-/// all `misfits` in `/nacm`. Nobody gains a right then.
+/// all `mismatches` in `/nacm`. Nobody gains a right then.
 pub fn without_lost_permits(
     schema: &Schema,
     tree: &Tree,
     stored: Nacm<'_>,
-    misfits: usize,
+    mismatches: usize,
 ) -> Option<Tree> {
     let narrowed = without_widened_rules(schema, tree, stored)?;
     let before = Nacm::of(schema, tree)?;
@@ -333,7 +333,7 @@ pub fn without_lost_permits(
         let rules = nacm.entries("rule-list").flat_map(|list| list.entries("rule"));
         rules.filter(|rule| rule.leaf("action") != Some("permit")).count()
     };
-    let is_harmless = after.rule_count() + misfits == before.rule_count()
+    let is_harmless = after.rule_count() + mismatches == before.rule_count()
         && denials(after) == denials(before)
         && denials(after) == denials(stored);
     is_harmless.then_some(narrowed)

@@ -84,7 +84,7 @@ pub(crate) struct Convergence {
     repairs: RepairSchedule,
     fitness: FitnessWatch,
     restarts: Restarts,
-    misfit: Option<Misfit>,
+    mismatch: Option<SchemaMismatch>,
     /// True if another member answers for the hardware. Then no revision concerns the application.
     is_standby: bool,
     /// True if it had applied everything when it became standby, and no change has concerned it since.
@@ -102,7 +102,7 @@ pub(crate) struct PendingMark {
 
 /// The reason why the generated code of an application gets no changes. Each text names the nodes.
 #[derive(Debug)]
-enum Misfit {
+enum SchemaMismatch {
     /// It is on trial, but the configuration cannot be converted for it.
     Withheld(String),
     /// Its last `attach` was refused.
@@ -207,7 +207,7 @@ impl Convergence {
         self.link = Link::Starting;
         self.restarts.connected(now);
         self.repairs.renew();
-        self.misfit = None;
+        self.mismatch = None;
     }
 
     /// Forgets the hardware. The next active member applies everything, and has its own alarms.
@@ -223,7 +223,7 @@ impl Convergence {
             told_count: last.told_count,
             fitness: last.fitness,
             restarts: last.restarts,
-            misfit: last.misfit,
+            mismatch: last.mismatch,
             discarded: last.discarded,
             unconverted: last.unconverted,
             ..Self::default()
@@ -246,7 +246,7 @@ impl Convergence {
         let next = Revision(revision.0.saturating_add(1));
         let open = self.unconverted.filter(|(_, last)| *last > revision);
         self.unconverted = open.map(|(first, last)| (first.max(next), last));
-        self.misfit = None;
+        self.mismatch = None;
     }
 
     /// Notes that an application on trial gets no converted copy.
@@ -255,17 +255,17 @@ impl Convergence {
             "gets and checks no configuration, because running cannot be converted to the new \
              models. Its generated code is for these, in which {reason}"
         );
-        self.misfit = Some(Misfit::Withheld(text));
+        self.mismatch = Some(SchemaMismatch::Withheld(text));
     }
 
     /// Notes that the generated code of the absent application does not fit the models.
     pub(super) fn refuse(&mut self, reason: &str) {
-        self.misfit = Some(Misfit::Refused(format!("cannot attach, because {reason}")));
+        self.mismatch = Some(SchemaMismatch::Refused(format!("cannot attach, because {reason}")));
     }
 
     pub(super) fn disconnected(&mut self, now: Timestamp) {
         self.restarts.disconnected(now);
-        self.misfit = None;
+        self.mismatch = None;
         self.is_proven = false;
         self.link = Link::Absent;
         self.validating_since = None;
@@ -474,7 +474,7 @@ impl Convergence {
     pub(super) fn forget(&mut self) {
         self.unapplied.clear_missed();
         self.discarded = None;
-        self.misfit.take_if(|it| matches!(it, Misfit::Refused(_)));
+        self.mismatch.take_if(|it| matches!(it, SchemaMismatch::Refused(_)));
         if !self.can_be_repaired() {
             self.end_failure();
         }

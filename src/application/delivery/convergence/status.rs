@@ -3,7 +3,9 @@
 use super::fitness::Condition;
 use super::unapplied::UnappliedList;
 use super::versions::{DeviceVersions, StoredVersions};
-use super::{CommitKind, Convergence, Failure, Link, Misfit, Occasion, OpenCommit, PendingMark};
+use super::{
+    CommitKind, Convergence, Failure, Link, Occasion, OpenCommit, PendingMark, SchemaMismatch,
+};
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
 use crate::application::planted::{Bug, is_planted};
 use crate::limits::COMMIT_SUSPECT_MS;
@@ -15,7 +17,7 @@ use quorate_model::management::view::{ApplicationPresence, ApplicationState, Rep
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-const MISFIT_REMEDY: &str =
+const MISMATCH_REMEDY: &str =
     "switch to the models of its code, or run a build for the served models";
 const UNCONVERTED_REMEDY: &str =
     "see the alarm models-blocked, or run a build for the served models";
@@ -91,7 +93,7 @@ impl Convergence {
 
     /// Returns whether it is on trial, and the configuration cannot be converted.
     pub(in crate::application::delivery) fn has_conversion_failed(&self) -> bool {
-        matches!(self.misfit, Some(Misfit::Withheld(_)))
+        matches!(self.mismatch, Some(SchemaMismatch::Withheld(_)))
     }
 
     fn awaits_copy(&self, revision: Revision) -> bool {
@@ -125,7 +127,7 @@ impl Convergence {
             return Some(true);
         }
         if !self.has_passed(revision) {
-            let is_away = self.link == Link::Absent || self.misfit.is_some();
+            let is_away = self.link == Link::Absent || self.mismatch.is_some();
             return (is_away || self.hanging(now).is_some()).then_some(false);
         }
         (!self.is_being_repaired(now)).then(|| self.has_applied(revision))
@@ -155,7 +157,7 @@ impl Convergence {
 
     /// Returns whether the application is known not to use the newest revision that concerns it.
     pub(crate) fn is_out_of_step(&self, now: Timestamp) -> bool {
-        !self.is_standby && (self.has_failed() || self.is_held_up(now) || self.misfit.is_some())
+        !self.is_standby && (self.has_failed() || self.is_held_up(now) || self.mismatch.is_some())
     }
 
     /// Returns whether a repair could end an alarm.
@@ -260,7 +262,7 @@ impl Convergence {
     fn is_away(&self, presence: ApplicationPresence) -> bool {
         let is_ready =
             if self.is_standby { self.is_connected() } else { self.link == Link::Following };
-        !is_ready || presence == ApplicationPresence::Late || self.misfit.is_some()
+        !is_ready || presence == ApplicationPresence::Late || self.mismatch.is_some()
     }
 
     /// Returns whether the commit of a change has been open for unusually long.
@@ -273,11 +275,13 @@ impl Convergence {
     pub(crate) fn reason(&self) -> Option<&str> {
         let of_deletion = || self.unapplied.failed_deletion().map(|(_, reason)| reason);
         let of_failure = self.failure.as_ref().map(|it| &*it.reason);
-        self.misfit_text().or(of_failure).or_else(of_deletion)
+        self.mismatch_text().or(of_failure).or_else(of_deletion)
     }
 
-    fn misfit_text(&self) -> Option<&str> {
-        self.misfit.as_ref().map(|(Misfit::Withheld(text) | Misfit::Refused(text))| text.as_str())
+    fn mismatch_text(&self) -> Option<&str> {
+        self.mismatch
+            .as_ref()
+            .map(|(SchemaMismatch::Withheld(text) | SchemaMismatch::Refused(text))| text.as_str())
     }
 
     /// Fills in the state for operators.
@@ -311,10 +315,10 @@ impl Convergence {
         };
 
         // Its text names only nodes of the models, so every user may read it.
-        if let Some(text) = self.misfit_text() {
+        if let Some(text) = self.mismatch_text() {
             status.alarm = Some(text.to_owned());
             let remedy =
-                if self.has_conversion_failed() { UNCONVERTED_REMEDY } else { MISFIT_REMEDY };
+                if self.has_conversion_failed() { UNCONVERTED_REMEDY } else { MISMATCH_REMEDY };
             status.alarm_reason = Some(remedy.to_owned());
             status.trial = None;
             status.repairs = Repairs::ByApplication;

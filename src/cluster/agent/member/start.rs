@@ -9,7 +9,7 @@ use quorate_model::datastore::running::{LocalDifference, Running};
 use quorate_model::yang::tree::{Tree, encode_tree};
 
 /// The number of schema mismatches that the startup error lists. `quorate verify` lists all.
-const MISFITS_SHOWN: usize = 8;
+const MISMATCHES_SHOWN: usize = 8;
 
 /// The advice for an operator if the stored data do not fit the new YANG modules.
 pub const WAY_OUT: &str = "start with the earlier models, change the data that do not fit, \
@@ -33,9 +33,9 @@ pub(crate) fn unreadable(index: LogIndex, reason: &str) -> String {
 }
 
 /// Returns the error for a configuration that does not fit the YANG modules, in one line.
-fn misfit_text(misfits: &[String]) -> String {
-    let shown: Vec<&str> = misfits.iter().take(MISFITS_SHOWN).map(String::as_str).collect();
-    let more = match misfits.len().saturating_sub(shown.len()) {
+fn mismatch_error(mismatches: &[String]) -> String {
+    let shown: Vec<&str> = mismatches.iter().take(MISMATCHES_SHOWN).map(String::as_str).collect();
+    let more = match mismatches.len().saturating_sub(shown.len()) {
         0 => String::new(),
         more => format!(" and {more} more (`quorate verify` lists them)"),
     };
@@ -121,12 +121,12 @@ impl MemberRole {
 fn check_fit(ctx: &AgentContext) -> Result<Option<Box<NewData>>, String> {
     let restored = ctx.state.confirmed.as_ref();
     let restored = restored.map(|pending| (pending.base_revision, &pending.base));
-    let misfits: Vec<String> = [Some((ctx.state.revision, &ctx.state.running)), restored]
+    let mismatches: Vec<String> = [Some((ctx.state.revision, &ctx.state.running)), restored]
         .into_iter()
         .flatten()
         .filter(|(revision, _)| *revision != Revision(0))
         .flat_map(|(_, running)| ctx.state.valid_views(running))
-        .flat_map(|view| (ctx.misfits)(&ctx.schema, &view))
+        .flat_map(|view| (ctx.find_mismatches)(&ctx.schema, &view))
         .collect();
-    if misfits.is_empty() { Ok(None) } else { Err(misfit_text(&misfits)) }
+    if mismatches.is_empty() { Ok(None) } else { Err(mismatch_error(&mismatches)) }
 }

@@ -70,7 +70,7 @@ impl StartRecord {
             state,
             free_space: self.free_space,
             conversion,
-            misfits: |_, _| Vec::new(),
+            find_mismatches: |_, _| Vec::new(),
             rules: Rules::default(),
             schema: Arc::new(schema),
         })

@@ -2,7 +2,7 @@
 
 use super::{FittedConfiguration, Initial, ModelChange, data_to_convert};
 use quorate_cluster::replication::state::State;
-use quorate_model::document::{Misfit, write_document};
+use quorate_model::document::{SchemaMismatch, write_document};
 use quorate_model::nacm::configuration::{
     NEEDS_REPAIR, Nacm, closed_for_repair, has_rules, with_rules_of, without_lost_permits,
     without_rules,
@@ -23,24 +23,26 @@ impl ModelChange<'_> {
         if !state.has_access_control() {
             return FittedConfiguration { tree: without_rules(schema, &fitted.tree), ..fitted };
         }
-        let is_in_rules = |misfit: &Misfit| misfit.path.starts_with(&format!("/{ACCESS_CONTROL}:"));
+        let is_in_rules =
+            |mismatch: &SchemaMismatch| mismatch.path.starts_with(&format!("/{ACCESS_CONTROL}:"));
         let (from, stored) = (state.shared_models(self.schema), &data_to_convert(state).0.shared);
-        let mut is_damaged = fitted.misfits.iter().any(is_in_rules);
+        let mut is_damaged = fitted.mismatches.iter().any(is_in_rules);
         if !is_damaged && !has_rules(schema, &fitted.tree) {
             let rules = with_rules_of(&from, &nothing, stored);
             let read = self
                 .read(write_document(&from, &rules), &Initial { is_given: false, tree: nothing });
-            is_damaged = read.as_ref().map_or(true, |rules| rules.misfits.iter().any(is_in_rules));
+            is_damaged =
+                read.as_ref().map_or(true, |rules| rules.mismatches.iter().any(is_in_rules));
             if let Ok(rules) = read {
                 fitted.tree = with_rules_of(schema, &fitted.tree, &rules.tree);
-                fitted.misfits.extend(rules.misfits.into_iter().filter(is_in_rules));
+                fitted.mismatches.extend(rules.mismatches.into_iter().filter(is_in_rules));
             }
         }
 
-        let misfits = fitted.misfits.iter().filter(|misfit| is_in_rules(misfit)).count();
-        if misfits > 0
+        let mismatches = fitted.mismatches.iter().filter(|mismatch| is_in_rules(mismatch)).count();
+        if mismatches > 0
             && let Some(stored) = Nacm::of(&from, stored)
-            && let Some(tree) = without_lost_permits(schema, &fitted.tree, stored, misfits)
+            && let Some(tree) = without_lost_permits(schema, &fitted.tree, stored, mismatches)
         {
             fitted.tree = tree;
             is_damaged = false;

@@ -34,7 +34,7 @@ impl ModelChange<'_> {
         stored: StoredView<'_>,
     ) -> Result<ParsedConfiguration, String> {
         let seed = stored.tree.seed;
-        let mut sum = Some(ParsedConfiguration { tree: Tree::empty(seed), misfits: Vec::new() });
+        let mut sum = Some(ParsedConfiguration { tree: Tree::empty(seed), mismatches: Vec::new() });
         each_chunk(stored.schema, stored.tree, CHUNK_BYTES, &mut |chunk| {
             sum = sum.take().and_then(|sum| self.with_chunk(sum, stored.schema, &chunk));
         });
@@ -59,8 +59,8 @@ impl ModelChange<'_> {
         sum.tree.root =
             Container::union(Some(sum.tree.root), Some(parsed.tree.root), &growth::steps())
                 .ok()??;
-        growth::take(size_of_val(parsed.misfits.as_slice())).ok()?;
-        sum.misfits.extend(parsed.misfits);
+        growth::take(size_of_val(parsed.mismatches.as_slice())).ok()?;
+        sum.mismatches.extend(parsed.mismatches);
         Some(sum)
     }
 

@@ -13,7 +13,7 @@ use quorate_model::base::growth::{self, NoMemory};
 use quorate_model::base::ids::{Digest, Revision};
 use quorate_model::base::models::{DryRunResult, OnLoss};
 use quorate_model::datastore::edit::Edit;
-use quorate_model::document::{Misfit, write_document};
+use quorate_model::document::{SchemaMismatch, write_document};
 use quorate_model::yang::schema::Schema;
 use smol_str::SmolStr;
 use std::sync::Arc;
@@ -120,7 +120,7 @@ impl PreparedConversion {
     pub(in crate::daemon) fn depends_on_converter(&self) -> bool {
         self.converted.as_ref().is_some_and(|converted| match converted.method {
             Method::ProgramFailed(_) => true,
-            Method::Program => !converted.misfits.is_empty(),
+            Method::Program => !converted.mismatches.is_empty(),
             Method::Restored(_) | Method::Fitted => false,
         })
     }
@@ -128,7 +128,7 @@ impl PreparedConversion {
     pub(in crate::daemon) fn result(&self) -> DryRunResult {
         // A change is stored twice, in the log and in the next snapshot. The files are stored once.
         let bytes = self.converted.as_ref().map_or(0, |converted| {
-            let parts_bytes = length_of(&|out| write_parts(&converted.misfits, out));
+            let parts_bytes = length_of(&|out| write_parts(&converted.mismatches, out));
             converted.bytes + (converted.stored_bytes + parts_bytes) / 2
         });
         let change_bytes = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(LOG_SPACE_BYTES);
@@ -163,7 +163,7 @@ impl PreparedConversion {
         let name = state.members.first().map_or("", |member| &member.name);
         let document = write_document(from, &state.running.view(name));
         let reason = "this content of running was not saved to startup";
-        converted.misfits.push(Misfit {
+        converted.mismatches.push(SchemaMismatch {
             path: "/".to_owned(),
             reason: reason.into(),
             logged_reason: reason.into(),
@@ -199,11 +199,11 @@ impl PreparedConversion {
             }
         }
 
-        for misfit in converted.misfits.iter().take(LOSS_PARTS_MAX) {
-            parts.push(shortened(format!("{}: {}", misfit.path, misfit.logged_reason)));
+        for mismatch in converted.mismatches.iter().take(LOSS_PARTS_MAX) {
+            parts.push(shortened(format!("{}: {}", mismatch.path, mismatch.logged_reason)));
         }
-        if converted.misfits.len() > LOSS_PARTS_MAX {
-            parts.push(format!("and {} more", converted.misfits.len() - LOSS_PARTS_MAX));
+        if converted.mismatches.len() > LOSS_PARTS_MAX {
+            parts.push(format!("and {} more", converted.mismatches.len() - LOSS_PARTS_MAX));
         }
         (!parts.is_empty()).then(|| parts.join("; "))
     }

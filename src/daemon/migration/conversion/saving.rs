@@ -17,7 +17,7 @@ use std::io::Write;
 impl ModelChange<'_> {
     /// Saves everything that the conversion leaves out. Returns the comment for the history.
     pub(super) fn save(&self, state: &State, converted: &ConvertedViews) -> anyhow::Result<String> {
-        let ConvertedViews { running, misfits, method, stored, stored_bytes, bytes, .. } =
+        let ConvertedViews { running, mismatches, method, stored, stored_bytes, bytes, .. } =
             converted;
         let (disk, from, (source, _)) =
             (&**self.disk, state.shared_models(self.schema), data_to_convert(state));
@@ -54,13 +54,13 @@ impl ModelChange<'_> {
             ((head.len() + stored_bytes) >> 10).saturating_add(1)
         );
         let mut comment = history_comment(state, method);
-        if let Some(first) = misfits.first() {
-            let (parts, file) = (misfits.len(), set_aside_file(revision.0));
+        if let Some(first) = mismatches.first() {
+            let (parts, file) = (mismatches.len(), set_aside_file(revision.0));
             let (path, reason) = (&first.path, first.logged_reason.as_str());
             let head = first_line_for(source, &from);
             let text = |out: &mut dyn Write| {
                 out.write_all(head.as_bytes())?;
-                write_parts(misfits, out)
+                write_parts(mismatches, out)
             };
             // Each may be the only copy of committed data, and has an alarm until it is deleted.
             let kept = FileSeries { prefix: SET_ASIDE, max: usize::MAX };

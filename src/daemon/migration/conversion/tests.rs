@@ -107,7 +107,7 @@ fn data_that_do_not_fit_into_a_log_entry_are_set_aside() {
         let initial = Initial { is_given: false, tree: nothing.clone() };
         let tree = &change.parse(text.into_bytes(), Seed(1)).unwrap().tree;
         let converted = change.read_or_replace(StoredView { schema: &schema, tree }, &initial);
-        (converted.tree == nothing, converted.misfits.len())
+        (converted.tree == nothing, converted.mismatches.len())
     };
     assert_eq!(read(DATA_BYTES_MAX / 2), (false, 0));
     assert_eq!(read(DATA_BYTES_MAX), (true, 1));
@@ -130,7 +130,7 @@ fn pieces_give_the_same_result_as_the_whole_text() {
 
     let settings = settings();
     let disk: Arc<dyn Disk> = Arc::new(SimulatedDisk::new());
-    for (nodes, misfits) in [
+    for (nodes, mismatches) in [
         (NODES.replace("leaf v", "leaf w"), 3),
         (NODES.replace("k { type string", "k { type uint8"), 1),
         (NODES.replace("list e { key k; ordered-by user;", "container e {"), 2),
@@ -140,7 +140,7 @@ fn pieces_give_the_same_result_as_the_whole_text() {
         let change = ModelChange { settings: &settings, disk: &disk, schema, lineage: Lineage(1) };
         let whole = change.parse(stored.text().unwrap(), Seed(1)).unwrap();
         let sum = change.parse_stored(stored).unwrap();
-        assert!(sum.tree == whole.tree && sum.misfits == whole.misfits, "{nodes}");
-        assert_eq!(sum.misfits.len(), misfits, "{nodes}");
+        assert!(sum.tree == whole.tree && sum.mismatches == whole.mismatches, "{nodes}");
+        assert_eq!(sum.mismatches.len(), mismatches, "{nodes}");
     }
 }

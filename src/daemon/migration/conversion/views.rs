@@ -9,7 +9,7 @@ use quorate_model::base::growth::{self, NoMemory};
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::layout::Layout;
 use quorate_model::datastore::running::{LocalDifference, Running};
-use quorate_model::document::payload::Misfit;
+use quorate_model::document::payload::SchemaMismatch;
 use quorate_model::nacm::configuration::Nacm;
 use quorate_model::yang::tree::Tree;
 use smol_str::SmolStr;
@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 /// The configuration of all members in the form for the models of this node.
 pub(super) struct ConvertedViews {
     pub(super) running: Running,
-    pub(super) misfits: Vec<Misfit>,
+    pub(super) mismatches: Vec<SchemaMismatch>,
     pub(super) method: Method,
     pub(super) stored: FormerData,
     /// The length of its text.
@@ -61,14 +61,14 @@ impl ModelChange<'_> {
         let initial = self.valid_initial(initial, &source.shared);
         let (mut views, mut method) = (Vec::<(SmolStr, Tree)>::new(), Method::Fitted);
         let mut stored = Vec::new();
-        let mut misfits_by_view: Vec<Vec<Misfit>> = Vec::new();
+        let mut mismatches_by_view: Vec<Vec<SchemaMismatch>> = Vec::new();
         for name in source.view_names(&state.member_names()) {
             let view = source.view(&name);
             let document = StoredView { schema: &from, tree: &view };
             let (fitted, used) = self.converted(earlier.take(), document, &initial);
             growth::take(0)?;
 
-            let FittedConfiguration { tree, mut misfits, .. } =
+            let FittedConfiguration { tree, mut mismatches, .. } =
                 self.with_access_rules(fitted, state);
             let heading =
                 if name.is_empty() { String::new() } else { format!("<!-- member {name} -->\n") };
@@ -81,11 +81,11 @@ impl ModelChange<'_> {
                     method = used;
                 }
                 // A part that is in every view is saved once.
-                let common = BTreeSet::from_iter(misfits_by_view.iter().take(1).flatten());
-                misfits.retain(|misfit| !common.contains(misfit));
-                misfits.shrink_to_fit();
+                let common = BTreeSet::from_iter(mismatches_by_view.iter().take(1).flatten());
+                mismatches.retain(|mismatch| !common.contains(mismatch));
+                mismatches.shrink_to_fit();
             }
-            misfits_by_view.push(misfits);
+            mismatches_by_view.push(mismatches);
             views.push((name, tree));
         }
         let first = views.first().map_or(&initial.tree, |(_, view)| view);
@@ -106,7 +106,7 @@ impl ModelChange<'_> {
         let stored = FormerData { schema: from, parts: stored };
         Ok(ConvertedViews {
             running,
-            misfits: joined(misfits_by_view, &views)?,
+            mismatches: joined(mismatches_by_view, &views)?,
             method,
             stored_bytes: length_of(&|out| stored.write_to(out)),
             stored,
@@ -119,23 +119,23 @@ impl ModelChange<'_> {
 
 /// Joins the misfits of all views, and adds the member to each reason.
 fn joined(
-    misfits_by_view: Vec<Vec<Misfit>>,
+    mismatches_by_view: Vec<Vec<SchemaMismatch>>,
     views: &[(SmolStr, Tree)],
-) -> Result<Vec<Misfit>, NoMemory> {
+) -> Result<Vec<SchemaMismatch>, NoMemory> {
     let mut all = Vec::new();
-    for (mut misfits, (name, _)) in misfits_by_view.into_iter().zip(views) {
-        for misfit in misfits.iter_mut().filter(|_| !name.is_empty()) {
-            for reason in [&mut misfit.reason, &mut misfit.logged_reason] {
+    for (mut mismatches, (name, _)) in mismatches_by_view.into_iter().zip(views) {
+        for mismatch in mismatches.iter_mut().filter(|_| !name.is_empty()) {
+            for reason in [&mut mismatch.reason, &mut mismatch.logged_reason] {
                 *reason = format!("{reason} (in the view of member {name})").into();
                 growth::take(reason.len())?;
             }
         }
 
         if all.is_empty() {
-            all = misfits;
+            all = mismatches;
         } else {
-            growth::take(size_of_val(misfits.as_slice()))?;
-            all.extend(misfits);
+            growth::take(size_of_val(mismatches.as_slice()))?;
+            all.extend(mismatches);
         }
     }
     Ok(all)

@@ -104,7 +104,7 @@ pub fn read_config_beside(
 
 /// A part of a configuration that does not fit the YANG modules.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Misfit {
+pub struct SchemaMismatch {
     /// The path of the part. If the YANG modules do not define the part, its name has no prefix.
     pub path: String,
     pub reason: SmolStr,
@@ -127,20 +127,20 @@ pub(crate) fn read_fitting_config(
     reader: &mut Reader<'_>,
     text: &[u8],
     schema: &Schema,
-) -> Result<(Edit, Vec<Misfit>), PayloadError> {
+) -> Result<(Edit, Vec<SchemaMismatch>), PayloadError> {
     let top = Frame::new(None, 0, EditOperation::Merge, None);
     let operations = Operations::Forbidden;
-    let aside = Some(Aside { text, misfits: Vec::new() });
+    let aside = Some(Aside { text, mismatches: Vec::new() });
     let payload =
         Payload { reader, schema, operations, open: Vec::new(), top, aside, running: None };
-    let (nodes, misfits) = payload.read()?;
-    Ok((Edit { default_operation: DefaultOperation::Merge, nodes }, misfits))
+    let (nodes, mismatches) = payload.read()?;
+    Ok((Edit { default_operation: DefaultOperation::Merge, nodes }, mismatches))
 }
 
 /// The parts that do not fit, and the text that contains them.
 struct Aside<'t> {
     text: &'t [u8],
-    misfits: Vec<Misfit>,
+    mismatches: Vec<SchemaMismatch>,
 }
 
 /// The state of the parser.
@@ -193,7 +193,7 @@ impl Frame {
 }
 
 impl Payload<'_, '_> {
-    fn read(mut self) -> Result<(Vec<EditNode>, Vec<Misfit>), PayloadError> {
+    fn read(mut self) -> Result<(Vec<EditNode>, Vec<SchemaMismatch>), PayloadError> {
         loop {
             let mut from = self.reader.position();
             let event = self.reader.next()?;
@@ -209,8 +209,8 @@ impl Payload<'_, '_> {
                 Event::Text => Err(self.mixed_content().into()),
                 Event::End | Event::Eof => match self.end() {
                     Ok(true) => {
-                        let misfits = self.aside.map_or_else(Vec::new, |aside| aside.misfits);
-                        return Ok((self.top.children, misfits));
+                        let mismatches = self.aside.map_or_else(Vec::new, |aside| aside.mismatches);
+                        return Ok((self.top.children, mismatches));
                     }
                     Ok(false) => Ok(()),
                     Err(error) => Err(error.into()),
@@ -307,14 +307,15 @@ impl Payload<'_, '_> {
 
             // Each entry of a long list may lose the same leafs.
             let shared = |text: &str| {
-                let recent = aside.misfits.iter().rev().take(WIDTH_MAX);
-                let mut texts = recent
-                    .flat_map(|misfit| [&misfit.reason, &misfit.logged_reason, &misfit.namespace]);
+                let recent = aside.mismatches.iter().rev().take(WIDTH_MAX);
+                let mut texts = recent.flat_map(|mismatch| {
+                    [&mismatch.reason, &mismatch.logged_reason, &mismatch.namespace]
+                });
                 texts.find(|known| *known == text).cloned().unwrap_or_else(|| text.into())
             };
             let [reason, logged_reason, namespace] =
                 [&error.message, &error.without_values(), namespace].map(shared);
-            aside.misfits.push(Misfit {
+            aside.mismatches.push(SchemaMismatch {
                 path,
                 reason,
                 logged_reason,

@@ -44,7 +44,7 @@ pub fn check_values(
                     }
                     let values = key_values(schema, id, entry);
                     if values.is_none_or(|values| schema.list_key(id, &values) != *key) {
-                        return Ok(Err(misfit(schema, id)));
+                        return Ok(Err(mismatch_error(schema, id)));
                     }
                 }
                 order == Some(entries.order())
@@ -59,7 +59,7 @@ pub fn check_values(
             ChildRef::Any(_) => true,
         };
         if !fits {
-            return Ok(Err(misfit(schema, id)));
+            return Ok(Err(mismatch_error(schema, id)));
         }
     }
     Ok(Ok(()))
@@ -76,7 +76,7 @@ fn key_values(schema: &Schema, list: NodeId, entry: ContainerRef<'_>) -> Option<
     schema.keys(list).iter().map(value).collect()
 }
 
-fn misfit(schema: &Schema, id: NodeId) -> DataError {
+fn mismatch_error(schema: &Schema, id: NodeId) -> DataError {
     let name = &schema.node(id).name;
     let message = format!(
         "{name} was written under other YANG modules, in which it had another type, other keys or \

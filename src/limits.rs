@@ -192,7 +192,7 @@ pub(crate) const HAND_OVER_MS: u64 = 1_000;
 pub(crate) const DIVERGED_FILES_MAX: usize = 2;
 /// Files with the data as they were before they were converted to new YANG modules. Beyond this,
 /// the oldest one is deleted.
-pub(crate) const FORMER_FILES_MAX: usize = 2;
+pub(crate) const PREVIOUS_FILES_MAX: usize = 2;
 /// Files with the configuration that a node had before it joined a cluster. Beyond this, the oldest
 /// one is deleted.
 pub(crate) const DISCARDED_FILES_MAX: usize = 4;
@@ -335,7 +335,7 @@ pub(crate) const FENCE_STDERR_BYTES_MAX: usize = 300;
 // Fallback, witnesses, takeover and backup
 
 /// The number of earlier lineages whose members a node still tells about its takeover.
-pub(crate) const FORMER_LINEAGES_MAX: usize = 16;
+pub(crate) const PREVIOUS_LINEAGES_MAX: usize = 16;
 /// Seconds for which a command waits for a snapshot, or until the agent has started again.
 pub(crate) const COMMAND_WAIT_S: u64 = 120;
 /// Milliseconds after which a command says that it waits for the agent.

@@ -48,9 +48,9 @@ impl SeenAddresses {
         self.0.send_modify(|all| {
             all.retain(|(name, _)| name != advertised);
             if all.len() >= MEMBERS_MAX {
-                let is_former =
+                let is_obsolete =
                     |name: &String| list.members.iter().all(|listed| listed.address != *name);
-                all.remove(all.iter().position(|(name, _)| is_former(name)).unwrap_or(0));
+                all.remove(all.iter().position(|(name, _)| is_obsolete(name)).unwrap_or(0));
             }
             all.push((advertised.clone(), seen));
         });

@@ -5,7 +5,7 @@
 //! do not expire: the log decides who is a member, and the clock of a device may be wrong.
 
 use crate::credentials::certificates::pem;
-use crate::limits::FORMER_LINEAGES_MAX;
+use crate::limits::PREVIOUS_LINEAGES_MAX;
 use quorate_cluster::replication::state::Authority;
 use quorate_model::base::ids::{ClusterId, Digest, Incarnation, Lineage};
 use rcgen::{
@@ -112,11 +112,11 @@ pub(crate) fn sign(
     sign_for_lineages(authority, name, &[], public_key)
 }
 
-/// Does the same as `sign`. The certificate is also valid for the member in its `former` lineages.
+/// Does the same as `sign`. The certificate is also valid for the member in its `previous` lineages.
 fn sign_for_lineages(
     authority: &Authority,
     name: &MemberName,
-    former: &[Lineage],
+    previous: &[Lineage],
     public_key: &[u8],
 ) -> Result<Vec<u8>, AuthorityError> {
     check_public_key(public_key)?;
@@ -129,7 +129,7 @@ fn sign_for_lineages(
     parameters
         .distinguished_name
         .push(DnType::CommonName, format!("Quorate member {}", name.incarnation));
-    for lineage in [name.lineage].iter().chain(former).copied() {
+    for lineage in [name.lineage].iter().chain(previous).copied() {
         let name = MemberName { lineage, ..*name }.dns_name();
         parameters.subject_alt_names.push(SanType::DnsName(name.try_into()?));
     }
@@ -283,9 +283,9 @@ impl Credentials {
             let digits = self.certificate.get(at + start.len()..)?.get(..LINEAGE_DIGITS)?;
             u128::from_str_radix(str::from_utf8(digits).ok()?, 16).ok().map(Lineage)
         };
-        let former = memchr::memmem::find_iter(&self.certificate, &start).filter_map(lineage_at);
-        let former: Vec<Lineage> = former.take(FORMER_LINEAGES_MAX).collect();
-        let certificate = sign_for_lineages(authority, name, &former, key.public_key_raw())?;
+        let previous = memchr::memmem::find_iter(&self.certificate, &start).filter_map(lineage_at);
+        let previous: Vec<Lineage> = previous.take(PREVIOUS_LINEAGES_MAX).collect();
+        let certificate = sign_for_lineages(authority, name, &previous, key.public_key_raw())?;
         Ok(Self { certificate, ..self })
     }
 
@@ -377,7 +377,7 @@ mod tests {
     #[test]
     fn a_certificate_keeps_only_its_latest_lineages() {
         let (authority, latest) =
-            (create("lab").unwrap(), u128::try_from(super::FORMER_LINEAGES_MAX + 1).unwrap());
+            (create("lab").unwrap(), u128::try_from(super::PREVIOUS_LINEAGES_MAX + 1).unwrap());
         let name = |lineage| MemberName { lineage: Lineage(lineage), ..NAME };
         let first = Credentials::issue(&authority, &name(0)).unwrap();
         let last =

@@ -1,6 +1,6 @@
 //! The file `forks`, with what this node has taken along in each of its takeovers (PROTOCOL T8).
 
-use crate::limits::{FORMER_LINEAGES_MAX, OPERATOR_FILE_BYTES_MAX};
+use crate::limits::{OPERATOR_FILE_BYTES_MAX, PREVIOUS_LINEAGES_MAX};
 use quorate_cluster::agent::effects::PeerAddress;
 use quorate_cluster::replication::fork::Fork;
 use quorate_cluster::storage::{Disk, DiskError, Reserve, read_file, replace_file};
@@ -37,7 +37,7 @@ pub(crate) fn record(disk: &dyn Disk, new: StoredFork) -> Result<(), DiskError> 
     }
 
     forks.insert(0, new);
-    forks.truncate(FORMER_LINEAGES_MAX);
+    forks.truncate(PREVIOUS_LINEAGES_MAX);
 
     // The type has nothing that JSON cannot express.
     let bytes = serde_json::to_vec(&forks).unwrap_or_default();
@@ -69,12 +69,12 @@ mod tests {
     #[test]
     fn the_first_record_of_each_of_the_last_takeovers_stays() {
         let disk = SimulatedDisk::new();
-        for lineage in 0..=FORMER_LINEAGES_MAX {
+        for lineage in 0..=PREVIOUS_LINEAGES_MAX {
             record(&disk, fork(lineage, 1)).unwrap();
             record(&disk, fork(lineage, 2)).unwrap();
         }
 
-        let expected = (1..=FORMER_LINEAGES_MAX).rev().map(|lineage| fork(lineage, 1));
+        let expected = (1..=PREVIOUS_LINEAGES_MAX).rev().map(|lineage| fork(lineage, 1));
         assert_eq!(read(&disk), Vec::from_iter(expected));
     }
 }

@@ -486,12 +486,12 @@ impl PeerContext {
     /// Returns whether the sender of a greeting has a lineage that this node has ended, and logs that.
     fn has_taken_over(&self, greeting: &Greeting) -> bool {
         let then = MemberName { lineage: greeting.lineage, ..self.own.name };
-        let is_former = then != self.own.name && is_certificate_of(&self.tls.certificate, &then);
-        if is_former {
+        let is_previous = then != self.own.name && is_certificate_of(&self.tls.certificate, &then);
+        if is_previous {
             let text = "refused a member from before the takeover";
             self.log_refused_greeting(Incarnation(0), text, true);
         }
-        is_former
+        is_previous
     }
 
     /// Refuses a connection and sends the reason. Logs the refusal, and reports it to the agent if

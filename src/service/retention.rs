@@ -201,7 +201,7 @@ impl OldDataCount<'_> {
         let own_max = replaced_since(holding.since);
 
         let running = self.view.running_in(&holding.scope);
-        let running = running.unwrap_or_else(|_former| self.view.running.clone());
+        let running = running.unwrap_or_else(|_previous| self.view.running.clone());
         let mut last = self.last.clone();
         let mut own = 0;
         for tree in &holding.trees {

@@ -16,7 +16,7 @@ impl Agent {
     /// Returns whether the applied data are valid under the models of this node, and need no others.
     pub fn has_own_models(&self) -> bool {
         let state = &self.ctx.state;
-        state.former.is_none() && state.schema_id == self.ctx.schema.schema_id
+        state.previous_schema.is_none() && state.schema_id == self.ctx.schema.schema_id
     }
 
     /// Sets the free space on the disk. Entries that have not been written need a part of it.

@@ -219,7 +219,7 @@ pub struct ModelSwitchRecord {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rejoin {
     /// The incarnation that is to be removed.
-    pub former: Incarnation,
+    pub previous: Incarnation,
     pub token: JoinToken,
     /// `host:port` of the other members' listeners for members. There are none if the node must keep
     /// its data.

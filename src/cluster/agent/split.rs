@@ -140,8 +140,8 @@ impl Agent {
 
         self.session.answer_pending(ctx);
         if let Some(token) = token {
-            let former = ctx.parameters.incarnation;
-            ctx.effects.rejoin = Some(Rejoin { former, token, members: vec![address.clone()] });
+            let previous = ctx.parameters.incarnation;
+            ctx.effects.rejoin = Some(Rejoin { previous, token, members: vec![address.clone()] });
             ctx.give_up(format!("{by} takes over the cluster"));
         } else if ctx.parameters.seeds.count > 0 {
             ctx.give_up(format!("{by} has taken over the cluster"));

@@ -69,7 +69,7 @@ impl Agent {
         let (sessions, running) = (self.session.states(), self.member.in_force(&self.ctx));
         let shares_candidate = self.ctx.shares_candidate();
         // Data of earlier YANG modules are not shown before they are converted.
-        let publish = |tree: &Tree| match self.ctx.state.former {
+        let publish = |tree: &Tree| match self.ctx.state.previous_schema {
             None => tree.clone(),
             Some(_) => Tree::empty(tree.seed),
         };
@@ -96,7 +96,7 @@ impl Agent {
                 .state
                 .running
                 .layout()
-                .filter(|_| self.ctx.state.former.is_none())
+                .filter(|_| self.ctx.state.previous_schema.is_none())
                 .map(|_| self.ctx.state.running.clone()),
             candidate: match edited {
                 Some((edited, rollback_state, _)) => {

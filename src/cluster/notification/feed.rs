@@ -56,7 +56,7 @@ pub enum DataChange {
         /// The name of this member.
         member: SmolStr,
         /// The YANG modules of the data, if they are not those of this node.
-        former: Option<Arc<Schema>>,
+        previous_schema: Option<Arc<Schema>>,
     },
 }
 
@@ -201,8 +201,8 @@ impl FeedItem {
                     &ConfigChange::new(BY_SERVER, log_entry),
                 ));
             }
-            DataChange::Edited { before, after, diff, member, former } => {
-                let schema = former.as_deref().unwrap_or(schema);
+            DataChange::Edited { before, after, diff, member, previous_schema } => {
+                let schema = previous_schema.as_deref().unwrap_or(schema);
                 let mut compare = |slot, before: &Tree, after: &Tree, diff| {
                     let edit = edits(schema, [before, after], diff);
                     if !edit.as_ref().is_some_and(Vec::is_empty) {

@@ -112,7 +112,7 @@ pub fn apply(
     if state.level >= ONE_CANDIDATE && rules.hold(Rule::LossIsReported) {
         next.lost_edits.follow(state, &entry.body);
     }
-    let models = next.former.as_deref().unwrap_or(knowledge.schema);
+    let models = next.previous_schema.as_deref().unwrap_or(knowledge.schema);
     next.kept.shelve(models);
     // A confirmed commit would keep the same tree in memory.
     if next.revision != state.revision && next.confirmed.is_none() {
@@ -407,8 +407,8 @@ fn decide(
     decision: &Decision,
     knowledge: Knowledge<'_>,
 ) -> Applied {
-    let former = state.former.clone();
-    let schema = former.as_deref().unwrap_or(knowledge.schema);
+    let previous_schema = state.previous_schema.clone();
+    let schema = previous_schema.as_deref().unwrap_or(knowledge.schema);
     let knowledge = Knowledge { schema, ..knowledge };
     let request = &decision.request;
     let rules = knowledge.rules;

@@ -11,7 +11,7 @@ use super::candidate::CandidateAtRaise;
 use super::entry::{RequestHead, Seat, Switch};
 use super::history_marks;
 use super::state::{ClusterIdentity, Member, State, Token};
-use super::validators::forget_former_validators;
+use super::validators::forget_removed_members_validators;
 use super::voting_site::VotingSite;
 use super::web_logins::withdraw_cookie_key;
 use crate::level::{FeatureLevel, ONE_CANDIDATE};
@@ -249,7 +249,7 @@ fn remove_member(
         release(state, session, &request.user, request.at, effect);
     }
     state.members.retain(|other| other.incarnation != incarnation);
-    forget_former_validators(state);
+    forget_removed_members_validators(state);
     // The removed member has the digests of the join tokens on its disk. With a digest, it
     // could pose as a member, read the token of a node that joins, and join with it. So the
     // tokens become invalid, except those that quarantined members need to join again. If

@@ -2,7 +2,7 @@
 //!
 //! Trees contain the numbers of schema nodes. If a member was started with other modules, its trees
 //! get the numbers of these modules when it applies the entry `Schema`. Until then, they have the
-//! numbers of the earlier modules (`State::former`), which the member reads from its data
+//! numbers of the earlier modules (`State::previous_schema`), which the member reads from its data
 //! directory.
 
 use super::apply::{Applied, Effect, Knowledge};
@@ -50,8 +50,8 @@ pub(super) fn change_models(
         true => None,
         false => own.earlier_models().into_iter().find(|it| it.schema_id == schema_id),
     };
-    let former = std::mem::replace(&mut state.former, next.clone());
-    let (from, to) = (former.as_deref().unwrap_or(own), next.as_deref().unwrap_or(own));
+    let previous_schema = std::mem::replace(&mut state.previous_schema, next.clone());
+    let (from, to) = (previous_schema.as_deref().unwrap_or(own), next.as_deref().unwrap_or(own));
     let mut effect = Effect::default();
     let changed = match data {
         Some(data) => take_data(state, data, knowledge.result, to).map(|before| {
@@ -63,7 +63,7 @@ pub(super) fn change_models(
     if let Err(reason) = changed {
         return Applied::Unreadable(reason);
     }
-    effect.has_new_models = former.is_some() || data.is_some();
+    effect.has_new_models = previous_schema.is_some() || data.is_some();
     state.schema_id = schema_id;
     state.candidate = None;
     state.partial_locks.release_all(|_| true);
@@ -143,12 +143,12 @@ impl State {
 
     /// Returns the schema whose numbers the trees have, on a node with the schema `own`.
     pub fn models<'a>(&'a self, own: &'a Schema) -> &'a Schema {
-        self.former.as_deref().unwrap_or(own)
+        self.previous_schema.as_deref().unwrap_or(own)
     }
 
     /// Like `models`, but returns a shared reference.
     pub fn shared_models(&self, own: &Arc<Schema>) -> Arc<Schema> {
-        Arc::clone(self.former.as_ref().unwrap_or(own))
+        Arc::clone(self.previous_schema.as_ref().unwrap_or(own))
     }
 }
 

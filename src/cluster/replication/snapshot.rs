@@ -114,7 +114,7 @@ pub fn encode(
 /// Revisions can take much space there, because the difference to an earlier revision contains all
 /// data that were deleted after it.
 pub fn forget_revisions_beyond(state: &mut State, schema: &Schema, bytes_max: u64) {
-    let schema = state.former.as_deref().unwrap_or(schema);
+    let schema = state.previous_schema.as_deref().unwrap_or(schema);
     let mut bytes = 0_u64;
     let fitting = state.kept.ways_back(&state.running, schema).take_while(|(_, way_back)| {
         bytes = bytes.saturating_add(way_back.bytes());
@@ -175,7 +175,7 @@ pub struct SnapshotDecoder<'a> {
     earlier: &'a [Arc<Schema>],
     /// The earlier YANG modules that the snapshot was written under, if it was not written under
     /// `schema`.
-    former: Option<Arc<Schema>>,
+    previous_schema: Option<Arc<Schema>>,
     /// The received bytes of a part that is not complete.
     buffer: Vec<u8>,
     expected: Expected,
@@ -231,7 +231,7 @@ impl<'a> SnapshotDecoder<'a> {
         Self {
             schema,
             earlier,
-            former: None,
+            previous_schema: None,
             buffer: Vec::new(),
             expected,
             head: None,
@@ -317,7 +317,7 @@ impl<'a> SnapshotDecoder<'a> {
             validators: self.validators,
             level: head.level,
             schema_id: head.schema_id,
-            former: self.former,
+            previous_schema: self.previous_schema,
             revision: head.revision,
             memory_bound: running.bytes_beside(&Running::default(), usize::MAX),
             running,
@@ -433,10 +433,11 @@ impl<'a> SnapshotDecoder<'a> {
         if level >= level::ONE_CANDIDATE {
             (self.candidate, self.validators) = postcard::from_bytes(rest).map_err(error)?;
         }
-        if let Some(former) = self.earlier.iter().find(|former| former.schema_id == head.schema_id)
+        if let Some(previous_schema) =
+            self.earlier.iter().find(|previous_schema| previous_schema.schema_id == head.schema_id)
         {
-            self.former = Some(Arc::clone(former));
-            self.schema = former;
+            self.previous_schema = Some(Arc::clone(previous_schema));
+            self.schema = previous_schema;
         }
         self.part = Part::Tree(TreeDecoder::new(self.schema, head.seed));
         self.head = Some(head);

@@ -230,7 +230,7 @@ pub struct State {
     pub schema_id: Digest,
     /// The YANG modules whose schema node numbers the trees contain, if this member runs with other
     /// modules (`models.rs`).
-    pub former: Option<Arc<Schema>>,
+    pub previous_schema: Option<Arc<Schema>>,
     pub revision: Revision,
     /// The configuration of all members. `view` returns that of one member.
     pub running: Running,
@@ -363,7 +363,7 @@ impl State {
         Self {
             level: FeatureLevel::default(),
             schema_id: Digest::default(),
-            former: None,
+            previous_schema: None,
             revision: Revision(0),
             running: shared.into(),
             members: Vec::new(),

@@ -3,7 +3,7 @@
 use super::apply_candidate::follow_rollback;
 use super::limits::{FOLLOWER_TOKEN_S, REVISION_JUMP};
 use super::state::{Committed, Member, State, Token};
-use super::validators::forget_former_validators;
+use super::validators::forget_removed_members_validators;
 use super::web_logins::withdraw_cookie_key;
 use crate::rules::{Rule, Rules};
 use quorate_model::base::ids::{Digest, Incarnation, Revision};
@@ -48,7 +48,7 @@ impl Takeover {
         let mut own = own.unwrap_or_else(|| Member::joining(self.survivor, &self.name, ""));
         own.role.stays_learner = false;
         state.members = vec![own];
-        forget_former_validators(&mut state);
+        forget_removed_members_validators(&mut state);
         state.voting_site = None;
         state.applied_requests = state
             .applied_requests

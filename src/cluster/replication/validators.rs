@@ -102,7 +102,7 @@ pub(super) fn change_validators(
 }
 
 /// Forgets the validators of former members.
-pub(super) fn forget_former_validators(state: &mut State) {
+pub(super) fn forget_removed_members_validators(state: &mut State) {
     let is_member =
         |member: &Incarnation| state.members.iter().any(|other| other.incarnation == *member);
     Arc::make_mut(&mut state.validators).0.retain(|member, _| is_member(member));

@@ -31,7 +31,7 @@ use crate::daemon::configuration::Settings;
 use crate::daemon::kept_files::{FileSeries, content_of_backup, kept_files};
 use crate::daemon::readiness::Supervisor;
 use crate::limits::{
-    CONVERTED_BYTES_MAX, FITTING_STEPS_MAX, FORMER_FILES_MAX, FREE_GROWTH_BYTES, RESUME_LOG_BYTES,
+    CONVERTED_BYTES_MAX, FITTING_STEPS_MAX, FREE_GROWTH_BYTES, PREVIOUS_FILES_MAX, RESUME_LOG_BYTES,
 };
 use crate::runtime::memory;
 use crate::service::auth::hashing;
@@ -68,8 +68,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-const FORMER: &str = "former-";
-const FORMER_FILES: FileSeries = FileSeries { prefix: FORMER, max: FORMER_FILES_MAX };
+const PREVIOUS_PREFIX: &str = "former-";
+const PREVIOUS_FILES: FileSeries = FileSeries { prefix: PREVIOUS_PREFIX, max: PREVIOUS_FILES_MAX };
 /// The maximum size of converted data. They must fit into one log entry, together with its comment.
 const DATA_BYTES_MAX: usize = if cfg!(test) { 1 << 20 } else { LOG_ENTRY_BYTES_MAX - (64 << 10) };
 /// The space that the log needs in addition to the converted data.
@@ -166,13 +166,13 @@ impl ModelChange<'_> {
             return Ok(StartData { conversion: None, initial, cannot_convert: false });
         };
 
-        let can_go_back = start_options.switch.is_some() && state.former.is_some();
+        let can_go_back = start_options.switch.is_some() && state.previous_schema.is_some();
         let start_options =
             StartOptions { switch: start_options.switch.filter(|_| can_go_back), ..start_options };
 
         // A single node can start again with its earlier models, too.
         let is_attempt = !can_go_back
-            && state.former.is_some()
+            && state.previous_schema.is_some()
             && self.settings.converts_at_start
             && start_options.is_alone;
         let refuses_loss = is_attempt || start_options.switch == Some(OnLoss::Refuse);
@@ -199,7 +199,7 @@ impl ModelChange<'_> {
     pub(in crate::daemon) fn needs_memory_of(&self, snapshot: &State, raft: &RecoveredLog) -> bool {
         let logged: usize = raft.entries.iter().map(|entry| entry.data.len()).sum();
         let is_long = u64::try_from(logged).is_ok_and(|bytes| bytes >= RESUME_LOG_BYTES);
-        is_long && snapshot.former.is_some()
+        is_long && snapshot.previous_schema.is_some()
     }
 
     /// Returns the stored state if it contains data that were written under other models. If a full
@@ -284,7 +284,7 @@ impl ModelChange<'_> {
     /// are still those that replaced them. In that case, their file begins with `first_line`.
     fn earlier_data(&self, first_line: &str) -> anyhow::Result<Option<(String, Vec<u8>)>> {
         let suffix = format!("-{}.xml", short(self.schema.schema_id));
-        let mut files = kept_files(&**self.disk, FORMER)?;
+        let mut files = kept_files(&**self.disk, PREVIOUS_PREFIX)?;
         files.retain(|file| file.ends_with(&suffix));
         for file in files.iter().rev() {
             let length = usize::try_from(self.disk.size(file)?)?;

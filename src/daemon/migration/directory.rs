@@ -140,7 +140,7 @@ fn base_state(
     if let Ok(state) = recovered_state(disk, log, schema, identity)
         && state.running.shared.seed == seed
     {
-        anyhow::ensure!(state.former.is_none(), "its migration began with other models");
+        anyhow::ensure!(state.previous_schema.is_none(), "its migration began with other models");
         return Ok(state);
     }
     format2::snapshot(&snapshot_content(disk, snapshot.position.index)?, schema)

@@ -95,7 +95,7 @@ impl DryRunner {
             schema: &self.offered,
             lineage: self.lineage,
         };
-        let state = State { former: Some(Arc::clone(&self.served)), ..state };
+        let state = State { previous_schema: Some(Arc::clone(&self.served)), ..state };
         // As at a start, a node with data does without an initial configuration that is not valid.
         let initial = read_initial(&self.settings, &self.offered).unwrap_or_default();
 

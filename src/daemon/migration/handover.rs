@@ -45,7 +45,7 @@ impl EndedAgent {
         let (index, state) = self.applied.take()?;
         let served = self.schema.schema_id;
         let is_usable = index == snapshot && state.schema_id == served && served != next.schema_id;
-        is_usable.then(|| State { former: Some(Arc::clone(&self.schema)), ..state })
+        is_usable.then(|| State { previous_schema: Some(Arc::clone(&self.schema)), ..state })
     }
 
     /// Returns the data for the agent with the models `next`.

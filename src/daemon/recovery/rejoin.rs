@@ -14,7 +14,7 @@ const FILE: &str = "rejoin";
 
 /// Writes the file durably.
 pub(in crate::daemon) fn write(disk: &dyn Disk, rejoin: &Rejoin) -> Result<(), DiskError> {
-    let first = [rejoin.former.0.to_string(), rejoin.token.to_string()];
+    let first = [rejoin.previous.0.to_string(), rejoin.token.to_string()];
     let lines = first.into_iter().chain(rejoin.members.iter().cloned());
     let text: String = lines.flat_map(|line| [line, "\n".to_owned()]).collect();
     replace_file(disk, FILE, text.as_bytes())
@@ -35,11 +35,11 @@ pub(in crate::daemon) fn read(
     let bytes = read_file(disk, FILE, usize::try_from(size).unwrap_or_default())?;
     let text = String::from_utf8(bytes).unwrap_or_default();
     let mut lines = text.lines();
-    let former = lines.next().and_then(|former| former.parse().ok()).map(Incarnation);
+    let previous = lines.next().and_then(|previous| previous.parse().ok()).map(Incarnation);
     let token = lines.next().and_then(|token| token.parse().ok());
     let members = lines.map(str::to_owned).collect();
-    let rejoin = former.zip(token).map(|(former, token)| Rejoin { former, token, members });
-    Ok(rejoin.filter(|rejoin| rejoin.former == own))
+    let rejoin = previous.zip(token).map(|(previous, token)| Rejoin { previous, token, members });
+    Ok(rejoin.filter(|rejoin| rejoin.previous == own))
 }
 
 /// Deletes the file, because the node is a member again.
@@ -64,13 +64,13 @@ mod tests {
     fn the_file_is_read_back_until_it_is_deleted() {
         let directory = tempfile::tempdir().unwrap();
         let disk = RealDisk::open(directory.path()).unwrap();
-        let former = Incarnation(3);
-        assert_eq!(read(&disk, former).unwrap(), None);
+        let previous = Incarnation(3);
+        assert_eq!(read(&disk, previous).unwrap(), None);
         let token = JoinToken { secret: [3; 16], authority: Digest([4; 32]) };
         let members = ["n1:8830", "192.0.2.1:8830"].map(str::to_owned).to_vec();
-        let rejoin = Rejoin { former, token, members };
+        let rejoin = Rejoin { previous, token, members };
         write(&disk, &rejoin).unwrap();
-        assert_eq!(read(&disk, former).unwrap(), Some(rejoin));
+        assert_eq!(read(&disk, previous).unwrap(), Some(rejoin));
         assert_eq!(
             read(&disk, Incarnation(4)).unwrap(),
             None,
@@ -78,8 +78,8 @@ mod tests {
         );
         forget(&disk).unwrap();
         forget(&disk).unwrap();
-        assert_eq!(read(&disk, former).unwrap(), None);
+        assert_eq!(read(&disk, previous).unwrap(), None);
         replace_file(&disk, "rejoin", b"\xff no token").unwrap();
-        assert_eq!(read(&disk, former).unwrap(), None);
+        assert_eq!(read(&disk, previous).unwrap(), None);
     }
 }

@@ -74,21 +74,21 @@ pub(in crate::daemon) fn ensure_current(
 
 /// Each step can be repeated after a crash. Nobody is served before the last one.
 fn take_over(disk: &Arc<dyn Disk>, schema: &Schema, takeover: &Takeover) -> anyhow::Result<()> {
-    let former = MemberIdentity::read(&**disk)?.context("the file identity is missing")?;
+    let previous = MemberIdentity::read(&**disk)?.context("the file identity is missing")?;
     let log = recover(Arc::clone(disk), LogOptions::default())?.raft;
-    let state = recovered_state(disk, &log, schema, &former)?;
+    let state = recovered_state(disk, &log, schema, &previous)?;
     let last = replay(state.clone(), &log.entries, schema).map(|last| last.revision);
     let (first, members) = first_snapshot(takeover, state, &log, schema, Rules::default())
         .or_else(|why| {
             next_start::forget(&**disk)?;
             anyhow::bail!("{why}. Nothing was changed, and the next start is an ordinary one")
         })?;
-    let identity = MemberIdentity { lineage: new_lineage()?, ..former };
+    let identity = MemberIdentity { lineage: new_lineage()?, ..previous };
     let authority =
         &first.state.cluster_identity.as_ref().context("the log names no cluster")?.authority;
     let credentials = read_credentials(&**disk)?.context("the file member.pem is missing")?;
     let credentials = credentials.taken_over(authority, &name_of(&identity))?;
-    let fork = fork_of(takeover, former.lineage, &log, &first.state, schema);
+    let fork = fork_of(takeover, previous.lineage, &log, &first.state, schema);
     forks::record(&**disk, forks::StoredFork { fork, members })?;
     if let Ok(last) = last {
         // A full disk must not stop a takeover. Without this note, an alarm may suspect leftovers.
@@ -130,13 +130,13 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
     let from: Arc<dyn Disk> = Arc::new(settings.storage_keys.unlock(ReadOnlyDisk::open(source)?)?);
     let previous = PreviousModels::for_command(settings, &schema);
     schema.set_earlier_models(former::load(&*from, schema.schema_id, &previous)?);
-    let (former, state, log) = read_source(&from, &schema)?;
+    let (previous, state, log) = read_source(&from, &schema)?;
     let last = replay(state.clone(), &log.entries, &schema).map_err(anyhow::Error::msg)?;
     anyhow::ensure!(last.revision != Revision(0), "{} contains no configuration", source.display());
     // A member with the name of this node may have node-local data.
     let name = settings.cluster.name_or_default();
-    let own = last.member_named(&name).or(last.member(former.incarnation));
-    let survivor = own.map_or(former.incarnation, |own| own.incarnation);
+    let own = last.member_named(&name).or(last.member(previous.incarnation));
+    let survivor = own.map_or(previous.incarnation, |own| own.incarnation);
     let others = last.members.iter().filter(|it| it.incarnation != survivor);
     let lost = Vec::from_iter(others.map(|it| it.name.to_string()));
     let takeover = Takeover {
@@ -161,10 +161,14 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
     for member in &mut first.state.members {
         member.newest_level = NEWEST;
     }
-    let counter = own.map_or(0, |own| own.boot.counter).max(former.boot.counter);
+    let counter = own.map_or(0, |own| own.boot.counter).max(previous.boot.counter);
     let boot = Boot { counter, nonce: 0 };
-    let identity =
-        MemberIdentity { lineage: new_lineage()?, incarnation: takeover.survivor, boot, ..former };
+    let identity = MemberIdentity {
+        lineage: new_lineage()?,
+        incarnation: takeover.survivor,
+        boot,
+        ..previous
+    };
 
     progress_line::step("Writing the data directory");
     let written = fill(settings, &identity, &first, &schema);
@@ -232,9 +236,9 @@ pub(in crate::daemon) fn write_first(
     write_snapshot(disk, first.meta.clone(), &first.state, schema)?;
     verify_snapshot(&**disk, first.meta.position.index)?;
     // The start must not fall back to a snapshot of the former lineage.
-    let is_former =
+    let is_previous =
         |file: &String| snapshot_index(file).is_some_and(|it| it != first.meta.position.index);
-    disk.list()?.into_iter().filter(is_former).try_for_each(|file| disk.remove(&file))?;
+    disk.list()?.into_iter().filter(is_previous).try_for_each(|file| disk.remove(&file))?;
     Ok(disk.sync_directory()?)
 }
 

@@ -281,7 +281,7 @@ impl Verification<'_> {
         }
         // Format 2 stores no models. Parts that do not fit are set aside, as after a change of models.
         state.schema_id = Digest::default();
-        state.former = Some(Arc::clone(&self.schema));
+        state.previous_schema = Some(Arc::clone(&self.schema));
         self.save(&state, identity.incarnation)?;
         self.state(&state);
         Ok(())
@@ -478,10 +478,10 @@ impl Verification<'_> {
                 .sum(),
             digest: running.digest(state.models(&self.schema)).to_string(),
         });
-        let mismatches_of = |view: &Tree| match &state.former {
+        let mismatches_of = |view: &Tree| match &state.previous_schema {
             None => find_mismatches(&self.schema, view),
-            Some(former) => {
-                let found = renumbered(view, former, &self.schema).map_or_else(
+            Some(previous) => {
+                let found = renumbered(view, previous, &self.schema).map_or_else(
                     |reason| vec![reason],
                     |view| find_mismatches(&self.schema, &view),
                 );
@@ -490,7 +490,7 @@ impl Verification<'_> {
                 }
 
                 // A conversion reads the text, which may fit although a type has changed.
-                let text = write_document(former, view);
+                let text = write_document(previous, view);
                 find_mismatches_in_text(&self.schema, &String::from_utf8_lossy(&text))
                     .unwrap_or(found)
             }
@@ -500,7 +500,7 @@ impl Verification<'_> {
             // The shared data are in every view.
             mismatches.extend(Some(mismatch).filter(|it| !mismatches.contains(it)));
         }
-        if state.former.is_some() {
+        if state.previous_schema.is_some() {
             let mut notes = Vec::from_iter(mismatches.iter().map(|mismatch| {
                 format!("{name} does not fit the models: {}", mismatch.trim_end_matches('.'))
             }));

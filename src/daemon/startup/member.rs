@@ -154,16 +154,16 @@ impl MembershipSetup<'_> {
     fn follow_or_rejoin(
         &self,
         rejoin: &Rejoin,
-        former: &MemberIdentity,
+        previous: &MemberIdentity,
     ) -> anyhow::Result<Option<OwnMembership>> {
         super::seeds::find_own_entry(self)?;
 
         let is_superseded =
-            |it| matches!(it, NextStart::Superseded { lineage, .. } if lineage == former.lineage);
+            |it| matches!(it, NextStart::Superseded { lineage, .. } if lineage == previous.lineage);
         let (true, [survivor]) =
             (next_start::read(&**self.disk)?.is_some_and(is_superseded), &*rejoin.members)
         else {
-            return self.rejoin_cluster(rejoin, former);
+            return self.rejoin_cluster(rejoin, previous);
         };
         // The operator has given another way to join.
         if self.settings.cluster.join.as_ref().is_some_and(|it| it.local_data != LocalData::Keep) {
@@ -174,7 +174,7 @@ impl MembershipSetup<'_> {
         loop {
             match self.request_membership(survivor, rejoin.token, Duration::ZERO) {
                 Ok(joined) => {
-                    return self.become_member(joined, rejoin.token, Some(former)).map(Some);
+                    return self.become_member(joined, rejoin.token, Some(previous)).map(Some);
                 }
                 Err(error) if clock::now() >= deadline => {
                     tracing::warn!(survivor, "{error:#}");
@@ -194,7 +194,7 @@ impl MembershipSetup<'_> {
     fn rejoin_cluster(
         &self,
         rejoin: &Rejoin,
-        former: &MemberIdentity,
+        previous: &MemberIdentity,
     ) -> anyhow::Result<Option<OwnMembership>> {
         let started = clock::now();
         for member in &rejoin.members {
@@ -203,7 +203,7 @@ impl MembershipSetup<'_> {
             }
             match self.request_membership(member, rejoin.token, Duration::ZERO) {
                 Ok(joined) => {
-                    return self.become_member(joined, rejoin.token, Some(former)).map(Some);
+                    return self.become_member(joined, rejoin.token, Some(previous)).map(Some);
                 }
                 Err(error) => tracing::warn!(member, "{error:#}"),
             }
@@ -216,7 +216,7 @@ impl MembershipSetup<'_> {
     fn join_as_configured(
         &self,
         join: &Join,
-        former: Option<&MemberIdentity>,
+        previous: Option<&MemberIdentity>,
     ) -> anyhow::Result<OwnMembership> {
         anyhow::ensure!(
             self.settings.cluster.listen.is_some(),
@@ -226,15 +226,15 @@ impl MembershipSetup<'_> {
         let token = join.token.context(
             "--join needs --token: run `quorate cluster token` on a member to create one",
         )?;
-        if let (Some(former), LocalData::Keep) = (former, join.local_data) {
-            self.ensure_no_configuration(former)?;
+        if let (Some(previous), LocalData::Keep) = (previous, join.local_data) {
+            self.ensure_no_configuration(previous)?;
         }
         super::seeds::find_own_entry(self)?;
 
         Supervisor::from_environment()
             .status(&format!("starting: asking {} to admit this node", join.member));
         let joined = self.request_membership(&join.member, token, JOIN_TIMEOUT)?;
-        self.become_member(joined, token, former)
+        self.become_member(joined, token, previous)
     }
 
     /// Asks a member to admit this node. If the member cannot be reached, retries for the duration
@@ -265,20 +265,21 @@ impl MembershipSetup<'_> {
         &self,
         joined: Joined,
         token: JoinToken,
-        former: Option<&MemberIdentity>,
+        previous: Option<&MemberIdentity>,
     ) -> anyhow::Result<OwnMembership> {
         let disk = &**self.disk;
-        if let Some(former) = former {
-            self.save(former).context(
+        if let Some(previous) = previous {
+            self.save(previous).context(
                 "the cluster has admitted this node as a new member, but the node cannot save its \
                  own configuration and therefore keeps it: remove the new member, and join again \
                  with a new token",
             )?;
         }
-        let replacement = self.replacement(&joined, former);
+        let replacement = self.replacement(&joined, previous);
         let Joined { credentials, identity, members, .. } = joined;
         write_credentials(disk, &credentials)?;
-        let rejoin = former.map(|former| rejoin::read(disk, former.incarnation)).transpose()?;
+        let rejoin =
+            previous.map(|previous| rejoin::read(disk, previous.incarnation)).transpose()?;
         if rejoin.flatten().is_none_or(|rejoin| rejoin.token != token) {
             replace_file(disk, JOINED_WITH, digest_of(&token).as_bytes())?;
         }
@@ -313,8 +314,8 @@ impl MembershipSetup<'_> {
     }
 
     /// Fails if the directory holds a configuration.
-    pub(super) fn ensure_no_configuration(&self, former: &MemberIdentity) -> anyhow::Result<()> {
-        let Revision(revision) = self.local_state(former)?.revision;
+    pub(super) fn ensure_no_configuration(&self, previous: &MemberIdentity) -> anyhow::Result<()> {
+        let Revision(revision) = self.local_state(previous)?.revision;
         anyhow::ensure!(
             revision == 0,
             "the data directory {} contains a configuration (revision {revision}) that would be \
@@ -327,8 +328,8 @@ impl MembershipSetup<'_> {
 
     /// Saves the configuration of this node to a file. If there is none, or if it cannot be read,
     /// does nothing.
-    fn save(&self, former: &MemberIdentity) -> anyhow::Result<()> {
-        let state = match self.local_state(former) {
+    fn save(&self, previous: &MemberIdentity) -> anyhow::Result<()> {
+        let state = match self.local_state(previous) {
             Ok(state) => state,
             Err(error) => {
                 tracing::warn!(
@@ -344,7 +345,7 @@ impl MembershipSetup<'_> {
         }
         let disk = &**self.disk;
         let text =
-            write_document(&state.shared_models(self.schema), &state.view(former.incarnation));
+            write_document(&state.shared_models(self.schema), &state.view(previous.incarnation));
         let file = match export(disk, revision, &text) {
             // The reserve exists so that an agent can start on a full disk.
             Err(error) if error.is_no_space() && Reserve::release(disk)? => {
@@ -362,19 +363,23 @@ impl MembershipSetup<'_> {
     }
 
     /// Returns the meaning of a join for the devices, unless their history simply goes on.
-    fn replacement(&self, joined: &Joined, former: Option<&MemberIdentity>) -> Option<Replacement> {
+    fn replacement(
+        &self,
+        joined: &Joined,
+        previous: Option<&MemberIdentity>,
+    ) -> Option<Replacement> {
         let MemberIdentity { cluster, lineage, .. } = joined.identity;
-        let Some(former) = former.filter(|it| it.cluster == cluster) else {
+        let Some(previous) = previous.filter(|it| it.cluster == cluster) else {
             return Some(match joined.replaces_member {
                 true => Replacement::LostDirectory,
                 false => Replacement::OtherHistory,
             });
         };
-        if former.lineage == lineage {
+        if previous.lineage == lineage {
             return None;
         }
 
-        let last = self.local_state(former).ok().filter(|_| joined.has_jumped);
+        let last = self.local_state(previous).ok().filter(|_| joined.has_jumped);
         Some(last.map_or(Replacement::OtherHistory, |it| Replacement::Fork {
             lineage,
             last: it.revision,

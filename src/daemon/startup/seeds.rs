@@ -69,7 +69,7 @@ impl Comeback {
     /// Returns `None` if the task is another one, or is left over from an earlier identity.
     fn of(own: &MemberIdentity, next: NextStart) -> Option<Self> {
         match next {
-            NextStart::JoinAgain(former) if former == own.incarnation => Some(Self::default()),
+            NextStart::JoinAgain(previous) if previous == own.incarnation => Some(Self::default()),
             NextStart::Superseded { lineage, address, .. } if lineage == own.lineage => {
                 Some(Self { ended: Some(lineage), contact: Some(address), is_optional: false })
             }
@@ -130,9 +130,9 @@ pub(super) fn join(
     seeds: &SeedSettings,
     known: Option<&(MemberIdentity, Option<Credentials>)>,
 ) -> anyhow::Result<SeedOutcome> {
-    let (disk, former) = (&**setup.disk, known.map(|(identity, _)| identity));
+    let (disk, previous) = (&**setup.disk, known.map(|(identity, _)| identity));
     let comeback =
-        former.zip(next_start::read(disk)?).and_then(|(own, next)| Comeback::of(own, next));
+        previous.zip(next_start::read(disk)?).and_then(|(own, next)| Comeback::of(own, next));
     let was_member = comeback.is_some();
     let Comeback { ended, contact, is_optional } = comeback.unwrap_or_default();
     if !was_member
@@ -168,14 +168,14 @@ pub(super) fn join(
             }
             break SeedOutcome::Own(init);
         }
-        if let Some(former) = former.filter(|_| !was_member) {
+        if let Some(previous) = previous.filter(|_| !was_member) {
             setup
-                .ensure_no_configuration(former)
+                .ensure_no_configuration(previous)
                 .context("a node with data of its own needs --join and --token")?;
         }
         match request_admission(setup, &found, secret, ended) {
             Ok((joined, token)) => {
-                let membership = setup.become_member(joined, token, former)?;
+                let membership = setup.become_member(joined, token, previous)?;
                 forget_caller(disk)?;
                 break SeedOutcome::Joined(Box::new(membership));
             }

@@ -487,7 +487,7 @@ fn node_config(identity: &MemberIdentity, timing: Timing) -> anyhow::Result<Raft
 }
 
 fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
-    let running = match state.former {
+    let running = match state.previous_schema {
         None => state.view(own),
         Some(_) => Tree::empty(state.running.shared.seed),
     };

@@ -43,8 +43,11 @@ pub(super) struct StoredRunning<'a> {
 impl<'a> StoredRunning<'a> {
     pub(super) fn new(snapshot: &'a State, log: &'a RecoveredLog) -> Self {
         let shared = &snapshot.running.shared;
-        let tree =
-            if snapshot.former.is_none() { shared.clone() } else { Tree::empty(shared.seed) };
+        let tree = if snapshot.previous_schema.is_none() {
+            shared.clone()
+        } else {
+            Tree::empty(shared.seed)
+        };
         Self { tree, snapshot, log }
     }
 

@@ -103,11 +103,11 @@ impl View {
         &self,
         ViewScope { member, is_local }: &ViewScope,
     ) -> Result<Tree, RequestError> {
-        let ClusterState { node_name, members, former_members, .. } = &**self.cluster;
+        let ClusterState { node_name, members, previous_members, .. } = &**self.cluster;
         let mut view = self.running.clone();
         if let Some(name) = member.as_ref().filter(|name| *name != node_name) {
             let names: Vec<&str> = members.iter().map(|member| &*member.name).collect();
-            if !names.contains(&&**name) && !former_members.iter().any(|it| it == name) {
+            if !names.contains(&&**name) && !previous_members.iter().any(|it| it == name) {
                 return Err(RequestError::no_member(name, &names));
             }
             view = self.members.as_ref().map_or(view, |all| all.view(name));
@@ -248,7 +248,7 @@ pub struct ClusterState {
     pub set_aside: Vec<String>,
     pub layout: LayoutPaths,
     /// The names whose node-local data are kept, although they are not those of members.
-    pub former_members: Vec<String>,
+    pub previous_members: Vec<String>,
     /// The names of the members whose removal the history still has.
     pub removed_members: Vec<String>,
     /// The alarms of the other connected members, each with the name of its member.

@@ -151,10 +151,10 @@ impl PasswordAttempt {
         if self.may_confirm
             && defined_in == DefinedIn::Running
             && let Some(users) = self.accounts.system_users()
-            && let Some(former) = users.hash_before_own_commit(&self.user).await
-            && self.accounts.has_hash(&self.password, former.clone()).await
+            && let Some(previous) = users.hash_before_own_commit(&self.user).await
+            && self.accounts.has_hash(&self.password, previous.clone()).await
         {
-            return Ok((defined_in, self.proof(&former.text)));
+            return Ok((defined_in, self.proof(&previous.text)));
         }
 
         // An application can accept a password that it has refused, so it is always asked.

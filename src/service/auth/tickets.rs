@@ -52,8 +52,8 @@ impl LoginTicket {
 
         // A user whose confirmed commit has changed the password must still be able to confirm it.
         let owner = service.cluster().confirmed.as_ref()?.owner.user.clone();
-        let former = accounts.system_users()?.hash_before_own_commit(&owner).await?;
-        Self::verified(text, key, |_| former.text, clock::wall())
+        let previous = accounts.system_users()?.hash_before_own_commit(&owner).await?;
+        Self::verified(text, key, |_| previous.text, clock::wall())
             .filter(|ticket| ticket.user == owner)
     }
 

@@ -93,7 +93,7 @@ async fn a_panic_about_one_change_does_not_end_the_stream() {
     after.root.set(NodeId(u32::MAX), Child::Leaf("x".into()));
     let (before, after, member) = (Tree::default().into(), after.into(), "".into());
     broken.entry.as_mut().unwrap().data =
-        DataChange::Edited { before, after, diff: None, member, former: None };
+        DataChange::Edited { before, after, diff: None, member, previous_schema: None };
     stream.feed(vec![broken, item(2)]);
     let jumps: Vec<bool> =
         check(&stream, 0).await.iter().map(|it| it.content.contains("first-")).collect();

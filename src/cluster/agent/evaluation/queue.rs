@@ -170,7 +170,7 @@ impl Core {
     /// Updates the validation index to running, or to the head if this node leads.
     pub(in crate::agent) fn follow_with_index(&mut self) {
         let state = self.head.state().unwrap_or(&self.state);
-        if state.former.is_none() {
+        if state.previous_schema.is_none() {
             let running = state.view(self.parameters.incarnation);
             self.indexes.own = self.indexes.own.at(&self.schema, &running);
         }

@@ -132,8 +132,8 @@ impl MemberRole {
     pub(super) fn validated_result(&self, ctx: &AgentContext, body: &Body) -> Option<Tree> {
         let Body::Decision(decision) = body else { return None };
         let after = self.participants.validated_running(decision.request.txid)?;
-        let fits =
-            ctx.state.former.is_none() && after.digest(&ctx.schema) == decision.result_digest;
+        let fits = ctx.state.previous_schema.is_none()
+            && after.digest(&ctx.schema) == decision.result_digest;
         fits.then(|| after.view(decision.member()))
     }
 
@@ -178,7 +178,7 @@ fn result_of(ctx: &mut AgentContext, read: &mut ReadEntry) -> Option<Tree> {
 fn is_foreign(ctx: &AgentContext, entry: &Entry) -> bool {
     let own = ctx.schema.schema_id;
     let begins = matches!(entry.body, Body::Schema { schema_id, .. } if schema_id != own);
-    begins || ctx.state.former.is_none() && ctx.state.schema_id != own
+    begins || ctx.state.previous_schema.is_none() && ctx.state.schema_id != own
 }
 
 /// Ends this node because it cannot apply the entry at `index`. This entry and all later ones

@@ -66,7 +66,7 @@ fn data_change(ctx: &AgentContext, before: &State, body: &Body) -> DataChange {
         before: before.running.clone(),
         after: ctx.state.running.clone(),
         member: ctx.own_name().into(),
-        former: ctx.state.former.clone(),
+        previous_schema: ctx.state.previous_schema.clone(),
     }
 }
 

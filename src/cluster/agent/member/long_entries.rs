@@ -189,9 +189,10 @@ fn waiting_bytes_max(ctx: &AgentContext) -> usize {
 
 /// Reads long log entries that have arrived from a member, and applies the last one to running.
 fn read_beside(ctx: &mut AgentContext, from: Incarnation, payloads: Vec<EntryPayload>) {
-    let previous = ctx.state.kept.previous().filter(|_| ctx.state.former.is_none()).cloned();
+    let previous =
+        ctx.state.kept.previous().filter(|_| ctx.state.previous_schema.is_none()).cloned();
     let mut evaluation = ctx.evaluation_here(Subject::Arrived(Arrival { payloads, previous }));
-    if ctx.state.former.is_some() {
+    if ctx.state.previous_schema.is_some() {
         // Data of earlier YANG modules have other node numbers, so nothing can be applied to them.
         evaluation.views.running = Tree::empty(evaluation.before.seed).into();
     }

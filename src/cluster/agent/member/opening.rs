@@ -191,6 +191,6 @@ fn goes_on_without_leader(ctx: &AgentContext) -> bool {
             && !ctx.is_unfounded()
             // The participants do not know the earlier YANG modules. The cluster must convert the
             // data first.
-            && ctx.state.former.is_none()
+            && ctx.state.previous_schema.is_none()
             && ctx.rules.hold(Rule::StartsAlone)
 }

@@ -155,7 +155,7 @@ impl MemberRole {
 
     /// Returns a view of this member with its provisional change.
     pub(in crate::agent) fn with_provisional(&self, ctx: &AgentContext, view: Tree) -> Tree {
-        match self.own_data.provisional.as_ref().filter(|_| ctx.state.former.is_none()) {
+        match self.own_data.provisional.as_ref().filter(|_| ctx.state.previous_schema.is_none()) {
             Some(provisional) => provisional.change.applied(&ctx.schema, view),
             None => view,
         }
@@ -207,7 +207,7 @@ impl MemberRole {
                 ctx.state.name_of(leader)
             )));
         }
-        if ctx.state.former.is_some() || ctx.is_diverged {
+        if ctx.state.previous_schema.is_some() || ctx.is_diverged {
             return Err(fault::not_ready());
         }
         let kept = ctx.state.recall(revision).ok_or_else(|| {

@@ -94,7 +94,7 @@ impl MemberRole {
         };
 
         let before = ctx.previews.entries.back().map_or(&ctx.state, |last| &last.state);
-        if before.former.is_some() || !may_apply_late(&entry.body) {
+        if before.previous_schema.is_some() || !may_apply_late(&entry.body) {
             return None;
         }
 

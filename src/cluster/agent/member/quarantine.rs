@@ -98,7 +98,7 @@ pub(in crate::agent) fn prepare_rejoin(ctx: &mut AgentContext, why: &str) -> boo
     }
     let authority = Digest(sha2::Sha256::digest(&cluster_identity.authority.certificate).into());
     let token = JoinToken { secret: ctx.parameters.rejoin_secret, authority };
-    let former = ctx.parameters.incarnation;
-    ctx.effects.rejoin = Some(Rejoin { former, token, members });
+    let previous = ctx.parameters.incarnation;
+    ctx.effects.rejoin = Some(Rejoin { previous, token, members });
     true
 }

@@ -97,7 +97,7 @@ impl MemberRole {
             // Before the first revision, running is empty. It is not checked, because the modules
             // may have mandatory nodes.
             _ if state.revision == Revision(0) => Ok(None),
-            None if state.former.is_none() => check_fit(ctx),
+            None if state.previous_schema.is_none() => check_fit(ctx),
             Some(made) if made.of == state.running.digest(state.models(own)) => {
                 Ok(made.data.as_ref().map(|(running, comment)| {
                     let mut tree = Vec::new();

@@ -104,7 +104,7 @@ fn node_phase(ctx: &AgentContext) -> NodePhase {
     }
     match ctx.phase {
         Phase::Recovering if ctx.state.members.is_empty() && !ctx.peers.alone => NodePhase::Joining,
-        Phase::Recovering if ctx.state.former.is_some() => NodePhase::Converting,
+        Phase::Recovering if ctx.state.previous_schema.is_some() => NodePhase::Converting,
         Phase::Recovering if ctx.node.leader().is_some() => NodePhase::Syncing,
         Phase::Recovering | Phase::Starting if ctx.is_open => NodePhase::Stale,
         Phase::Recovering => NodePhase::Recovering,
@@ -276,7 +276,7 @@ impl Snapshot {
             join_progress: info.join_progress,
             set_aside: info.set_aside.clone(),
             layout: state.running.layout_paths(),
-            former_members: former_members(state),
+            previous_members: departed_members(state),
             member_alarms: self.reports.alarms(state),
             removed_members: history_marks::removed_members(state),
             member_applications: self.devices.of_others(state),
@@ -382,7 +382,7 @@ fn last_commit(state: &State) -> Option<WallTime> {
     lines.last().filter(|line| line.revision.0 > 0).map(|line| line.at)
 }
 
-fn former_members(state: &State) -> Vec<String> {
+fn departed_members(state: &State) -> Vec<String> {
     let owners = state.running.owners();
     owners.filter(|owner| state.member_named(owner).is_none()).map(ToString::to_string).collect()
 }

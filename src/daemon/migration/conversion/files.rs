@@ -14,13 +14,13 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 /// The data before a conversion: a whole view, and then the node-local data of the other members.
-pub(super) struct FormerData {
+pub(super) struct PreviousData {
     pub(super) schema: Arc<Schema>,
     /// Each tree has a heading.
     pub(super) parts: Vec<(String, Tree)>,
 }
 
-impl FormerData {
+impl PreviousData {
     pub(super) fn write_after(&self, head: &str, out: &mut dyn Write) -> io::Result<()> {
         out.write_all(head.as_bytes())?;
         self.write_to(out)

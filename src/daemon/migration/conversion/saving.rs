@@ -3,7 +3,8 @@
 use super::files::{digest_of, length_of, write, write_long};
 use super::views::ConvertedViews;
 use super::{
-    DATA_BYTES_MAX, FORMER, FORMER_FILES, LOG_SPACE_BYTES, Method, ModelChange, data_to_convert,
+    DATA_BYTES_MAX, LOG_SPACE_BYTES, Method, ModelChange, PREVIOUS_FILES, PREVIOUS_PREFIX,
+    data_to_convert,
 };
 use crate::daemon::kept_files::{FileSeries, backup_head};
 use crate::daemon::migration::set_aside::{
@@ -36,7 +37,7 @@ impl ModelChange<'_> {
         );
         let revision = state.revision;
         let left = running.digest(self.schema);
-        let former = format!("{FORMER}{revision}-{}.xml", short(state.schema_id));
+        let previous = format!("{PREVIOUS_PREFIX}{revision}-{}.xml", short(state.schema_id));
         let next = Revision(revision.0.saturating_add(1));
         let head =
             backup_head(&self.first_line(next, left), digest_of(&|out| stored.write_to(out)));
@@ -44,11 +45,11 @@ impl ModelChange<'_> {
         // If earlier data are restored, the current data are only a converted form of them, perhaps
         // without some parts. Do not save the current data: if they were restored later, nobody
         // would notice that parts are missing.
-        let has_former = matches!(method, Method::Restored(_))
-            || write_long(disk, &former, &text, FORMER_FILES, for_log)?;
+        let has_previous = matches!(method, Method::Restored(_))
+            || write_long(disk, &previous, &text, PREVIOUS_FILES, for_log)?;
         // Nobody knows what a program leaves out.
         anyhow::ensure!(
-            has_former || !matches!(method, Method::Program),
+            has_previous || !matches!(method, Method::Program),
             "disk full: there is no space to save the configuration from before the conversion. \
              Free {} KiB and start again, or start with the modules that were used last",
             ((head.len() + stored_bytes) >> 10).saturating_add(1)
@@ -65,14 +66,14 @@ impl ModelChange<'_> {
             // Each may be the only copy of committed data, and has an alarm until it is deleted.
             let kept = FileSeries { prefix: SET_ASIDE, max: usize::MAX };
             let is_saved = write_long(disk, &file, &text, kept, for_log)?;
-            if !is_saved && has_former {
+            if !is_saved && has_previous {
                 // The status names this file, and there is always space for a few bytes.
-                let text = format!("{head}<!-- disk full: the parts are only in {former} -->\n");
+                let text = format!("{head}<!-- disk full: the parts are only in {previous} -->\n");
                 write(disk, &file, text.as_bytes(), kept, 0)?;
             }
-            let file = if is_saved { file } else { former };
+            let file = if is_saved { file } else { previous };
             anyhow::ensure!(
-                has_former || is_saved,
+                has_previous || is_saved,
                 "disk full: {parts} parts of the stored configuration do not fit the YANG modules, \
                  and there is no space to save them. Free {} KiB and start again, or start with \
                  the modules that were used last. The first part is {path}: {reason}",

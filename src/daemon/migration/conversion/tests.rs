@@ -1,7 +1,7 @@
 use super::files::{digest_of, write};
 use super::{
-    DATA_BYTES_MAX, Disk, FORMER, Initial, ModelChange, Settings, StoredView, Tree, read_fitting,
-    short, tree_of,
+    DATA_BYTES_MAX, Disk, Initial, ModelChange, PREVIOUS_PREFIX, Settings, StoredView, Tree,
+    read_fitting, short, tree_of,
 };
 use crate::daemon::configuration::Overrides;
 use crate::daemon::kept_files::{FileSeries, backup_head};
@@ -22,7 +22,8 @@ fn saving_earlier_data_uses_the_reserve_or_is_skipped() {
     let disk = SimulatedDisk::new();
     let keep = |name: &str| {
         let is_written =
-            write(&disk, name, &[b'a'; 1000], FileSeries { prefix: FORMER, max: 2 }, 1000).unwrap();
+            write(&disk, name, &[b'a'; 1000], FileSeries { prefix: PREVIOUS_PREFIX, max: 2 }, 1000)
+                .unwrap();
         assert_eq!(is_written, disk.size(name).is_ok());
         is_written
     };
@@ -78,10 +79,10 @@ fn earlier_data_are_restored_only_at_the_revision_that_replaced_them() {
         lineage: Lineage(lineage),
     };
     let line = |lineage, revision| of(lineage).first_line(Revision(revision), Digest([1; 32]));
-    let file = format!("{FORMER}5-{}.xml", short(schema.schema_id));
+    let file = format!("{PREVIOUS_PREFIX}5-{}.xml", short(schema.schema_id));
     let mut text =
         (backup_head(&line(1, 6), digest_of(&|out| out.write_all(b"data"))) + "data").into_bytes();
-    write(&*disk, &file, &text, FileSeries { prefix: FORMER, max: 2 }, 0).unwrap();
+    write(&*disk, &file, &text, FileSeries { prefix: PREVIOUS_PREFIX, max: 2 }, 0).unwrap();
     let found = Some((file.clone(), b"data".to_vec()));
     for (lineage, revision, expected) in [(1, 6, found), (1, 8, None), (2, 6, None)] {
         let found = of(1).earlier_data(&line(lineage, revision)).unwrap();
@@ -89,7 +90,7 @@ fn earlier_data_are_restored_only_at_the_revision_that_replaced_them() {
     }
     // One letter has changed on the disk.
     *text.last_mut().unwrap() += 1;
-    write(&*disk, &file, &text, FileSeries { prefix: FORMER, max: 2 }, 0).unwrap();
+    write(&*disk, &file, &text, FileSeries { prefix: PREVIOUS_PREFIX, max: 2 }, 0).unwrap();
     assert_eq!(of(1).earlier_data(&line(1, 6)).unwrap(), None);
 }
 

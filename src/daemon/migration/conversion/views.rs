@@ -1,6 +1,6 @@
 //! Converts the view of each member by itself, and divides the results into shared and node-local data.
 
-use super::files::{FormerData, length_of};
+use super::files::{PreviousData, length_of};
 use super::pieces::StoredView;
 use super::{FittedConfiguration, Method, ModelChange, data_to_convert};
 use quorate_cluster::replication::models::all_renumbered;
@@ -20,7 +20,7 @@ pub(super) struct ConvertedViews {
     pub(super) running: Running,
     pub(super) mismatches: Vec<SchemaMismatch>,
     pub(super) method: Method,
-    pub(super) stored: FormerData,
+    pub(super) stored: PreviousData,
     /// The length of its text.
     pub(super) stored_bytes: usize,
     /// The size of `running` in the log.
@@ -103,7 +103,7 @@ impl ModelChange<'_> {
         let merges_views = !keeps_layout
             && views.iter().any(|(name, view)| !name.is_empty() && running.view(name) != *view);
         let locks_out = Nacm::of(self.schema, &running.shared).is_some_and(Nacm::needs_repair);
-        let stored = FormerData { schema: from, parts: stored };
+        let stored = PreviousData { schema: from, parts: stored };
         Ok(ConvertedViews {
             running,
             mismatches: joined(mismatches_by_view, &views)?,

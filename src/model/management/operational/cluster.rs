@@ -195,7 +195,7 @@ fn node_local(entry: &mut Grow<'_>, cluster: &ClusterState) {
     for (name, class) in [("local", DataClass::Local), ("shared", DataClass::Shared)] {
         entry.leaf_list(name, cluster.layout.iter().filter(|it| it.1 == class).map(|it| &*it.0));
     }
-    entry.leaf_list("former-member", cluster.former_members.iter().map(String::as_str));
+    entry.leaf_list("former-member", cluster.previous_members.iter().map(String::as_str));
     let OwnDataState { is_provisional, refusal, invalid, .. } = &cluster.own_data;
     entry.leaf_if("provisional", is_provisional.then_some(truth(true)));
     entry.leaf_if("refusal", refusal.as_deref()).leaf_if("invalid", invalid.as_deref());

@@ -129,7 +129,7 @@ fn leader() -> ClusterState {
             ("/".to_owned(), DataClass::Local),
             ("/ietf-netconf-acm:nacm".to_owned(), DataClass::Shared),
         ],
-        former_members: vec!["n0".to_owned()],
+        previous_members: vec!["n0".to_owned()],
         own_data: OwnDataState {
             is_provisional: true,
             back_to: None,

@@ -52,7 +52,7 @@ impl Handler {
 
         let answer = async {
             // A manager subscribes, and at once calls an rpc that needs its subscription.
-            self.link.await_told_subscription(last_subscription).await;
+            self.link.await_announced_subscription(last_subscription).await;
             pending.next().await
         };
         let chunk = timeout(Duration::from_millis(self.deadline_ms), answer).await;

@@ -31,7 +31,7 @@ struct LinkState {
     /// The oldest one comes first. The application is working on it.
     open_changes: watch::Sender<VecDeque<OpenChange>>,
     /// The last subscription of which the application was told, if it follows subscribers.
-    told: watch::Sender<Option<u64>>,
+    last_announced: watch::Sender<Option<u64>>,
 }
 
 #[derive(Default)]
@@ -80,8 +80,8 @@ impl ApplicationLink {
     ) -> Self {
         let (name, responses, open_changes) =
             (name.to_owned(), Mutex::default(), watch::Sender::default());
-        let told = watch::Sender::default();
-        Self(Arc::new(LinkState { name, record, outbox, responses, open_changes, told }))
+        let last_announced = watch::Sender::default();
+        Self(Arc::new(LinkState { name, record, outbox, responses, open_changes, last_announced }))
     }
 
     /// Returns the name of the application.
@@ -103,12 +103,18 @@ impl ApplicationLink {
     }
 
     pub(crate) fn set_announced_subscription(&self, number: u64) {
-        self.0.told.send_replace(Some(number));
+        self.0.last_announced.send_replace(Some(number));
     }
 
     /// Waits until the messages about all subscriptions up to this one are on their way.
-    pub(crate) async fn await_told_subscription(&self, number: u64) {
-        drop(self.0.told.subscribe().wait_for(|told| told.is_none_or(|last| last >= number)).await);
+    pub(crate) async fn await_announced_subscription(&self, number: u64) {
+        drop(
+            self.0
+                .last_announced
+                .subscribe()
+                .wait_for(|last_announced| last_announced.is_none_or(|last| last >= number))
+                .await,
+        );
     }
 
     /// Notes the reply that a client will get for the call with this id.
@@ -211,7 +217,7 @@ impl ApplicationLink {
         responses.is_closed = true;
         responses.expected.clear();
         responses.cancelled.clear();
-        self.0.told.send_replace(None);
+        self.0.last_announced.send_replace(None);
     }
 
     /// Notes a request with a change. It is open until its answer is received.

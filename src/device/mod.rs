@@ -240,7 +240,7 @@ impl Device {
         });
 
         if table.pushed.len() < before {
-            self.tell_push(&table);
+            self.publish_pushed_state(&table);
         }
     }
 }

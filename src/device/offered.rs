@@ -78,7 +78,7 @@ impl Offered {
         let nodes = self.offers.states.iter().map(|path| path.node).collect();
         let state = PushedState { tree: new.local, nodes, expires: None };
         let old = table.pushed.insert(self.name.to_string(), state);
-        self.device.tell_push(&table);
+        self.device.publish_pushed_state(&table);
         drop(table);
 
         // `bytes` does not include the state of an earlier connection.

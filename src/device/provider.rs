@@ -225,7 +225,7 @@ impl Provider {
     }
 
     /// Tells the application that the agent has not taken all of an answer.
-    fn tell_invalid(&self, request_id: u64, reason: &str) {
+    fn notify_invalid(&self, request_id: u64, reason: &str) {
         let path = &self.offer.path.text;
         let params = json!({ "question": request_id, "path": path, "message": reason });
         self.link.hint("invalid", &params.to_string());
@@ -373,7 +373,7 @@ impl Provider {
         let finished = worker.run(name, bytes, |schema| answer.finish(schema)).await;
         let state = finished.map_err(|reason| self.reject(pending.id(), reason))?;
         if let Some(reason) = &state.loss {
-            self.tell_invalid(pending.id(), reason);
+            self.notify_invalid(pending.id(), reason);
             self.record_failure(reason);
         }
         Ok(state)
@@ -381,7 +381,7 @@ impl Provider {
 
     /// Tells the application that its whole answer is invalid, and returns the error for the read.
     fn reject(&self, request_id: u64, reason: String) -> ReadError {
-        self.tell_invalid(request_id, &reason);
+        self.notify_invalid(request_id, &reason);
         ReadError::Invalid(reason)
     }
 }

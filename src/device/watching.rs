@@ -37,7 +37,7 @@ impl Device {
     }
 
     /// Sends the pushed state to the publisher. The lock on the table keeps the versions in order.
-    pub(super) fn tell_push(&self, table: &DeviceTable) {
+    pub(super) fn publish_pushed_state(&self, table: &DeviceTable) {
         // There is a receiver only while there are subscriptions.
         drop(self.pushes.send(table.pushed_reports()));
     }

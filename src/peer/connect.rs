@@ -231,7 +231,7 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
                 | DialError::TakenOver(_)
                 | DialError::OtherKey = error
                 {
-                    shared.tell_refusal(member, error.to_string());
+                    shared.report_refusal(member, error.to_string());
                 }
                 shared.log_error(member, text, is_expected);
                 if error.is_lasting() {
@@ -258,11 +258,11 @@ async fn act_on(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError)
                 && meeting::has_other_lineage(shared, &peer.address).await)
     {
         let TakeoverNews { fork, side } = **news;
-        shared.events.tell(PeerEvent::TakenOver { by: member, fork, side }).await;
+        shared.events.send(PeerEvent::TakenOver { by: member, fork, side }).await;
     }
     if shows_removal(shared, peer, &error).await {
         let (from, message) = (member, PeerMessage::Removed);
-        shared.events.tell(PeerEvent::Message { from, message, memory_permit: None }).await;
+        shared.events.send(PeerEvent::Message { from, message, memory_permit: None }).await;
     }
     if let DialError::OtherModels(served, _, mut stream) = error
         && let Err(error) = models::follow(shared, &mut stream, served).await
@@ -284,7 +284,7 @@ async fn shows_removal(shared: &PeerContext, peer: &PeerAddress, error: &DialErr
         {
             return true;
         }
-        shared.tell_refusal(peer.incarnation, error.to_string());
+        shared.report_refusal(peer.incarnation, error.to_string());
     }
 
     // After `Tls`, the successor of the member may be at its address.

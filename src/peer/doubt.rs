@@ -153,7 +153,7 @@ impl Links {
                 let why = "this node cannot rule out that it was removed. Connections to more \
                            members are needed, which confirm that it still belongs to the cluster";
                 self.events
-                    .tell(PeerEvent::Refused { peer: member.peer, why: why.to_owned() })
+                    .send(PeerEvent::Refused { peer: member.peer, why: why.to_owned() })
                     .await;
             }
             // Check again after a while, because the log of this node can also change the result.
@@ -270,10 +270,10 @@ mod tests {
     fn learners_that_were_away_do_not_keep_a_new_voter_out() {
         let log = [2, 3, 4, 5, LEARNER, LEARNER + 1];
         let away = |learner| (learner, MemberList { next_incarnation: 1, ..list(5, &log) });
-        let told = |voter| (voter, list(9, &[1, 2, 3, LEARNER, LEARNER + 1]));
+        let informed = |voter| (voter, list(9, &[1, 2, 3, LEARNER, LEARNER + 1]));
 
-        check(&log, &[told(2), told(3), away(LEARNER), away(LEARNER + 1)], (true, true));
-        check(&log, &[told(2), away(LEARNER), away(LEARNER + 1)], (false, false));
+        check(&log, &[informed(2), informed(3), away(LEARNER), away(LEARNER + 1)], (true, true));
+        check(&log, &[informed(2), away(LEARNER), away(LEARNER + 1)], (false, false));
     }
 
     /// Checks whether a learner believes its removal, immediately and after the waiting time. Its

@@ -354,7 +354,7 @@ impl Links {
                 () = self.wait_until_confirmed(&link.identity) => true,
             };
         let connected = PeerEvent::Connected { peer, version: link.version.clone() };
-        let announced = is_confirmed && self.events.tell(connected).await;
+        let announced = is_confirmed && self.events.send(connected).await;
         if announced {
             tracing::info!(member = peer.0, "connected");
             link.advance(LinkStage::Announced);
@@ -364,7 +364,7 @@ impl Links {
         self.forget(&link);
         if announced {
             self.clocks.forget(peer);
-            self.events.tell(PeerEvent::Lost(peer)).await;
+            self.events.send(PeerEvent::Lost(peer)).await;
         }
         link.advance(LinkStage::Over);
     }

@@ -121,7 +121,7 @@ pub(super) async fn query_survivor(
 }
 
 /// Refuses a member of a lineage that this node has left, and answers its question.
-pub(super) async fn tell_of_takeover(
+pub(super) async fn announce_takeover(
     shared: &PeerContext,
     stream: &mut TlsStream<TcpStream>,
     greeting: &Greeting,

@@ -232,7 +232,7 @@ impl PeerHandle {
 
 impl PeerEventSender {
     /// Sends an event to the agent, after all earlier events. Returns false if the agent has ended.
-    async fn tell(&self, event: PeerEvent) -> bool {
+    async fn send(&self, event: PeerEvent) -> bool {
         self.prompt.send(event).await.is_ok()
     }
 

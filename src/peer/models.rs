@@ -54,6 +54,6 @@ pub(super) async fn follow(
         frame::write(stream, &[], HANDSHAKE_TIMEOUT).await?;
         texts = Some(frame::read(stream, MODEL_TEXTS_BYTES_MAX, TRANSFER_TIMEOUT).await?);
     }
-    context.events.tell(PeerEvent::OtherModels { models, texts }).await;
+    context.events.send(PeerEvent::OtherModels { models, texts }).await;
     Ok(())
 }

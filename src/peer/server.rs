@@ -10,7 +10,7 @@ use super::forks::StoredFork;
 use super::greeting::{ConnectionPurpose, Greeting, LocalMember, Opening, PeerMismatch};
 use super::link::{Declined, Link, LinkIdentity, Links};
 use super::lost_members::{receive_survivor, watch_lost_members};
-use super::meeting::{tell_of_takeover, watch_seeds};
+use super::meeting::{announce_takeover, watch_seeds};
 use super::notes::LastErrors;
 use super::roster::{Roster, Standing};
 use super::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, SEED_PROTOCOL, Tls, is_certificate_of};
@@ -328,7 +328,7 @@ impl PeerContext {
 
     /// Reports to the agent that a member runs, but does not work with this one. If the queue of
     /// the agent is full, the next attempt reports it.
-    pub(super) fn tell_refusal(&self, peer: Incarnation, why: String) {
+    pub(super) fn report_refusal(&self, peer: Incarnation, why: String) {
         self.events.prompt.try_send(PeerEvent::Refused { peer, why }).ok();
     }
 
@@ -436,7 +436,7 @@ impl PeerContext {
     ) -> anyhow::Result<()> {
         let from = greeting.from;
         if self.has_taken_over(&greeting) {
-            return Ok(tell_of_takeover(self, &mut stream, &greeting).await?);
+            return Ok(announce_takeover(self, &mut stream, &greeting).await?);
         }
         if let Err(mismatch) = self.check(&greeting, &stream) {
             return self.refuse(&mut stream, &greeting, mismatch).await;
@@ -511,10 +511,10 @@ impl PeerContext {
             matches!(mismatch, PeerMismatch::Removed { .. } | PeerMismatch::Unknown { .. });
         self.log_refused_greeting(known, &text, is_expected);
         if !is_expected {
-            self.tell_refusal(known, text.clone());
+            self.report_refusal(known, text.clone());
         }
         if let PeerMismatch::Unknown { from, .. } = mismatch {
-            self.events.tell(PeerEvent::Stranger(from)).await;
+            self.events.send(PeerEvent::Stranger(from)).await;
         }
         if is_known && matches!(mismatch, PeerMismatch::Schema { .. }) {
             return super::models::refuse(self, stream, text).await;

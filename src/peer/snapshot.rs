@@ -174,7 +174,7 @@ pub(super) async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
     let (outcome, result) = match received {
         Ok((meta, state, frame)) => {
             let arrived = Box::new(ReceivedSnapshot { from, meta, state, frame });
-            let reported = events.tell(PeerEvent::SnapshotArrived(arrived)).await;
+            let reported = events.send(PeerEvent::SnapshotArrived(arrived)).await;
             (
                 TransferOutcome::Durable,
                 if reported { Ok(()) } else { Err(SnapshotTransferError::AgentGone) },
@@ -218,7 +218,7 @@ async fn receive_all<S: AsyncRead + AsyncWrite + Unpin>(
         }
         if arrived.saturating_sub(reported) >= PROGRESS_BYTES {
             reported = arrived;
-            events.tell(PeerEvent::SnapshotProgress { arrived, of: bytes }).await;
+            events.send(PeerEvent::SnapshotProgress { arrived, of: bytes }).await;
         }
         if logged.elapsed() >= PROGRESS_PAUSE {
             logged = Instant::now();
@@ -231,7 +231,7 @@ async fn receive_all<S: AsyncRead + AsyncWrite + Unpin>(
         .await
         .map_err(|error| SnapshotTransferError::Disk(error.to_string()))?
         .map_err(SnapshotTransferError::Disk)?;
-    events.tell(PeerEvent::SnapshotProgress { arrived, of: arrived }).await;
+    events.send(PeerEvent::SnapshotProgress { arrived, of: arrived }).await;
     tracing::info!(index = meta.position.index.0, bytes = arrived, "snapshot received");
     Ok((meta, state, frame))
 }

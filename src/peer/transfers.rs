@@ -77,7 +77,7 @@ pub(super) async fn send_snapshot(
             );
             if shared.links.current(to).is_some() {
                 let why = format!("it cannot receive the snapshot that it needs: {why}");
-                shared.tell_refusal(to, why);
+                shared.report_refusal(to, why);
             }
 
             // Wait before the failure is reported, because Raft then sends the next snapshot
@@ -90,7 +90,7 @@ pub(super) async fn send_snapshot(
         }
         None => Delivery::Failed,
     };
-    shared.events.tell(PeerEvent::SnapshotSent { to, delivery }).await;
+    shared.events.send(PeerEvent::SnapshotSent { to, delivery }).await;
 }
 
 /// Returns the delay after a failed transfer. It is usually much longer than the transfer, so that

@@ -91,20 +91,20 @@ pub(super) fn report_alarms(
     mut shutdown: Shutdown,
 ) -> impl Future<Output = ()> {
     // This is outside the task, so that it precedes the events of all sessions.
-    sessions.events.tell(StreamEvent::alarms_reset());
+    sessions.events.emit(StreamEvent::alarms_reset());
 
     async move {
         tokio::select! {
             biased;
             () = shutdown.requested() => {}
-            () = tell_operators(&sessions) => {}
-            () = tell_members(&sessions) => {}
+            () = report_to_operators(&sessions) => {}
+            () = report_to_members(&sessions) => {}
         }
     }
 }
 
 /// Logs each change of the alarms, and sends its notification.
-async fn tell_operators(sessions: &SessionService) {
+async fn report_to_operators(sessions: &SessionService) {
     loop {
         await_next_check(sessions).await;
 
@@ -115,18 +115,18 @@ async fn tell_operators(sessions: &SessionService) {
         for (change, dated) in changes {
             log(change, &dated.alarm);
             let notification = dated.notification(change, &cluster.node_name);
-            sessions.events.tell(StreamEvent::alarm(notification));
+            sessions.events.emit(StreamEvent::alarm(notification));
 
             if ietf_alarms::is_served(&sessions.server().schema) {
                 let content = ietf_alarms::notification(&dated.alarm, change, clock::wall());
-                sessions.events.tell(StreamEvent::new("/ietf-alarms:alarm-notification", content));
+                sessions.events.emit(StreamEvent::new("/ietf-alarms:alarm-notification", content));
             }
         }
     }
 }
 
 /// Passes each change of the alarms to the agent, which tells the other members (PROTOCOL E1).
-async fn tell_members(sessions: &SessionService) {
+async fn report_to_members(sessions: &SessionService) {
     let mut last_report = None;
     loop {
         // The view must not be kept during a wait, because it holds earlier revisions.

@@ -308,7 +308,7 @@ impl ClientSession {
         };
         self.service
             .events
-            .tell_in_batch(self.client.session(session.id).end(cause.reason(), killed_by));
+            .emit_batched(self.client.session(session.id).end(cause.reason(), killed_by));
 
         let ended = self.service.agent.request(SessionEvent::Ended(session));
         match timeout(Duration::from_secs(SESSION_END_TIMEOUT_S), ended).await {
@@ -340,7 +340,7 @@ async fn open_in_agent(
         Some(Answer::Opened(key)) => {
             // With this session, the member gives no further receipts.
             service.agent.await_receipts().await;
-            service.events.tell_in_batch(peer.session(key.id).start());
+            service.events.emit_batched(peer.session(key.id).start());
             Stage::Open(key)
         }
         Some(Answer::Refused(reason)) => {

@@ -89,7 +89,7 @@ impl SessionService {
     }
 
     /// Adds a statement to those that this member sends with its settings.
-    pub(crate) async fn tell_members(&self, name: &str, value: String) {
+    pub(crate) async fn share_with_members(&self, name: &str, value: String) {
         self.agent.request(SessionEvent::Setting { name: name.to_owned(), value }).await;
     }
 

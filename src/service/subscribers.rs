@@ -70,7 +70,7 @@ pub(crate) struct SubscriberWatch {
     pub(crate) last_number: u64,
     /// The access rules, and the subscriptions with all their matches, at the last look.
     rules: Container,
-    told: BTreeMap<u64, (Arc<Subscriber>, SubscriberNews)>,
+    announced: BTreeMap<u64, (Arc<Subscriber>, SubscriberNews)>,
 }
 
 impl Subscribers {
@@ -158,7 +158,7 @@ impl SubscriberWatch {
             wanted,
             last_number: 0,
             rules: Container::default(),
-            told: BTreeMap::new(),
+            announced: BTreeMap::new(),
         }
     }
 
@@ -170,19 +170,19 @@ impl SubscriberWatch {
             self.last_number = self.service.subscribers.last_number();
             locked.clone()
         };
-        let mut earlier = std::mem::take(&mut self.told);
+        let mut earlier = std::mem::take(&mut self.announced);
 
         let mut messages = Vec::new();
         for (number, (subscriber, _)) in table {
-            let told = earlier.remove(&number);
-            let now = match &told {
+            let announced = earlier.remove(&number);
+            let now = match &announced {
                 Some((same, news)) if Arc::ptr_eq(same, &subscriber) && !has_new_rules => {
                     news.clone()
                 }
                 _ => self.describe(number, &subscriber).await,
             };
 
-            let before = told.map(|(_, news)| news.matches).unwrap_or_default();
+            let before = announced.map(|(_, news)| news.matches).unwrap_or_default();
             let only = |these: &[usize], not: &[usize]| {
                 let matches = these.iter().copied().filter(|index| !not.contains(index)).collect();
                 SubscriberNews { matches, ..now.clone() }
@@ -191,7 +191,7 @@ impl SubscriberWatch {
                 messages.push(("unsubscribed", only(&before, &now.matches)));
                 messages.push(("subscribed", only(&now.matches, &before)));
             }
-            self.told.insert(number, (subscriber, now));
+            self.announced.insert(number, (subscriber, now));
         }
 
         // A session may have ended one subscription, and then begun another.

@@ -134,7 +134,7 @@ pub(crate) enum Action {
     /// Tell the application that its prepared change is committed, and that no `commit` comes.
     Release(Reservation),
     /// Answer a call of the agent.
-    Tell(CallId, HookAnswer),
+    Reply(CallId, HookAnswer),
     /// Tell the agent that the application has processed the whole configuration.
     Announce,
     /// Tell the application that it takes part in votes.

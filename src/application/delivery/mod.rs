@@ -246,7 +246,7 @@ impl Delivery {
         let before = self.running.replace(content.clone());
         let is_replaced = before.as_ref().is_some_and(|it| !it.tree.root.same(&content.tree.root));
         if is_concerned || self.role.is_active_only && before.is_none() {
-            self.convergence.told(before.map(|it| it.version()), content.version());
+            self.convergence.on_relevant_revision(before.map(|it| it.version()), content.version());
         }
 
         // The new content shares nothing with the earlier versions.
@@ -262,7 +262,7 @@ impl Delivery {
     fn commit(&mut self, new: NewRevision) -> Option<Remark> {
         let after = Version { revision: new.revision, tree: new.change.after.clone() };
         let before = self.move_on(after.clone());
-        self.convergence.told(before, after);
+        self.convergence.on_relevant_revision(before, after);
 
         let Some(sequence) = self.follower() else {
             self.outlast(new.bytes);

@@ -354,7 +354,7 @@ impl Sequence {
                 Some(Action::Request(HookRequest::Validation { phase, call, change }))
             }
             ChangeTask::ObsoleteValidation(call) => {
-                Some(Action::Tell(call, HookAnswer::No("it was not asked in time".to_owned())))
+                Some(Action::Reply(call, HookAnswer::No("it was not asked in time".to_owned())))
             }
             ChangeTask::Abort(call) => {
                 // The `abort` of a linked participant has no argument, and means the newest change.
@@ -411,7 +411,7 @@ impl Sequence {
         let reservation = reservation.filter(|_| phase == ChangePhase::Prepare);
         self.prepared.extend(reservation.map(|reservation| (call, reservation)));
 
-        self.ready.push_back(Action::Tell(call, answer));
+        self.ready.push_back(Action::Reply(call, answer));
         self.update_batching(now);
     }
 
@@ -437,7 +437,7 @@ impl Sequence {
 
         match request {
             OpenRequest::FullSync(Some(call)) => {
-                self.ready.push_back(Action::Tell(call, HookAnswer::Yes));
+                self.ready.push_back(Action::Reply(call, HookAnswer::Yes));
             }
             OpenRequest::FullSync(None) if !self.kind.is_linked() => self.announce(),
             OpenRequest::Commit if !matches!(answer, CommitAnswer::Skipped) => self.pause(now),

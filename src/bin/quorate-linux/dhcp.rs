@@ -117,7 +117,7 @@ impl DhcpClients {
 
         let deadlines = leases.values().map(|lease| lease.ends).chain([self.paused_until]);
         self.due = deadlines.filter(|due| *due > clock::uptime()).min();
-        self.signal.tell(leases.values().flat_map(|lease| lease.name_servers.clone()).collect());
+        self.signal.notify(leases.values().flat_map(|lease| lease.name_servers.clone()).collect());
         leases
     }
 

@@ -135,7 +135,7 @@ impl SystemKeeper {
 
 impl LeaseSignal {
     /// Wakes the job if the servers have changed.
-    pub(crate) fn tell(&self, servers: Vec<IpAddr>) {
+    pub(crate) fn notify(&self, servers: Vec<IpAddr>) {
         let mut known = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
         if *known != servers {
             *known = servers;

@@ -80,7 +80,7 @@ impl<'a> WatchedFiles<'a> {
                 .iter()
                 .map(|text| format!("tolerated in the configuration: {text}")),
         );
-        models.tell_agents(tolerances)?;
+        models.write_agent_options(tolerances)?;
         Ok(files)
     }
 

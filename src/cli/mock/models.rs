@@ -68,7 +68,7 @@ impl MockModels {
 
         let agents_file = self.repaired_dir.join(compiled::FILE);
         let start_compiler = |models: &Self| {
-            models.tell_agents(MockTolerances::default())?;
+            models.write_agent_options(MockTolerances::default())?;
             let info = prepare(&models.settings)?;
             let first = info.first().map(|it| &*it.directory).unwrap_or(processes.directory());
             processes.start_compiler(first, &agents_file).map(|()| info)
@@ -119,7 +119,7 @@ impl MockModels {
         self.prepared = PreparedModels { own, selection, ..PreparedModels::default() };
     }
 
-    pub(super) fn tell_agents(&self, tolerances: MockTolerances) -> anyhow::Result<()> {
+    pub(super) fn write_agent_options(&self, tolerances: MockTolerances) -> anyhow::Result<()> {
         let options = MockOptions { tolerances, selection: self.prepared.selection.clone() };
         Ok(fs::write(self.repaired_dir.join(OPTIONS_FILE), serde_json::to_vec(&options)?)?)
     }

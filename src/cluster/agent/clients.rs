@@ -74,7 +74,9 @@ impl Agent {
             SessionEvent::Logins(change) => {
                 self.session.change_logins(&mut self.ctx, reply, change)
             }
-            SessionEvent::Earlier(name) => self.session.tell_earlier(&mut self.ctx, reply, name),
+            SessionEvent::Earlier(name) => {
+                self.session.answer_earlier_revision(&mut self.ctx, reply, name)
+            }
             SessionEvent::Ended(session) => {
                 self.end_session(session, reply);
                 self.session.free_early_id(session.id);

@@ -316,8 +316,8 @@ impl Peers {
         self.connected.insert(peer);
         pair.meet_partner(core);
         if core.rules.hold(Rule::SettingsAgain) {
-            self.settings.tell_again(peer);
-            self.settings.tell_of_passwords(peer, &mut core.effects.sends);
+            self.settings.resend_to(peer);
+            self.settings.send_password_paths(peer, &mut core.effects.sends);
         }
         core.info.refused.remove(&peer);
         self.strangers = false;

@@ -262,13 +262,17 @@ fn make_offer(ctx: &mut AgentContext) {
     let prospect = Some(SwitchProspect { is_manual, ..dry_runs.prospect(ctx.core.free_space) });
     if offer.prospect != prospect {
         offer.prospect = prospect;
-        others.tell_again();
+        others.resend_to_all();
         ctx.core.view_is_stale = true;
     }
 
     let boot = ctx.core.parameters.boot.counter;
     let receivers = ctx.peers.started_members(&ctx.core.state);
-    ctx.core.effects.sends.extend(others.tell(ctx.core.now.monotonic, (boot, offer), receivers));
+    ctx.core.effects.sends.extend(others.due_messages(
+        ctx.core.now.monotonic,
+        (boot, offer),
+        receivers,
+    ));
 }
 
 fn begin_dry_run_when_due(ctx: &mut AgentContext) {

@@ -345,7 +345,7 @@ impl World {
             if let (Some(session), Some(what)) =
                 (self.clients[c].session, effective(&open_request.action))
             {
-                self.oracle.told(session, what, false)?;
+                self.oracle.record_reply(session, what, false)?;
             }
         }
         self.clients[c].forget();
@@ -437,7 +437,7 @@ impl World {
         self.oracle.counts.acknowledged += 1;
         let Some(session) = self.clients[c].session else { return Ok(()) };
         if let Some(what) = effective(&Some(action.clone())) {
-            self.oracle.told(session, what, true)?;
+            self.oracle.record_reply(session, what, true)?;
         }
         let is_own_edit = self.is_application(c) && matches!(action, Action::Edit(_));
         self.oracle.counts.own_edits += u64::from(is_own_edit);
@@ -539,7 +539,7 @@ impl World {
         if let (Some(session), Some(what)) =
             (self.clients[c].session, effective(&open_request.action))
         {
-            self.oracle.told(session, what, false)?;
+            self.oracle.record_reply(session, what, false)?;
         }
         self.clients[c].staged = None;
         if open_request.action == Some(Action::Close) {

@@ -72,7 +72,7 @@ pub(super) struct Oracle {
     /// The highest acknowledged revision that all readers must see. The policy `majority` does not
     /// promise this.
     pub(super) shown: Revision,
-    told: BTreeMap<(SessionKey, Effective), Told>,
+    replies: BTreeMap<(SessionKey, Effective), Told>,
     pub(super) counts: Counts,
 }
 
@@ -257,7 +257,7 @@ impl Oracle {
             fates: BTreeMap::new(),
             acknowledged: Revision(0),
             shown: Revision(0),
-            told: BTreeMap::new(),
+            replies: BTreeMap::new(),
             counts: Counts::default(),
         }
     }
@@ -455,13 +455,13 @@ impl Oracle {
 
     /// Records the reply to a request that writes no value. If it was ok, the request must have
     /// taken effect (S12).
-    pub(super) fn told(
+    pub(super) fn record_reply(
         &mut self,
         session: SessionKey,
         what: Effective,
         ok: bool,
     ) -> Result<(), Violation> {
-        let told = self.told.entry((session, what)).or_default();
+        let told = self.replies.entry((session, what)).or_default();
         if !ok {
             told.unknown += 1;
             return Ok(());
@@ -513,7 +513,7 @@ impl Oracle {
                 format!("{value}: expected {fate:?}, but it was committed {times} times")
             })?;
         }
-        for ((session, what), told) in &self.told {
+        for ((session, what), told) in &self.replies {
             let times = self.history.effective(*session, *what);
             // An ordinary commit of the owner also confirms.
             let most = told.ok + told.unknown;

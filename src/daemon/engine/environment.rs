@@ -109,10 +109,10 @@ impl Environment for Engine {
             lone_start::forget_alarm(&*self.disk)?;
         }
         if before.leader_term != view.leader_term {
-            self.events.tell(StreamEvent::leader_change(&view.cluster));
+            self.events.emit(StreamEvent::leader_change(&view.cluster));
         }
         if let Some(event) = StreamEvent::pair_change(&before.cluster, &view.cluster) {
-            self.events.tell(event);
+            self.events.emit(event);
         }
         if let Some(command) = way_to_writes(&view)
             && way_to_writes(&before).is_none()

@@ -133,8 +133,8 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
                 }
                 Action::Abort(prepared) => self.end("abort", &prepared).await?,
                 Action::Release(prepared) => self.end("committed", &prepared).await?,
-                Action::Tell(call, answer) => {
-                    self.tell_agent(Input::Participant(call, answer)).await?
+                Action::Reply(call, answer) => {
+                    self.send_to_agent(Input::Participant(call, answer)).await?
                 }
                 Action::Announce => self.announce().await?,
                 Action::Admit => self.admit().await?,
@@ -370,10 +370,10 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     }
 
     async fn report_validator(&self, event: ValidatorEvent) -> Result<(), Disconnected> {
-        self.tell_agent(Input::Application(self.enrolment.id, event)).await
+        self.send_to_agent(Input::Application(self.enrolment.id, event)).await
     }
 
-    async fn tell_agent(&self, input: Input) -> Result<(), Disconnected> {
+    async fn send_to_agent(&self, input: Input) -> Result<(), Disconnected> {
         self.enrolment.registry.inputs.send(input).await.map_err(|_ended| Disconnected)
     }
 }

@@ -190,7 +190,7 @@ impl Worker {
                     self.guarded("abort", |participant| participant.abort());
                     continue;
                 }
-                Action::Tell(call, answer) => {
+                Action::Reply(call, answer) => {
                     self.answer(call, answer);
                     continue;
                 }

@@ -83,7 +83,7 @@ impl<'a> RequestSender<'a> {
     /// Sends a request, unless it has nothing for the application.
     pub(super) async fn send(&mut self, request: HookRequest) -> Result<SentChange, Disconnected> {
         if let Some(roles) = self.roles {
-            self.office = roles.tell().await?.map(office).unwrap_or_default();
+            self.office = roles.notify().await?.map(office).unwrap_or_default();
         }
 
         match request {

@@ -18,18 +18,18 @@ pub(super) struct RoleTeller<'a> {
     record: &'a ApplicationRecord,
     link: &'a ApplicationLink,
     /// The parameters of the last notification. The lock keeps the notifications in order.
-    told: Mutex<String>,
+    last_sent: Mutex<String>,
 }
 
 impl<'a> RoleTeller<'a> {
     pub(super) fn new(record: &'a ApplicationRecord, link: &'a ApplicationLink) -> Self {
-        Self { record, link, told: Mutex::default() }
+        Self { record, link, last_sent: Mutex::default() }
     }
 
     /// Sends each change at once, also while a hook runs. A permit ends without the agent's thread, which may hang.
     pub(super) async fn run(&self) -> Result<Infallible, Disconnected> {
         loop {
-            let until = self.tell().await?.and_then(|status| status.until);
+            let until = self.notify().await?.and_then(|status| status.until);
             let rest_ms = until.map_or(u64::MAX, |until| until.ms_since(clock::now()));
             let rest = Duration::from_millis(rest_ms.clamp(1, PERMIT_LOOK_MS));
             timeout(rest, self.record.role.notified()).await.unwrap_or_default();
@@ -37,23 +37,23 @@ impl<'a> RoleTeller<'a> {
     }
 
     /// Sends the role if it has changed, and returns it.
-    pub(super) async fn tell(&self) -> Result<Option<RoleStatus>, Disconnected> {
-        let mut told = self.told.lock().await;
+    pub(super) async fn notify(&self) -> Result<Option<RoleStatus>, Disconnected> {
+        let mut last_sent = self.last_sent.lock().await;
         let Some(status) = self.record.with(|delivery, now| delivery.role(now)) else {
             return Ok(None);
         };
 
         let params = format!("{{{}\"role\":\"{}\"}}", office(status), status.role.name());
-        if *told != params {
+        if *last_sent != params {
             self.link.send(message::notification("role", &params)).await?;
-            *told = params;
+            *last_sent = params;
         }
         Ok(Some(status))
     }
 
     /// Waits until the application has handled all that it has got. Returns whether it is standby.
     pub(super) async fn sync(&self) -> Result<bool, Disconnected> {
-        self.tell().await?;
+        self.notify().await?;
 
         let mut pending = self.link.request("sync", "{}".to_owned());
         loop {

@@ -23,14 +23,14 @@ pub(crate) async fn run(applications: Registry, history: RunningHistory, mut shu
     tokio::select! {
         biased;
         () = shutdown.requested() => {}
-        () = tell_members(&applications, &history.agent) => {}
+        () = report_to_members(&applications, &history.agent) => {}
         () = complete_records(&applications, &history) => {}
         () = keep_file(&applications, &history.agent) => {}
     }
 }
 
 /// Passes each change of the applications to the agent, which tells the other members (PROTOCOL E5).
-async fn tell_members(applications: &Registry, agent: &AgentHandle) {
+async fn report_to_members(applications: &Registry, agent: &AgentHandle) {
     let mut last_reports = Vec::new();
     loop {
         let (is_alone, is_other_stuck) = {

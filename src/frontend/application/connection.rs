@@ -2,7 +2,7 @@
 
 use super::ApplicationService;
 use super::input::MessageReader;
-use super::listening::{Listening, notification_nodes, tell_of_subscribers};
+use super::listening::{Listening, notification_nodes, report_subscribers};
 use super::requests::{ApplicationUser, is_for_agent, report_of_device};
 use super::trace;
 use crate::application::attach::{Attach, has_subscriptions, name_in, welcome};
@@ -402,7 +402,7 @@ impl AttachedApplication {
     async fn listen(&self) -> Parting {
         tokio::select! {
             parting = self.pass_events() => parting,
-            parting = tell_of_subscribers(&self.user.session, &self.user.link, &self.supervised) => parting,
+            parting = report_subscribers(&self.user.session, &self.user.link, &self.supervised) => parting,
         }
     }
 

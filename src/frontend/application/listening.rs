@@ -123,7 +123,7 @@ pub(super) fn notification_nodes(
 }
 
 /// Tells an application who subscribes to these notifications, and who leaves.
-pub(super) async fn tell_of_subscribers(
+pub(super) async fn report_subscribers(
     session: &ClientSession,
     link: &ApplicationLink,
     filters: &[Vec<NodeId>],

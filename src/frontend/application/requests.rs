@@ -179,7 +179,7 @@ impl ApplicationUser {
         done: oneshot::Sender<()>,
     ) -> QueuedMessage {
         previous.await.unwrap_or_default();
-        QueuedMessage::Line(match self.tell(params, done).await {
+        QueuedMessage::Line(match self.publish(params, done).await {
             Ok(is_stored) => {
                 message::response(&id, if is_stored { "{}" } else { "{\"stored\":false}" })
             }
@@ -187,7 +187,11 @@ impl ApplicationUser {
         })
     }
 
-    async fn tell(&self, params: String, done: oneshot::Sender<()>) -> Result<bool, RequestError> {
+    async fn publish(
+        &self,
+        params: String,
+        done: oneshot::Sender<()>,
+    ) -> Result<bool, RequestError> {
         let (trusted, seed) =
             (self.session.trusted(&self.rules, "send notifications")?, self.session.seed());
         let parsed =

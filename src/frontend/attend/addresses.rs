@@ -17,7 +17,7 @@ const FILE: &str = "virtual-addresses";
 pub(super) struct TakenAddresses {
     data_dir: PathBuf,
     content: String,
-    is_told: bool,
+    is_reported: bool,
 }
 
 impl TakenAddresses {
@@ -25,7 +25,7 @@ impl TakenAddresses {
     pub(super) fn read(data_dir: PathBuf) -> Self {
         let bytes_max = usize::try_from(VIP_MESSAGE_BYTES_MAX).unwrap_or_default();
         let bytes = PlainFiles(data_dir.clone()).read(FILE, bytes_max).unwrap_or_default();
-        Self { data_dir, is_told: false, content: String::from_utf8(bytes).unwrap_or_default() }
+        Self { data_dir, is_reported: false, content: String::from_utf8(bytes).unwrap_or_default() }
     }
 
     /// Returns the addresses to hold, and tells the other members about them.
@@ -42,11 +42,11 @@ impl TakenAddresses {
         let addresses = addresses.to_owned();
         if own != Some(&taken) {
             self.content = prefix + &taken;
-            self.is_told = false;
+            self.is_reported = false;
             self.save();
         }
-        if !std::mem::replace(&mut self.is_told, true) {
-            sessions.tell_members(TAKEN_ADDRESSES, taken).await;
+        if !std::mem::replace(&mut self.is_reported, true) {
+            sessions.share_with_members(TAKEN_ADDRESSES, taken).await;
         }
         Some(addresses)
     }

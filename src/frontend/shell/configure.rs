@@ -66,7 +66,7 @@ impl<'a> ShellSession<'a> {
             self.console.print(junos::ENTERING);
         }
         if self.console.screen.is_some() {
-            self.tell_of_pending_commit();
+            self.report_pending_commit();
         }
         Ok(())
     }
@@ -227,7 +227,7 @@ impl<'a> ShellSession<'a> {
             Err(ShellStop::Refused(errors)) => {
                 let has = |tag| errors.iter().any(|it| it.is(tag));
                 if has(AppTag::Conflict) {
-                    self.tell_of_pending_commit();
+                    self.report_pending_commit();
                 } else if has(AppTag::OutcomeUnknown)
                     && matches!(kind, TransactionKind::Confirmed { .. })
                 {
@@ -308,7 +308,7 @@ impl<'a> ShellSession<'a> {
         RequestError { message, ..error }
     }
 
-    pub(super) fn tell_of_pending_commit(&mut self) {
+    pub(super) fn report_pending_commit(&mut self) {
         if let Some(pending) = &self.session.service().cluster().confirmed {
             self.console.print(&format!("Note: {}.", pending_text(pending)));
         }

@@ -297,7 +297,7 @@ impl<'a> ShellSession<'a> {
         if cluster.leader.is_none() {
             self.console.print("This node has no contact with a leader: see `show cluster`.");
         }
-        self.tell_of_pending_commit();
+        self.report_pending_commit();
     }
 
     fn prompt(&self) -> String {

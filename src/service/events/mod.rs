@@ -156,13 +156,13 @@ impl EventStream {
     }
 
     /// Adds an event of this member. If the queue is full, the writer logs how many were dropped.
-    pub(crate) fn tell(&self, event: StreamEvent) {
-        self.tell_in_batch(event);
+    pub(crate) fn emit(&self, event: StreamEvent) {
+        self.emit_batched(event);
         self.0.urgent.notify_one();
     }
 
     /// Does the same for a frequent event, which is not worth a write to the flash of its own.
-    pub(crate) fn tell_in_batch(&self, event: StreamEvent) {
+    pub(crate) fn emit_batched(&self, event: StreamEvent) {
         if self.push([WriterJob::Event(event)]).is_err() {
             lock(&self.0.inbox).dropped += 1;
         }

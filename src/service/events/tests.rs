@@ -132,7 +132,7 @@ async fn every_event_becomes_durable_by_itself() {
     let disk = Arc::new(SimulatedDisk::new());
     let (stream, (_running, shutdown)) = (start(&disk), crate::runtime::shutdown::channel());
     assert!(is_stored(&stream).await);
-    stream.tell(event());
+    stream.emit(event());
     let syncs = disk.syncs();
     let synced = async {
         while disk.syncs() == syncs {
@@ -150,7 +150,7 @@ async fn every_event_becomes_durable_by_itself() {
 async fn the_events_in_memory_have_a_limit_in_bytes() {
     let stream = start(&Arc::new(SimulatedDisk::new()));
     (0..9)
-        .for_each(|_| stream.tell(StreamEvent::new("/m:n", "x".repeat(EVENT_RING_BYTES_MAX / 4))));
+        .for_each(|_| stream.emit(StreamEvent::new("/m:n", "x".repeat(EVENT_RING_BYTES_MAX / 4))));
     stream.caught_up().await.unwrap();
     stream.stop();
     // Without the files, only the memory is left.
@@ -178,7 +178,7 @@ async fn an_event_of_this_member_follows_the_others_in_time_unless_they_are_far_
     let (now, limit) = (clock::event_time().0, EVENT_AHEAD_MS_MAX * 1000);
     for (number, ahead) in [(1, limit - 1), (2, 1000 * limit)] {
         stream.feed(vec![FeedItem { time: EventTime(now + ahead), ..item(number) }]);
-        stream.tell(event());
+        stream.emit(event());
     }
     let times: Vec<u64> = check(&stream, 1).await.iter().map(|it| it.time.0).collect();
     assert!(times[1] > times[0] && times[3] < times[2], "{times:?}");
@@ -190,10 +190,10 @@ async fn durable_events_survive_a_power_failure() {
     let disk = Arc::new(SimulatedDisk::new());
     let stream = start(&disk);
     let count = 3 * EVENT_RING_MAX;
-    (2..count).for_each(|_| stream.tell(event()));
+    (2..count).for_each(|_| stream.emit(event()));
     assert!(is_stored(&stream).await);
     let mut disks = vec![disk.copy()];
-    stream.tell(event());
+    stream.emit(event());
     stream.make_durable();
     disks.push(disk.copy());
     stream.stop();
@@ -211,7 +211,7 @@ async fn only_its_own_kinds_of_events_wake_a_reader() {
     let mut reader = EventReader::new(&stream, Some(vec!["m:list".to_owned()]), 0);
     for (path, wakes) in [("/m:n", false), ("/m:n", false), ("/m:list[k='/']/n", true)] {
         assert!(timeout(Duration::ZERO, reader.ready()).await.is_err());
-        stream.tell(StreamEvent::new(path, String::new()));
+        stream.emit(StreamEvent::new(path, String::new()));
         stream.caught_up().await.unwrap();
         assert_eq!(timeout(Duration::ZERO, reader.ready()).await.is_ok(), wakes);
     }

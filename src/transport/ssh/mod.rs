@@ -287,10 +287,10 @@ struct Accepted<S> {
 impl<S: Service> Accepted<S> {
     async fn serve(self, permit: Arc<ConnectionPermit>, mut shutdown: Shutdown) {
         let Self { shared, tasks, address, stream, source, auth_timeout } = self;
-        let (tell_authenticated, authenticated) = oneshot::channel();
+        let (on_authenticated, authenticated) = oneshot::channel();
         let running = Arc::new(watch::Sender::new(0));
         let mut sessions = running.subscribe();
-        let signals = ConnectionSignals { authenticated: tell_authenticated, running };
+        let signals = ConnectionSignals { authenticated: on_authenticated, running };
         let handler =
             SshConnection::new(Arc::clone(&shared), tasks, source, Arc::clone(&permit), signals);
         let mut connection = Box::pin(shared.run(stream.clone(), source, handler));

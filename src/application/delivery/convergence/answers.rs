@@ -188,7 +188,7 @@ impl Convergence {
         if let Some(CommitError { reason, .. }) = outcome.error() {
             let is_new = self.failure.is_none() || !is_repair && self.unapplied.len() > listed;
             // A repair has the newest revision, which would change the stored state without a reason.
-            self.fail(after.revision.min(self.told), reason, is_repair);
+            self.fail(after.revision.min(self.last_relevant), reason, is_repair);
             self.failure.iter_mut().for_each(|failure| failure.first = failure.first.min(first));
             if is_repair {
                 self.repairs.rest(since, now);
@@ -240,7 +240,7 @@ impl Convergence {
     /// A provisional change repeats its revision, so one answer does not speak for that number.
     fn spare(&mut self, revision: Revision) {
         let is_repeated =
-            self.answered >= Some(revision) || self.told == revision && self.behind > 1;
+            self.answered >= Some(revision) || self.last_relevant == revision && self.behind > 1;
         if !is_repeated {
             self.spared.insert(revision);
         }
@@ -336,7 +336,7 @@ impl Convergence {
             self.behind = 0;
             self.versions.set_answered(None);
         } else {
-            let revisions = self.told.0.saturating_sub(version.revision.0);
+            let revisions = self.last_relevant.0.saturating_sub(version.revision.0);
             self.behind = self.behind.saturating_sub(1).min(revisions).max(1);
             self.versions.set_answered(self.options.applies.then_some(version));
         }

@@ -54,7 +54,7 @@ pub(crate) struct Convergence {
     instance: Option<String>,
     link: Link,
     /// The newest revision that concerns the application.
-    told: Revision,
+    last_relevant: Revision,
     /// Its content, until the application has answered it.
     target: Option<Version>,
     /// The revisions that it has not answered.
@@ -77,7 +77,7 @@ pub(crate) struct Convergence {
     /// The paths between the device and running, while the application is away or hangs.
     pending: Option<(PendingMark, ChangedPaths)>,
     /// Counts the calls of `told`.
-    told_count: u64,
+    relevant_count: u64,
     versions: DeviceVersions,
     /// True if the last whole content was stale, so that the leftovers are still there.
     owes_removal: bool,
@@ -97,7 +97,7 @@ pub(crate) struct Convergence {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PendingMark {
     revision: Revision,
-    told_count: u64,
+    relevant_count: u64,
 }
 
 /// The reason why the generated code of an application gets no changes. Each text names the nodes.
@@ -220,7 +220,7 @@ impl Convergence {
             link: if last.is_connected() { Link::Starting } else { Link::Absent },
             options: last.options,
             instance: last.instance,
-            told_count: last.told_count,
+            relevant_count: last.relevant_count,
             fitness: last.fitness,
             restarts: last.restarts,
             mismatch: last.mismatch,
@@ -233,7 +233,7 @@ impl Convergence {
     /// Makes this member responsible for the hardware.
     pub(super) fn take_over(&mut self, running: Option<Version>) {
         self.is_standby = false;
-        running.into_iter().for_each(|running| self.told(None, running));
+        running.into_iter().for_each(|running| self.on_relevant_revision(None, running));
     }
 
     /// Notes a revision that the next converted copy will have.
@@ -277,7 +277,7 @@ impl Convergence {
     }
 
     /// Notes that a revision concerns the application. `before` is running up to now, if it is known.
-    pub(super) fn told(&mut self, before: Option<Version>, after: Version) {
+    pub(super) fn on_relevant_revision(&mut self, before: Option<Version>, after: Version) {
         if self.is_standby {
             self.is_proven = false;
             return;
@@ -286,17 +286,17 @@ impl Convergence {
             self.versions.set_answered(before);
         }
 
-        self.told = after.revision;
+        self.last_relevant = after.revision;
         self.spared.remove_from(after.revision);
         self.answered.take_if(|answered| *answered >= after.revision);
         self.behind += 1;
-        self.told_count += 1;
+        self.relevant_count += 1;
         self.target = Some(after);
     }
 
     /// Notes that a revision does not concern the application.
     pub(super) fn passed(&mut self, revision: Revision) {
-        if revision > self.told && !self.is_standby {
+        if revision > self.last_relevant && !self.is_standby {
             self.spared.insert(revision);
         }
     }
@@ -328,7 +328,7 @@ impl Convergence {
     /// Takes the answer to `to_recall`.
     pub(super) fn recalled(&mut self, Recalled { versions, is_complete, newest, bytes }: Recalled) {
         if self.versions.recalled(versions, is_complete, bytes) && self.target.is_none() {
-            newest.into_iter().for_each(|newest| self.told(None, newest));
+            newest.into_iter().for_each(|newest| self.on_relevant_revision(None, newest));
         }
     }
 
@@ -455,7 +455,7 @@ impl Convergence {
     pub(super) fn miss_deadline(&mut self, revision: Revision) -> bool {
         let is_missed = !self.has_passed(revision);
         if is_missed {
-            self.overdue = Some(self.told);
+            self.overdue = Some(self.last_relevant);
         }
         is_missed
     }

@@ -65,7 +65,7 @@ impl Convergence {
 
     /// Returns the newest revision that concerns the application.
     pub(crate) fn newest_concern(&self) -> Revision {
-        self.told
+        self.last_relevant
     }
 
     /// Returns the state of a linked participant for the disk, if it has failed. It starts with the
@@ -112,13 +112,14 @@ impl Convergence {
     /// Returns whether the application has answered everything up to a revision that concerns it.
     pub(crate) fn has_passed(&self, revision: Revision) -> bool {
         self.is_standby
-            || self.answered >= Some(self.told.min(revision)) && !self.awaits_copy(revision)
+            || self.answered >= Some(self.last_relevant.min(revision))
+                && !self.awaits_copy(revision)
     }
 
     /// Returns whether this revision, or a later one, has concerned the application.
     pub(crate) fn is_concerned_since(&self, revision: Revision) -> bool {
         let is_unconverted = self.unconverted.is_some_and(|(_, last)| last >= revision);
-        (self.told >= revision || is_unconverted) && !self.spared.contains(revision)
+        (self.last_relevant >= revision || is_unconverted) && !self.spared.contains(revision)
     }
 
     /// Returns whether the device uses a revision that concerns it, or `None` if the client must wait.
@@ -208,7 +209,7 @@ impl Convergence {
         now: Timestamp,
     ) -> Option<(PendingMark, PathQuery)> {
         let target = self.target.as_ref().filter(|_| self.versions.held().next().is_some())?;
-        let mark = PendingMark { revision: target.revision, told_count: self.told_count };
+        let mark = PendingMark { revision: target.revision, relevant_count: self.relevant_count };
         let is_known = self.pending.as_ref().is_some_and(|(known, _)| *known == mark);
 
         let query = || PathQuery::Pending {
@@ -341,7 +342,7 @@ impl Convergence {
             return Vec::new();
         }
 
-        let revision = self.pending.as_ref().map_or(self.told, |(mark, _)| mark.revision);
+        let revision = self.pending.as_ref().map_or(self.last_relevant, |(mark, _)| mark.revision);
         let cause = UnappliedCause::Pending;
         let listed = |path: &String, change| UnappliedPath {
             path: path.clone(),
@@ -358,7 +359,10 @@ impl Convergence {
             all.extend(others.iter().map(|(path, change)| listed(path, *change)));
         }
         let is_outdated = self.versions.is_released()
-            && self.pending.as_ref().is_some_and(|(mark, _)| mark.told_count < self.told_count);
+            && self
+                .pending
+                .as_ref()
+                .is_some_and(|(mark, _)| mark.relevant_count < self.relevant_count);
         if all.is_empty()
             || is_outdated
             || self.versions.has_gap()

@@ -294,7 +294,7 @@ impl World {
                 }
                 Some(Action::Release(prepared)) => self.end_reservation(prepared.request_id),
                 Some(Action::Retire) => unreachable!("this application is always active"),
-                Some(Action::Tell(..) | Action::Announce | Action::Admit | Action::End) => {}
+                Some(Action::Reply(..) | Action::Announce | Action::Admit | Action::End) => {}
             }
         }
         true

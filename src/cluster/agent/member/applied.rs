@@ -156,7 +156,7 @@ impl MemberRole {
             session,
             origin: if let Body::Decision(it) = body { it.origin.clone() } else { "".into() },
         };
-        self.tell_participants(ctx, body.request().map(|request| request.txid), change);
+        self.notify_participants(ctx, body.request().map(|request| request.txid), change);
     }
 }
 

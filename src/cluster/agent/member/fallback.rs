@@ -49,7 +49,7 @@ impl MemberRole {
     fn use_provisionally(&mut self, ctx: &mut AgentContext, view: Tree) {
         let (before, after) = (view.clone(), self.with_provisional(ctx, view));
         let (user, origin) = Default::default();
-        self.tell_outside_log(
+        self.notify_unlogged_change(
             ctx,
             Proposed { before, after, user, session: None, origin, is_provisional: true },
         );

@@ -315,7 +315,7 @@ impl MemberRole {
         (self.own_data.provisional, self.own_data.refusal) = (Some(provisional), None);
         ctx.view_is_stale = true;
         let (before, after, origin) = (before.clone(), after.clone(), views.member.clone());
-        self.tell_outside_log(
+        self.notify_unlogged_change(
             ctx,
             Proposed {
                 before,
@@ -491,7 +491,7 @@ impl MemberRole {
         ctx.view_is_stale = true;
         if before != after && ctx.rules.hold(Rule::ProvisionalEnds) {
             let (user, origin) = Default::default();
-            self.tell_outside_log(
+            self.notify_unlogged_change(
                 ctx,
                 Proposed { before, after, user, session: None, origin, is_provisional: false },
             );

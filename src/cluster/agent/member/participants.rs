@@ -417,7 +417,7 @@ impl MemberRole {
 
     /// Tells the participants about a new revision that concerns them, in their order. Before that,
     /// those of them that have prepared another change release it (PROTOCOL N1).
-    pub(super) fn tell_participants(
+    pub(super) fn notify_participants(
         &mut self,
         ctx: &mut AgentContext,
         txid: Option<TxId>,
@@ -447,7 +447,7 @@ impl MemberRole {
     }
 
     /// Gives the participants a change that makes no revision. They release what they have prepared.
-    pub(super) fn tell_outside_log(&mut self, ctx: &mut AgentContext, mut change: Proposed) {
+    pub(super) fn notify_unlogged_change(&mut self, ctx: &mut AgentContext, mut change: Proposed) {
         self.withdraw_all(ctx, |_| true);
         let Some(delivered) = &mut self.participants.delivered else { return };
         change.before = std::mem::replace(&mut delivered.tree, change.after.clone());

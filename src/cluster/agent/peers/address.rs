@@ -139,8 +139,8 @@ impl Peers {
             return;
         };
         self.heard_vacated(term);
-        let tell = |to: &_| ToPeer { to: *to, message: PeerMessage::Vacated { term } };
-        core.effects.sends.extend(self.connected.iter().map(tell));
+        let notify = |to: &_| ToPeer { to: *to, message: PeerMessage::Vacated { term } };
+        core.effects.sends.extend(self.connected.iter().map(notify));
     }
 
     /// Notes whether the partner may have become the leader. Of two members, neither does so without

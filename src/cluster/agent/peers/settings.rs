@@ -26,7 +26,7 @@ pub(super) const ABSENT_CAPACITY: &str = "memory of an absent member";
 #[derive(Debug, Default)]
 pub(in crate::agent) struct SettingsExchange {
     own: CommonSettings,
-    told: BTreeSet<Incarnation>,
+    sent_to: BTreeSet<Incarnation>,
     /// The member that `repeat` has chosen last.
     repeated: Option<Incarnation>,
     others: BTreeMap<Incarnation, CommonSettings>,
@@ -82,7 +82,7 @@ impl SettingsExchange {
     }
 
     /// Tells a member at once where the passwords are, because it is about to serve clients.
-    pub(super) fn tell_of_passwords(&self, to: Incarnation, sends: &mut Vec<ToPeer>) {
+    pub(super) fn send_password_paths(&self, to: Incarnation, sends: &mut Vec<ToPeer>) {
         if decode_member_info(&self.own).password_leaf.is_some() {
             sends.push(ToPeer { to, message: PeerMessage::Settings(self.own.clone()) });
         }
@@ -127,14 +127,14 @@ impl SettingsExchange {
         self.state_capacities.get(&member).copied()
     }
 
-    pub(super) fn tell_again(&mut self, member: Incarnation) {
-        self.told.remove(&member);
+    pub(super) fn resend_to(&mut self, member: Incarnation) {
+        self.sent_to.remove(&member);
     }
 
     /// Tells one member after the other again, because a message can be lost.
     pub(super) fn repeat(&mut self) {
-        self.repeated = self.told.iter().copied().find(|it| Some(*it) > self.repeated);
-        self.told.retain(|it| Some(*it) != self.repeated);
+        self.repeated = self.sent_to.iter().copied().find(|it| Some(*it) > self.repeated);
+        self.sent_to.retain(|it| Some(*it) != self.repeated);
     }
 
     /// Returns the members that differ, with the settings and both values.
@@ -151,13 +151,13 @@ impl SettingsExchange {
         sends: &mut Vec<ToPeer>,
     ) -> bool {
         if own != self.own {
-            (self.own, self.told) = (own, BTreeSet::new());
+            (self.own, self.sent_to) = (own, BTreeSet::new());
         }
         self.others.retain(|member, _| connected.contains(member));
-        let tell =
+        let message_to =
             |to: &Incarnation| ToPeer { to: *to, message: PeerMessage::Settings(self.own.clone()) };
-        sends.extend(connected.difference(&self.told).map(tell));
-        self.told.extend(connected);
+        sends.extend(connected.difference(&self.sent_to).map(message_to));
+        self.sent_to.extend(connected);
         let differences = self
             .others
             .iter()

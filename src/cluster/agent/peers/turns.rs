@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub(in crate::agent) struct RemoteHooks {
     own: ActivityReport,
-    told: BTreeSet<Incarnation>,
-    told_at: Timestamp,
+    sent_to: BTreeSet<Incarnation>,
+    sent_at: Timestamp,
     /// They are kept while their member is away, because its applications can outlast its agent.
     others: BTreeMap<Incarnation, HeardReport>,
     /// The applications whose hooks have come to rest on another member since the last look.
@@ -128,8 +128,8 @@ impl Peers {
     ) {
         let (now, term) = (core.now.monotonic, core.node.term());
         let is_active = self.tenures.present.is_some();
-        let repeats = now.ms_since(self.remote_hooks.told_at) >= LINKS_REPORT_MS
-            && self.may_repeat(core, self.remote_hooks.told_at);
+        let repeats = now.ms_since(self.remote_hooks.sent_at) >= LINKS_REPORT_MS
+            && self.may_repeat(core, self.remote_hooks.sent_at);
         let receivers = BTreeSet::from_iter(self.started_members(&core.state));
 
         let remote = &mut self.remote_hooks;
@@ -137,15 +137,15 @@ impl Peers {
         if report != remote.own || repeats {
             remote.own = report;
             remote.own.serial.advance(core.parameters.boot.counter);
-            remote.told.clear();
-            remote.told_at = now;
+            remote.sent_to.clear();
+            remote.sent_at = now;
         }
 
-        for to in receivers.difference(&remote.told).copied() {
+        for to in receivers.difference(&remote.sent_to).copied() {
             let message = PeerMessage::Activity(remote.own.clone());
             core.effects.sends.push(ToPeer { to, message });
         }
-        remote.told = receivers;
+        remote.sent_to = receivers;
         remote.others.retain(|member, _| {
             core.state.member(*member).is_some() || member.0 >= core.state.next_incarnation
         });

@@ -107,7 +107,7 @@ impl SessionRole {
     }
 
     /// Answers with the data of all members at an earlier revision.
-    pub(in crate::agent) fn tell_earlier(
+    pub(in crate::agent) fn answer_earlier_revision(
         &self,
         ctx: &mut AgentContext,
         reply: ReplyTo,

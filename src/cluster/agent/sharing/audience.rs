@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 /// The members that have been told the present content.
 #[derive(Debug, Default)]
 pub(super) struct Audience {
-    told: BTreeSet<Incarnation>,
+    sent_to: BTreeSet<Incarnation>,
     /// The member that `repeat` has chosen last.
     repeated: Option<Incarnation>,
 }
@@ -14,25 +14,25 @@ pub(super) struct Audience {
 impl Audience {
     /// Lets all members be told again, because the content has changed.
     pub(super) fn forget_all(&mut self) {
-        self.told.clear();
+        self.sent_to.clear();
     }
 
     pub(super) fn forget(&mut self, member: Incarnation) {
-        self.told.remove(&member);
+        self.sent_to.remove(&member);
     }
 
     /// Lets one member after the other be told again, because a message can be lost. So the idle traffic of
     /// a member does not grow with the number of members (PROTOCOL G4).
     pub(super) fn repeat(&mut self) {
-        let next = self.told.iter().find(|it| Some(**it) > self.repeated);
-        self.repeated = next.or(self.told.first()).copied();
-        self.told.retain(|it| Some(*it) != self.repeated);
+        let next = self.sent_to.iter().find(|it| Some(**it) > self.repeated);
+        self.repeated = next.or(self.sent_to.first()).copied();
+        self.sent_to.retain(|it| Some(*it) != self.repeated);
     }
 
     /// Returns the connected members that must be told now. Afterwards, they count as told.
     pub(super) fn take_untold(&mut self, connected: &BTreeSet<Incarnation>) -> Vec<Incarnation> {
-        let untold = connected.difference(&self.told).copied().collect();
-        self.told.clone_from(connected);
+        let untold = connected.difference(&self.sent_to).copied().collect();
+        self.sent_to.clone_from(connected);
         untold
     }
 }

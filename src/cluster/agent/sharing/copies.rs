@@ -222,7 +222,7 @@ impl CopyStore {
         self.fetches.retain(|_, it| it.holder != member);
         self.confirmations.forget(member);
         self.audience.forget(member);
-        self.tell(ctx);
+        self.send_inventory(ctx);
     }
 
     /// Ends the waits that have lasted too long, drops the state of removed members, and tells one member what
@@ -240,7 +240,7 @@ impl CopyStore {
         if ctx.repeats {
             self.audience.repeat();
         }
-        self.tell(ctx);
+        self.send_inventory(ctx);
     }
 
     /// Gives the copies of a removed member to the member that has taken its name soon after, as after a lost disk.
@@ -268,7 +268,7 @@ impl CopyStore {
         self.writers.retain(|_, it| now.ms_since(it.1) < COPY_ORPHAN_MS);
     }
 
-    fn tell(&mut self, ctx: &mut ShareContext<'_>) {
+    fn send_inventory(&mut self, ctx: &mut ShareContext<'_>) {
         if self.serials.is_empty() || !ctx.has_data() {
             return;
         }

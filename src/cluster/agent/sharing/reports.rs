@@ -40,7 +40,7 @@ impl ReportExchange {
 
     pub(super) fn set_alarms(&mut self, ctx: &mut ShareContext<'_>, alarms: Vec<ReportedAlarm>) {
         Arc::make_mut(&mut self.known.own).alarms = alarms;
-        self.tell_news(ctx);
+        self.send_changed(ctx);
     }
 
     pub(super) fn set_applications(
@@ -50,13 +50,13 @@ impl ReportExchange {
     ) {
         self.devices.member = Some(ctx.own);
         self.devices.own = Arc::new(applications);
-        self.tell_news(ctx);
+        self.send_changed(ctx);
     }
 
-    fn tell_news(&mut self, ctx: &mut ShareContext<'_>) {
+    fn send_changed(&mut self, ctx: &mut ShareContext<'_>) {
         self.serial.get_or_insert_default().advance(ctx.boot);
         self.audience.forget_all();
-        self.tell(ctx);
+        self.send_report(ctx);
     }
 
     pub(super) fn heard(
@@ -91,7 +91,7 @@ impl ReportExchange {
     pub(super) fn link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
         self.audience.forget(member);
         self.forget_absent(ctx);
-        self.tell(ctx);
+        self.send_report(ctx);
     }
 
     /// Sets the waits that this member knows of, and repeats its report to one member.
@@ -106,7 +106,7 @@ impl ReportExchange {
             self.audience.repeat();
         }
         self.forget_absent(ctx);
-        self.tell(ctx);
+        self.send_report(ctx);
     }
 
     /// Drops the reports that nobody keeps current any more.
@@ -118,7 +118,7 @@ impl ReportExchange {
         }
     }
 
-    fn tell(&mut self, ctx: &mut ShareContext<'_>) {
+    fn send_report(&mut self, ctx: &mut ShareContext<'_>) {
         let Some(serial) = self.serial.filter(|_| ctx.has_data()) else { return };
         for to in self.audience.take_untold(ctx.connected) {
             let report = MemberReport::clone(&self.known.own);

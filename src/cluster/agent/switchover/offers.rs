@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct OfferExchange {
     /// Each offer has the boot counter of its sender: after a restart, a member may have gone back.
     heard: BTreeMap<Incarnation, (u64, ModelOffer)>,
-    told: BTreeSet<Incarnation>,
+    sent_to: BTreeSet<Incarnation>,
     /// The time at which all are told again, because a message can be lost.
     repeat_at: Timestamp,
 }
@@ -26,8 +26,8 @@ impl OfferExchange {
     }
 
     /// Makes all receivers due, because the offer of this member has changed.
-    pub(super) fn tell_again(&mut self) {
-        self.told.clear();
+    pub(super) fn resend_to_all(&mut self) {
+        self.sent_to.clear();
     }
 
     /// Forgets the offers of boots that are not connected.
@@ -40,14 +40,14 @@ impl OfferExchange {
     }
 
     /// Returns the messages for those receivers that are due.
-    pub(super) fn tell(
+    pub(super) fn due_messages(
         &mut self,
         now: Timestamp,
         (boot, offer): (u64, &ModelOffer),
         receivers: impl Iterator<Item = Incarnation>,
     ) -> Vec<ToPeer> {
         if now >= self.repeat_at {
-            (self.repeat_at, self.told) = (now.plus_ms(LINKS_REPORT_MS), BTreeSet::new());
+            (self.repeat_at, self.sent_to) = (now.plus_ms(LINKS_REPORT_MS), BTreeSet::new());
         }
 
         let message = || PeerMessage::TriedOffer {
@@ -55,7 +55,7 @@ impl OfferExchange {
             offer: Box::new(offer.clone()),
             prospect: offer.prospect.clone().unwrap_or_default(),
         };
-        let due = receivers.filter(|to| self.told.insert(*to));
+        let due = receivers.filter(|to| self.sent_to.insert(*to));
         due.map(|to| ToPeer { to, message: message() }).collect()
     }
 }
@@ -71,7 +71,7 @@ mod tests {
             ModelOffer { schema_id: Digest([1; 32]), modules: "m".to_owned(), prospect: None };
         let (mut exchange, other) = (OfferExchange::default(), Incarnation(2));
         let sent = [0, 249, 250]
-            .map(|ms| exchange.tell(Timestamp(ms), (1, &offer), [other].into_iter()).len());
+            .map(|ms| exchange.due_messages(Timestamp(ms), (1, &offer), [other].into_iter()).len());
         assert_eq!(sent, [1, 0, 1]);
         assert!(exchange.hear(other, 4, offer.clone()) && !exchange.hear(other, 4, offer.clone()));
         exchange.keep_of(&[(other, 4)].into());

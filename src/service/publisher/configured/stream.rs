@@ -80,7 +80,7 @@ impl<'a> Stream<'a> {
             tokio::select! {
                 biased;
                 () = shutdown.requested() => {
-                    self.tell(StateChange::Suspended(Reason::MemberStopping)).await;
+                    self.send_last(StateChange::Suspended(Reason::MemberStopping)).await;
                     return Err(End::Restart);
                 }
                 _ = self.task.orders.changed() => self.follow_order(&mut served).await?,
@@ -137,13 +137,13 @@ impl<'a> Stream<'a> {
         match progress {
             Progress::Continues => Ok(()),
             Progress::Completed => {
-                self.tell(StateChange::Completed).await;
+                self.send_last(StateChange::Completed).await;
                 Err(End::Concluded)
             }
             Progress::Terminated(Reason::NoSuchSubscription) => Err(self.deny().await),
             // This member is cut off, or has missed events. Silence would mean that nothing happens.
             Progress::Terminated(_) => {
-                self.tell(StateChange::Suspended(served.suspension)).await;
+                self.send_last(StateChange::Suspended(served.suspension)).await;
                 Err(End::Suspended(format!(
                     "this member cannot go on: {}",
                     served.suspension.identity()
@@ -153,7 +153,7 @@ impl<'a> Stream<'a> {
     }
 
     async fn deny(&mut self) -> End {
-        self.tell(StateChange::Terminated(Reason::NoSuchSubscription)).await;
+        self.send_last(StateChange::Terminated(Reason::NoSuchSubscription)).await;
         End::Denied(format!("the access of its owner {} has ended", self.order.owner.user))
     }
 
@@ -166,13 +166,13 @@ impl<'a> Stream<'a> {
                 true => StateChange::Terminated(Reason::NoSuchSubscription),
                 false => StateChange::Suspended(Reason::LeadershipLost),
             };
-            self.tell(change).await;
+            self.send_last(change).await;
             return Err(End::Restart);
         };
 
         // The receiver must not take its copy of the shared data from this member for current.
         if (self.order.share, new.share) == (Share::Everything, Share::OwnData) {
-            self.tell(StateChange::Suspended(Reason::LeadershipLost)).await;
+            self.send_last(StateChange::Suspended(Reason::LeadershipLost)).await;
         }
         if self.held.is_some()
             || !new.has_stream_of(&self.order)
@@ -221,7 +221,7 @@ impl<'a> Stream<'a> {
 
         let sent = self.link.send(self.session, messages).await;
         if let Err(LinkError::TooBig { .. }) = sent {
-            self.tell(StateChange::Suspended(Reason::UpdateTooBig)).await;
+            self.send_last(StateChange::Suspended(Reason::UpdateTooBig)).await;
         }
         sent?;
         self.show(served, out.records);
@@ -229,7 +229,7 @@ impl<'a> Stream<'a> {
     }
 
     /// Sends the last message of the stream, if the receiver knows of the stream.
-    async fn tell(&mut self, change: StateChange) {
+    async fn send_last(&mut self, change: StateChange) {
         if self.held.is_none() {
             let mut out = self.outbox();
             out.add_state_change(change);

@@ -74,7 +74,7 @@ impl Cluster {
     #[track_caller]
     pub(super) fn attach(&mut self, id: u64, leaf: &str) -> Connection {
         let connection = self.connect_validator(id, self.validator(leaf, &[leaf]));
-        assert_eq!(self.told(connection), "voting");
+        assert_eq!(self.take_calls(connection), "voting");
         connection
     }
 
@@ -116,13 +116,13 @@ impl Cluster {
     }
 
     /// Returns the calls that an application has got since this function was last called.
-    pub(super) fn told(&mut self, (id, connection): Connection) -> String {
+    pub(super) fn take_calls(&mut self, (id, connection): Connection) -> String {
         let schema = Arc::clone(&self.schema);
         let node = self.nodes.get_mut(&id).unwrap();
         let hooks = node.hooks.extract_if(.., |hook| hook.participant == connection);
-        let mut told = Vec::new();
+        let mut calls = Vec::new();
         for HookCall { call, .. } in hooks {
-            told.push(match call {
+            calls.push(match call {
                 Hook::Validate { id, .. } => {
                     node.open_calls.push((connection, id));
                     "validate".to_owned()
@@ -144,7 +144,7 @@ impl Cluster {
                 }
             });
         }
-        told.join(", ")
+        calls.join(", ")
     }
 
     /// Answers the oldest open call among those that `told` has returned.
@@ -160,8 +160,8 @@ impl Cluster {
 
     /// Checks the new calls of an application, and accepts its oldest open one.
     #[track_caller]
-    pub(super) fn accepts(&mut self, connection: Connection, told: &str) {
-        assert_eq!(self.told(connection), told);
+    pub(super) fn accepts(&mut self, connection: Connection, calls: &str) {
+        assert_eq!(self.take_calls(connection), calls);
         self.says(connection, HookAnswer::Yes);
     }
 
@@ -179,11 +179,11 @@ fn an_application_gets_only_its_phases_and_learns_the_decision() {
     let (validator, preparer) =
         (cluster.connect_validator(id, validating), cluster.attach(id, "a"));
     let reply = cluster.change("a", "x");
-    assert_eq!(cluster.told(preparer), "");
+    assert_eq!(cluster.take_calls(preparer), "");
     cluster.accepts(validator, "voting, validate");
     cluster.accepts(preparer, "prepare - > a=x");
     assert_eq!(cluster.reply(reply), Some(Answer::Ok));
-    assert_eq!([validator, preparer].map(|it| cluster.told(it)), ["", "decided"]);
+    assert_eq!([validator, preparer].map(|it| cluster.take_calls(it)), ["", "decided"]);
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn the_app_tag_and_the_path_of_a_refusal_reach_the_client() {
     let mut cluster = Cluster::for_applications(3);
     let validator = cluster.attach(cluster.follower(), "a");
     let reply = cluster.change("a", "x");
-    cluster.told(validator);
+    cluster.take_calls(validator);
     let (app_tag, path) = (Some("too-hot".to_owned()), Some(InstancePath::default()));
     let refusal = HookAnswer::Refuses {
         tag: None,
@@ -322,7 +322,7 @@ fn an_application_that_attaches_during_a_vote_waits_for_its_end() {
     cluster.change("a", "x");
     let back = cluster.connect_validator(1, cluster.validator("a", &["a"]));
     cluster.change("a", "y");
-    assert_eq!(cluster.told(back), "");
+    assert_eq!(cluster.take_calls(back), "");
     cluster.accepts(slow, "voting, prepare - > a=x");
     cluster.accepts(slow, "decided, prepare a=x > a=y");
     cluster.accepts(back, "voting, prepare a=x > a=y");
@@ -368,7 +368,7 @@ fn a_repeated_vote_replaces_the_first_one_even_if_the_abort_is_lost() {
     cluster.accepts(slow, "prepare - > a=x, abort, prepare - > a=x");
     cluster.says(slow, HookAnswer::Yes);
     cluster.accepts(new, "voting, prepare - > a=x");
-    assert_eq!([old, new].map(|it| cluster.told(it)), ["abort", "decided"]);
+    assert_eq!([old, new].map(|it| cluster.take_calls(it)), ["abort", "decided"]);
 }
 
 #[test]
@@ -380,7 +380,7 @@ fn a_late_yes_is_aborted() {
     assert!(cluster.refusal(reply).ends_with("it did not answer within 2000 ms"));
     assert_eq!(cluster.write("a", "y"), Some(Answer::Ok));
     cluster.accepts(validator, "prepare - > a=x, late, abort");
-    assert_eq!(cluster.told(validator), "voting");
+    assert_eq!(cluster.take_calls(validator), "voting");
     cluster.check_running("a=y twin=0");
 }
 
@@ -394,7 +394,7 @@ fn a_vote_waits_a_moment_for_a_member_that_only_reconnects() {
         cluster.lose(member);
     };
     let reply = cluster.change("a", "x");
-    assert_eq!(cluster.told(validator), "prepare - > a=x");
+    assert_eq!(cluster.take_calls(validator), "prepare - > a=x");
     lose(&mut cluster);
     cluster.wait(VALIDATOR_RECONNECT_MS / 2);
     cluster.cut.clear();

@@ -11,12 +11,12 @@ fn start() -> (Cluster, At, u64) {
     let at = cluster.open(cluster.leader());
     let follower = cluster.follower();
     cluster.defers_commits = true;
-    tell_of_receipts(&mut cluster, at);
+    announce_receipts(&mut cluster, at);
     (cluster, at, follower)
 }
 
 /// Lets the leader learn who gives receipts. Until the first one, it sends `Stored`.
-fn tell_of_receipts(cluster: &mut Cluster, at: At) {
+fn announce_receipts(cluster: &mut Cluster, at: At) {
     let edit = cluster.set(Datastore::Running, "a", Some("0"));
     cluster.begin(at, edit);
     cluster.wait(10);
@@ -48,7 +48,7 @@ fn only_a_member_without_sessions_gives_receipts() {
     assert!(!is_ahead_of(&mut cluster, at, follower, "2"));
 
     cluster.send(follower, SessionEvent::Ended(session));
-    tell_of_receipts(&mut cluster, at);
+    announce_receipts(&mut cluster, at);
     assert!(is_ahead_of(&mut cluster, at, follower, "3"));
 }
 
@@ -62,7 +62,7 @@ fn a_read_without_a_session_stops_the_receipts_for_a_while() {
     cluster.wait(READER_STAYS_MS - 100);
     assert!(!is_ahead_of(&mut cluster, at, follower, "1"));
     cluster.wait(100);
-    tell_of_receipts(&mut cluster, at);
+    announce_receipts(&mut cluster, at);
     assert!(is_ahead_of(&mut cluster, at, follower, "2"));
 }
 

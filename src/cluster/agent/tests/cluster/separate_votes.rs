@@ -11,7 +11,7 @@ fn with_validators(count: u64) -> (Cluster, Vec<Connection>) {
     let validators: Vec<Connection> = (1..=count).map(|id| cluster.attach(id, "a")).collect();
     cluster.change("a", "0");
     validators.iter().for_each(|validator| cluster.accepts(*validator, "prepare - > a=0"));
-    validators.iter().for_each(|validator| assert_eq!(cluster.told(*validator), "decided"));
+    validators.iter().for_each(|validator| assert_eq!(cluster.take_calls(*validator), "decided"));
     (cluster, validators)
 }
 
@@ -30,7 +30,7 @@ fn changes_without_a_common_voter_do_not_wait_for_each_other() {
     assert_eq!((cluster.reply(quick), cluster.reply(slow)), (Some(Answer::Ok), None));
     validators.iter().for_each(|validator| cluster.accepts(*validator, "prepare a=0 > a=x"));
     assert_eq!(cluster.reply(slow), Some(Answer::Ok));
-    validators.iter().for_each(|validator| assert_eq!(cluster.told(*validator), "decided"));
+    validators.iter().for_each(|validator| assert_eq!(cluster.take_calls(*validator), "decided"));
     cluster.check_running("a=x b=1 twin=0 needs=n");
 }
 
@@ -42,7 +42,7 @@ fn a_change_that_others_have_made_invalid_during_its_vote_fails() {
     assert_eq!(cluster.write("needs", "n"), Some(Answer::Ok));
     cluster.accepts(validators[0], "prepare a=0 > -");
     assert!(cluster.refusal(removal).contains("../a"));
-    assert_eq!(cluster.told(validators[0]), "abort");
+    assert_eq!(cluster.take_calls(validators[0]), "abort");
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn changes_with_the_same_voters_are_stacked_and_decided_in_order() {
     assert_eq!(replies.map(|reply| cluster.reply(reply)), [Some(Answer::Ok), None]);
     assert_eq!(cluster.write("b", "1"), Some(Answer::Ok));
     validators.iter().for_each(|validator| cluster.accepts(*validator, "decided"));
-    validators.iter().for_each(|validator| assert_eq!(cluster.told(*validator), "decided"));
+    validators.iter().for_each(|validator| assert_eq!(cluster.take_calls(*validator), "decided"));
     cluster.check_running("a=2 b=1 twin=0");
 }
 
@@ -84,10 +84,10 @@ fn a_refusal_makes_the_votes_on_top_of_it_void_even_if_they_are_refusals() {
     cluster.accepts(validators[0], "prepare a=0 > a=1, prepare a=1 > a=2");
     cluster.says(validators[0], no());
     assert_eq!(cluster.reply(replies[1]), None);
-    cluster.told(validators[1]);
+    cluster.take_calls(validators[1]);
     cluster.says(validators[1], no());
     assert!(cluster.refusal(replies[0]).contains("node-2"));
-    assert_eq!(cluster.told(validators[0]), "abort, abort, prepare a=0 > a=2");
+    assert_eq!(cluster.take_calls(validators[0]), "abort, abort, prepare a=0 > a=2");
     assert_eq!(cluster.reply(replies[1]), None);
 }
 
@@ -113,7 +113,7 @@ fn a_change_that_is_invalid_on_top_of_an_open_vote_waits_for_its_end() {
     let at = cluster.open(1);
     cluster.begin(at, cluster.set(Datastore::Running, "a", None));
     let reply = cluster.change("needs", "n");
-    assert_eq!(cluster.told(validator), "voting, prepare a=0 > -");
+    assert_eq!(cluster.take_calls(validator), "voting, prepare a=0 > -");
     cluster.says(validator, no());
     cluster.accepts(validator, "abort, prepare a=0 > a=0 needs=n");
     assert_eq!(cluster.reply(reply), Some(Answer::Ok));
@@ -123,7 +123,7 @@ fn a_change_that_is_invalid_on_top_of_an_open_vote_waits_for_its_end() {
 fn the_deadline_of_a_call_runs_from_the_answer_to_the_call_before_it() {
     let (mut cluster, validators) = with_validators(1);
     let replies = ["1", "2", "3"].map(|value| cluster.change("a", value));
-    cluster.told(validators[0]);
+    cluster.take_calls(validators[0]);
     for reply in replies {
         cluster.wait(1_500);
         cluster.says(validators[0], HookAnswer::Yes);
@@ -139,7 +139,7 @@ fn calls_do_not_queue_up_for_a_slow_voter() {
     cluster.accepts(validators[0], "prepare a=0 > a=1");
     cluster.change("a", "2");
     cluster.change("a", "3");
-    assert_eq!(cluster.told(validators[0]), "decided, prepare a=1 > a=2");
+    assert_eq!(cluster.take_calls(validators[0]), "decided, prepare a=1 > a=2");
 }
 
 #[test]
@@ -148,9 +148,12 @@ fn a_stack_has_a_limited_height() {
     for value in 0..=VALIDATIONS_STACKED_MAX {
         cluster.change("a", &format!("v{value}"));
     }
-    assert_eq!(cluster.told(validators[0]).matches("prepare").count(), VALIDATIONS_STACKED_MAX);
+    assert_eq!(
+        cluster.take_calls(validators[0]).matches("prepare").count(),
+        VALIDATIONS_STACKED_MAX
+    );
     cluster.says(validators[0], HookAnswer::Yes);
-    assert_eq!(cluster.told(validators[0]).matches("prepare").count(), 1);
+    assert_eq!(cluster.take_calls(validators[0]).matches("prepare").count(), 1);
 }
 
 #[test]
@@ -188,7 +191,7 @@ fn a_change_that_is_overtaken_again_and_again_makes_the_others_wait() {
 fn an_answer_to_a_later_call_does_not_stop_the_deadline_of_an_earlier_one() {
     let (mut cluster, validators) = with_validators(1);
     let [reply, _] = ["1", "2"].map(|value| cluster.change("a", value));
-    cluster.told(validators[0]);
+    cluster.take_calls(validators[0]);
     cluster.nodes.get_mut(&1).unwrap().open_calls.reverse();
     cluster.says(validators[0], HookAnswer::Yes);
     cluster.wait(2_000);
@@ -204,14 +207,14 @@ fn a_voter_that_turns_slow_under_a_stack_is_not_passed_over() {
     cluster.accepts(validator, "voting, validate");
     cluster.accepts(validator, "prepare - > a=0");
     let replies: Vec<ReplyTo> = (1..=12).map(|it| cluster.change("a", &it.to_string())).collect();
-    let mut told = cluster.told(validator);
+    let mut calls = cluster.take_calls(validator);
     for _ in 0..10 {
         cluster.wait(1_500);
         cluster.says(validator, HookAnswer::Yes);
-        told += &cluster.told(validator);
+        calls += &cluster.take_calls(validator);
     }
     assert_eq!(cluster.reply(replies[0]), None);
-    assert_eq!(told.matches("abort").count(), 6, "one prepare and five validations end");
+    assert_eq!(calls.matches("abort").count(), 6, "one prepare and five validations end");
     cluster.check_running("a=0 twin=0");
 }
 
@@ -228,7 +231,7 @@ fn a_prepared_change_is_kept_while_the_leader_waits_for_other_members() {
     cluster.accepts(slow, "voting, validate");
     cluster.accepts(validators[0], "prepare a=0 > a=x");
     cluster.wait(31_000);
-    assert_eq!((cluster.told(validators[1]), cluster.reply(reply)), (String::new(), None));
+    assert_eq!((cluster.take_calls(validators[1]), cluster.reply(reply)), (String::new(), None));
 }
 
 #[test]
@@ -253,11 +256,11 @@ fn answers_to_withdrawn_calls_do_not_make_a_slow_voter_quick() {
     cluster.accepts(validator, "voting, validate");
     cluster.accepts(validator, "prepare - > a=0");
     let [refused, ..] = ["1", "2", "3"].map(|value| cluster.change("a", value));
-    assert_eq!(cluster.told(validator).matches("validate").count(), 3);
+    assert_eq!(cluster.take_calls(validator).matches("validate").count(), 3);
     cluster.wait(1_500);
     cluster.says(validator, HookAnswer::No("no".to_owned()));
     assert!(cluster.refusal(refused).ends_with("no"));
-    assert_eq!(cluster.told(validator).matches("validate").count(), 1);
+    assert_eq!(cluster.take_calls(validator).matches("validate").count(), 1);
     (0..2).for_each(|_| cluster.says(validator, HookAnswer::Yes));
-    assert_eq!(cluster.told(validator), "");
+    assert_eq!(cluster.take_calls(validator), "");
 }

@@ -298,9 +298,9 @@ pub(crate) const GIVE_BACK_PAUSE_MS: u64 = 100;
 /// revision in memory.
 pub(crate) const TIGHT_STALL_MS: u64 = 2_000;
 /// Bytes of one file with earlier revisions. Only whole files are freed.
-pub(crate) const SHELF_FILE_BYTES_MAX: u64 = 4 << 20;
+pub(crate) const SPILL_FILE_BYTES_MAX: u64 = 4 << 20;
 /// Bytes of an earlier revision that is not worth a write to the disk.
-pub(crate) const SHELF_SHORT_BYTES: usize = 512;
+pub(crate) const SPILL_SHORT_BYTES: usize = 512;
 /// Limits the earlier revisions in a snapshot, and those on the shelf, to the size of the file
 /// system divided by this number.
 pub(crate) const KEPT_DISK_PART: u64 = 32;

@@ -5,13 +5,13 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 /// Stores bytes outside of memory.
-pub trait Shelf: Debug + Send + Sync {
+pub trait SpillStore: Debug + Send + Sync {
     /// Returns `None` if there is no room. The bytes are freed when the result is dropped.
-    fn put(&self, bytes: Vec<u8>) -> Option<Arc<dyn ShelvedBytes>>;
+    fn put(&self, bytes: Vec<u8>) -> Option<Arc<dyn SpilledBytes>>;
 }
 
 /// Bytes on a shelf.
-pub trait ShelvedBytes: Debug + Send + Sync {
+pub trait SpilledBytes: Debug + Send + Sync {
     /// Returns the bytes, or the reason why they cannot be read.
     fn read(&self) -> Result<Cow<'_, [u8]>, String>;
 
@@ -23,8 +23,8 @@ pub trait ShelvedBytes: Debug + Send + Sync {
 
 /// A shelf, and the limits of this member. Members need not agree on them.
 #[derive(Debug)]
-pub struct Shelving {
-    pub shelf: Box<dyn Shelf>,
+pub struct SpillConfig {
+    pub store: Box<dyn SpillStore>,
     /// Bytes of memory for earlier revisions.
     pub memory_max: usize,
     /// Bytes on the shelf.
@@ -33,7 +33,7 @@ pub struct Shelving {
     pub has_room_for: fn(u64) -> bool,
 }
 
-impl ShelvedBytes for Vec<u8> {
+impl SpilledBytes for Vec<u8> {
     fn read(&self) -> Result<Cow<'_, [u8]>, String> {
         Ok(self.into())
     }
@@ -44,20 +44,20 @@ impl ShelvedBytes for Vec<u8> {
 }
 
 #[cfg(any(test, feature = "sim"))]
-impl Shelving {
+impl SpillConfig {
     /// Returns a shelf in memory, for revisions beyond `memory_max`.
     pub(crate) fn simulated(memory_max: usize) -> Arc<Self> {
         #[derive(Debug)]
-        struct SimulatedShelf;
+        struct SimulatedStore;
 
-        impl Shelf for SimulatedShelf {
-            fn put(&self, bytes: Vec<u8>) -> Option<Arc<dyn ShelvedBytes>> {
+        impl SpillStore for SimulatedStore {
+            fn put(&self, bytes: Vec<u8>) -> Option<Arc<dyn SpilledBytes>> {
                 Some(Arc::new(bytes))
             }
         }
 
         Arc::new(Self {
-            shelf: Box::new(SimulatedShelf),
+            store: Box::new(SimulatedStore),
             memory_max,
             bytes_max: u64::MAX,
             has_room_for: |_| true,

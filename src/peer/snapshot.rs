@@ -245,7 +245,7 @@ fn write_without_revisions(
     chunks: impl Iterator<Item = Vec<u8>>,
 ) -> Result<State, String> {
     let earlier = schema.earlier_models();
-    let mut decoder = SnapshotDecoder::new(schema, &earlier).with_shelving(disk.shelving());
+    let mut decoder = SnapshotDecoder::new(schema, &earlier).with_spill(disk.spill());
     for chunk in chunks {
         if chunk.is_empty() {
             let mut state = decoder.finish().map_err(|error| error.to_string())?;
@@ -269,7 +269,7 @@ fn write_chunks(
 ) -> Result<State, String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
     let earlier = schema.earlier_models();
-    let mut decoder = SnapshotDecoder::new(schema, &earlier).with_shelving(disk.shelving());
+    let mut decoder = SnapshotDecoder::new(schema, &earlier).with_spill(disk.spill());
     let mut writer = SnapshotWriter::begin(disk, meta).map_err(|error| text(&error))?;
     for chunk in chunks {
         if chunk.is_empty() {

@@ -6,7 +6,7 @@ mod shelf;
 
 use crate::limits::KEPT_DISK_PART;
 use crate::runtime::{memory, pace};
-use quorate_cluster::shelf::Shelving;
+use quorate_cluster::shelf::SpillConfig;
 use quorate_cluster::storage::{Cipher, Disk, DiskError};
 use quorate_model::base::advice::shell_operand;
 use rustix::fs::{Advice, FallocateFlags, FlockOperation, OFlags};
@@ -203,11 +203,11 @@ fn begin_writeback(file: &File, offset: u64, length: usize) {
 }
 
 impl Disk for RealDisk {
-    fn shelving(&self) -> Option<Arc<Shelving>> {
+    fn spill(&self) -> Option<Arc<SpillConfig>> {
         let bytes_max = self.total_bytes() / KEPT_DISK_PART;
-        let shelf = Box::new(shelf::FileShelf::new(self.directory.clone(), bytes_max));
-        Some(Arc::new(Shelving {
-            shelf,
+        let store = Box::new(shelf::FileSpillStore::new(self.directory.clone(), bytes_max));
+        Some(Arc::new(SpillConfig {
+            store,
             memory_max: memory::shares().history(),
             bytes_max,
             has_room_for: memory::has_space_for,

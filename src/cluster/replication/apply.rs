@@ -113,10 +113,10 @@ pub fn apply(
         next.lost_edits.follow(state, &entry.body);
     }
     let models = next.previous_schema.as_deref().unwrap_or(knowledge.schema);
-    next.kept.shelve(models);
+    next.kept.spill_oldest(models);
     // A confirmed commit would keep the same tree in memory.
     if next.revision != state.revision && next.confirmed.is_none() {
-        next.kept.shelve_newest(&next.running, models);
+        next.kept.spill_newest(&next.running, models);
     }
     if let Some(line) = next.history.back().filter(|line| line.number > state.last_line()) {
         let earlier = rules.hold(Rule::EventTimesRise).then_some(state.event_time);

@@ -5,7 +5,7 @@
 
 use super::limits::{HISTORY_MAX, KEPT_BYTES_MAX};
 use super::window::Window;
-use crate::shelf::{ShelvedBytes, Shelving};
+use crate::shelf::{SpillConfig, SpilledBytes};
 use quorate_model::base::ids::{Digest, Revision};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::running::{LocalDifference, Running};
@@ -28,14 +28,14 @@ const SMALL_TREE_BYTES: u64 = if cfg!(test) { 0 } else { 1 << 20 };
 /// The earlier revisions: at most `HISTORY_MAX`, with at most `KEPT_BYTES_MAX` bytes of changes and
 /// `KEPT_MEMORY_MAX` bytes of memory together.
 ///
-/// Invariant: `shelved` directly precedes `recent`, and that directly precedes running. Both have
+/// Invariant: `spilled` directly precedes `recent`, and that directly precedes running. Both have
 /// the oldest revision first.
 #[derive(Debug, Clone, Default)]
 pub struct EarlierRevisions {
     recent: Window<PastRevision>,
-    shelved: Window<ShelvedRevision>,
+    spilled: Window<SpilledRevision>,
     sums: RevisionSums,
-    shelving: Option<Arc<Shelving>>,
+    spill: Option<Arc<SpillConfig>>,
     /// The node-local differences of a snapshot stay, even if they exceed the limit for memory.
     loaded_local_bytes: usize,
 }
@@ -45,7 +45,7 @@ struct RevisionSums {
     cost: u64,
     memory: usize,
     recent_memory: usize,
-    shelved_bytes: u64,
+    spilled_bytes: u64,
     local_bytes: usize,
 }
 
@@ -67,7 +67,7 @@ struct PastRevision {
 }
 
 #[derive(Debug, Clone)]
-struct ShelvedRevision {
+struct SpilledRevision {
     info: RevisionInfo,
     way_back: WayBack,
     /// The digests of the parts that the next revision has replaced.
@@ -77,7 +77,7 @@ struct ShelvedRevision {
 /// The difference from a revision to the one before it.
 #[derive(Debug, Clone)]
 pub struct WayBack {
-    shared: Arc<dyn ShelvedBytes>,
+    shared: Arc<dyn SpilledBytes>,
     shared_bytes: u64,
     /// It stays in memory, because the head of a snapshot needs all of them at once.
     pub(crate) local: Arc<LocalDifference>,
@@ -97,8 +97,8 @@ pub struct RevisionsBuilder {
     newer: Running,
     recent: Vec<PastRevision>,
     recent_memory: usize,
-    shelved: Vec<ShelvedRevision>,
-    shelving: Option<Arc<Shelving>>,
+    spilled: Vec<SpilledRevision>,
+    spill: Option<Arc<SpillConfig>>,
     /// The memory of running, which the revisions on the shelf can add up to. It is measured when the
     /// first of them comes.
     copy_bytes: Option<u64>,
@@ -126,20 +126,20 @@ impl RevisionInfo {
 
 impl EarlierRevisions {
     /// Sets the shelf for the revisions that do not fit into memory from now on.
-    pub fn set_shelving(&mut self, shelving: Option<Arc<Shelving>>) {
-        self.shelving = shelving;
+    pub fn set_spill(&mut self, spill: Option<Arc<SpillConfig>>) {
+        self.spill = spill;
     }
 
     /// Returns the facts of all revisions, oldest first.
     pub(crate) fn info(&self) -> impl DoubleEndedIterator<Item = RevisionInfo> {
-        let shelved = self.shelved.iter().map(|shelved| shelved.info);
-        shelved.chain(self.recent.iter().map(|past| past.info))
+        let spilled = self.spilled.iter().map(|spilled| spilled.info);
+        spilled.chain(self.recent.iter().map(|past| past.info))
     }
 
     /// Returns the facts of the revision before running.
     pub(crate) fn newest(&self) -> Option<RevisionInfo> {
-        let shelved = || self.shelved.back().map(|shelved| shelved.info);
-        self.recent.back().map(|past| past.info).or_else(shelved)
+        let spilled = || self.spilled.back().map(|spilled| spilled.info);
+        self.recent.back().map(|past| past.info).or_else(spilled)
     }
 
     /// Returns at least the bytes of `revision` that running no longer has. Running must be newer.
@@ -162,7 +162,7 @@ impl EarlierRevisions {
 
     /// Returns about how much memory a `RevisionsBuilder` must have for these revisions.
     pub(crate) fn rebuilding_bytes(&self) -> usize {
-        let memory_max = self.shelving.as_ref().map_or(usize::MAX, |it| it.memory_max);
+        let memory_max = self.spill.as_ref().map_or(usize::MAX, |it| it.memory_max);
         self.sums.recent_memory.min(memory_max)
     }
 
@@ -183,11 +183,11 @@ impl EarlierRevisions {
             return Some(Recall::of(past.clone()));
         }
 
-        let position = self.shelved.iter().position(|shelved| shelved.info.revision == revision)?;
-        let between = self.shelved.iter().rev().take(self.shelved.len() - position);
+        let position = self.spilled.iter().position(|spilled| spilled.info.revision == revision)?;
+        let between = self.spilled.iter().rev().take(self.spilled.len() - position);
         Some(Recall {
             newer: self.recent.front().map_or(running, |oldest| &oldest.running).clone(),
-            ways_back: between.map(|shelved| shelved.way_back.clone()).collect(),
+            ways_back: between.map(|spilled| spilled.way_back.clone()).collect(),
         })
     }
 
@@ -201,7 +201,7 @@ impl EarlierRevisions {
     ) -> bool {
         let is_kept = |part: &Digest| {
             let mut recent = self.recent_pairs(running);
-            self.shelved.iter().any(|shelved| shelved.replaced.contains(part))
+            self.spilled.iter().any(|spilled| spilled.replaced.contains(part))
                 || recent
                     .any(|(newer, past)| past.running.digests_beside(newer, schema).contains(part))
         };
@@ -217,8 +217,8 @@ impl EarlierRevisions {
         let recent = self
             .recent_pairs(running)
             .map(move |(newer, past)| (past.info, WayBack::between(newer, &past.running, schema)));
-        let shelved = self.shelved.iter().rev();
-        recent.chain(shelved.map(|shelved| (shelved.info, shelved.way_back.clone())))
+        let spilled = self.spilled.iter().rev();
+        recent.chain(spilled.map(|spilled| (spilled.info, spilled.way_back.clone())))
     }
 
     /// Returns only the node-local part of these differences.
@@ -230,8 +230,8 @@ impl EarlierRevisions {
         let recent = self.recent_pairs(running).map(move |(newer, past)| {
             (past.info.revision, Arc::new(newer.local_difference(&past.running, schema)))
         });
-        let shelved = self.shelved.iter().rev();
-        recent.chain(shelved.map(|one| (one.info.revision, Arc::clone(&one.way_back.local))))
+        let spilled = self.spilled.iter().rev();
+        recent.chain(spilled.map(|one| (one.info.revision, Arc::clone(&one.way_back.local))))
     }
 
     /// Returns each recent revision with the next newer one, newest first.
@@ -261,25 +261,25 @@ impl EarlierRevisions {
     }
 
     /// Moves revisions to the shelf until the others fit into memory. The newest one stays.
-    pub(crate) fn shelve(&mut self, schema: &Schema) {
-        let is_due = |shelving: &&Arc<Shelving>| self.sums.recent_memory > shelving.memory_max;
-        let Some(shelving) = self.shelving.as_ref().filter(is_due).cloned() else { return };
+    pub(crate) fn spill_oldest(&mut self, schema: &Schema) {
+        let is_due = |spill: &&Arc<SpillConfig>| self.sums.recent_memory > spill.memory_max;
+        let Some(spill) = self.spill.as_ref().filter(is_due).cloned() else { return };
 
-        while self.sums.recent_memory > shelving.memory_max
+        while self.sums.recent_memory > spill.memory_max
             && let Some((oldest, newer)) = self.recent.front().zip(self.recent.get(1))
         {
-            match ShelvedRevision::of(oldest, &newer.running, schema, &shelving) {
-                Some(shelved) => {
+            match SpilledRevision::of(oldest, &newer.running, schema, &spill) {
+                Some(spilled) => {
                     self.pop_recent();
-                    self.push_shelved(shelved);
+                    self.push_spilled(spilled);
                 }
                 None => self.keep_newest(self.recent.len() - 1),
             }
         }
 
-        let local_bytes_max = (shelving.memory_max / 2).max(self.loaded_local_bytes);
+        let local_bytes_max = (spill.memory_max / 2).max(self.loaded_local_bytes);
         let is_over = |sums: RevisionSums| {
-            sums.shelved_bytes > shelving.bytes_max || sums.local_bytes > local_bytes_max
+            sums.spilled_bytes > spill.bytes_max || sums.local_bytes > local_bytes_max
         };
         while is_over(self.sums) && self.len() > 1 {
             self.forget_oldest();
@@ -287,25 +287,25 @@ impl EarlierRevisions {
     }
 
     /// Moves the newest revision to the shelf, too, if another change of its size would not fit beside it.
-    /// Such a change can come from the log, where nobody can refuse it. Call `shelve` first.
-    pub(crate) fn shelve_newest(&mut self, running: &Running, schema: &Schema) {
-        let Some((shelving, newest)) = self.shelving.as_ref().zip(self.recent.back()) else {
+    /// Such a change can come from the log, where nobody can refuse it. Call `spill_oldest` first.
+    pub(crate) fn spill_newest(&mut self, running: &Running, schema: &Schema) {
+        let Some((spill, newest)) = self.spill.as_ref().zip(self.recent.back()) else {
             return;
         };
-        if newest.info.memory <= shelving.memory_max {
+        if newest.info.memory <= spill.memory_max {
             return;
         }
 
         // After a deletion, both revisions together are one copy, and an undo needs no further one.
         let added = running.bytes_beside(&newest.running, usize::MAX);
         let needed = u64::try_from(added).unwrap_or(u64::MAX).saturating_mul(FORMS_OF_A_CHANGE);
-        if added <= shelving.memory_max || (shelving.has_room_for)(needed) {
+        if added <= spill.memory_max || (spill.has_room_for)(needed) {
             return;
         }
 
-        if let Some(shelved) = ShelvedRevision::of(newest, running, schema, shelving) {
+        if let Some(spilled) = SpilledRevision::of(newest, running, schema, spill) {
             self.pop_recent();
-            self.push_shelved(shelved);
+            self.push_spilled(spilled);
         }
     }
 
@@ -315,29 +315,29 @@ impl EarlierRevisions {
             self.forget_oldest();
         }
         self.recent.detach();
-        self.shelved.detach();
+        self.spilled.detach();
     }
 
     /// Begins the revisions before `running` anew, with the same shelf.
     pub fn rebuild(&self, running: Running) -> RevisionsBuilder {
-        RevisionsBuilder::new(running, self.shelving.clone())
+        RevisionsBuilder::new(running, self.spill.clone())
     }
 
     fn len(&self) -> usize {
-        self.shelved.len() + self.recent.len()
+        self.spilled.len() + self.recent.len()
     }
 
     fn forget_oldest(&mut self) {
-        let Some(ShelvedRevision { info, way_back, .. }) = self.shelved.pop_front() else {
+        let Some(SpilledRevision { info, way_back, .. }) = self.spilled.pop_front() else {
             return self.pop_recent();
         };
 
         if info.is_large() {
-            self.shelved.detach();
+            self.spilled.detach();
         }
         self.sums.cost -= info.cost;
         self.sums.memory -= info.memory;
-        self.sums.shelved_bytes -= way_back.shared_bytes;
+        self.sums.spilled_bytes -= way_back.shared_bytes;
         self.sums.local_bytes -= way_back.local.bytes();
     }
 
@@ -359,18 +359,18 @@ impl EarlierRevisions {
         self.recent.push_back(past);
     }
 
-    fn push_shelved(&mut self, shelved: ShelvedRevision) {
-        self.sums.cost = self.sums.cost.saturating_add(shelved.info.cost);
-        self.sums.memory += shelved.info.memory;
-        self.sums.shelved_bytes += shelved.way_back.shared_bytes;
-        self.sums.local_bytes += shelved.way_back.local.bytes();
-        self.shelved.push_back(shelved);
+    fn push_spilled(&mut self, spilled: SpilledRevision) {
+        self.sums.cost = self.sums.cost.saturating_add(spilled.info.cost);
+        self.sums.memory += spilled.info.memory;
+        self.sums.spilled_bytes += spilled.way_back.shared_bytes;
+        self.sums.local_bytes += spilled.way_back.local.bytes();
+        self.spilled.push_back(spilled);
     }
 }
 
-impl ShelvedRevision {
+impl SpilledRevision {
     /// Puts the revision before `newer` on the shelf, if that has room.
-    fn of(past: &PastRevision, newer: &Running, schema: &Schema, on: &Shelving) -> Option<Self> {
+    fn of(past: &PastRevision, newer: &Running, schema: &Schema, on: &SpillConfig) -> Option<Self> {
         let replaced = past.running.digests_beside(newer, schema).into();
         let way_back = WayBack::between(newer, &past.running, schema).moved_to(on)?;
         Some(Self { info: past.info, way_back, replaced })
@@ -399,8 +399,8 @@ impl WayBack {
         self.shared_bytes.saturating_add(u64::try_from(self.local.bytes()).unwrap_or(u64::MAX))
     }
 
-    fn moved_to(self, shelving: &Shelving) -> Option<Self> {
-        let shared = shelving.shelf.put(self.shared.into_bytes().ok()?)?;
+    fn moved_to(self, spill: &SpillConfig) -> Option<Self> {
+        let shared = spill.store.put(self.shared.into_bytes().ok()?)?;
         Some(Self { shared, ..self })
     }
 
@@ -479,13 +479,13 @@ impl Recall {
 
 impl RevisionsBuilder {
     /// Begins with the revision before `running`.
-    pub(crate) fn new(running: Running, shelving: Option<Arc<Shelving>>) -> Self {
+    pub(crate) fn new(running: Running, spill: Option<Arc<SpillConfig>>) -> Self {
         Self {
             newer: running,
             recent: Vec::new(),
             recent_memory: 0,
-            shelved: Vec::new(),
-            shelving,
+            spilled: Vec::new(),
+            spill,
             copy_bytes: None,
             has_gap: false,
             has_unread: false,
@@ -507,13 +507,13 @@ impl RevisionsBuilder {
         let newer = std::mem::replace(&mut self.newer, running.clone());
         self.recent_memory = self.recent_memory.saturating_add(info.memory);
 
-        let is_full = |shelving: &&Shelving| self.recent_memory > shelving.memory_max;
-        match self.shelving.as_deref().filter(is_full) {
+        let is_full = |spill: &&SpillConfig| self.recent_memory > spill.memory_max;
+        match self.spill.as_deref().filter(is_full) {
             _ if self.has_gap => {}
-            Some(shelving) if !self.recent.is_empty() => match way_back.moved_to(shelving) {
+            Some(spill) if !self.recent.is_empty() => match way_back.moved_to(spill) {
                 Some(way_back) => {
                     let replaced = running.digests_beside(&newer, schema).into();
-                    self.shelved.push(ShelvedRevision { info, way_back, replaced });
+                    self.spilled.push(SpilledRevision { info, way_back, replaced });
                 }
                 None => self.has_gap = true,
             },
@@ -522,21 +522,21 @@ impl RevisionsBuilder {
         Ok(())
     }
 
-    fn exceeds_memory(&mut self, shelving: &Shelving, way_back: &WayBack) -> bool {
+    fn exceeds_memory(&mut self, spill: &SpillConfig, way_back: &WayBack) -> bool {
         if self.has_unread {
             return true;
         }
 
         let estimate = way_back.bytes().saturating_mul(MEMORY_PER_STORED_BYTE);
-        if self.recent_memory <= shelving.memory_max {
-            return estimate > SMALL_TREE_BYTES && !(shelving.has_room_for)(estimate);
+        if self.recent_memory <= spill.memory_max {
+            return estimate > SMALL_TREE_BYTES && !(spill.has_room_for)(estimate);
         }
 
         // A copy that only just fits would leave the heap in fragments for good.
         let measure = || self.newer.bytes_beside(&Running::default(), usize::MAX);
         let copy = self.copy_bytes.unwrap_or_else(|| u64::try_from(measure()).unwrap_or(u64::MAX));
         self.copy_bytes = Some(copy);
-        !(shelving.has_room_for)(estimate.max(copy.saturating_mul(FORMS_OF_A_CHANGE)))
+        !(spill.has_room_for)(estimate.max(copy.saturating_mul(FORMS_OF_A_CHANGE)))
     }
 
     /// Does the same as `add`, unless the memory would not suffice. Then the difference goes to the shelf
@@ -547,8 +547,7 @@ impl RevisionsBuilder {
         way_back: WayBack,
         schema: &Schema,
     ) -> Result<(), String> {
-        let Some(shelving) = self.shelving.clone().filter(|it| self.exceeds_memory(it, &way_back))
-        else {
+        let Some(spill) = self.spill.clone().filter(|it| self.exceeds_memory(it, &way_back)) else {
             return self.add((revision, cost), way_back, schema);
         };
 
@@ -559,9 +558,9 @@ impl RevisionsBuilder {
         self.has_unread = true;
         let memory = usize::try_from(way_back.bytes()).unwrap_or(KEPT_MEMORY_MAX);
         let info = RevisionInfo { revision, cost, memory };
-        match way_back.moved_to(&shelving).filter(|_| !self.has_gap) {
+        match way_back.moved_to(&spill).filter(|_| !self.has_gap) {
             Some(way_back) => {
-                self.shelved.push(ShelvedRevision { info, way_back, replaced: [].into() })
+                self.spilled.push(SpilledRevision { info, way_back, replaced: [].into() })
             }
             None => self.has_gap = true,
         }
@@ -570,9 +569,9 @@ impl RevisionsBuilder {
 
     /// Returns the revisions that were added.
     pub fn finish(self) -> EarlierRevisions {
-        let mut all = EarlierRevisions { shelving: self.shelving, ..EarlierRevisions::default() };
-        for shelved in self.shelved.into_iter().rev() {
-            all.push_shelved(shelved);
+        let mut all = EarlierRevisions { spill: self.spill, ..EarlierRevisions::default() };
+        for spilled in self.spilled.into_iter().rev() {
+            all.push_spilled(spilled);
         }
         for past in self.recent.into_iter().rev() {
             all.push_recent(past);

@@ -25,7 +25,7 @@ use crate::replication::state::Member;
 use crate::replication::stored_levels::{
     HOLDERS, LOCAL_DATA, ONE_DEVICE, PARTIAL_LOCKS, ROLES, SEEDS, WEB_LOGINS,
 };
-use crate::shelf::Shelving;
+use crate::shelf::SpillConfig;
 use quorate_model::base::ids::Digest;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::EventTime;
@@ -196,7 +196,7 @@ pub struct SnapshotDecoder<'a> {
     running: Option<Running>,
     /// The shared data that a pending confirmed commit restores.
     restored: Option<Tree>,
-    shelving: Option<Arc<Shelving>>,
+    spill: Option<Arc<SpillConfig>>,
     /// Exists together with `running`. It takes the revisions out of `head`.
     kept: Option<RevisionsBuilder>,
 }
@@ -249,14 +249,14 @@ impl<'a> SnapshotDecoder<'a> {
             part,
             running: None,
             restored: None,
-            shelving: None,
+            spill: None,
             kept: None,
         }
     }
 
     /// Lets the state keep earlier revisions on this shelf.
-    pub fn with_shelving(self, shelving: Option<Arc<Shelving>>) -> Self {
-        Self { shelving, ..self }
+    pub fn with_spill(self, spill: Option<Arc<SpillConfig>>) -> Self {
+        Self { spill, ..self }
     }
 
     /// Decodes the next bytes.
@@ -451,7 +451,7 @@ impl<'a> SnapshotDecoder<'a> {
             Part::Tree(tree) => {
                 let shared = tree.finish().map_err(error)?;
                 let running = self.local.running.beside(shared, self.schema).map_err(error)?;
-                self.kept = Some(RevisionsBuilder::new(running.clone(), self.shelving.take()));
+                self.kept = Some(RevisionsBuilder::new(running.clone(), self.spill.take()));
                 self.running = Some(running);
             }
             Part::Diff(bytes) => self.take_difference(bytes)?,

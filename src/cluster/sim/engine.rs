@@ -206,7 +206,7 @@ impl World {
     ) -> Result<State, Violation> {
         if base == LogIndex(0) {
             let mut state = self.oracle.history.initial().clone();
-            state.kept.set_shelving(shelving_of(n));
+            state.kept.set_spill(shelving_of(n));
             return Ok(state);
         }
         let bad = |what: String| Violation::new("S6", format!("snapshot {base}: {what}"));

@@ -14,7 +14,7 @@ use crate::raft::RecoveredLog;
 use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
 use crate::replication::state::State;
 use crate::rules::Rule;
-use crate::shelf::Shelving;
+use crate::shelf::SpillConfig;
 use crate::storage::simulated_disk::Unsynced;
 use crate::storage::write_commit_index;
 use quorate_model::base::models::{DryRunResult, ModelOffer, OnLoss};
@@ -102,7 +102,7 @@ impl World {
     pub(super) fn state_of(&self, n: usize, bytes: &[u8]) -> Result<State, SnapshotError> {
         let earlier = self.schema_of(n).earlier_models();
         let mut decoder =
-            SnapshotDecoder::new(self.schema_of(n), &earlier).with_shelving(shelving_of(n));
+            SnapshotDecoder::new(self.schema_of(n), &earlier).with_spill(shelving_of(n));
         decoder.push(bytes)?;
         decoder.finish()
     }
@@ -286,6 +286,6 @@ impl World {
 }
 
 /// Gives every other node no memory for earlier revisions, so that members differ in that.
-pub(super) fn shelving_of(n: usize) -> Option<Arc<Shelving>> {
-    (n % 2 == 1).then(|| Shelving::simulated(0))
+pub(super) fn shelving_of(n: usize) -> Option<Arc<SpillConfig>> {
+    (n % 2 == 1).then(|| SpillConfig::simulated(0))
 }

@@ -2,7 +2,7 @@
 
 use super::cipher::Cipher;
 use super::secret_files::{is_secret, stored_file};
-use crate::shelf::Shelving;
+use crate::shelf::SpillConfig;
 use std::io;
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// `sync_directory`, the creation, renaming or removal of a file may be undone.
 pub trait Disk: Send + Sync {
     /// Returns a place for earlier revisions that do not fit into memory, if this disk has one.
-    fn shelving(&self) -> Option<Arc<Shelving>> {
+    fn spill(&self) -> Option<Arc<SpillConfig>> {
         None
     }
 

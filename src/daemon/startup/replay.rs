@@ -24,7 +24,7 @@ pub(in crate::daemon) fn recovered_state(
     let Some(snapshot) = &raft.snapshot else {
         let seed = Seed(u128::from_le_bytes(identity.tree_seed));
         let mut state = State::new(Tree::empty(seed));
-        state.kept.set_shelving(disk.shelving());
+        state.kept.set_spill(disk.spill());
         return Ok(state);
     };
     let index = snapshot.position.index;
@@ -37,7 +37,7 @@ pub(in crate::daemon) fn recovered_state(
         ),
     };
     let earlier = schema.earlier_models();
-    let mut decoder = SnapshotDecoder::new(schema, &earlier).with_shelving(disk.shelving());
+    let mut decoder = SnapshotDecoder::new(schema, &earlier).with_spill(disk.spill());
     while let Some(chunk) = reader.read()? {
         decoder.push(&chunk).map_err(mismatch)?;
     }

@@ -4,9 +4,9 @@
 //! encrypted with a key that exists only in memory, because their blocks outlast the process.
 
 use super::FILE_MODE;
-use crate::limits::{SHELF_FILE_BYTES_MAX, SHELF_SHORT_BYTES};
+use crate::limits::{SPILL_FILE_BYTES_MAX, SPILL_SHORT_BYTES};
 use crate::runtime::{lock, memory, random};
-use quorate_cluster::shelf::{Shelf, ShelvedBytes};
+use quorate_cluster::shelf::{SpillStore, SpilledBytes};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use std::borrow::Cow;
 use std::fs::{File, OpenOptions};
@@ -17,46 +17,46 @@ use std::sync::{Arc, Mutex, Weak};
 
 /// The shelf in one directory.
 #[derive(Debug)]
-pub(super) struct FileShelf {
+pub(super) struct FileSpillStore {
     directory: PathBuf,
     file_bytes: u64,
     /// The newest file, and its length.
-    newest: Mutex<(Weak<ShelfFile>, u64)>,
+    newest: Mutex<(Weak<SpillFile>, u64)>,
 }
 
 /// The kernel frees the file when the last of its records is dropped.
 #[derive(Debug)]
-struct ShelfFile {
+struct SpillFile {
     file: File,
     key: LessSafeKey,
 }
 
 #[derive(Debug)]
-struct ShelfRecord {
-    file: Arc<ShelfFile>,
+struct SpillRecord {
+    file: Arc<SpillFile>,
     offset: u64,
     length: usize,
 }
 
-impl FileShelf {
+impl FileSpillStore {
     /// Creates a shelf for about this number of bytes.
     pub(super) fn new(directory: PathBuf, bytes_max: u64) -> Self {
-        let file_bytes = (bytes_max / 8).min(SHELF_FILE_BYTES_MAX);
+        let file_bytes = (bytes_max / 8).min(SPILL_FILE_BYTES_MAX);
         Self { directory, file_bytes, newest: Mutex::default() }
     }
 
-    fn write(&self, mut bytes: Vec<u8>) -> io::Result<ShelfRecord> {
+    fn write(&self, mut bytes: Vec<u8>) -> io::Result<SpillRecord> {
         let length = bytes.len() + CHACHA20_POLY1305.tag_len();
         let (file, offset) = self.allocate(u64::try_from(length).map_err(io::Error::other)?)?;
 
         let sealed = file.key.seal_in_place_append_tag(nonce(offset), Aad::empty(), &mut bytes);
         sealed.map_err(|error| io::Error::other(error.to_string()))?;
         file.file.write_all_at(&bytes, offset)?;
-        Ok(ShelfRecord { file, offset, length })
+        Ok(SpillRecord { file, offset, length })
     }
 
     /// Returns a place that was never used, because its offset is also its nonce.
-    fn allocate(&self, length: u64) -> io::Result<(Arc<ShelfFile>, u64)> {
+    fn allocate(&self, length: u64) -> io::Result<(Arc<SpillFile>, u64)> {
         let mut newest = lock(&self.newest);
         let (file, offset) = match newest.0.upgrade() {
             Some(file) if newest.1 < self.file_bytes => (file, newest.1),
@@ -67,7 +67,7 @@ impl FileShelf {
         Ok((file, offset))
     }
 
-    fn create(&self) -> io::Result<ShelfFile> {
+    fn create(&self) -> io::Result<SpillFile> {
         let key = UnboundKey::new(&CHACHA20_POLY1305, &random::bytes::<32>()?);
         let key = LessSafeKey::new(key.map_err(|error| io::Error::other(error.to_string()))?);
 
@@ -76,13 +76,13 @@ impl FileShelf {
         let mut options = OpenOptions::new();
         let file = options.read(true).write(true).create_new(true).mode(FILE_MODE).open(&path)?;
         std::fs::remove_file(&path)?;
-        Ok(ShelfFile { file, key })
+        Ok(SpillFile { file, key })
     }
 }
 
-impl Shelf for FileShelf {
-    fn put(&self, bytes: Vec<u8>) -> Option<Arc<dyn ShelvedBytes>> {
-        if bytes.len() <= SHELF_SHORT_BYTES {
+impl SpillStore for FileSpillStore {
+    fn put(&self, bytes: Vec<u8>) -> Option<Arc<dyn SpilledBytes>> {
+        if bytes.len() <= SPILL_SHORT_BYTES {
             // The copy has no spare capacity.
             return Some(Arc::new(bytes.as_slice().to_vec()));
         }
@@ -97,11 +97,11 @@ impl Shelf for FileShelf {
     }
 }
 
-impl ShelvedBytes for ShelfRecord {
+impl SpilledBytes for SpillRecord {
     fn read(&self) -> Result<Cow<'_, [u8]>, String> {
         memory::wait_for_space(u64::try_from(self.length).unwrap_or(u64::MAX));
 
-        let ShelfFile { file, key } = &*self.file;
+        let SpillFile { file, key } = &*self.file;
         let mut bytes = vec![0; self.length];
         file.read_exact_at(&mut bytes, self.offset).map_err(|error| error.to_string())?;
 
@@ -124,8 +124,8 @@ mod tests {
     #[test]
     fn records_are_encrypted_and_come_back_from_files_without_a_name() {
         let directory = tempfile::tempdir().unwrap();
-        let shelf = FileShelf::new(directory.path().to_owned(), 8 * 1_500);
-        let records = Vec::from_iter((0..5).map(|byte| shelf.write(vec![byte; 1_000]).unwrap()));
+        let store = FileSpillStore::new(directory.path().to_owned(), 8 * 1_500);
+        let records = Vec::from_iter((0..5).map(|byte| store.write(vec![byte; 1_000]).unwrap()));
 
         for (byte, record) in (0..).zip(&records) {
             assert_eq!(record.read(), Ok(vec![byte; 1_000].into()));

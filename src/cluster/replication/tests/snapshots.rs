@@ -106,8 +106,8 @@ fn an_undo_shares_the_earlier_tree_and_a_start_without_memory_keeps_the_revision
     assert!(states[3].running.shared.root.same(&states[1].running.shared.root));
 
     let schema = schema();
-    let shelving = spill_without_memory(usize::MAX);
-    let mut decoder = snapshot::SnapshotDecoder::new(&schema, &[]).with_shelving(Some(shelving));
+    let spill = spill_without_memory(usize::MAX);
+    let mut decoder = snapshot::SnapshotDecoder::new(&schema, &[]).with_spill(Some(spill));
     decoder.push(&bytes(&log.state)).unwrap();
     let kept = decoder.finish().unwrap().kept;
 
@@ -122,7 +122,7 @@ fn an_undo_shares_the_earlier_tree_and_a_start_without_memory_keeps_the_revision
 #[test]
 fn without_memory_even_the_last_revision_goes_to_the_disk_and_comes_back() {
     let mut log = Log::new();
-    log.state.kept.set_shelving(Some(spill_without_memory(300)));
+    log.state.kept.set_spill(Some(spill_without_memory(300)));
     let [first, second] = ["a", "b"].map(|letter| format!("top={}", letter.repeat(400)));
     let states = [&first, &second, "", &second].map(|content| {
         let decision = log.decision(None, content, None);
@@ -144,7 +144,7 @@ fn without_memory_even_the_last_revision_goes_to_the_disk_and_comes_back() {
 #[test]
 fn a_revision_on_the_disk_can_be_computed_from_a_later_one() {
     let mut log = Log::new();
-    log.state.kept.set_shelving(Some(spill_without_memory(0)));
+    log.state.kept.set_spill(Some(spill_without_memory(0)));
     let states = ["top=a", "top=b", "top=c", "top=d"].map(|content| {
         let decision = log.decision(None, content, None);
         log.done(decide(decision));
@@ -162,8 +162,8 @@ fn a_revision_on_the_disk_can_be_computed_from_a_later_one() {
     }
 }
 
-fn spill_without_memory(memory_max: usize) -> std::sync::Arc<crate::shelf::Shelving> {
-    let mut shelving = crate::shelf::Shelving::simulated(memory_max);
-    std::sync::Arc::get_mut(&mut shelving).unwrap().has_room_for = |_| false;
-    shelving
+fn spill_without_memory(memory_max: usize) -> std::sync::Arc<crate::shelf::SpillConfig> {
+    let mut spill = crate::shelf::SpillConfig::simulated(memory_max);
+    std::sync::Arc::get_mut(&mut spill).unwrap().has_room_for = |_| false;
+    spill
 }

@@ -50,7 +50,7 @@ impl Opinion {
         };
         let is_member = |of: Incarnation| log.members.iter().any(|known| known.incarnation == of);
         let (mut agree, mut contradict) = (usize::from(names(log)), 0);
-        let mut heard = vec![peer];
+        let mut counted = vec![peer];
         for (greeter, list) in greetings {
             if *greeter == peer || !is_member(*greeter) {
                 continue;
@@ -63,10 +63,10 @@ impl Opinion {
             } else {
                 continue;
             }
-            heard.push(*greeter);
+            counted.push(*greeter);
         }
 
-        Self::new(log, agree, contradict).without_learners(log, &heard)
+        Self::new(log, agree, contradict).without_learners(log, &counted)
     }
 
     /// Counts the members that report the removal of this node, and those that deny it by their link.
@@ -75,24 +75,24 @@ impl Opinion {
         reporters: &[Incarnation],
         greetings: &[(Incarnation, MemberList)],
     ) -> Self {
-        let mut heard = reporters.to_vec();
+        let mut counted = reporters.to_vec();
         let mut contradict = 0;
         for (greeter, list) in greetings {
             // Learners that were away together would keep each other from believing the voters.
             let knows_no_more = log.learners.contains(greeter) && list.at <= log.at;
             if !knows_no_more {
                 contradict += 1;
-                heard.push(*greeter);
+                counted.push(*greeter);
             }
         }
 
-        Self::new(log, reporters.len(), contradict).without_learners(log, &heard)
+        Self::new(log, reporters.len(), contradict).without_learners(log, &counted)
     }
 
-    /// Leaves out the learners whose opinion was not `heard`, because they have no part in a removal.
+    /// Leaves out the learners whose opinion was not `counted`, because they have no part in a removal.
     /// Otherwise, a majority of the voters might never be enough.
-    fn without_learners(self, log: &MemberList, heard: &[Incarnation]) -> Self {
-        let silent = log.learners.iter().filter(|it| !heard.contains(it)).count();
+    fn without_learners(self, log: &MemberList, counted: &[Incarnation]) -> Self {
+        let silent = log.learners.iter().filter(|it| !counted.contains(it)).count();
         Self { unknown: self.unknown.saturating_sub(silent), ..self }
     }
 

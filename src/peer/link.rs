@@ -435,7 +435,7 @@ impl Links {
             if let Some(sent) =
                 input.sent_at.filter(|_| time_stamp::is_carrier(&message) && !link.is_closed())
             {
-                self.clocks.heard(from, sent);
+                self.clocks.record_sample(from, sent);
             }
             if !self.events.message(lane, from, message, memory_permit).await {
                 return LaneError::AgentGone;

@@ -20,7 +20,7 @@ pub(crate) struct MemberClocks {
 
 impl MemberClocks {
     /// Notes the time at which a member has sent a message that has just arrived.
-    pub(crate) fn heard(&self, member: Incarnation, sent: WallTime) {
+    pub(crate) fn record_sample(&self, member: Incarnation, sent: WallTime) {
         let offset = sent.0.cast_signed().saturating_sub(clock::wall().0.cast_signed());
         let now = clock::now();
         let mut samples = lock(&self.samples);

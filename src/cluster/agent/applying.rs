@@ -303,7 +303,7 @@ impl Agent {
 
     /// Handles the report of another member that it has diverged. If this node is the leader and
     /// the log is right, tells that member to request a snapshot.
-    pub(super) fn heard_divergence(&mut self, from: Incarnation, claim: Claim) {
+    pub(super) fn on_divergence_report(&mut self, from: Incarnation, claim: Claim) {
         if self.ctx.state.member(from).is_none() {
             return;
         }

@@ -71,29 +71,29 @@ impl Agent {
             }
             PeerMessage::Hello { boot, last, you_acked } => {
                 ctx.peers.logs.insert(from, last);
-                ctx.peers.heard_hello(&mut ctx.core, from, boot, you_acked)
+                ctx.peers.on_hello(&mut ctx.core, from, boot, you_acked)
             }
-            PeerMessage::Keepalive(keepalive) => self.heard_keepalive(from, &keepalive),
+            PeerMessage::Keepalive(keepalive) => self.on_keepalive(from, &keepalive),
             PeerMessage::KeepaliveOk(ok) => {
                 ctx.peers.support_ungated(&ctx.core, &ok);
-                ctx.peers.heard_keepalive_ok(&mut ctx.core, &ok);
+                ctx.peers.on_keepalive_ok(&mut ctx.core, &ok);
             }
             PeerMessage::GatedKeepaliveOk { ok, is_cleared } => {
                 ctx.peers.support_gated(&ctx.core, &ok, is_cleared);
-                ctx.peers.heard_keepalive_ok(&mut ctx.core, &ok);
+                ctx.peers.on_keepalive_ok(&mut ctx.core, &ok);
             }
             PeerMessage::Applied { index } => {
-                if ctx.peers.heard_applied(&ctx.core, from, index) {
+                if ctx.peers.on_applied(&ctx.core, from, index) {
                     self.leader.look_after_acks(ctx);
                 }
             }
             PeerMessage::Received(last) => {
-                if ctx.peers.heard_receipt(&ctx.core, from, last) {
+                if ctx.peers.on_receipt(&ctx.core, from, last) {
                     self.leader.look_after_acks(ctx);
                 }
             }
             PeerMessage::Stored(durable) if ctx.node.leader() == Some(from) => {
-                ctx.node.heard_stored(durable)
+                ctx.node.handle_stored(durable)
             }
             PeerMessage::Stored(_) => {}
             PeerMessage::Request(request) => self.leader.take_request(ctx, from, *request, None),
@@ -147,21 +147,21 @@ impl Agent {
             PeerMessage::Shared(message) => self.share(ShareEvent::Message(from, *message)),
             PeerMessage::Working => ctx.node.is_at_work(from),
             PeerMessage::Diverged { index, found } => {
-                self.heard_divergence(from, Claim { index, found });
+                self.on_divergence_report(from, Claim { index, found });
             }
             PeerMessage::Rebuild { index } => self.member.may_rebuild(ctx, from, index),
             PeerMessage::Restored => Peers::accused(&mut ctx.core, RESTORED),
             PeerMessage::Quarantined { token } => self.session.replace_member(ctx, from, token),
-            PeerMessage::Vacated { term } => ctx.peers.heard_vacated(term),
+            PeerMessage::Vacated { term } => ctx.peers.record_vacated(term),
             PeerMessage::ExpiryQuery { term } => {
                 ctx.peers.expiry_queried(&mut ctx.core, from, term)
             }
             PeerMessage::ExpiryIs { term, within_ms } => {
-                ctx.peers.heard_expiry(&ctx.core, from, term, within_ms)
+                ctx.peers.on_expiry_reply(&ctx.core, from, term, within_ms)
             }
             PeerMessage::Settings(settings) => {
                 ctx.peers.settings.record_member_info(&mut ctx.core, from, &settings);
-                ctx.peers.settings.heard(from, settings);
+                ctx.peers.settings.on_settings(from, settings);
             }
             PeerMessage::TriedOffer { boot, mut offer, prospect } => {
                 offer.prospect = Some(prospect);
@@ -169,17 +169,17 @@ impl Agent {
             }
             PeerMessage::DryRun(order) => ctx.switchover.order_dry_run(order),
             PeerMessage::Prefers(preference) => {
-                ctx.peers.preferences.heard(ctx.now.monotonic, from, preference)
+                ctx.peers.preferences.record(ctx.now.monotonic, from, preference)
             }
-            PeerMessage::Pair(report) => ctx.pair.heard_report(&ctx.core, from, report),
+            PeerMessage::Pair(report) => ctx.pair.on_report(&ctx.core, from, report),
             PeerMessage::Activity(report) => {
-                ctx.peers.remote_hooks.heard(&mut ctx.core, from, report)
+                ctx.peers.remote_hooks.on_report(&mut ctx.core, from, report)
             }
             PeerMessage::Follow(secret) => self.follow_survivor(from, secret),
             PeerMessage::SwitchModels(order) => {
                 ctx.core.switchover.obey(ctx.core.now.monotonic, order)
             }
-            PeerMessage::Reaches(members) => ctx.peers.links.heard(ctx.now, from, members),
+            PeerMessage::Reaches(members) => ctx.peers.links.record_report(ctx.now, from, members),
         }
     }
 
@@ -236,7 +236,7 @@ impl Agent {
     }
 
     /// Handles the keepalive of a member that asks for a read lease.
-    fn heard_keepalive(&mut self, from: Incarnation, keepalive: &Keepalive) {
+    fn on_keepalive(&mut self, from: Incarnation, keepalive: &Keepalive) {
         // A diverged member sends no keepalives, so the sender is in service.
         if self.ctx.peers.serves_again(from) {
             self.member.may_give_leadership_away(&self.ctx);

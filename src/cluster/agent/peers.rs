@@ -22,7 +22,7 @@ use crate::agent::access::UnloggedChanges;
 use crate::agent::context::{Core, Phase};
 use crate::agent::effects::{Lease, MemberList, ToPeer};
 use crate::agent::pair::Pairing;
-use crate::agent::peers::claims::Heard;
+use crate::agent::peers::claims::ReceivedDivergence;
 use crate::agent::sharing::KnownDevices;
 use crate::limits::{BUSY_LEADER_MS, KEEPALIVE_MS, LEASE_MS};
 use crate::logging;
@@ -50,7 +50,7 @@ pub(in crate::agent) struct Peers {
     /// The ends of the logs that members have reported since this node has last known a leader.
     pub(in crate::agent) logs: BTreeMap<Incarnation, LogPosition>,
     /// The other members that have reported diverged data.
-    pub(in crate::agent) claims: BTreeMap<Incarnation, Heard>,
+    pub(in crate::agent) claims: BTreeMap<Incarnation, ReceivedDivergence>,
     /// Only a leader uses it.
     pub(in crate::agent) unlogged: UnloggedChanges,
     /// True if a member whose key is not known here has tried to connect since the last connection
@@ -60,7 +60,7 @@ pub(in crate::agent) struct Peers {
     keepalive_at: Timestamp,
     keepalive_sent: Timestamp,
     /// The latest time of the leader's clock that was received, and the term of that leader.
-    heard: Option<(Term, Timestamp)>,
+    leader_clock: Option<(Term, Timestamp)>,
     lease_end: Timestamp,
     /// The term of the leader that gave the lease.
     leased_in: Term,
@@ -113,7 +113,7 @@ pub(super) struct MemberCondition {
 #[derive(Debug, Clone, Copy, Default)]
 struct Contact {
     /// The time of its last keepalive; at first the time of the election.
-    heard: Timestamp,
+    last_seen: Timestamp,
     /// The time at which it last got a lease; at first the time of the election (PROTOCOL F20).
     leased: Timestamp,
     /// The time, by this leader's clock, at which it sent the latest message that the member has
@@ -157,7 +157,7 @@ impl Peers {
             strangers: false,
             keepalive_at: Timestamp::default(),
             keepalive_sent: Timestamp::default(),
-            heard: None,
+            leader_clock: None,
             lease_end: Timestamp::default(),
             leased_in: Term(0),
             catch_up: None,
@@ -190,13 +190,13 @@ impl Peers {
     /// Returns whether the member is connected, has sent a keepalive at `since` or later, and is
     /// fast enough.
     pub(super) fn is_fit_to_lead(&self, member: Incarnation, since: Timestamp) -> bool {
-        let fit = |contact: &Contact| contact.heard >= since && !contact.overloaded;
+        let fit = |contact: &Contact| contact.last_seen >= since && !contact.overloaded;
         self.connected.contains(&member) && self.contacts.get(&member).is_some_and(fit)
     }
 
     /// Returns the latest time that was received of the clock of the leader of `term`.
-    pub(in crate::agent) fn heard_in(&self, term: Term) -> Option<Timestamp> {
-        self.heard.filter(|(of, _)| *of == term).map(|(_, at)| at)
+    pub(in crate::agent) fn leader_clock_in(&self, term: Term) -> Option<Timestamp> {
+        self.leader_clock.filter(|(of, _)| *of == term).map(|(_, at)| at)
     }
 
     /// Returns whether the cluster has committed entries for which this member had no room (M5).
@@ -226,10 +226,12 @@ impl Peers {
 
     /// Returns the milliseconds since the last keepalive of each member, as far as this leader
     /// knows.
-    pub(in crate::agent) fn heard_all(&self, core: &Core) -> BTreeMap<Incarnation, u64> {
-        let heard = self.contacts.iter().filter(|(_, one)| one.heard > Timestamp::default());
-        let heard = heard.map(|(member, one)| (*member, core.now.monotonic.ms_since(one.heard)));
-        self.long_busy_leader(core).into_iter().chain(heard).collect()
+    pub(in crate::agent) fn last_seen_ms(&self, core: &Core) -> BTreeMap<Incarnation, u64> {
+        let last_seen =
+            self.contacts.iter().filter(|(_, one)| one.last_seen > Timestamp::default());
+        let last_seen =
+            last_seen.map(|(member, one)| (*member, core.now.monotonic.ms_since(one.last_seen)));
+        self.long_busy_leader(core).into_iter().chain(last_seen).collect()
     }
 
     /// Notes whether the leader only computes. It keeps its office meanwhile, but no change succeeds.
@@ -266,12 +268,12 @@ impl Peers {
     /// member has sent a keepalive lately.
     pub(super) fn low_free_space(&self, member: Incarnation) -> Option<FreeSpace> {
         let contact = self.contacts.get(&member).filter(|contact| contact.free_space.is_short)?;
-        (self.ticked.ms_since(contact.heard) < 10 * KEEPALIVE_MS).then_some(contact.free_space)
+        (self.ticked.ms_since(contact.last_seen) < 10 * KEEPALIVE_MS).then_some(contact.free_space)
     }
 
     /// Returns when the last keepalive of the member arrived, as far as this leader knows.
-    pub(in crate::agent) fn heard_at(&self, member: Incarnation) -> Option<Timestamp> {
-        self.contacts.get(&member).map(|contact| contact.heard)
+    pub(in crate::agent) fn last_seen_at(&self, member: Incarnation) -> Option<Timestamp> {
+        self.contacts.get(&member).map(|contact| contact.last_seen)
     }
 }
 
@@ -354,7 +356,7 @@ impl Peers {
         }
     }
 
-    pub(super) fn heard_hello(
+    pub(super) fn on_hello(
         &mut self,
         core: &mut Core,
         peer: Incarnation,

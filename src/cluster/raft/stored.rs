@@ -57,7 +57,7 @@ impl RaftNode {
     }
 
     /// Handles the announcement of the leader.
-    pub(crate) fn heard_stored(&mut self, durable: LogPosition) {
+    pub(crate) fn handle_stored(&mut self, durable: LogPosition) {
         if durable.term == self.term() && !self.is_leader() && durable.index.0 > self.announced() {
             self.announcements.last = durable;
             self.announcements.is_own = false;

@@ -205,7 +205,7 @@ pub struct Keepalive {
     /// The free space on the disk of the sender.
     pub(crate) free_space: FreeSpace,
     /// The latest time of the leader's clock that the sender has received in its current term.
-    pub(crate) heard: Option<(Term, Timestamp)>,
+    pub(crate) last_seen: Option<(Term, Timestamp)>,
 }
 
 /// The answer to a `Keepalive`, which grants a read lease.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct PairReport {
     pub(crate) serial: Serial,
     /// The newest report that the sender has received. So this report was made after that one.
-    pub(crate) heard: Option<Serial>,
+    pub(crate) last_seen: Option<Serial>,
     pub(crate) card: CardState,
 }
 

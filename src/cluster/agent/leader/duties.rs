@@ -70,10 +70,10 @@ fn nobody_knows_its_age(ctx: &AgentContext) -> bool {
         return false;
     };
     let own = (ctx.parameters.incarnation, ctx.parameters.boot.counter);
-    let is_heard = |(member, _): &(Incarnation, u64)| {
-        ctx.peers.heard_at(*member).is_some_and(|at| at > ctx.head.since())
+    let has_reported = |(member, _): &(Incarnation, u64)| {
+        ctx.peers.last_seen_at(*member).is_some_and(|at| at > ctx.head.since())
     };
-    let silent = !pending.alive.iter().any(|alive| *alive == own || is_heard(alive));
+    let silent = !pending.alive.iter().any(|alive| *alive == own || has_reported(alive));
     let waited = ctx.now.monotonic.ms_since(ctx.head.since()) >= START_WAIT_MS;
     pending.alive.is_empty() || silent && waited
 }

@@ -86,7 +86,7 @@ impl LeaderRole {
 /// entries in this term, and has nearly the whole log. If a learner that is gone got a vote,
 /// this could be the last change that the cluster can commit.
 fn may_vote(ctx: &AgentContext, learner: Incarnation) -> bool {
-    let last_keepalive = ctx.peers.heard_at(learner);
+    let last_keepalive = ctx.peers.last_seen_at(learner);
     let member = ctx.head.state().and_then(|head| head.member(learner));
     let matched = ctx.node.matched(learner).map_or(0, |matched| matched.0);
 

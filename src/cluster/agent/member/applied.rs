@@ -35,7 +35,7 @@ impl MemberRole {
         feed(ctx, meta.position.index, None);
         self.end_divergence(ctx);
         ctx.applied = meta.position.index;
-        self.received = meta.position.index;
+        self.last_snapshot_index = meta.position.index;
         ctx.applied_term = meta.position.term;
         ctx.node.advance_applied(meta.position.index);
         self.end_prepared_before(ctx, meta.position.term);

@@ -17,7 +17,7 @@
 use crate::agent::effects::{DivergedData, ToPeer};
 use crate::agent::member::MemberRole;
 use crate::agent::notice::Notice;
-use crate::agent::peers::claims::{Claim, Heard};
+use crate::agent::peers::claims::{Claim, ReceivedDivergence};
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{DIVERGED_AGAIN_MS, DIVERGED_COUNTS_MS, REBUILD_PAUSE_MS};
 use crate::logging;
@@ -112,8 +112,8 @@ impl MemberRole {
         // A member that repeats the claim of the majority is in service again. Do not treat it as
         // diverged.
         let stands = self.passed.is_none_or(|(passed, _)| passed != claim);
-        let heard = Heard { claim, at: ctx.now.monotonic, stands };
-        let previous = ctx.peers.claims.insert(from, heard);
+        let received = ReceivedDivergence { claim, at: ctx.now.monotonic, stands };
+        let previous = ctx.peers.claims.insert(from, received);
         if previous.is_none_or(|known| known.claim != claim) {
             let Claim { index, found } = claim;
             logging::error!(
@@ -195,7 +195,7 @@ impl MemberRole {
             // came in a snapshot, because their data are those of the others.
             (None, Some(claim))
                 if claim.index <= ctx.applied
-                    && claim.index > self.received
+                    && claim.index > self.last_snapshot_index
                     && self.passed.is_none_or(|(passed, _)| passed != claim) =>
             {
                 let found = ctx.state.running.digest(ctx.state.models(&ctx.schema));
@@ -279,16 +279,18 @@ impl MemberRole {
     fn all_claims(&self, ctx: &AgentContext) -> impl Iterator<Item = (Incarnation, Claim)> {
         let own = self.divergence.as_ref().filter(|own| own.own_schema_id.is_none());
         let own = own.map(|own| (ctx.parameters.incarnation, own.claim));
-        let counts = move |heard: &Heard| ctx.now.monotonic.ms_since(heard.at) < DIVERGED_COUNTS_MS;
-        let others = ctx.peers.claims.iter().filter(move |(_, heard)| counts(heard));
-        others.map(|(member, heard)| (*member, heard.claim)).chain(own)
+        let counts = move |received: &ReceivedDivergence| {
+            ctx.now.monotonic.ms_since(received.at) < DIVERGED_COUNTS_MS
+        };
+        let others = ctx.peers.claims.iter().filter(move |(_, received)| counts(received));
+        others.map(|(member, received)| (*member, received.claim)).chain(own)
     }
 
     /// Returns whether the log is right at `index`: more than half of the voters have the data that
     /// it states, or all voters have reported, and no larger group agrees on other data.
     fn log_prevails(&self, ctx: &AgentContext, index: LogIndex) -> bool {
-        let heard: BTreeMap<Incarnation, Claim> = self.all_claims(ctx).collect();
-        let claims: BTreeMap<Incarnation, Claim> = heard
+        let received: BTreeMap<Incarnation, Claim> = self.all_claims(ctx).collect();
+        let claims: BTreeMap<Incarnation, Claim> = received
             .iter()
             .map(|(it, claim)| (*it, *claim))
             .filter(|(_, it)| it.index == index)
@@ -296,7 +298,7 @@ impl MemberRole {
         let voters = ctx.node.conf_state().voters;
         let agrees = |member: &Incarnation| {
             *member == ctx.parameters.incarnation
-                || !heard.contains_key(member)
+                || !received.contains_key(member)
                     && !ctx.peers.has_diverged(*member)
                     && ctx.peers.visible_index(ctx, *member) >= index
         };

@@ -72,7 +72,7 @@ pub(super) struct MemberRole {
     ends_at: Option<Timestamp>,
     /// The index of the last snapshot that was received since the start. Up to this index, this
     /// member has the data of the others.
-    received: LogIndex,
+    last_snapshot_index: LogIndex,
     /// The last data that differ from the log, but with which this member and a majority have
     /// continued, and the time at which this member last reported them.
     passed: Option<(Claim, Timestamp)>,
@@ -104,7 +104,7 @@ impl MemberRole {
             last_out_of_space: None,
             say_quarantined_at: Timestamp::default(),
             ends_at: None,
-            received: LogIndex(0),
+            last_snapshot_index: LogIndex(0),
             passed: None,
             long_entries: LongEntries::default(),
             writes: Writes::default(),

@@ -46,7 +46,7 @@ enum FailoverStage {
 
 impl Failover {
     /// Records a sign that the partner takes part.
-    pub(super) fn heard_partner(&mut self, now: Timestamp) {
+    pub(super) fn reset_silence(&mut self, now: Timestamp) {
         self.looked_at = now;
         self.silent_ms = 0;
         self.failures = 0;
@@ -97,14 +97,14 @@ impl Pairing {
 
     /// Records a sign that the partner takes part. A card that goes on after a long silence on the
     /// same connection is slow, because a pulled one would have connected again.
-    pub(super) fn heard_partner(&mut self, core: &Core) {
+    pub(super) fn on_partner_alive(&mut self, core: &Core) {
         let now = core.now.monotonic;
         let long_ms = Self::fence_after_ms(core).saturating_mul(SLOW_FLUSH_PERCENT) / 100;
         if self.failover.silent_ms >= long_ms && self.reports.has_spoken {
             self.back_off.partner_is_slow();
         }
 
-        self.failover.heard_partner(now);
+        self.failover.reset_silence(now);
     }
 
     /// Returns the boot of the partner that was fenced or has stopped, once.
@@ -228,7 +228,7 @@ impl Pairing {
         self.failover.stage = FailoverStage::Applying(index);
 
         // The reset has removed the virtual addresses of the partner.
-        peers.heard_vacated(term);
+        peers.record_vacated(term);
         peers.end_hooks_of(partner);
         logging::warn!(
             partner = core.state.name_of(partner),

@@ -93,7 +93,7 @@ impl Pairing {
                 outcome.map_err(|why| format!("the fence has failed: {why}"))?;
 
                 // Only a report from now on shows that the partner has survived this run.
-                self.reports.heard = None;
+                self.reports.received = None;
                 self.reports.fenced_boot = Some(boot);
                 Ok(FenceTestStage::Listens(
                     now.plus_ms(Self::fence_after_ms(core).saturating_mul(2)),
@@ -114,7 +114,7 @@ impl Pairing {
 
     fn run_test_when_alone(&mut self, core: &Core, peers: &Peers) -> Option<FenceTestStage> {
         let partner = self.partner.filter(|partner| peers.reaches(core, *partner))?;
-        let boot = self.reports.heard?.serial.boot;
+        let boot = self.reports.received?.serial.boot;
         if !Self::decides_alone(core) || core.node.has_pending_membership() || !self.fence.is_free()
         {
             return None;

@@ -24,7 +24,7 @@ pub(super) struct ReportExchange {
     pub(super) connected_at: Timestamp,
     /// True if it has sent a report since then.
     pub(super) has_spoken: bool,
-    pub(super) heard: Option<PairReport>,
+    pub(super) received: Option<PairReport>,
     /// The first report since which this card has decided alone.
     alone_since: Option<Serial>,
     /// True if the partner has decided alone at the same time as this card.
@@ -41,7 +41,7 @@ impl ReportExchange {
 
     /// Returns the state that the partner has reported last, however long ago.
     pub(super) fn last_card(&self) -> Option<CardState> {
-        self.heard.map(|report| report.card)
+        self.received.map(|report| report.card)
     }
 
     /// Returns the next report, if the state is new or a repetition is due.
@@ -55,7 +55,11 @@ impl ReportExchange {
         self.alone_since = card.decides_alone.then(|| self.alone_since.unwrap_or(serial));
 
         self.repeat_at = now.plus_ms(PAIR_REPORT_MS);
-        self.sent = Some(PairReport { serial, heard: self.heard.map(|heard| heard.serial), card });
+        self.sent = Some(PairReport {
+            serial,
+            last_seen: self.received.map(|received| received.serial),
+            card,
+        });
         self.sent
     }
 }
@@ -64,7 +68,7 @@ impl Pairing {
     /// Returns the state of the partner, if it is connected and its present boot has reported one.
     pub(in crate::agent) fn partner_card(&self, core: &Core, peers: &Peers) -> Option<CardState> {
         let partner = self.partner.filter(|partner| peers.reaches(core, *partner))?;
-        let report = self.reports.heard?;
+        let report = self.reports.received?;
         let logged = core.state.member(partner)?.boot.counter;
         (report.serial.boot >= logged).then_some(report.card)
     }
@@ -100,7 +104,7 @@ impl Pairing {
 
         // A quarantined partner runs, but never acknowledges an entry again.
         if !matches!(message, PeerMessage::Quarantined { .. } | PeerMessage::Restored) {
-            self.heard_partner(core);
+            self.on_partner_alive(core);
         }
 
         match message {
@@ -120,13 +124,13 @@ impl Pairing {
         !is_alone || !core.rules.hold(Rule::SplitKeepsLogs)
     }
 
-    pub(in crate::agent) fn heard_report(
+    pub(in crate::agent) fn on_report(
         &mut self,
         core: &Core,
         from: Incarnation,
         report: PairReport,
     ) {
-        let is_old = self.reports.heard.is_some_and(|heard| heard.serial >= report.serial);
+        let is_old = self.reports.received.is_some_and(|received| received.serial >= report.serial);
         if self.partner != Some(from) || is_old {
             return;
         }
@@ -139,14 +143,14 @@ impl Pairing {
         // A report from before this card was alone proves nothing.
         let is_alone = Self::decides_alone(core);
         let reports = &mut self.reports;
-        let is_later = reports.alone_since.is_some() && report.heard >= reports.alone_since;
+        let is_later = reports.alone_since.is_some() && report.last_seen >= reports.alone_since;
         if is_alone && report.card.decides_alone && is_later && !reports.is_split {
             reports.is_split = true;
             logging::error!("split brain: both cards are active, and their data may differ");
         }
 
         reports.has_survived_fence |= report.card.fenced_boot == Some(core.parameters.boot.counter);
-        let earlier = reports.heard.replace(report);
+        let earlier = reports.received.replace(report);
         let was_known = earlier.is_some_and(|earlier| earlier.card.has_survived_fence);
         if report.card.has_survived_fence && !was_known {
             logging::error!("the fence has reported success, but the partner has kept running");

@@ -91,7 +91,7 @@ impl Pairing {
         peer: Incarnation,
     ) {
         if self.partner == Some(peer) && self.lets_partner_stop(core, peers) {
-            self.failover.lost = self.reports.heard.map(|report| (peer, report.serial.boot));
+            self.failover.lost = self.reports.received.map(|report| (peer, report.serial.boot));
         }
     }
 }

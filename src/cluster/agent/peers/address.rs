@@ -138,7 +138,7 @@ impl Peers {
         let Some(term) = address.cleared.take_if(|term| is_released && Some(*term) != led) else {
             return;
         };
-        self.heard_vacated(term);
+        self.record_vacated(term);
         let notify = |to: &_| ToPeer { to: *to, message: PeerMessage::Vacated { term } };
         core.effects.sends.extend(self.connected.iter().map(notify));
     }
@@ -152,7 +152,7 @@ impl Peers {
         self.address.is_unrivalled &= !may_have_rival;
     }
 
-    pub(in crate::agent) fn heard_vacated(&mut self, term: Term) {
+    pub(in crate::agent) fn record_vacated(&mut self, term: Term) {
         self.address.vacated = self.address.vacated.max(Some(term));
     }
 

@@ -12,7 +12,7 @@ pub(in crate::agent) struct Claim {
 }
 
 /// The last report of another member.
-pub(in crate::agent) struct Heard {
+pub(in crate::agent) struct ReceivedDivergence {
     pub(in crate::agent) claim: Claim,
     pub(in crate::agent) at: Timestamp,
     /// True if the member is still diverged. False if it has continued with the data of a majority.
@@ -22,7 +22,7 @@ pub(in crate::agent) struct Heard {
 impl Peers {
     /// Returns whether the member has reported that it diverged, and is not in service again.
     pub(in crate::agent) fn has_diverged(&self, member: Incarnation) -> bool {
-        self.claims.get(&member).is_some_and(|heard| heard.stands)
+        self.claims.get(&member).is_some_and(|received| received.stands)
     }
 
     /// Records that another member serves clients. Returns whether it was diverged until now.
@@ -41,7 +41,7 @@ mod tests {
         let other = Incarnation(2);
         assert!(!peers.serves_again(other));
         let claim = Claim { index: LogIndex(7), found: Digest::default() };
-        peers.claims.insert(other, Heard { claim, at: Timestamp(0), stands: true });
+        peers.claims.insert(other, ReceivedDivergence { claim, at: Timestamp(0), stands: true });
         assert!(peers.has_diverged(other));
         assert!(peers.serves_again(other));
         assert!(!peers.serves_again(other));

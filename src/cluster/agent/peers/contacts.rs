@@ -26,7 +26,7 @@ impl Agent {
 impl Peers {
     /// Records that the readers on a member see everything up to `index`. Returns false if that
     /// does not concern this node.
-    pub(in crate::agent) fn heard_applied(
+    pub(in crate::agent) fn on_applied(
         &mut self,
         core: &Core,
         from: Incarnation,
@@ -90,7 +90,7 @@ impl Peers {
         for member in others {
             // Keep what the member has reported since the election.
             let contact = self.contacts.entry(member.incarnation).or_default();
-            contact.heard = contact.heard.max(core.head.since());
+            contact.last_seen = contact.last_seen.max(core.head.since());
             contact.leased = leased;
         }
         for (member, at) in &self.removed {
@@ -104,7 +104,7 @@ impl Peers {
     /// Records that a member has started a boot. This counts like a keepalive.
     pub(in crate::agent) fn begin_contact(&mut self, core: &Core, member: Incarnation) {
         if core.node.is_leader() && member != core.parameters.incarnation {
-            self.contacts.entry(member).or_default().heard = core.now.monotonic;
+            self.contacts.entry(member).or_default().last_seen = core.now.monotonic;
         }
     }
 
@@ -127,13 +127,13 @@ impl Peers {
     /// (PROTOCOL F26).
     pub(in crate::agent) fn lost_members(&self, core: &Core) -> Vec<(Incarnation, u64)> {
         let lease_ms = core.parameters.session_lease_ms;
-        let lost = |heard: Timestamp| core.now.monotonic.ms_since(heard) >= lease_ms;
+        let lost = |last_seen: Timestamp| core.now.monotonic.ms_since(last_seen) >= lease_ms;
         let own = core.parameters.incarnation;
         core.state
             .members
             .iter()
             .filter(|member| member.incarnation != own && member.up)
-            .filter(|member| self.heard_at(member.incarnation).is_some_and(lost))
+            .filter(|member| self.last_seen_at(member.incarnation).is_some_and(lost))
             .map(|member| (member.incarnation, member.boot.counter))
             .collect()
     }

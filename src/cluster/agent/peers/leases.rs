@@ -52,7 +52,7 @@ impl Peers {
                 is_short: core.node.lacks_space() || cannot_read,
                 ..core.free_space
             },
-            heard: self.heard.filter(|(of, _)| *of == term),
+            last_seen: self.leader_clock.filter(|(of, _)| *of == term),
         };
         core.effects.sends.push(ToPeer { to, message: PeerMessage::Keepalive(keepalive) });
     }
@@ -77,7 +77,7 @@ impl Peers {
 
         // A new leader needs to know of full disks even if it cannot commit its first entry.
         let contact = self.contacts.entry(from).or_default();
-        (contact.heard, contact.free_space) = (core.now.monotonic, keepalive.free_space);
+        (contact.last_seen, contact.free_space) = (core.now.monotonic, keepalive.free_space);
         let term = core.node.term();
         if core.leading_term().is_none() {
             let disks_full: Vec<Incarnation> = self.disks_full(core).into_iter().collect();
@@ -95,7 +95,7 @@ impl Peers {
         contact.applied = contact.applied.max(keepalive.applied);
         contact.confirmed = keepalive.confirmed;
         contact.overloaded = keepalive.overloaded;
-        if let Some((of, at)) = keepalive.heard
+        if let Some((of, at)) = keepalive.last_seen
             && of == term
         {
             contact.answered = contact.answered.max(Some(at));
@@ -167,7 +167,7 @@ impl Peers {
     }
 
     /// Handles the answer of the leader to a keepalive.
-    pub(in crate::agent) fn heard_keepalive_ok(&mut self, core: &mut Core, ok: &KeepaliveOk) {
+    pub(in crate::agent) fn on_keepalive_ok(&mut self, core: &mut Core, ok: &KeepaliveOk) {
         // The clock of an earlier boot may have been far ahead of this one.
         let is_for_earlier_boot = ok.sent > core.now.monotonic;
         if ok.term != core.node.term() || core.node.is_leader() || is_for_earlier_boot {
@@ -175,7 +175,8 @@ impl Peers {
         }
 
         self.disks_full.clone_from(&ok.disks_full);
-        self.heard = self.heard.filter(|(of, _)| *of == ok.term).max(Some((ok.term, ok.at)));
+        self.leader_clock =
+            self.leader_clock.filter(|(of, _)| *of == ok.term).max(Some((ok.term, ok.at)));
         if core.node.lacks_space() {
             if ok.commit > core.node.last_index() {
                 core.view_is_stale |= self.missed.replace(ok.commit).is_none();

@@ -66,7 +66,7 @@ fn link(one: Incarnation, other: Incarnation) -> [Incarnation; 2] {
 
 impl KnownLinks {
     /// Records the members that `from` reaches.
-    pub(in crate::agent) fn heard(
+    pub(in crate::agent) fn record_report(
         &mut self,
         now: Now,
         from: Incarnation,
@@ -180,7 +180,7 @@ impl Peers {
                 Self::say_hello(core, to);
             }
         }
-        self.links.heard(core.now, own, reached);
+        self.links.record_report(core.now, own, reached);
         core.view_is_stale |= self.links.update(core.now.monotonic, &members);
         if let Some(resting) = self.links.rest(own, &core.state) {
             core.effects.resting = Some(resting);

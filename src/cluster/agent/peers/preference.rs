@@ -18,7 +18,7 @@ struct ReportedPreference {
 }
 
 impl Preferences {
-    pub(in crate::agent) fn heard(&mut self, now: Timestamp, from: Incarnation, preference: u8) {
+    pub(in crate::agent) fn record(&mut self, now: Timestamp, from: Incarnation, preference: u8) {
         let since = self.recent(now, from).map_or(now, |it| it.since);
         self.0.insert(from, ReportedPreference { preference, since, last: now });
     }
@@ -49,7 +49,7 @@ mod tests {
         let (mut preferences, member) = (Preferences::default(), Incarnation(2));
         let mut counted = Vec::new();
         for ms in (0..10_000).chain(11_000..=41_000).step_by(250) {
-            preferences.heard(Timestamp(ms), member, 7);
+            preferences.record(Timestamp(ms), member, 7);
             counted.extend((preferences.of(Timestamp(ms), member) == 7).then_some(ms));
         }
         assert_eq!(counted, [41_000]);

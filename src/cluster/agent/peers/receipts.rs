@@ -87,7 +87,7 @@ impl Peers {
     }
 
     /// Records the receipt of a member. Returns false if it does not concern this node.
-    pub(in crate::agent) fn heard_receipt(
+    pub(in crate::agent) fn on_receipt(
         &mut self,
         core: &Core,
         from: Incarnation,

@@ -88,7 +88,11 @@ impl SettingsExchange {
         }
     }
 
-    pub(in crate::agent) fn heard(&mut self, from: Incarnation, mut settings: CommonSettings) {
+    pub(in crate::agent) fn on_settings(
+        &mut self,
+        from: Incarnation,
+        mut settings: CommonSettings,
+    ) {
         match settings.remove(CAPACITY).and_then(|text| text.parse().ok()) {
             Some(bytes) => self.capacities.insert(from, bytes),
             None => self.capacities.remove(&from),
@@ -213,7 +217,7 @@ mod tests {
         };
         let (mut exchange, other, mut sends) =
             (SettingsExchange::default(), Incarnation(2), Vec::new());
-        exchange.heard(other, of(&[("a", "1"), ("b", "1")]));
+        exchange.on_settings(other, of(&[("a", "1"), ("b", "1")]));
         for (value, sent, expected) in
             [("1", 1, None), ("1", 1, None), ("2", 2, Some("a (1 there, 2 here)"))]
         {

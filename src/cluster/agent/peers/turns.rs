@@ -18,7 +18,7 @@ pub(in crate::agent) struct RemoteHooks {
     sent_to: BTreeSet<Incarnation>,
     sent_at: Timestamp,
     /// They are kept while their member is away, because its applications can outlast its agent.
-    others: BTreeMap<Incarnation, HeardReport>,
+    others: BTreeMap<Incarnation, ReceivedReport>,
     /// The applications whose hooks have come to rest on another member since the last look.
     rested: BTreeSet<String>,
     /// The boot of the partner that the fence has ended. Its connection may still look open.
@@ -26,7 +26,7 @@ pub(in crate::agent) struct RemoteHooks {
 }
 
 #[derive(Debug, Default)]
-struct HeardReport {
+struct ReceivedReport {
     report: ActivityReport,
     at: Timestamp,
     /// The applications whose hooks may have run, and have not been reported at rest since.
@@ -44,28 +44,28 @@ impl RemoteHooks {
         self.others.values().any(|it| it.report.hooks.contains_key(name))
     }
 
-    pub(in crate::agent) fn heard(
+    pub(in crate::agent) fn on_report(
         &mut self,
         core: &mut Core,
         from: Incarnation,
         report: ActivityReport,
     ) {
-        let heard = self.others.entry(from).or_default();
-        if report.serial < heard.report.serial {
+        let received = self.others.entry(from).or_default();
+        if report.serial < received.report.serial {
             return;
         }
 
         for (name, hooks) in &report.hooks {
             if *hooks == Hooks::MayRun {
-                heard.unsettled.insert(name.clone());
+                received.unsettled.insert(name.clone());
             } else {
-                self.rested.extend(heard.unsettled.take(name));
+                self.rested.extend(received.unsettled.take(name));
             }
         }
 
-        core.view_is_stale |= !heard.report.hooks.keys().eq(report.hooks.keys());
-        heard.report = report;
-        heard.at = core.now.monotonic;
+        core.view_is_stale |= !received.report.hooks.keys().eq(report.hooks.keys());
+        received.report = report;
+        received.at = core.now.monotonic;
     }
 }
 
@@ -73,9 +73,9 @@ impl Peers {
     /// Notes that the fence has ended all hooks of the partner.
     pub(in crate::agent) fn end_hooks_of(&mut self, partner: Incarnation) {
         self.remote_hooks.fenced = self.boots.get(&partner).map(|boot| (partner, *boot));
-        if let Some(heard) = self.remote_hooks.others.get_mut(&partner) {
-            heard.report.hooks.values_mut().for_each(|hooks| *hooks = Hooks::Rest);
-            self.remote_hooks.rested.append(&mut heard.unsettled);
+        if let Some(received) = self.remote_hooks.others.get_mut(&partner) {
+            received.report.hooks.values_mut().for_each(|hooks| *hooks = Hooks::Rest);
+            self.remote_hooks.rested.append(&mut received.unsettled);
         }
     }
 
@@ -83,11 +83,11 @@ impl Peers {
     /// that has left during its last hook never says so, and counts as at rest after a while.
     pub(in crate::agent) fn take_rested(&mut self, now: Timestamp) -> BTreeSet<String> {
         let RemoteHooks { others, rested, .. } = &mut self.remote_hooks;
-        for (member, heard) in others {
-            let has_left = !self.connected.contains(member) && !heard.report.is_active;
-            if has_left && now.ms_since(heard.at) >= PARTICIPANT_DEADLINE_MS {
-                heard.report.hooks.values_mut().for_each(|hooks| *hooks = Hooks::Rest);
-                rested.append(&mut heard.unsettled);
+        for (member, received) in others {
+            let has_left = !self.connected.contains(member) && !received.report.is_active;
+            if has_left && now.ms_since(received.at) >= PARTICIPANT_DEADLINE_MS {
+                received.report.hooks.values_mut().for_each(|hooks| *hooks = Hooks::Rest);
+                rested.append(&mut received.unsettled);
             }
         }
         std::mem::take(rested)
@@ -101,20 +101,20 @@ impl Peers {
         name: &str,
         deadline_ms: u64,
     ) -> bool {
-        let has_open_hook = |(member, heard): (&Incarnation, &HeardReport)| {
-            let has_just_left =
-                !heard.report.is_active && core.now.monotonic.ms_since(heard.at) < deadline_ms;
-            heard.report.hooks.get(name) == Some(&Hooks::MayRun)
+        let has_open_hook = |(member, received): (&Incarnation, &ReceivedReport)| {
+            let has_just_left = !received.report.is_active
+                && core.now.monotonic.ms_since(received.at) < deadline_ms;
+            received.report.hooks.get(name) == Some(&Hooks::MayRun)
                 && (self.connected.contains(member) || has_just_left)
         };
         let is_unheard = |member: &Incarnation| {
-            let heard = self.remote_hooks.others.get(member);
+            let received = self.remote_hooks.others.get(member);
             let is_fenced = self.remote_hooks.fenced.is_some_and(|(fenced, boot)| {
                 fenced == *member && self.boots.get(member) == Some(&boot)
             });
             may_have_led_last(core, *member)
                 && !is_fenced
-                && heard.is_none_or(|it| it.report.term < core.node.term())
+                && received.is_none_or(|it| it.report.term < core.node.term())
         };
 
         self.remote_hooks.others.iter().any(has_open_hook) || self.connected.iter().any(is_unheard)

@@ -259,6 +259,6 @@ fn prepare_beside(ctx: &mut AgentContext, on_way: OnWay, request: LeaderRequest)
 /// time of the leader's clock that this member has received. The leader adds the time since
 /// then.
 fn age_for_leader(ctx: &AgentContext, request: &LeaderRequest) -> Age {
-    let at = ctx.peers.heard_in(ctx.node.term()).unwrap_or_default();
+    let at = ctx.peers.leader_clock_in(ctx.node.term()).unwrap_or_default();
     Age { at, ..request.age_at(ctx.now.monotonic) }
 }

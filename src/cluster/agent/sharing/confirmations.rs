@@ -42,7 +42,7 @@ impl Confirmations {
     }
 
     /// Records that a member holds this version of state that this member has pushed or adopted.
-    pub(super) fn heard(
+    pub(super) fn record_holder(
         &mut self,
         ctx: &mut ShareContext<'_>,
         from: Incarnation,
@@ -105,7 +105,7 @@ mod tests {
             serial(5),
         );
         for (from, number) in held {
-            confirmations.heard(
+            confirmations.record_holder(
                 &mut bench.ctx(),
                 Incarnation(*from),
                 (Incarnation(1), "leases".into()),

@@ -159,7 +159,7 @@ impl CopyStore {
     }
 
     /// Handles the news that a member holds these copies.
-    pub(super) fn heard_holds(
+    pub(super) fn on_holds(
         &mut self,
         ctx: &mut ShareContext<'_>,
         from: Incarnation,
@@ -167,7 +167,7 @@ impl CopyStore {
     ) {
         for (name, serial) in all {
             if name.0 == ctx.own || self.confirmations.waits_for(&name) {
-                self.confirmations.heard(ctx, from, name.clone(), serial);
+                self.confirmations.record_holder(ctx, from, name.clone(), serial);
             }
             self.want(ctx, name, (serial, from));
         }
@@ -184,19 +184,14 @@ impl CopyStore {
         }
     }
 
-    pub(super) fn heard_wants(
-        &self,
-        ctx: &mut ShareContext<'_>,
-        from: Incarnation,
-        name: CopyName,
-    ) {
+    pub(super) fn on_wants(&self, ctx: &mut ShareContext<'_>, from: Incarnation, name: CopyName) {
         if let Some((&serial, copy)) = self.serials.get(&name).zip(self.published.get(&name)) {
             let (age_ms, bytes) = (copy.age_ms(ctx.now), copy.bytes.to_vec());
             ctx.send(from, SharedMessage::Copy { name, serial, age_ms, bytes });
         }
     }
 
-    pub(super) fn heard_copy(
+    pub(super) fn on_copy(
         &mut self,
         ctx: &mut ShareContext<'_>,
         name: CopyName,
@@ -301,18 +296,14 @@ mod tests {
 
     fn arrives(store: &mut CopyStore, bench: &mut Bench, number: u64) {
         let copy = StateCopy::new(vec![7], bench.now, 500);
-        store.heard_copy(&mut bench.ctx(), of_n2(), serial(number), copy);
+        store.on_copy(&mut bench.ctx(), of_n2(), serial(number), copy);
     }
 
     #[test]
     fn a_member_fetches_one_version_at_a_time_and_confirms_it_to_its_writer() {
         let (mut bench, mut store) = (Bench::new(), CopyStore::default());
         for (holder, number) in [(2, 1), (2, 2), (3, 3)] {
-            store.heard_holds(
-                &mut bench.ctx(),
-                Incarnation(holder),
-                vec![(of_n2(), serial(number))],
-            );
+            store.on_holds(&mut bench.ctx(), Incarnation(holder), vec![(of_n2(), serial(number))]);
         }
         assert_eq!(bench.sent(), [(2, SharedMessage::Wants(of_n2()))]);
         let holds = |number| (2, SharedMessage::Holds(vec![(of_n2(), serial(number))]));
@@ -327,7 +318,7 @@ mod tests {
     fn a_member_asks_again_if_no_copy_comes() {
         let (mut bench, mut store) = (Bench::new(), CopyStore::default());
         for _ in 0..2 {
-            store.heard_holds(&mut bench.ctx(), Incarnation(2), vec![(of_n2(), serial(1))]);
+            store.on_holds(&mut bench.ctx(), Incarnation(2), vec![(of_n2(), serial(1))]);
             assert_eq!(bench.sent().len(), 1);
             bench.now = bench.now.plus_ms(COPY_RETRY_MS);
             store.look(&mut bench.ctx());
@@ -340,7 +331,7 @@ mod tests {
         bench.connected.remove(&Incarnation(2));
         arrives(&mut store, &mut bench, 1);
         bench.now = bench.now.plus_ms(100);
-        store.heard_wants(&mut bench.ctx(), Incarnation(3), of_n2());
+        store.on_wants(&mut bench.ctx(), Incarnation(3), of_n2());
         let copy =
             SharedMessage::Copy { name: of_n2(), serial: serial(1), age_ms: 600, bytes: vec![7] };
         assert_eq!(bench.sent(), [(3, copy)]);

@@ -213,22 +213,27 @@ impl Sharing {
         }
     }
 
-    fn heard(&mut self, ctx: &mut ShareContext<'_>, from: Incarnation, message: SharedMessage) {
+    fn on_message(
+        &mut self,
+        ctx: &mut ShareContext<'_>,
+        from: Incarnation,
+        message: SharedMessage,
+    ) {
         match message {
             SharedMessage::RetiredReport | SharedMessage::RetiredDeviceReport => {}
             SharedMessage::HealthReport(serial, it, applications) => {
-                self.reports.heard(ctx, from, serial, it);
-                self.reports.heard_applications(ctx, from, serial, applications);
+                self.reports.on_report(ctx, from, serial, it);
+                self.reports.on_applications(ctx, from, serial, applications);
             }
             SharedMessage::Request(serial, it) => {
                 self.relay.on_request(ctx, Asker(from, serial), it)
             }
             SharedMessage::Reply(serial, it) => self.relay.replied(ctx, from, serial, it),
-            SharedMessage::Holds(all) => self.copies.heard_holds(ctx, from, all),
-            SharedMessage::Wants(name) => self.copies.heard_wants(ctx, from, name),
+            SharedMessage::Holds(all) => self.copies.on_holds(ctx, from, all),
+            SharedMessage::Wants(name) => self.copies.on_wants(ctx, from, name),
             SharedMessage::Copy { name, serial, age_ms, bytes } => {
                 let copy = StateCopy::new(bytes, ctx.now, age_ms);
-                self.copies.heard_copy(ctx, name, serial, copy);
+                self.copies.on_copy(ctx, name, serial, copy);
             }
         }
     }
@@ -286,7 +291,7 @@ impl Agent {
         };
         match event {
             ShareEvent::Request(reply, request) => self.sharing.request(ctx, reply, request),
-            ShareEvent::Message(from, message) => self.sharing.heard(ctx, from, message),
+            ShareEvent::Message(from, message) => self.sharing.on_message(ctx, from, message),
             ShareEvent::LinkChanged(member) => self.sharing.link_changed(ctx, member),
             ShareEvent::Tick => self.sharing.look(ctx, waits),
         }

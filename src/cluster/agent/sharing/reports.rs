@@ -59,7 +59,7 @@ impl ReportExchange {
         self.send_report(ctx);
     }
 
-    pub(super) fn heard(
+    pub(super) fn on_report(
         &mut self,
         ctx: &mut ShareContext<'_>,
         from: Incarnation,
@@ -74,7 +74,7 @@ impl ReportExchange {
     }
 
     /// Keeps the applications that came with the newest report.
-    pub(super) fn heard_applications(
+    pub(super) fn on_applications(
         &mut self,
         ctx: &mut ShareContext<'_>,
         from: Incarnation,
@@ -176,7 +176,12 @@ mod tests {
     fn the_newest_report_of_a_member_counts_while_it_is_connected() {
         let (mut bench, mut exchange) = (Bench::new(), ReportExchange::default());
         for (boot, number, id, expected) in [(1, 5, "a", "a"), (1, 4, "b", "a"), (2, 1, "c", "c")] {
-            exchange.heard(&mut bench.ctx(), Incarnation(2), Serial { boot, number }, report(id));
+            exchange.on_report(
+                &mut bench.ctx(),
+                Incarnation(2),
+                Serial { boot, number },
+                report(id),
+            );
             let alarms = exchange.known().alarms(&bench.state);
             assert_eq!(alarms, [("n2".to_owned(), report(expected).alarms.remove(0))]);
         }
@@ -208,7 +213,7 @@ mod tests {
         };
         exchange.look(&mut bench.ctx(), vec![wait(None)]);
         let named = MemberReport { alarms: Vec::new(), waits: vec![wait(Some("routes"))] };
-        exchange.heard(&mut bench.ctx(), Incarnation(2), Serial::default(), named);
+        exchange.on_report(&mut bench.ctx(), Incarnation(2), Serial::default(), named);
         assert_eq!(exchange.known().waits(), [wait(Some("routes"))]);
     }
 }

@@ -55,7 +55,7 @@ impl Agent {
             info: self.ctx.info.clone(),
             now: self.ctx.now.monotonic,
             wall: self.ctx.now.wall,
-            heard: self.ctx.peers.heard_all(&self.ctx.core),
+            last_seen_ms: self.ctx.peers.last_seen_ms(&self.ctx.core),
             connected: self.ctx.peers.connected().clone(),
             broken_links: self.ctx.peers.links.broken().to_vec(),
             disks_full: self.ctx.peers.disks_full(&self.ctx.core),
@@ -145,7 +145,7 @@ struct Snapshot {
     now: Timestamp,
     wall: WallTime,
     /// Milliseconds since the last keepalive of each member. A follower knows only of a busy leader.
-    heard: BTreeMap<Incarnation, u64>,
+    last_seen_ms: BTreeMap<Incarnation, u64>,
     connected: BTreeSet<Incarnation>,
     broken_links: Vec<[Incarnation; 2]>,
     disks_full: BTreeSet<Incarnation>,
@@ -326,7 +326,7 @@ impl Snapshot {
     fn member_state(&self, member: &Member) -> MemberState {
         let status = &self.status;
         let progress = status.peers.iter().find(|peer| peer.member == member.incarnation);
-        let heard = self.heard.get(&member.incarnation).copied();
+        let last_seen_ms = self.last_seen_ms.get(&member.incarnation).copied();
         let own = member.incarnation == status.id;
         let connected = self.connected.contains(&member.incarnation);
         let broken = self.broken_links.iter().filter(|link| link.contains(&member.incarnation));
@@ -352,8 +352,8 @@ impl Snapshot {
             is_down: !member.up,
             broken_links: others.map(|other| self.name_of(*other)).collect(),
             newest_feature_level: member.newest_level.0,
-            active: own || connected && heard.is_none_or(|ms| ms <= ACTIVE_MS),
-            last_contact_ms: heard,
+            active: own || connected && last_seen_ms.is_none_or(|ms| ms <= ACTIVE_MS),
+            last_contact_ms: last_seen_ms,
             other_settings: differences.alarming,
             harmless_differences: differences.minor,
             info: self.member_info.get(&member.incarnation).cloned(),

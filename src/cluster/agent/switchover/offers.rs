@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub(super) struct OfferExchange {
     /// Each offer has the boot counter of its sender: after a restart, a member may have gone back.
-    heard: BTreeMap<Incarnation, (u64, ModelOffer)>,
+    received: BTreeMap<Incarnation, (u64, ModelOffer)>,
     sent_to: BTreeSet<Incarnation>,
     /// The time at which all are told again, because a message can be lost.
     repeat_at: Timestamp,
@@ -21,8 +21,8 @@ pub(super) struct OfferExchange {
 impl OfferExchange {
     /// Records an offer. Returns whether it is new.
     pub(super) fn hear(&mut self, from: Incarnation, boot: u64, offer: ModelOffer) -> bool {
-        let earlier = self.heard.insert(from, (boot, offer));
-        earlier.as_ref() != self.heard.get(&from)
+        let earlier = self.received.insert(from, (boot, offer));
+        earlier.as_ref() != self.received.get(&from)
     }
 
     /// Makes all receivers due, because the offer of this member has changed.
@@ -32,11 +32,11 @@ impl OfferExchange {
 
     /// Forgets the offers of boots that are not connected.
     pub(super) fn keep_of(&mut self, boots: &BTreeMap<Incarnation, u64>) {
-        self.heard.retain(|member, (boot, _)| boots.get(member) == Some(boot));
+        self.received.retain(|member, (boot, _)| boots.get(member) == Some(boot));
     }
 
     pub(super) fn of(&self, member: Incarnation) -> Option<&ModelOffer> {
-        self.heard.get(&member).map(|(_, offer)| offer)
+        self.received.get(&member).map(|(_, offer)| offer)
     }
 
     /// Returns the messages for those receivers that are due.

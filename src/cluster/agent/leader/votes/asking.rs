@@ -394,8 +394,8 @@ impl Validations {
                 let conf = ctx.node.conf_state();
                 let strict = ctx.state.policy == Policy::FullySynchronous;
                 let is_alive = |member| {
-                    let heard = ctx.peers.heard_at(member);
-                    heard.is_some_and(|at| ctx.now.monotonic.ms_since(at) < SUSPECT_SILENCE_MS)
+                    let last_seen = ctx.peers.last_seen_at(member);
+                    last_seen.is_some_and(|at| ctx.now.monotonic.ms_since(at) < SUSPECT_SILENCE_MS)
                 };
                 let required = slot.validators.iter().filter(|it| it.is_requirement);
                 let mut needed = required

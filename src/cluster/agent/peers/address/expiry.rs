@@ -144,7 +144,7 @@ impl Peers {
         core.effects.sends.push(ToPeer { to: from, message });
     }
 
-    pub(in crate::agent) fn heard_expiry(
+    pub(in crate::agent) fn on_expiry_reply(
         &mut self,
         core: &Core,
         from: Incarnation,

@@ -2,7 +2,7 @@
 
 use super::client::NetconfClient;
 use super::cluster;
-use crate::daemon::configuration::{DEFAULT_SOCKET, socket_beside};
+use crate::daemon::configuration::{DEFAULT_SOCKET, sibling_socket_path};
 use anyhow::bail;
 use clap::Args;
 use quorate_model::management::alarms::APPLICATION_AWAITED;
@@ -41,7 +41,7 @@ pub(super) struct HealthArguments {
 impl HealthArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
         // A session on this socket leaves no trace. Another account has none.
-        let probe = (!self.safe_to_stop).then(|| socket_beside(&self.socket, "health"));
+        let probe = (!self.safe_to_stop).then(|| sibling_socket_path(&self.socket, "health"));
         if let Some(Ok(mut client)) = probe.map(|probe| NetconfClient::connect(&probe)) {
             self.check_service(&mut client)?;
         } else {

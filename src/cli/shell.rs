@@ -1,6 +1,6 @@
 //! `quorate cli`: connects this terminal to the command line of the agent.
 
-use crate::daemon::configuration::{DEFAULT_SOCKET, socket_beside};
+use crate::daemon::configuration::{DEFAULT_SOCKET, sibling_socket_path};
 use crate::runtime::connection::{ShellEnd, ShellRequest};
 use anyhow::Context;
 use clap::Args;
@@ -104,7 +104,7 @@ impl ShellArguments {
 
 /// Opens a session of the command line at the agent with this local socket.
 fn connect(socket: &Path, request: &ShellRequest) -> anyhow::Result<UnixStream> {
-    let path = socket_beside(socket, "cli");
+    let path = sibling_socket_path(socket, "cli");
     let mut socket = UnixStream::connect(&path)
         .with_context(|| format!("cannot reach an agent at {}", path.display()))?;
     // If the agent refuses the session, the missing end says so.

@@ -30,7 +30,7 @@ pub(crate) const SHORTAGE_MS: u64 = 5_000;
 pub const EVALUATIONS_MAX: usize = 2;
 /// The number of times that a change is evaluated on a thread of its own, if other changes modify
 /// running during the evaluation. During the last attempt, all other changes wait.
-pub(crate) const EVALUATIONS_BESIDE_MAX: u32 = 3;
+pub(crate) const BACKGROUND_ATTEMPTS_MAX: u32 = 3;
 /// Changes that wait for an open vote or an evaluation.
 pub(crate) const TX_QUEUE_MAX: usize = 4096;
 /// Changes with the same voters that are voted on at the same time. More have to wait.

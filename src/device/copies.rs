@@ -247,7 +247,7 @@ impl ReplicatedState {
             let decoded = decode_copy(schema, seed, &bytes).map(|root| {
                 let tree = Tree { root, seed };
                 DecodedCopy {
-                    memory_bytes: tree.bytes_beside(&Tree::default(), usize::MAX),
+                    memory_bytes: tree.bytes_not_shared_with(&Tree::default(), usize::MAX),
                     root: tree.root,
                 }
             });

@@ -29,7 +29,7 @@ impl Capacity {
         let view = agent.view();
         let measure = move || {
             let all = view.members.clone().unwrap_or_else(|| view.running.clone().into());
-            all.bytes_beside(&Default::default(), usize::MAX)
+            all.bytes_not_shared_with(&Default::default(), usize::MAX)
         };
         let bytes = spawn_blocking(measure).await.map_err(|error| error.to_string())?;
         if bytes <= capacity {

@@ -243,7 +243,8 @@ impl Links {
                     }
                     let is_prompt =
                         bytes.len() <= PEER_PROMPT_BYTES_MAX && message.lane() == Lane::Prompt;
-                    let parcel = Parcel { message: bytes, attachments: message.beside().to_vec() };
+                    let parcel =
+                        Parcel { message: bytes, attachments: message.large_entries().to_vec() };
                     if is_prompt { &mut prompt } else { &mut bulk }.push(parcel);
                 }
                 Ok(it) => tracing::error!(

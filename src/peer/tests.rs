@@ -285,7 +285,7 @@ async fn long_entries_are_sent_as_attachments_and_do_not_delay_urgent_messages()
     assert_eq!(second.receive(Lane::Prompt).await.1, [5]);
     let event = timeout(TIMEOUT, second.events.bulk.recv()).await.unwrap().unwrap();
     let PeerEvent::Message { message, memory_permit, .. } = event else { panic!("{event:?}") };
-    assert_eq!(message.beside(), entries);
+    assert_eq!(message.large_entries(), entries);
     assert!(memory_permit.is_some());
     assert_eq!(second.receive(Lane::Bulk).await.1, [2; 10]);
     first.end().await;
@@ -317,7 +317,7 @@ async fn long_entries_wait_at_the_sender_until_there_is_memory_for_them() {
         first.send_with(&second, Lane::Bulk, vec![1], entry(1));
     };
     let PeerEvent::Message { message, .. } = event else { panic!("{event:?}") };
-    assert_eq!(message.beside().first().map(|entry| entry.len()), Some(half));
+    assert_eq!(message.large_entries().first().map(|entry| entry.len()), Some(half));
     first.end().await;
     second.end().await;
 }

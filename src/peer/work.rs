@@ -64,12 +64,12 @@ impl Work {
     }
 
     /// Records that another thread begins to write this number of bytes to the log.
-    pub(crate) fn writes_beside(&self, bytes: u64) {
+    pub(crate) fn begin_background_write(&self, bytes: u64) {
         lasts(&self.long_write, duration_ms(bytes));
     }
 
     /// Records that the write of the other thread is durable.
-    pub(crate) fn wrote_beside(&self) {
+    pub(crate) fn end_background_write(&self) {
         self.long_write.store(0, Ordering::Relaxed);
     }
 
@@ -139,10 +139,10 @@ mod tests {
         assert!(work.goes_on());
         work.rests();
         assert!(!work.goes_on());
-        work.writes_beside(100 << 20);
+        work.begin_background_write(100 << 20);
         work.rests();
         assert!(work.goes_on());
-        work.wrote_beside();
+        work.end_background_write();
         assert!(!work.goes_on());
     }
 }

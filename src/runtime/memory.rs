@@ -120,13 +120,14 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
     let full_from = ceiling - margin;
     // The shares of a setting keep the heap small. Only its peaks, which are promised, crowd the pages.
     let unshared_group = group.filter(|_| setting_mib.is_none());
-    let beside_pages = unshared_group.map_or(u64::MAX, |it| it - MEMORY_OF_PAGES.min(it / 4));
+    let limit_without_pages =
+        unshared_group.map_or(u64::MAX, |it| it - MEMORY_OF_PAGES.min(it / 4));
     let budget = BUDGET.get_or_init(|| ProcessBudget {
         bytes,
         fixed,
-        short_from: AtomicU64::new(full_from.min(beside_pages)),
+        short_from: AtomicU64::new(full_from.min(limit_without_pages)),
         full_from,
-        margin: margin.min(beside_pages / 6),
+        margin: margin.min(limit_without_pages / 6),
         shares,
         give_back_at: AtomicU64::new(0),
         statm,

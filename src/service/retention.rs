@@ -205,7 +205,8 @@ impl OldDataCount<'_> {
         let mut last = self.last.clone();
         let mut own = 0;
         for tree in &holding.trees {
-            let beside = |other: &Tree| tree.bytes_beside(other, own_max.min(self.bytes_max));
+            let beside =
+                |other: &Tree| tree.bytes_not_shared_with(other, own_max.min(self.bytes_max));
             own += beside(&running).min(last.as_ref().map_or(usize::MAX, beside));
             last = Some(tree.clone());
         }

@@ -5,7 +5,7 @@ mod process;
 
 use crate::cli::attend::process::{AttendSettings, FenceSettings, attend};
 use crate::daemon::configuration::value::{LogFormat, LogLevel};
-use crate::daemon::configuration::{DEFAULT_SOCKET, LogSettings, socket_beside};
+use crate::daemon::configuration::{DEFAULT_SOCKET, LogSettings, sibling_socket_path};
 use crate::daemon::logging;
 use crate::daemon::readiness::{SignalMeaning, Signals};
 use crate::limits::{FENCE_TIMEOUT_S, FENCE_TIMEOUT_S_MAX, PARTNER_WAIT_S, PARTNER_WAIT_S_RANGE};
@@ -86,7 +86,7 @@ impl AttendArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
         let timed = |program| FenceSettings { program, timeout_s: self.fence_timeout_s };
         let settings = AttendSettings {
-            socket: socket_beside(&self.socket, "attend"),
+            socket: sibling_socket_path(&self.socket, "attend"),
             addresses: self.address,
             interface: self.interface,
             hooks: self.hooks,

@@ -4,7 +4,7 @@ use super::call;
 use super::state;
 use crate::cli::client::NetconfClient;
 use crate::cli::inspector::{Form, Inspector};
-use crate::daemon::configuration::{DEFAULT_SOCKET, socket_beside};
+use crate::daemon::configuration::{DEFAULT_SOCKET, sibling_socket_path};
 use crate::status::parts::{ApplicationStatus, UnappliedStatus};
 use crate::status::state::ClusterStatus;
 use clap::Args;
@@ -71,9 +71,9 @@ pub(in crate::cli) struct ApplicationsArguments {
 impl ApplicationsArguments {
     pub(in crate::cli) fn run(self) -> anyhow::Result<ExitCode> {
         if self.coverage || self.trace.is_some() {
-            let beside = socket_beside(&self.socket, "applications");
+            let sibling = sibling_socket_path(&self.socket, "applications");
             let form = if self.json { Form::Json } else { Form::Text };
-            let mut inspector = Inspector::connect(&self.applications.unwrap_or(beside), form)?;
+            let mut inspector = Inspector::connect(&self.applications.unwrap_or(sibling), form)?;
             match self.trace {
                 Some(name) => inspector.trace(&name)?,
                 None => inspector.coverage()?,

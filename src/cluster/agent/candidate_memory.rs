@@ -57,7 +57,7 @@ impl OldBaseWatch {
             let remaining =
                 rollback_state.author().map(|_| rollback_state.visible_to(candidate, None));
             let all = remaining.into_iter().chain([candidate]);
-            self.bytes = all.map(|one| one.base().bytes_beside(&running, bytes_max)).sum();
+            self.bytes = all.map(|one| one.base().bytes_not_shared_with(&running, bytes_max)).sum();
         }
         self.bytes > bytes_max
     }

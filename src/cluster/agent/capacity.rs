@@ -38,7 +38,7 @@ impl Headroom {
             return;
         };
         if self.slack_bytes == 0 {
-            let bytes = state.running.bytes_beside(&Running::default(), safe);
+            let bytes = state.running.bytes_not_shared_with(&Running::default(), safe);
             self.exceeded = (bytes > safe).then_some(safe);
             self.slack_bytes = u64::try_from(safe / 16).unwrap_or(u64::MAX);
         }

@@ -256,7 +256,7 @@ pub(crate) enum Flush {
     /// Before all other effects except `early`, because these can depend on the writes.
     First(ReadyNumber),
     /// While the agent goes on.
-    Beside(ReadyNumber),
+    Background(ReadyNumber),
 }
 
 /// A write to the log, with its number.
@@ -283,16 +283,16 @@ pub trait Environment {
     fn send(&mut self, messages: Vec<ToPeer>) -> Result<(), Self::End>;
     /// Appends to the log. The writes are durable only after `flush`.
     fn append(&mut self, writes: &[Persist]) -> Result<(), Self::End>;
-    /// Makes all appended writes durable, also those of `flush_beside`.
+    /// Makes all appended writes durable, also those of `flush_in_background`.
     fn flush(&mut self) -> Result<(), Self::End>;
     /// Does the same, but may return earlier. Later, or at once, `Agent::persisted` gets `last`, or
     /// the number of a later write that is durable too.
-    fn flush_beside(&mut self, last: ReadyNumber) -> Result<(), Self::End>;
+    fn flush_in_background(&mut self, last: ReadyNumber) -> Result<(), Self::End>;
     /// Calls `Agent::persisted`. More effects can follow from this.
     fn persisted(&mut self, last: ReadyNumber) -> Result<(), Self::End>;
     /// Begins a long write on a thread of its own. `Agent::persisted` gets its number when it is
     /// durable.
-    fn write_beside(&mut self, write: Persist) -> Result<(), Self::End>;
+    fn write_in_background(&mut self, write: Persist) -> Result<(), Self::End>;
     /// Writes the position of a committed entry beside the log, in the background.
     fn store_commit_index(&mut self, committed: LogPosition) -> Result<(), Self::End>;
     /// Stores durably how this node joins the cluster again.
@@ -362,7 +362,7 @@ enum Kind {
     Snapshots,
     Answers,
     SessionEnds,
-    FlushBeside,
+    BackgroundFlush,
     Fatal,
     Ready,
 }
@@ -391,7 +391,7 @@ const ORDER: [Kind; 20] = [
     Kind::Answers,
     Kind::SessionEnds,
     // This comes late, because a fast disk is flushed at once.
-    Kind::FlushBeside,
+    Kind::BackgroundFlush,
     Kind::Fatal,
     Kind::Ready,
 ];
@@ -476,13 +476,15 @@ impl Course {
             Kind::EarlyMessages => world.send(std::mem::take(&mut effects.early)),
             Kind::Append if effects.persist.is_empty() => Ok(()),
             Kind::Append => world.append(&effects.persist),
-            Kind::Flush | Kind::Persisted | Kind::FlushBeside => match (kind, effects.flush) {
+            Kind::Flush | Kind::Persisted | Kind::BackgroundFlush => match (kind, effects.flush) {
                 (Kind::Flush, Some(Flush::First(_))) => world.flush(),
                 (Kind::Persisted, Some(Flush::First(last))) => world.persisted(last),
-                (Kind::FlushBeside, Some(Flush::Beside(last))) => world.flush_beside(last),
+                (Kind::BackgroundFlush, Some(Flush::Background(last))) => {
+                    world.flush_in_background(last)
+                }
                 _ => Ok(()),
             },
-            Kind::LongWrite => once(&mut self.long_write, |write| world.write_beside(write)),
+            Kind::LongWrite => once(&mut self.long_write, |write| world.write_in_background(write)),
             Kind::CommitIndex => once(&mut effects.committed, |one| world.store_commit_index(one)),
             Kind::OwnFiles => {
                 once(&mut effects.rejoin, |rejoin| world.remember(rejoin))?;

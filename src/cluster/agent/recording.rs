@@ -45,7 +45,7 @@ pub enum Record<'a> {
         now: Now,
         input: Cow<'a, Input>,
         /// The long entries that arrived beside the message of a member.
-        beside: Vec<EntryPayload>,
+        large_entries: Vec<EntryPayload>,
         /// The candidate of a `Transaction`.
         candidate: Option<Box<CandidateRecord>>,
     },
@@ -198,12 +198,12 @@ impl Record<'_> {
         } else {
             None
         };
-        let beside = if let Input::Peer(_, message) = input {
-            message.beside().to_vec()
+        let large_entries = if let Input::Peer(_, message) = input {
+            message.large_entries().to_vec()
         } else {
             Vec::new()
         };
-        Record::Input { now, input: Cow::Borrowed(input), beside, candidate }
+        Record::Input { now, input: Cow::Borrowed(input), large_entries, candidate }
     }
 
     /// Encodes the record, with its length.

@@ -107,10 +107,11 @@ impl CandidateStep {
         let known_explicit =
             earlier.filter(|_| base.form == ExplicitForm::Difference).map(explicit_nodes);
 
-        let data =
-            later.tree().bytes_beside(earlier.map_or(later.base(), Candidate::tree), usize::MAX);
-        let explicit =
-            explicit_nodes(later).bytes_beside(&known_explicit.unwrap_or_default(), usize::MAX);
+        let data = later
+            .tree()
+            .bytes_not_shared_with(earlier.map_or(later.base(), Candidate::tree), usize::MAX);
+        let explicit = explicit_nodes(later)
+            .bytes_not_shared_with(&known_explicit.unwrap_or_default(), usize::MAX);
 
         // The limit is five eighths of the memory for running.
         self.bytes().max((data + explicit) / 8 * 5)

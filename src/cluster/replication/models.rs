@@ -33,7 +33,7 @@ pub fn renumbered(tree: &Tree, from: &Schema, to: &Schema) -> Result<Tree, Strin
 
 /// Does the same for the configuration of all members.
 pub fn all_renumbered(running: &Running, from: &Schema, to: &Schema) -> Result<Running, String> {
-    LocalDifference::of(running, from).beside(renumbered(&running.shared, from, to)?, to)
+    LocalDifference::of(running, from).join_with_shared(renumbered(&running.shared, from, to)?, to)
 }
 
 /// Applies `Schema`: from now on, the data are valid under the modules `schema_id`. Running stays
@@ -81,7 +81,7 @@ fn take_data(
 ) -> Result<Running, String> {
     let seed = state.running.shared.seed;
     let shared = known.cloned().map_or_else(|| decoded(&data.tree, schema, seed), Ok)?;
-    state.running = data.local.beside(shared, schema)?;
+    state.running = data.local.join_with_shared(shared, schema)?;
     state.take_back();
     state.kept.keep_newest(0);
     state.memory_bound = usize::MAX;
@@ -137,7 +137,8 @@ impl State {
     /// Returns about how much further memory it takes to give the trees the numbers of other modules.
     pub fn renumbering_bytes(&self) -> usize {
         let base = self.confirmed.as_ref().map(|pending| &pending.base);
-        let base_bytes = base.map_or(0, |base| base.bytes_beside(&Running::default(), usize::MAX));
+        let base_bytes =
+            base.map_or(0, |base| base.bytes_not_shared_with(&Running::default(), usize::MAX));
         self.measure_memory() + base_bytes + self.kept.rebuilding_bytes()
     }
 

@@ -110,7 +110,7 @@ pub struct RevisionsBuilder {
 
 impl RevisionInfo {
     fn new(revision: Revision, cost: u64, running: &Running, newer: &Running) -> Self {
-        Self { revision, cost, memory: running.bytes_beside(newer, KEPT_MEMORY_MAX) }
+        Self { revision, cost, memory: running.bytes_not_shared_with(newer, KEPT_MEMORY_MAX) }
     }
 
     /// Returns whether its change is too large to stay in memory longer than necessary.
@@ -202,10 +202,11 @@ impl EarlierRevisions {
         let is_kept = |part: &Digest| {
             let mut recent = self.recent_pairs(running);
             self.spilled.iter().any(|spilled| spilled.replaced.contains(part))
-                || recent
-                    .any(|(newer, past)| past.running.digests_beside(newer, schema).contains(part))
+                || recent.any(|(newer, past)| {
+                    past.running.digests_differing_from(newer, schema).contains(part)
+                })
         };
-        changed.digests_beside(running, schema).iter().all(is_kept)
+        changed.digests_differing_from(running, schema).iter().all(is_kept)
     }
 
     /// Returns the differences that lead from `running` to each revision in turn, newest first.
@@ -297,7 +298,7 @@ impl EarlierRevisions {
         }
 
         // After a deletion, both revisions together are one copy, and an undo needs no further one.
-        let added = running.bytes_beside(&newest.running, usize::MAX);
+        let added = running.bytes_not_shared_with(&newest.running, usize::MAX);
         let needed = u64::try_from(added).unwrap_or(u64::MAX).saturating_mul(FORMS_OF_A_CHANGE);
         if added <= spill.memory_max || (spill.has_room_for)(needed) {
             return;
@@ -371,7 +372,7 @@ impl EarlierRevisions {
 impl SpilledRevision {
     /// Puts the revision before `newer` on the shelf, if that has room.
     fn of(past: &PastRevision, newer: &Running, schema: &Schema, on: &SpillConfig) -> Option<Self> {
-        let replaced = past.running.digests_beside(newer, schema).into();
+        let replaced = past.running.digests_differing_from(newer, schema).into();
         let way_back = WayBack::between(newer, &past.running, schema).moved_to(on)?;
         Some(Self { info: past.info, way_back, replaced })
     }
@@ -512,7 +513,7 @@ impl RevisionsBuilder {
             _ if self.has_gap => {}
             Some(spill) if !self.recent.is_empty() => match way_back.moved_to(spill) {
                 Some(way_back) => {
-                    let replaced = running.digests_beside(&newer, schema).into();
+                    let replaced = running.digests_differing_from(&newer, schema).into();
                     self.spilled.push(SpilledRevision { info, way_back, replaced });
                 }
                 None => self.has_gap = true,
@@ -533,7 +534,7 @@ impl RevisionsBuilder {
         }
 
         // A copy that only just fits would leave the heap in fragments for good.
-        let measure = || self.newer.bytes_beside(&Running::default(), usize::MAX);
+        let measure = || self.newer.bytes_not_shared_with(&Running::default(), usize::MAX);
         let copy = self.copy_bytes.unwrap_or_else(|| u64::try_from(measure()).unwrap_or(u64::MAX));
         self.copy_bytes = Some(copy);
         !(spill.has_room_for)(estimate.max(copy.saturating_mul(FORMS_OF_A_CHANGE)))

@@ -319,7 +319,7 @@ impl<'a> SnapshotDecoder<'a> {
             schema_id: head.schema_id,
             previous_schema: self.previous_schema,
             revision: head.revision,
-            memory_bound: running.bytes_beside(&Running::default(), usize::MAX),
+            memory_bound: running.bytes_not_shared_with(&Running::default(), usize::MAX),
             running,
             members: head.members,
             locks: head.locks,
@@ -450,7 +450,8 @@ impl<'a> SnapshotDecoder<'a> {
             Part::Nothing => {}
             Part::Tree(tree) => {
                 let shared = tree.finish().map_err(error)?;
-                let running = self.local.running.beside(shared, self.schema).map_err(error)?;
+                let running =
+                    self.local.running.join_with_shared(shared, self.schema).map_err(error)?;
                 self.kept = Some(RevisionsBuilder::new(running.clone(), self.spill.take()));
                 self.running = Some(running);
             }

@@ -457,7 +457,7 @@ impl State {
 
     /// Returns the bytes of memory that running takes. This visits all of it.
     pub fn measure_memory(&self) -> usize {
-        self.running.bytes_beside(&Running::default(), usize::MAX)
+        self.running.bytes_not_shared_with(&Running::default(), usize::MAX)
     }
 
     /// Returns false for stored data that have yet to get their first access rules.

@@ -59,7 +59,7 @@ impl crate::agent::effects::Environment for Host<'_> {
         Ok(())
     }
 
-    fn flush_beside(&mut self, last: ReadyNumber) -> Result<(), Self::End> {
+    fn flush_in_background(&mut self, last: ReadyNumber) -> Result<(), Self::End> {
         self.life()?.flushes.waiting = Some(last);
         Ok(self.world.begin_next_flush(self.n)?)
     }
@@ -70,7 +70,7 @@ impl crate::agent::effects::Environment for Host<'_> {
     }
 
     /// Takes up to ten times as long as a flush. Meanwhile, the thread goes on.
-    fn write_beside(&mut self, write: Persist) -> Result<(), Self::End> {
+    fn write_in_background(&mut self, write: Persist) -> Result<(), Self::End> {
         let n = self.n;
         self.world.nodes[n].journal.append(&write.write)?;
         let takes = 50 + self.world.chance.below(10 * self.world.nodes[n].flush_us);

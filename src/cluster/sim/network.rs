@@ -208,7 +208,8 @@ impl World {
             return;
         }
         // As on a real network, the receiver gets bytes of its own.
-        let copies = message.beside().iter().map(|payload| payload.to_vec().into()).collect();
+        let copies =
+            message.large_entries().iter().map(|payload| payload.to_vec().into()).collect();
         self.dispatch(from, to, Cargo::Message(message.lane(), bytes, copies));
     }
 

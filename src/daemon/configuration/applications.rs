@@ -45,7 +45,7 @@ impl ApplicationSettings {
             retired,
             required,
         } = file;
-        let path = flag.or(path).unwrap_or_else(|| beside(netconf));
+        let path = flag.or(path).unwrap_or_else(|| sibling_socket(netconf));
         if first_configuration && path == UnixListen::Off {
             return Err(
                 "applications.first-configuration: the socket for applications is off".to_owned()
@@ -124,7 +124,7 @@ impl ApplicationSettings {
     }
 }
 
-fn beside(netconf: &UnixListen) -> UnixListen {
+fn sibling_socket(netconf: &UnixListen) -> UnixListen {
     let UnixListen::At(netconf) = netconf else { return UnixListen::Off };
-    UnixListen::At(super::socket_beside(netconf, "applications"))
+    UnixListen::At(super::sibling_socket_path(netconf, "applications"))
 }

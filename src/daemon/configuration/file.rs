@@ -311,7 +311,7 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<ConfigurationFile, String
     file.yang_library.iter_mut().for_each(rebase);
     file.tls.paths().chain(file.http.paths()).for_each(rebase);
     file.datastores.url_dir.iter_mut().for_each(rebase);
-    file.data_converter = file.data_converter.map(|program| program_beside(base, &program));
+    file.data_converter = file.data_converter.map(|program| program_relative_to(base, &program));
     file.ssh.revoked_keys.iter_mut().for_each(rebase);
     file.ssh.host_keys.iter_mut().flatten().for_each(rebase);
     for socket in [&mut file.unix.path, &mut file.applications.path] {
@@ -326,7 +326,7 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<ConfigurationFile, String
 /// Returns the path of a program that the settings in the directory `base` name.
 ///
 /// A name without a directory is searched in `PATH`, so it stays only if there is no such file.
-fn program_beside(base: &Path, program: &Path) -> PathBuf {
+fn program_relative_to(base: &Path, program: &Path) -> PathBuf {
     let path = base.join(program);
     let is_bare = path.parent() == Some(Path::new(""));
     let is_here = is_bare && path.symlink_metadata().is_ok() && !path.is_dir();

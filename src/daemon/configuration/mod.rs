@@ -514,7 +514,7 @@ fn users(file: Vec<file::UserTable>, has_tls: bool) -> Result<Vec<User>, String>
 
 /// Returns the path of the socket for `purpose`: `PURPOSE.sock` beside `netconf.sock`, and
 /// `NAME-PURPOSE.sock` beside any other socket, so that several agents can share a directory.
-pub(crate) fn socket_beside(netconf: &Path, purpose: &str) -> PathBuf {
+pub(crate) fn sibling_socket_path(netconf: &Path, purpose: &str) -> PathBuf {
     let name = netconf.file_name().unwrap_or_default().to_string_lossy();
     netconf.with_file_name(match name.strip_suffix(".sock").unwrap_or(&name) {
         "netconf" => format!("{purpose}.sock"),

@@ -15,7 +15,7 @@ impl Engine {
         // Stop reporting that this member is busy. The others must not wait for it, because it
         // processes nothing any more.
         self.peers.work().rests();
-        self.peers.work().wrote_beside();
+        self.peers.work().end_background_write();
         self.wait_for_snapshot();
         if self.resumes && !self.long_writes.is_busy() {
             self.shorten_log();

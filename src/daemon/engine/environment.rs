@@ -61,7 +61,7 @@ impl Environment for Engine {
         self.flush_at_once()
     }
 
-    fn flush_beside(&mut self, last: ReadyNumber) -> Result<(), EngineError> {
+    fn flush_in_background(&mut self, last: ReadyNumber) -> Result<(), EngineError> {
         self.request_flush(last)
     }
 
@@ -70,7 +70,7 @@ impl Environment for Engine {
         Ok(())
     }
 
-    fn write_beside(&mut self, write: Persist) -> Result<(), EngineError> {
+    fn write_in_background(&mut self, write: Persist) -> Result<(), EngineError> {
         self.begin_long_write(write)
     }
 

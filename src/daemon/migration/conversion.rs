@@ -267,7 +267,7 @@ impl ModelChange<'_> {
     /// Returns whether the data fit the models without any change.
     fn fits(&self, from: &Schema, tree: &Tree) -> bool {
         !self.loses_denial(from, tree)
-            && growth::take(tree.bytes_beside(&Tree::default(), usize::MAX)).is_ok()
+            && growth::take(tree.bytes_not_shared_with(&Tree::default(), usize::MAX)).is_ok()
             && renumbered(tree, from, self.schema).is_ok_and(|tree| {
                 find_mismatches(self.schema, &tree).is_empty()
                     && !PasswordLeafs::of(self.schema).are_in(tree.root.as_ref())

@@ -206,7 +206,7 @@ fn check_initial(settings: &Settings, schema: &Arc<Schema>) -> anyhow::Result<()
     let paths: Vec<_> = settings.initial_config.iter().map(|it| it.to_string_lossy()).collect();
     let errors = match apply_edit(schema, &Tree::default(), &edit) {
         Ok(edited) => {
-            let bytes = edited.tree.bytes_beside(&Tree::default(), usize::MAX);
+            let bytes = edited.tree.bytes_not_shared_with(&Tree::default(), usize::MAX);
             warn_of_memory("the initial configuration", bytes);
             find_mismatches(schema, &edited.tree)
         }

@@ -3,7 +3,7 @@
 use super::{stores, users};
 use crate::application::home_target::HomeTransport;
 use crate::daemon::configuration::value::{ListenChoice, UnixListen};
-use crate::daemon::configuration::{SessionSettings, Settings, socket_beside};
+use crate::daemon::configuration::{SessionSettings, Settings, sibling_socket_path};
 use crate::frontend::NetconfOrShell;
 use crate::frontend::application::ApplicationService;
 use crate::frontend::attend::AttendService;
@@ -357,7 +357,8 @@ pub(crate) async fn open_shell(
     let UnixListen::At(path) = &settings.unix.path else { return None };
     let shell = LimitedService::new(LocalShell(sessions), admission.clone());
     let opened =
-        UnixServer::open(&socket_beside(path, "cli"), settings.unix.mode.0, shell, admission).await;
+        UnixServer::open(&sibling_socket_path(path, "cli"), settings.unix.mode.0, shell, admission)
+            .await;
     opened.inspect_err(|error| tracing::warn!(%error, "`quorate cli` will not work")).ok()
 }
 
@@ -369,7 +370,7 @@ pub(crate) async fn open_probe(
 ) -> Option<UnixServer<LimitedService<ProbeService>>> {
     let UnixListen::At(path) = &settings.unix.path else { return None };
     let probe = LimitedService::new(ProbeService(sessions), admission.clone());
-    UnixServer::open(&socket_beside(path, "health"), 0o600, probe, admission).await.ok()
+    UnixServer::open(&sibling_socket_path(path, "health"), 0o600, probe, admission).await.ok()
 }
 
 /// Opens the socket for `quorate attend`, if this node is attended.
@@ -385,7 +386,7 @@ pub(crate) async fn open_attend(
     let (UnixListen::At(path), true) = (&settings.unix.path, settings.cluster.is_attended) else {
         return Ok(None);
     };
-    let path = socket_beside(path, "attend");
+    let path = sibling_socket_path(path, "attend");
     let service = AttendService::new(sessions, shutdown, settings.data_dir.clone());
     Ok(Some(UnixServer::open(&path, 0o660, service, admission).await?))
 }

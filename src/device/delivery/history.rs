@@ -105,8 +105,9 @@ impl RunningHistory {
         found.reverse();
         let is_behind = !is_complete || !found.is_empty();
         let (own, running) = (found.clone(), newest.tree.clone());
-        let measure =
-            move || own.iter().map(|it| it.tree.bytes_beside(&running, MEASURED_BYTES_MAX)).sum();
+        let measure = move || {
+            own.iter().map(|it| it.tree.bytes_not_shared_with(&running, MEASURED_BYTES_MAX)).sum()
+        };
         let bytes: usize = self.computations.work(&Arc::from(&*attach.name), measure).await;
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         Recalled { versions: found, is_complete, newest: is_behind.then_some(newest), bytes }

@@ -113,7 +113,7 @@ impl Registry {
 }
 
 fn for_offered(Version { revision, tree }: &Version, served: &Schema) -> Option<Version> {
-    growth::take(tree.bytes_beside(&Tree::empty(tree.seed), usize::MAX)).ok()?;
+    growth::take(tree.bytes_not_shared_with(&Tree::empty(tree.seed), usize::MAX)).ok()?;
     let tree = renumbered(tree, served, served.offered.get()?).ok()?;
     Some(Version { revision: *revision, tree })
 }

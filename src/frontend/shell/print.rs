@@ -212,7 +212,7 @@ impl ShellSession<'_> {
             let (tree, late) = (tree.clone(), Arc::clone(&late));
             session.copy(move || {
                 let filled = late.filled(tree.clone(), &growth::steps()).or(Err(NoMemory))?;
-                let bytes = filled.bytes_beside(&tree, usize::MAX);
+                let bytes = filled.bytes_not_shared_with(&tree, usize::MAX);
                 Ok((filled.root, bytes))
             })
         };

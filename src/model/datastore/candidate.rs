@@ -185,14 +185,15 @@ impl Candidate {
 
     /// Returns whether the changes take more than so many bytes of memory.
     pub fn changes_exceed(&self, bytes_max: usize) -> bool {
-        self.memory_bound > bytes_max && self.tree.bytes_beside(&self.base, bytes_max) > bytes_max
+        self.memory_bound > bytes_max
+            && self.tree.bytes_not_shared_with(&self.base, bytes_max) > bytes_max
     }
 
     /// Returns whether the stated data take more than so many bytes of memory.
     pub fn explicit_exceeds(&self, bytes_max: usize) -> bool {
         let ExplicitData::Nodes(explicit) = &self.explicit else { return false };
         self.memory_bound > bytes_max
-            && explicit.bytes_beside(&Tree::default(), bytes_max) > bytes_max
+            && explicit.bytes_not_shared_with(&Tree::default(), bytes_max) > bytes_max
     }
 
     /// Checks that the changes take no more memory than running may take, or takes already.
@@ -205,12 +206,12 @@ impl Candidate {
         running_bytes_max: usize,
     ) -> Result<(), DataError> {
         if self.memory_bound > running_bytes_max {
-            self.memory_bound = self.tree.bytes_beside(&self.base, usize::MAX);
+            self.memory_bound = self.tree.bytes_not_shared_with(&self.base, usize::MAX);
         }
 
         let fits = self.memory_bound <= running_bytes_max
-            || self.memory_bound <= earlier.tree.bytes_beside(&earlier.base, usize::MAX)
-            || self.memory_bound <= self.base.bytes_beside(&Tree::default(), usize::MAX);
+            || self.memory_bound <= earlier.tree.bytes_not_shared_with(&earlier.base, usize::MAX)
+            || self.memory_bound <= self.base.bytes_not_shared_with(&Tree::default(), usize::MAX);
         if fits {
             return Ok(());
         }
@@ -336,7 +337,7 @@ impl Candidate {
 
     /// Returns the candidate on a newer revision, without the changes that conflict with those of others.
     pub fn yielding_to(&self, schema: &Schema, revision: Revision, head: &Tree) -> Self {
-        let [ours, theirs] = self.changes_beside(schema, head);
+        let [ours, theirs] = self.own_and_other_changes(schema, head);
         let mut result = Self { explicit: self.explicit.clone(), ..Self::new(revision, head) };
         for root in ours.roots().filter(|root| !theirs.overlaps(root)) {
             let mut tree = result.tree.clone();
@@ -350,7 +351,8 @@ impl Candidate {
 
     /// Returns `head` with the entries and containers that others have deleted, and in which the candidate has changes.
     pub(crate) fn with_needed_parents(&self, schema: &Schema, head: &Tree) -> Tree {
-        let ([ours, theirs], mut restored) = (self.changes_beside(schema, head), head.clone());
+        let ([ours, theirs], mut restored) =
+            (self.own_and_other_changes(schema, head), head.clone());
         let is_needed = |root: &KeyPath| {
             !head.has(root) && self.tree.content_at(&root.0).is_some() && ours.overlaps(root)
         };
@@ -398,7 +400,7 @@ impl Candidate {
     }
 
     /// Returns what the candidate has changed or set, and what others have changed in `head`.
-    fn changes_beside(&self, schema: &Schema, head: &Tree) -> [Footprint; 2] {
+    fn own_and_other_changes(&self, schema: &Schema, head: &Tree) -> [Footprint; 2] {
         let [mut ours, theirs] = [&self.tree, head]
             .map(|tree| Footprint::of_diff(schema, &self.base, &diff(&self.base, tree)));
 

@@ -330,7 +330,7 @@ impl Running {
 
     /// Returns the digests of the parts that have data, and differ in `other`. The shared data are one
     /// part, and so are the node-local data of each member.
-    pub fn digests_beside(&self, other: &Self, schema: &Schema) -> Vec<Digest> {
+    pub fn digests_differing_from(&self, other: &Self, schema: &Schema) -> Vec<Digest> {
         let local = self.owners().map(|name| [self.local(name), other.local(name)]);
         local
             .chain([[self.shared.clone(), other.shared.clone()]])
@@ -342,10 +342,11 @@ impl Running {
 
     /// Returns about how many bytes of memory this holds that `other` does not hold, or any number
     /// above `limit`.
-    pub fn bytes_beside(&self, other: &Self, limit: usize) -> usize {
-        let local =
-            self.owners().map(|name| self.local(name).bytes_beside(&other.local(name), limit));
-        self.shared.bytes_beside(&other.shared, limit) + local.sum::<usize>()
+    pub fn bytes_not_shared_with(&self, other: &Self, limit: usize) -> usize {
+        let local = self
+            .owners()
+            .map(|name| self.local(name).bytes_not_shared_with(&other.local(name), limit));
+        self.shared.bytes_not_shared_with(&other.shared, limit) + local.sum::<usize>()
     }
 
     /// Returns how the node-local data of `other` differ from these.
@@ -405,7 +406,7 @@ impl LocalDifference {
     ///
     /// # Errors
     /// The text says what does not fit these YANG modules.
-    pub fn beside(&self, shared: Tree, schema: &Schema) -> Result<Running, String> {
+    pub fn join_with_shared(&self, shared: Tree, schema: &Schema) -> Result<Running, String> {
         Running::from(Tree::empty(shared.seed)).with_difference(shared, self, schema)
     }
 

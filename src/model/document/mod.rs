@@ -19,7 +19,7 @@ use crate::base::limits::VALIDATION_ERRORS_MAX;
 use crate::base::text::{NotText, line_at};
 use crate::datastore::edit::{DefaultOperation, Edit};
 pub use crate::document::payload::{Operations, SchemaMismatch};
-use crate::document::payload::{read_config, read_config_beside, read_fitting_config};
+use crate::document::payload::{read_config, read_config_sharing, read_fitting_config};
 use crate::yang::error::DataError;
 use crate::yang::json::parse::SkippedMembers;
 use crate::yang::path_text;
@@ -65,16 +65,16 @@ pub fn read_document(bytes: &[u8], schema: &Schema) -> Result<Edit, DocumentErro
 }
 
 /// Does the same. Entries in XML that equal those in `running` share their memory.
-pub fn read_document_beside(
+pub fn read_document_sharing(
     bytes: &[u8],
     schema: &Schema,
     running: &Tree,
 ) -> Result<Edit, DocumentError> {
-    read_text_beside(&decode_file(bytes)?, schema, Operations::Forbidden, running)
+    read_text_sharing(&decode_file(bytes)?, schema, Operations::Forbidden, running)
 }
 
 /// Does the same for a decoded text.
-pub fn read_text_beside(
+pub fn read_text_sharing(
     text: &str,
     schema: &Schema,
     operations: Operations,
@@ -84,7 +84,7 @@ pub fn read_text_beside(
         return read_text(text, schema, operations);
     }
     xml::read(text, schema, |reader, _| {
-        read_config_beside(reader, schema, operations, Some(running))
+        read_config_sharing(reader, schema, operations, Some(running))
     })
 }
 

@@ -66,14 +66,14 @@ pub struct DeviceGap {
 /// a member that keeps up counts as complete.
 pub fn compare(one: Successor<'_>, other: Successor<'_>) -> Comparison {
     let [own_lag, other_lag] = [one.lag, other.lag].map(|lag| lag.max(LAG_MAX));
-    let shortfall = |lag, beside| if lag > beside { Shortfall::Log } else { Shortfall::None };
+    let shortfall = |lag, rival_lag| if lag > rival_lag { Shortfall::Log } else { Shortfall::None };
     if own_lag != other_lag {
         let (loses, gains) = (shortfall(own_lag, other_lag), shortfall(other_lag, own_lag));
         return Comparison { loses, gains };
     }
 
-    let loses = one.device.beside(other.device);
-    let gains = other.device.beside(one.device);
+    let loses = one.device.shortfall_against(other.device);
+    let gains = other.device.shortfall_against(one.device);
     Comparison { loses, gains }
 }
 
@@ -198,10 +198,13 @@ impl DeviceBacklog {
         }
     }
 
-    fn beside(&self, other: &Self) -> Shortfall {
+    fn shortfall_against(&self, other: &Self) -> Shortfall {
         let troubled = self.0.iter().filter(|(_, backlog)| !backlog.is_empty());
         let each = troubled.map(|(name, backlog)| {
-            other.0.get(name).map_or(Shortfall::Unproven, |other| backlog.beside(name, other))
+            other
+                .0
+                .get(name)
+                .map_or(Shortfall::Unproven, |other| backlog.shortfall_against(name, other))
         });
         each.max_by_key(Shortfall::weight).unwrap_or(Shortfall::None)
     }
@@ -241,7 +244,7 @@ impl ApplicationBacklog {
     }
 
     /// Compares a lack that is not empty with that of the same application on another member.
-    fn beside(&self, application: &str, other: &Self) -> Shortfall {
+    fn shortfall_against(&self, application: &str, other: &Self) -> Shortfall {
         let gap = |paths| {
             let application = application.to_owned();
             Shortfall::Device(DeviceGap { application, is_out: self.is_out, paths })

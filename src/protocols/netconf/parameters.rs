@@ -229,7 +229,7 @@ impl RpcInput<'_, '_> {
             let edit = document::read_text(&self.text("config")?, self.schema, operations);
             return edit.map_err(|error| invalid_value(format!("{file}: {error}")).into());
         }
-        Ok(payload::read_config_beside(self.reader, self.schema, operations, self.running)?)
+        Ok(payload::read_config_sharing(self.reader, self.schema, operations, self.running)?)
     }
 
     /// Parses a `<filter>` (RFC 6241, 6 and 8.9).

@@ -338,11 +338,11 @@ pub(super) struct RpcInput<'r, 'a> {
 /// effect. If a request has several errors, the first one is reported. But if the message is not
 /// well-formed, this is reported instead.
 pub fn parse(message: &[u8], schema: &Schema, features: Features) -> Result<Rpc, NotRpc> {
-    parse_beside(message, schema, features, None)
+    parse_sharing_with(message, schema, features, None)
 }
 
 /// Parses a message like `parse`. Its entries that equal those in `running` share their memory.
-pub(super) fn parse_beside(
+pub(super) fn parse_sharing_with(
     message: &[u8],
     schema: &Schema,
     features: Features,

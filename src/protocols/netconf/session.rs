@@ -103,7 +103,12 @@ impl LongMessage {
     /// Parses the message. Any thread may call this. The time is proportional to the length.
     pub fn parse(self, running: &Tree) -> Parsed {
         let Server { schema, features, .. } = &*self.server;
-        Parsed(rpc::parse_beside(&self.message.into_bytes(), schema, *features, Some(running)))
+        Parsed(rpc::parse_sharing_with(
+            &self.message.into_bytes(),
+            schema,
+            *features,
+            Some(running),
+        ))
     }
 }
 

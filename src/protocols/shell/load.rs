@@ -9,7 +9,7 @@ use quorate_model::base::growth;
 use quorate_model::base::text::{LONE_RETURN, line_at};
 use quorate_model::datastore::apply::{apply_as_written, tree_of};
 use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
-use quorate_model::document::{Operations, read_text_beside};
+use quorate_model::document::{Operations, read_text_sharing};
 use quorate_model::management::instances::instance_steps;
 use quorate_model::management::instances::part_of;
 use quorate_model::management::path_edit::creation;
@@ -51,9 +51,11 @@ pub fn parse(
     let text = &*text;
     let document = |operations| {
         // A lack of memory is no fault of the line at which it happens.
-        read_text_beside(text, schema, operations, running).map_err(|error| match growth::take(0) {
-            Ok(()) => ShellError::new(error.to_string()),
-            Err(refusal) => ShellError::new(refusal.to_string()),
+        read_text_sharing(text, schema, operations, running).map_err(|error| {
+            match growth::take(0) {
+                Ok(()) => ShellError::new(error.to_string()),
+                Err(refusal) => ShellError::new(refusal.to_string()),
+            }
         })
     };
     let refuse = |reason| Err(ShellError::new(reason));

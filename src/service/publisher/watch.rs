@@ -119,7 +119,7 @@ impl ClientSession {
         let count = move |steps: &Steps<'_>| {
             // A count that ends at this limit exceeds the steps, so it is never taken as a result.
             let limit = usize::try_from(steps.left()).unwrap_or(usize::MAX).saturating_add(1);
-            let bytes = selected.bytes_beside(&running, limit);
+            let bytes = selected.bytes_not_shared_with(&running, limit);
             steps.take_count(bytes).map(|()| bytes)
         };
         let bytes = self.within(u64::MAX, count).await.unwrap_or_default();

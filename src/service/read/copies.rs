@@ -75,11 +75,11 @@ pub(in crate::service) fn copied_bytes(
     source: &Tree,
     steps: &Steps<'_>,
 ) -> Result<usize, Stopped> {
-    let bytes = result.bytes_beside(source, READ_COPY_FREE_BYTES);
+    let bytes = result.bytes_not_shared_with(source, READ_COPY_FREE_BYTES);
     if bytes <= READ_COPY_FREE_BYTES {
         return Ok(bytes);
     }
 
     steps.take(SHORT_FILTER_STEPS + 1)?;
-    Ok(result.bytes_beside(source, usize::MAX))
+    Ok(result.bytes_not_shared_with(source, usize::MAX))
 }

@@ -10,7 +10,7 @@ use crate::service::{ClientSession, SessionService};
 use quorate_model::base::growth;
 use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::document::read_document_beside;
+use quorate_model::document::read_document_sharing;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
 use quorate_model::management::request::Datastore;
 use quorate_model::management::view::View;
@@ -110,7 +110,7 @@ impl StartupFile {
         };
 
         let text = self.keys.decrypted(stored)?;
-        let edit = read_document_beside(&text, schema, running).map_err(io::Error::other)?;
+        let edit = read_document_sharing(&text, schema, running).map_err(io::Error::other)?;
         Ok(Some(edit))
     }
 

@@ -218,7 +218,7 @@ impl Evaluation {
         let fair_bytes = UNSHARED_BYTES_MIN + UNSHARED_BYTES_PER_CHANGED * bytes.len();
         if violations.is_empty()
             && !self.is_short_edit()
-            && after.bytes_beside(before, fair_bytes) > fair_bytes
+            && after.bytes_not_shared_with(before, fair_bytes) > fair_bytes
             && let Ok(shared) = diff.apply(before)
         {
             index = index.for_equal(&shared);

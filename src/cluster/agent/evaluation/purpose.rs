@@ -3,7 +3,7 @@
 use crate::agent::asked::{ForwardedRequest, LeaderRequest, OnWay};
 use crate::agent::evaluated::Evaluated;
 use crate::agent::event::{ReplyTo, Sender};
-use crate::limits::EVALUATIONS_BESIDE_MAX;
+use crate::limits::BACKGROUND_ATTEMPTS_MAX;
 use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
 use quorate_model::base::time::Timestamp;
 use std::sync::Arc;
@@ -130,11 +130,11 @@ impl Attempt {
     /// Counts a merge on a thread of its own. Returns whether it is the last one.
     pub(in crate::agent) fn count_merge(&mut self) -> bool {
         self.times = self.times.saturating_add(1);
-        self.times >= EVALUATIONS_BESIDE_MAX
+        self.times >= BACKGROUND_ATTEMPTS_MAX
     }
 
     /// Returns whether the next evaluation on a thread of its own is the last one.
     pub(in crate::agent) fn is_last(&self) -> bool {
-        self.times.saturating_add(1) >= EVALUATIONS_BESIDE_MAX
+        self.times.saturating_add(1) >= BACKGROUND_ATTEMPTS_MAX
     }
 }

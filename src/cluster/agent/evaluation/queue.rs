@@ -130,7 +130,7 @@ pub(in crate::agent) fn refused_outcome() -> Outcome {
 
 impl Core {
     /// Runs an evaluation on a thread of its own, at once or when a thread is free.
-    pub(in crate::agent) fn evaluate_beside(
+    pub(in crate::agent) fn evaluate_in_background(
         &mut self,
         purpose: EvaluationPurpose,
         evaluation: Evaluation,

@@ -184,7 +184,7 @@ impl LeaderRole {
             Ok(outcome) => self.shared_was_edited(ctx, &request, outcome),
             Err(Stopped) => {
                 let purpose = LeaderPurpose::Shared(Box::new(request));
-                self.evaluate_request_beside(ctx, purpose, evaluation);
+                self.evaluate_in_background(ctx, purpose, evaluation);
             }
         }
     }

@@ -143,7 +143,7 @@ impl LeaderRole {
         let conflicts = body.candidate().is_some_and(|change| change.conflicts);
         if body.encoded_bytes() >= RAFT_LARGE_BYTES {
             self.decisions.known.insert(txid, Known::Working);
-            return self.read_request_beside(
+            return self.decode_in_background(
                 ctx,
                 ForwardedRequest { request: leader_request, conflicts },
                 body,

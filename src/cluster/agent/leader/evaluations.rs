@@ -20,7 +20,7 @@ use quorate_model::yang::tree::Tree;
 
 impl LeaderRole {
     /// Evaluates a request on a thread of its own. Refuses it if too many evaluations wait.
-    pub(super) fn evaluate_request_beside(
+    pub(super) fn evaluate_in_background(
         &mut self,
         ctx: &mut AgentContext,
         purpose: LeaderPurpose,
@@ -40,7 +40,7 @@ impl LeaderRole {
     }
 
     /// Reads the content of a long request of another member.
-    pub(super) fn read_request_beside(
+    pub(super) fn decode_in_background(
         &mut self,
         ctx: &mut AgentContext,
         request: ForwardedRequest,
@@ -49,7 +49,7 @@ impl LeaderRole {
     ) {
         let subject = Subject::FromMember { body: Box::new(body), base };
         let evaluation = ctx.evaluation_here(subject);
-        self.evaluate_request_beside(ctx, LeaderPurpose::FromMember(Box::new(request)), evaluation);
+        self.evaluate_in_background(ctx, LeaderPurpose::FromMember(Box::new(request)), evaluation);
     }
 
     fn request_was_read(

@@ -60,7 +60,7 @@ fn bytes_without_access(schema: &Schema, running: &Running) -> usize {
                 rest.root.remove(node);
             }
         }
-        rest.bytes_beside(&Tree::default(), usize::MAX)
+        rest.bytes_not_shared_with(&Tree::default(), usize::MAX)
     };
 
     let local = running.owners().map(|member| running.local(member));

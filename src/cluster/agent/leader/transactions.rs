@@ -110,7 +110,7 @@ impl LeaderRole {
                 | Outcome::Content(_)
                 | Outcome::Arrived(_),
             ) => unreachable!("a change leads to a change or to errors"),
-            Err(Stopped) => self.evaluate_request_beside(
+            Err(Stopped) => self.evaluate_in_background(
                 ctx,
                 LeaderPurpose::Change(Box::new(attempt)),
                 evaluation,

@@ -136,7 +136,7 @@ impl MemberRole {
             // The leader may send an entry again before it knows that it has arrived.
             if !first.large.is_empty() && !ctx.node.has_entries_of(&first.bytes) {
                 let payloads = first.large.clone();
-                return read_beside(ctx, from, payloads);
+                return decode_in_background(ctx, from, payloads);
             }
             if let Some(RaftFrame { bytes, large }) = frames.pop_front() {
                 self.consensus_came(ctx, from, &bytes, large);
@@ -188,7 +188,7 @@ fn waiting_bytes_max(ctx: &AgentContext) -> usize {
 }
 
 /// Reads long log entries that have arrived from a member, and applies the last one to running.
-fn read_beside(ctx: &mut AgentContext, from: Incarnation, payloads: Vec<EntryPayload>) {
+fn decode_in_background(ctx: &mut AgentContext, from: Incarnation, payloads: Vec<EntryPayload>) {
     let previous =
         ctx.state.kept.previous().filter(|_| ctx.state.previous_schema.is_none()).cloned();
     let mut evaluation = ctx.evaluation_here(Subject::Arrived(Arrival { payloads, previous }));
@@ -196,5 +196,5 @@ fn read_beside(ctx: &mut AgentContext, from: Incarnation, payloads: Vec<EntryPay
         // Data of earlier YANG modules have other node numbers, so nothing can be applied to them.
         evaluation.views.running = Tree::empty(evaluation.before.seed).into();
     }
-    ctx.evaluate_beside(EvaluationPurpose::Arrival { from }, evaluation);
+    ctx.evaluate_in_background(EvaluationPurpose::Arrival { from }, evaluation);
 }

@@ -240,7 +240,10 @@ impl MemberRole {
         match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
             Ok(outcome) => self.provisional_was_evaluated(ctx, from, back_to, outcome),
             Err(Stopped) => {
-                ctx.evaluate_beside(EvaluationPurpose::Provisional { from, back_to }, evaluation);
+                ctx.evaluate_in_background(
+                    EvaluationPurpose::Provisional { from, back_to },
+                    evaluation,
+                );
             }
         }
     }
@@ -366,7 +369,7 @@ impl MemberRole {
         )));
         let evaluation =
             ctx.evaluation_here(Subject::Change { change, restored: None, earlier: None });
-        ctx.evaluate_beside(EvaluationPurpose::OwnView, evaluation);
+        ctx.evaluate_in_background(EvaluationPurpose::OwnView, evaluation);
     }
 
     /// Handles the result of checking the view of this member.

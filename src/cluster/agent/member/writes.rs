@@ -124,7 +124,7 @@ impl Writes {
         }
 
         let is_new = effects.persist.iter().any(|write| write.number == self.last_short);
-        is_new.then_some(Flush::Beside(self.last_short))
+        is_new.then_some(Flush::Background(self.last_short))
     }
 }
 

@@ -53,7 +53,9 @@ impl StartRecord {
                     .and_then(|()| decoder.finish())
                     .map_err(|it| it.to_string());
                 Ok((
-                    shared.and_then(|it| local.beside(it, &schema)).map_err(ReplayError::Data)?,
+                    shared
+                        .and_then(|it| local.join_with_shared(it, &schema))
+                        .map_err(ReplayError::Data)?,
                     why,
                 ))
             };
@@ -131,10 +133,10 @@ impl Iterator for Records<'_> {
 
 fn read(bytes: &[u8]) -> Result<Record<'static>, ReplayError> {
     let mut record = postcard::from_bytes(bytes)?;
-    if let Record::Input { input, beside, .. } = &mut record
+    if let Record::Input { input, large_entries, .. } = &mut record
         && let Input::Peer(_, PeerMessage::Consensus { large, .. }) = input.to_mut()
     {
-        large.clone_from(beside);
+        large.clone_from(large_entries);
     }
     Ok(record)
 }

@@ -270,7 +270,7 @@ impl SessionRole {
             Err(Stopped) => {
                 self.set_candidate_busy();
                 let purpose = EvaluationPurpose::Candidate { reply, session, is_kept };
-                ctx.evaluate_beside(purpose, evaluation);
+                ctx.evaluate_in_background(purpose, evaluation);
             }
         }
         Ok(())

@@ -72,7 +72,7 @@ impl SessionRole {
         let steps = Steps::only(ctx.parameters.steps_at_once);
         match request.to_wire(on_way, &ctx.schema, here, &steps) {
             Ok(message) => self.send_to_leader(ctx, txid, on_way, message),
-            Err(Stopped) => prepare_beside(ctx, on_way, request),
+            Err(Stopped) => encode_in_background(ctx, on_way, request),
         }
     }
 
@@ -241,7 +241,7 @@ impl SessionRole {
 }
 
 /// Gives a long request of this node the form for the leader, unless that is being done.
-fn prepare_beside(ctx: &mut AgentContext, on_way: OnWay, request: LeaderRequest) {
+fn encode_in_background(ctx: &mut AgentContext, on_way: OnWay, request: LeaderRequest) {
     let txid = request.txid();
     let is_same = |purpose: &EvaluationPurpose| matches!(purpose, EvaluationPurpose::ToLeader { txid: known, .. } if *known == txid);
     if ctx.evaluations.purposes().any(is_same) {
@@ -252,7 +252,7 @@ fn prepare_beside(ctx: &mut AgentContext, on_way: OnWay, request: LeaderRequest)
     let views = Views::of(&ctx.state, request.member(&ctx.state));
     let subject = Subject::ToLeader(Box::new(request), on_way);
     let evaluation = ctx.evaluation_on(ctx.state.revision, views, subject);
-    ctx.evaluate_beside(EvaluationPurpose::ToLeader { txid, on_way }, evaluation);
+    ctx.evaluate_in_background(EvaluationPurpose::ToLeader { txid, on_way }, evaluation);
 }
 
 /// Returns the age of a request in the form for the leader of this term. `at` is the latest

@@ -244,7 +244,7 @@ impl Cluster {
         let Some((from, ToPeer { to, message })) = self.network.pop_front() else { return false };
         // Encode and decode the message, as between two processes.
         let bytes = message.encode().unwrap();
-        let message = PeerMessage::decode(&bytes, message.beside().to_vec());
+        let message = PeerMessage::decode(&bytes, message.large_entries().to_vec());
         if self.cut.iter().any(|cut| cut.contains(&from) && cut.contains(&to.0)) {
             return true;
         }

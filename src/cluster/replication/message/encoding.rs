@@ -28,21 +28,21 @@ impl PeerMessage {
         self.is_request() && postcard::serialize_with_flavor(self, BytesLeft(bytes)).is_err()
     }
 
-    /// Decodes a message. `beside` contains its long entries, which are sent separately from
+    /// Decodes a message. `large_entries` contains its long entries, which are sent separately from
     /// `bytes`.
-    pub fn decode(bytes: &[u8], beside: Vec<EntryPayload>) -> Result<Self, MessageError> {
+    pub fn decode(bytes: &[u8], large_entries: Vec<EntryPayload>) -> Result<Self, MessageError> {
         let mut message =
             postcard::from_bytes(bytes).map_err(|error| MessageError(error.to_string()))?;
         if let Self::Consensus { large, .. } = &mut message {
-            *large = beside;
-        } else if !beside.is_empty() {
+            *large = large_entries;
+        } else if !large_entries.is_empty() {
             return Err(MessageError("this kind of message has no long entries".to_owned()));
         }
         Ok(message)
     }
 
     /// Returns the long entries of the message, which are sent separately.
-    pub fn beside(&self) -> &[EntryPayload] {
+    pub fn large_entries(&self) -> &[EntryPayload] {
         if let Self::Consensus { large, .. } = self { large } else { &[] }
     }
 }

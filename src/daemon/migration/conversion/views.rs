@@ -36,7 +36,8 @@ impl ModelChange<'_> {
     pub(super) fn all_fits(&self, state: &State, running: &Running) -> bool {
         let from = state.models(self.schema);
         let keeps_layout = || {
-            if growth::take(running.bytes_beside(&Running::default(), usize::MAX)).is_err() {
+            if growth::take(running.bytes_not_shared_with(&Running::default(), usize::MAX)).is_err()
+            {
                 return false;
             }
             let renumbered = all_renumbered(running, from, self.schema);

@@ -83,12 +83,12 @@ pub fn read_config(
     schema: &Schema,
     operations: Operations,
 ) -> Result<Edit, PayloadError> {
-    read_config_beside(reader, schema, operations, None)
+    read_config_sharing(reader, schema, operations, None)
 }
 
 /// Parses the content of `<config>` like `read_config`. Its entries that equal those in `running`
 /// share their memory.
-pub fn read_config_beside(
+pub fn read_config_sharing(
     reader: &mut Reader<'_>,
     schema: &Schema,
     operations: Operations,
@@ -345,7 +345,7 @@ impl Payload<'_, '_> {
     fn start(&mut self, from: usize) -> Result<(), PayloadError> {
         if self.is_saved_wrapper() {
             self.top.children =
-                read_config_beside(self.reader, self.schema, self.operations, self.running)?.nodes;
+                read_config_sharing(self.reader, self.schema, self.operations, self.running)?.nodes;
             return Ok(());
         }
         let id = self.look_up()?;

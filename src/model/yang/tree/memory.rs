@@ -14,7 +14,7 @@ const SIMILAR_LENGTHS: usize = 32;
 impl Tree {
     /// Returns about how many bytes this tree holds that `other` does not hold. The count stops
     /// soon after `limit`. Shared parts are never opened.
-    pub fn bytes_beside(&self, other: &Tree, limit: usize) -> usize {
+    pub fn bytes_not_shared_with(&self, other: &Tree, limit: usize) -> usize {
         let mut count = MemoryCount { bytes: 0, limit, pending: Vec::new() };
         count.container(&self.root, Some(&other.root));
         while count.bytes <= limit
@@ -218,12 +218,12 @@ mod tests {
         for order in [OrderedBy::System, OrderedBy::User] {
             let (old, copy) = (list(order, 7), list(order, 4000));
             let shared = diff(&old, &copy).apply(&old).unwrap();
-            let bytes = |other: &Tree| old.bytes_beside(other, usize::MAX);
+            let bytes = |other: &Tree| old.bytes_not_shared_with(other, usize::MAX);
             assert_eq!(bytes(&old), 0);
             assert!((200..20_000).contains(&bytes(&shared)), "{}", bytes(&shared));
             for other in [&copy, &Tree::default()] {
                 assert!((700_000..1_400_000).contains(&bytes(other)), "{}", bytes(other));
-                assert!((1000..100_000).contains(&old.bytes_beside(other, 1000)));
+                assert!((1000..100_000).contains(&old.bytes_not_shared_with(other, 1000)));
             }
         }
     }

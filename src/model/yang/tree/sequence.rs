@@ -147,7 +147,7 @@ impl Anchors {
                 // From now on, the previous first key begins nodes only below its own level.
                 let second = rows.first_key().cloned();
                 let second_level = second.as_ref().map_or(0, |second| level(self.seed(), second));
-                for beside in rows.keys_beside_first(second_level) {
+                for beside in rows.keys_after_first(second_level) {
                     self.set(&beside, second.clone());
                 }
                 rows.insert_first(row, second_level);
@@ -163,7 +163,7 @@ impl Anchors {
             let row = rows.remove_first();
             if let Some(first) = rows.first_key().cloned() {
                 self.set(&first, None);
-                for beside in rows.keys_beside_first(level(self.seed(), &first)) {
+                for beside in rows.keys_after_first(level(self.seed(), &first)) {
                     self.set(&beside, None);
                 }
             }

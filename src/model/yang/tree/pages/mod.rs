@@ -264,7 +264,7 @@ impl<V> Pages<V> {
 
     /// Returns the keys in the first node of each level below `level`, except for the first of all
     /// keys.
-    pub(super) fn keys_beside_first(&self, level: usize) -> Vec<Key> {
+    pub(super) fn keys_after_first(&self, level: usize) -> Vec<Key> {
         let mut keys = Vec::new();
         let mut next = self.root.as_deref();
         while let Some(node) = next {

@@ -70,7 +70,7 @@ pub(super) async fn receive_survivor(
     fork: Fork,
 ) -> Result<(), FrameError> {
     // The handshake has checked that a certificate is from the authority of the cluster.
-    if peer_key(stream).is_none_or(|key| shared.roster.standing(fork.survivor).has_key(key)) {
+    if peer_key(stream).is_none_or(|key| shared.roster.status(fork.survivor).has_key(key)) {
         return Ok(());
     }
 

@@ -35,7 +35,7 @@ pub(super) struct KnownMembers {
 
 /// The membership of a node that claims to be a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum MemberStatus {
     /// The node is a member. Until the node is in the log, other members may report different keys
     /// for it.
     Member(Vec<PeerAddress>),
@@ -45,7 +45,7 @@ pub(super) enum Standing {
     Unknown,
 }
 
-impl Standing {
+impl MemberStatus {
     /// Returns whether the node is a member with this key.
     pub(super) fn has_key(&self, key: Digest) -> bool {
         matches!(self, Self::Member(named) if named.iter().any(|member| member.key == key))
@@ -69,13 +69,13 @@ impl KnownMembers {
         members
     }
 
-    fn standing(&self, incarnation: Incarnation) -> Standing {
+    fn status(&self, incarnation: Incarnation) -> MemberStatus {
         let mut named = self.members();
         named.retain(|member| member.incarnation == incarnation);
         match named.is_empty() {
-            false => Standing::Member(named),
-            true if incarnation.0 < self.log.next_incarnation => Standing::Removed,
-            true => Standing::Unknown,
+            false => MemberStatus::Member(named),
+            true if incarnation.0 < self.log.next_incarnation => MemberStatus::Removed,
+            true => MemberStatus::Unknown,
         }
     }
 
@@ -147,8 +147,8 @@ impl Roster {
         self.0.borrow().log.clone()
     }
 
-    pub(super) fn standing(&self, incarnation: Incarnation) -> Standing {
-        self.0.borrow().standing(incarnation)
+    pub(super) fn status(&self, incarnation: Incarnation) -> MemberStatus {
+        self.0.borrow().status(incarnation)
     }
 
     /// Returns whether another member has no vote, according to the log of this node.
@@ -164,7 +164,7 @@ impl Roster {
     /// Waits until the node is no longer a member.
     pub(super) async fn wait_until_removed(&self, member: Incarnation) {
         let has_left =
-            |known: &KnownMembers| !matches!(known.standing(member), Standing::Member(_));
+            |known: &KnownMembers| !matches!(known.status(member), MemberStatus::Member(_));
         // The wait cannot fail, because `self` contains the sender.
         drop(self.subscribe().wait_for(has_left).await);
     }
@@ -172,7 +172,7 @@ impl Roster {
 
 #[cfg(test)]
 mod tests {
-    use super::{Roster, Standing};
+    use super::{MemberStatus, Roster};
     use quorate_cluster::agent::effects::{MemberList, PeerAddress};
     use quorate_cluster::level::OLDEST;
     use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
@@ -196,21 +196,21 @@ mod tests {
     }
 
     fn knows(roster: &Roster, member: u64, key: u8) -> bool {
-        roster.standing(Incarnation(member)).has_key(Digest([key; 32]))
+        roster.status(Incarnation(member)).has_key(Digest([key; 32]))
     }
 
     #[test]
     fn new_members_are_learned_from_greetings() {
         let roster = Roster::new(list(5, &[(1, 1), (2, 2), (3, 3)]));
-        assert_eq!(roster.standing(Incarnation(4)), Standing::Unknown);
+        assert_eq!(roster.status(Incarnation(4)), MemberStatus::Unknown);
         roster.learn(Incarnation(2), list(9, &[(2, 2), (3, 3), (4, 4)]));
         assert!(knows(&roster, 4, 4));
         // The log of this node reaches the entry for member 4 only now.
         roster.follow(list(7, &[(1, 1), (2, 2), (3, 3), (4, 4)]));
         assert!(knows(&roster, 1, 1) && knows(&roster, 4, 4));
         roster.follow(list(9, &[(2, 2), (3, 3), (4, 4)]));
-        assert_eq!(roster.standing(Incarnation(1)), Standing::Removed);
-        assert_eq!(roster.standing(Incarnation(5)), Standing::Unknown);
+        assert_eq!(roster.status(Incarnation(1)), MemberStatus::Removed);
+        assert_eq!(roster.status(Incarnation(5)), MemberStatus::Unknown);
     }
 
     #[test]
@@ -224,8 +224,8 @@ mod tests {
         roster.follow(list(9, &[(2, 2), (3, 3), (4, 4)]));
         assert!(!knows(&roster, 4, 8), "the log decides");
         assert_eq!(
-            roster.standing(Incarnation(900)),
-            Standing::Unknown,
+            roster.status(Incarnation(900)),
+            MemberStatus::Unknown,
             "its report must be removed with the removed member"
         );
     }
@@ -237,16 +237,16 @@ mod tests {
         let crowd: Vec<(u64, u8)> = (2..=many).map(|member| (member, 2)).collect();
         roster.learn(Incarnation(1), list(6, &crowd));
         assert_eq!(
-            roster.standing(Incarnation(2)),
-            Standing::Unknown,
+            roster.status(Incarnation(2)),
+            MemberStatus::Unknown,
             "a list that is too long must be ignored"
         );
         for greeter in 2..=many {
             roster.learn(Incarnation(greeter), list(6, &[(greeter, 3)]));
         }
         assert_eq!(
-            roster.standing(Incarnation(2)),
-            Standing::Unknown,
+            roster.status(Incarnation(2)),
+            MemberStatus::Unknown,
             "the oldest list must be removed"
         );
         assert!(knows(&roster, 3, 3) && knows(&roster, many, 3));

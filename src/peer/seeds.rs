@@ -4,7 +4,7 @@
 use super::capacity::Capacity;
 use super::greeting::{brief, one_line};
 use super::join::{ANSWER_TIMEOUT, ExportedSecret, JoinContext, STEP_TIMEOUT, connect};
-use super::roster::Standing;
+use super::roster::MemberStatus;
 use super::server::PeerContext;
 use super::tls::seed_client;
 use super::{frame, meeting};
@@ -246,7 +246,7 @@ pub(super) async fn serve(
             SeedRequest::State | SeedRequest::Reminder(_) => return SeedReply::Member,
             SeedRequest::Removal(lineage, member) => {
                 let is_removed = lineage == shared.own.name.lineage
-                    && shared.roster.standing(member) == Standing::Removed;
+                    && shared.roster.status(member) == MemberStatus::Removed;
                 // The asker would give up serving its data, which may be the last copy.
                 let can_admit = shared.agent.view().cluster.leader.is_some();
                 return if is_removed && can_admit {

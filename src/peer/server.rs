@@ -12,7 +12,7 @@ use super::link::{Declined, Link, LinkIdentity, Links};
 use super::lost_members::{receive_survivor, watch_lost_members};
 use super::meeting::{announce_takeover, watch_seeds};
 use super::notes::LastErrors;
-use super::roster::{Roster, Standing};
+use super::roster::{MemberStatus, Roster};
 use super::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, SEED_PROTOCOL, Tls, is_certificate_of};
 use super::transfers::{Receiving, receive_snapshot, send_snapshot};
 use super::{PeerEvent, PeerEventSender, PeerEvents, PeerHandle, SentSnapshots, join};
@@ -293,7 +293,7 @@ impl PeerContext {
 
     /// Logs a problem with a member, unless it is the same as the last one.
     pub(super) fn log_error(&self, member: Incarnation, text: String, is_expected: bool) {
-        let is_member = |member| matches!(self.roster.standing(member), Standing::Member(_));
+        let is_member = |member| matches!(self.roster.status(member), MemberStatus::Member(_));
         if !lock(&self.last_errors).is_news(member, &text, is_member) {
             tracing::debug!("{text}");
         } else if is_expected {
@@ -310,7 +310,7 @@ impl PeerContext {
         if from != unproven {
             return self.log_error(from, text.to_owned(), is_expected);
         }
-        let is_member = |member| matches!(self.roster.standing(member), Standing::Member(_));
+        let is_member = |member| matches!(self.roster.status(member), MemberStatus::Member(_));
         let is_news = lock(&self.last_errors).is_news(unproven, text, is_member);
         let admitted = if is_news { self.strangers.admit(clock::now()) } else { None };
         match admitted {
@@ -366,7 +366,7 @@ impl PeerContext {
     }
 
     fn is_member(&self, identity: &LinkIdentity) -> bool {
-        self.roster.standing(identity.peer).has_key(identity.key)
+        self.roster.status(identity.peer).has_key(identity.key)
     }
 
     /// Serves a connection from another node.
@@ -505,7 +505,7 @@ impl PeerContext {
         let (from, text) = (greeting.from, mismatch.to_string());
         // A greeting may name a false sender. Only the key of a member proves who connects.
         let key = peer_key(stream).unwrap_or_default();
-        let is_known = self.roster.standing(from).has_key(key);
+        let is_known = self.roster.status(from).has_key(key);
         let known = if is_known { from } else { Incarnation(0) };
         let is_expected =
             matches!(mismatch, PeerMismatch::Removed { .. } | PeerMismatch::Unknown { .. });
@@ -547,14 +547,14 @@ impl PeerContext {
             return Err(PeerMismatch::Certificate { from, to });
         }
         self.own.check(greeting, self.roster.list().level)?;
-        let standing = self.roster.standing(from);
-        match standing {
-            Standing::Member(_) if peer_key(stream).is_some_and(|key| standing.has_key(key)) => {
+        let status = self.roster.status(from);
+        match status {
+            MemberStatus::Member(_) if peer_key(stream).is_some_and(|key| status.has_key(key)) => {
                 Ok(())
             }
-            Standing::Member(_) => Err(PeerMismatch::Key { from, to }),
-            Standing::Removed => Err(PeerMismatch::Removed { from, to }),
-            Standing::Unknown => Err(PeerMismatch::Unknown { from, to }),
+            MemberStatus::Member(_) => Err(PeerMismatch::Key { from, to }),
+            MemberStatus::Removed => Err(PeerMismatch::Removed { from, to }),
+            MemberStatus::Unknown => Err(PeerMismatch::Unknown { from, to }),
         }
     }
 }

@@ -6,7 +6,7 @@
 use super::connect::{open_in_time, write_opening};
 use super::frame::FrameError;
 use super::greeting::{ConnectionPurpose, Opening};
-use super::roster::Standing;
+use super::roster::MemberStatus;
 use super::server::PeerContext;
 use super::{PeerEvent, snapshot};
 use crate::limits::{PEER_SNAPSHOT_PAUSE_MS_MAX, PEER_SNAPSHOT_PAUSE_MS_MIN};
@@ -109,9 +109,9 @@ async fn try_snapshot(
     let not_begun = |why| TransferFailure { why, took: Duration::ZERO };
 
     // This node leads and has applied its log, so there is only one record of each member.
-    let peer = match shared.roster.standing(to) {
-        Standing::Member(named) => named.into_iter().next(),
-        Standing::Removed | Standing::Unknown => None,
+    let peer = match shared.roster.status(to) {
+        MemberStatus::Member(named) => named.into_iter().next(),
+        MemberStatus::Removed | MemberStatus::Unknown => None,
     };
     let peer = peer.ok_or_else(|| not_begun("the node is not a member".to_owned()))?;
     let opened = open_in_time(shared, &peer, ConnectionPurpose::Snapshot).await;

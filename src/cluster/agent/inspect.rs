@@ -49,7 +49,7 @@ impl Agent {
     }
 
     /// Describes the state of the agent, to find the reason why a cluster makes no progress.
-    pub(crate) fn standing(&self) -> String {
+    pub(crate) fn describe_state(&self) -> String {
         format!(
             "term {}, leader {:?}, transfers to {:?}, log to {} committed to {} applied to {}, \
              {:?}, waits for {:?}",

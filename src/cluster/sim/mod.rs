@@ -314,7 +314,7 @@ impl World {
     fn trace_nodes(&mut self) {
         for n in self.members() {
             if let Some(life) = &self.nodes[n].life {
-                let standing = life.agent.standing();
+                let standing = life.agent.describe_state();
                 self.say(format_args!("{n}: {standing}"));
             }
         }

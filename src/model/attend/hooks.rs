@@ -37,23 +37,23 @@ pub struct HookQueue {
     state: Option<HookEvent>,
     leaderless_since: Option<Timestamp>,
     /// The last answer of the agent.
-    standing: HelperAnswer,
+    last_answer: HelperAnswer,
     waiting: Vec<HookEvent>,
 }
 
 impl HookQueue {
     /// Takes the state of the node. `standing` is `None` if the agent does not answer.
-    pub fn observe(&mut self, now: Timestamp, standing: Option<&HelperAnswer>, holds: bool) {
-        let standing = standing.filter(|standing| standing.serves);
-        let has_leader = standing.is_none_or(|standing| standing.leader.is_some());
+    pub fn observe(&mut self, now: Timestamp, last_answer: Option<&HelperAnswer>, holds: bool) {
+        let last_answer = last_answer.filter(|last_answer| last_answer.serves);
+        let has_leader = last_answer.is_none_or(|last_answer| last_answer.leader.is_some());
         self.leaderless_since = (!has_leader).then(|| self.leaderless_since.unwrap_or(now));
         let state = match self.leaderless_since {
             _ if holds => HookEvent::Leader,
-            _ if standing.is_none() => HookEvent::Stopped,
+            _ if last_answer.is_none() => HookEvent::Stopped,
             Some(since) if now.ms_since(since) >= NO_MAJORITY_MS => HookEvent::NoMajority,
             Some(_) | None => HookEvent::Follower,
         };
-        standing.into_iter().for_each(|standing| self.standing.clone_from(standing));
+        last_answer.into_iter().for_each(|last_answer| self.last_answer.clone_from(last_answer));
         let before = self.state.replace(state);
         if before == Some(state) {
             return;
@@ -68,7 +68,7 @@ impl HookQueue {
     /// Takes the next event, with the environment of its hooks.
     pub fn take(&mut self) -> Option<(HookEvent, [(&'static str, String); 5])> {
         let event = (!self.waiting.is_empty()).then(|| self.waiting.remove(0))?;
-        let HelperAnswer { node, leader, term, revision, .. } = &self.standing;
+        let HelperAnswer { node, leader, term, revision, .. } = &self.last_answer;
         let leader = leader.clone().filter(|_| event != HookEvent::Stopped);
         let environment = [
             ("QUORATE_EVENT", event.name().to_owned()),
@@ -85,7 +85,7 @@ impl HookQueue {
 mod tests {
     use super::*;
 
-    fn standing(leader: Option<&str>) -> HelperAnswer {
+    fn answer_with(leader: Option<&str>) -> HelperAnswer {
         HelperAnswer { serves: true, leader: leader.map(str::to_owned), ..HelperAnswer::default() }
     }
 
@@ -95,8 +95,9 @@ mod tests {
 
     #[test]
     fn each_change_of_the_state_is_an_event() {
-        let (mut queue, led, alone) = (HookQueue::default(), standing(Some("n1")), standing(None));
-        for (ms, standing, holds, events) in [
+        let (mut queue, led, alone) =
+            (HookQueue::default(), answer_with(Some("n1")), answer_with(None));
+        for (ms, last_answer, holds, events) in [
             (0, None, false, &["stopped"][..]),
             (1, Some(&led), false, &["ready", "follower"]),
             (2, Some(&led), true, &["leader"]),
@@ -105,7 +106,7 @@ mod tests {
             (2_004, Some(&alone), false, &["no-majority"]),
             (2_005, None, false, &["stopped"]),
         ] {
-            queue.observe(Timestamp(ms), standing, holds);
+            queue.observe(Timestamp(ms), last_answer, holds);
             assert_eq!(taken(&mut queue), events, "at {ms} ms");
         }
     }
@@ -114,7 +115,7 @@ mod tests {
     fn slow_hooks_get_only_the_last_state() {
         let mut queue = HookQueue::default();
         for ms in 0..1_000 {
-            queue.observe(Timestamp(ms), Some(&standing(Some("n1"))), ms % 2 == 1);
+            queue.observe(Timestamp(ms), Some(&answer_with(Some("n1"))), ms % 2 == 1);
         }
         assert_eq!(taken(&mut queue), ["ready", "leader"]);
     }

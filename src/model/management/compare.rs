@@ -9,7 +9,7 @@ use crate::base::limits::LISTED_CHANGES_MAX;
 use crate::datastore::choices::exclude_each_other;
 use crate::management::error::RequestError;
 use crate::yang::build::{add_entry, add_value};
-use crate::yang::origin::{DataOrigin, Provenance, Standing};
+use crate::yang::origin::{DataOrigin, NodeStatus, Provenance};
 use crate::yang::path::{InstancePath, InstanceStep};
 use crate::yang::schema::Schema;
 use crate::yang::tree::{Child, Seed, Tree};
@@ -72,7 +72,7 @@ impl ComparedSide {
         let configured = find(&self.configured, key.as_ref());
         let Some(provenance) = &self.provenance else { return configured };
         let (own, _) = provenance_at(schema, provenance, &path.0);
-        if own.standing == Standing::NotApplied || is_displaced(schema, provenance, &path.0) {
+        if own.status == NodeStatus::NotApplied || is_displaced(schema, provenance, &path.0) {
             return None;
         }
         let node = schema.node(step.node);

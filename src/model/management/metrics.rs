@@ -161,7 +161,7 @@ pub fn add_state(
 ) {
     let cluster = &*view.cluster;
     add_identity(page, cluster);
-    add_standing(page, cluster);
+    add_status(page, cluster);
     add_members(page, cluster);
     if let Some(pair) = &cluster.pair {
         add_pair(page, pair);
@@ -188,7 +188,7 @@ fn add_identity(page: &mut MetricsPage, cluster: &ClusterState) {
     );
 }
 
-fn add_standing(page: &mut MetricsPage, cluster: &ClusterState) {
+fn add_status(page: &mut MetricsPage, cluster: &ClusterState) {
     let flag = u8::from;
     let has_leader = cluster.leader.is_some();
     for (name, help, value) in [

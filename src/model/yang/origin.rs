@@ -25,7 +25,7 @@ pub enum DeviceMark {
 
 /// The relation of a node to running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Standing {
+pub(crate) enum NodeStatus {
     #[default]
     Configured,
     /// Only the device has it. It gets no defaults, because nobody knows whether they are in use.
@@ -39,7 +39,7 @@ pub(crate) enum Standing {
 #[derive(Debug, Default)]
 pub struct Provenance {
     pub origin: DataOrigin,
-    pub(crate) standing: Standing,
+    pub(crate) status: NodeStatus,
     pub(crate) children: BTreeMap<(NodeId, Option<Key>), Provenance>,
 }
 
@@ -47,7 +47,7 @@ pub struct Provenance {
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct NodeProvenance<'a> {
     pub(crate) origin: DataOrigin,
-    pub(crate) standing: Standing,
+    pub(crate) status: NodeStatus,
     listed: Option<&'a Provenance>,
 }
 
@@ -78,18 +78,17 @@ impl DataOrigin {
 impl Provenance {
     /// Returns the provenance of the node itself.
     pub(crate) fn own(&self) -> NodeProvenance<'_> {
-        NodeProvenance { origin: self.origin, standing: self.standing, listed: Some(self) }
+        NodeProvenance { origin: self.origin, status: self.status, listed: Some(self) }
     }
 
     /// Returns the provenance that a child inherits.
     pub(crate) fn inherited(&self) -> Self {
-        Self { origin: self.origin, standing: self.standing, children: BTreeMap::new() }
+        Self { origin: self.origin, status: self.status, children: BTreeMap::new() }
     }
 
     /// Adds a child, unless it inherits everything.
     pub(crate) fn add(&mut self, node: NodeId, key: Option<&Key>, child: Self) {
-        if (child.origin, child.standing) != (self.origin, self.standing)
-            || !child.children.is_empty()
+        if (child.origin, child.status) != (self.origin, self.status) || !child.children.is_empty()
         {
             self.children.insert((node, key.cloned()), child);
         }
@@ -106,6 +105,6 @@ impl NodeProvenance<'_> {
     /// Returns whether everything in the child `list` is configured, and has the same origin.
     pub(crate) fn is_uniform_in(self, list: NodeId) -> bool {
         let next = self.listed.and_then(|own| own.children.range((list, None)..).next());
-        self.standing == Standing::Configured && next.is_none_or(|((node, _), _)| *node != list)
+        self.status == NodeStatus::Configured && next.is_none_or(|((node, _), _)| *node != list)
     }
 }

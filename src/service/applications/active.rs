@@ -1,6 +1,6 @@
 //! Lets an ok wait for the active-only applications, on whichever member becomes active (PROTOCOL AO6).
 
-use super::members::{ApplicationsQuery, Standing};
+use super::members::{ApplicationsQuery, ApplicationsReply};
 use crate::device::delivery::receipts::{Laggard, WaitLimit};
 use crate::limits::{ACTIVE_AGAIN_MS, OUTCOME_REPORT_MS};
 use crate::service::SessionService;
@@ -64,10 +64,10 @@ impl SessionService {
             if let Some(leader) = &leader {
                 let answer = tokio::select! {
                     biased;
-                    answer = timeout_at(until, self.standing_of(leader, query)) => answer.ok().flatten(),
+                    answer = timeout_at(until, self.reply_from(leader, query)) => answer.ok().flatten(),
                     Some(()) = self.agent.seen(until - Instant::now(), has_moved) => None,
                 };
-                if let Some(Standing { mut laggards, is_standby: false, .. }) = answer {
+                if let Some(ApplicationsReply { mut laggards, is_standby: false, .. }) = answer {
                     laggards.retain(|it| awaited.contains_key(&it.application));
                     return (leader.clone(), laggards);
                 }
@@ -84,9 +84,13 @@ impl SessionService {
         }
     }
 
-    async fn standing_of(&self, member: &str, query: &ApplicationsQuery) -> Option<Standing> {
+    async fn reply_from(
+        &self,
+        member: &str,
+        query: &ApplicationsQuery,
+    ) -> Option<ApplicationsReply> {
         if self.cluster().node_name == member {
-            return Some(self.own_standing(query.clone()).await);
+            return Some(self.answer_query(query.clone()).await);
         }
         self.query_unshared(member, query).await.ok()
     }

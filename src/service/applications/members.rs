@@ -37,7 +37,7 @@ pub(super) enum ApplicationsQuery {
 /// The answer to a question.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) struct Standing {
+pub(super) struct ApplicationsReply {
     pub(super) laggards: Vec<Laggard>,
     /// True if the question names an application that the member does not know.
     pub(super) is_unknown: bool,
@@ -83,13 +83,13 @@ fn decode<T: for<'de> Deserialize<'de>>(bytes: &[u8]) -> Option<T> {
 
 /// Answers the request of another member, if it is about applications.
 pub(crate) async fn reply_to(sessions: &SessionService, message: &[u8]) -> Option<RelayedMessage> {
-    let standing = sessions.own_standing(decode(message)?).await;
-    Some(RelayedMessage { bytes: encode(&standing), is_error: false })
+    let reply = sessions.answer_query(decode(message)?).await;
+    Some(RelayedMessage { bytes: encode(&reply), is_error: false })
 }
 
 impl SessionService {
     /// Answers a question for this member.
-    pub(super) async fn own_standing(&self, query: ApplicationsQuery) -> Standing {
+    pub(super) async fn answer_query(&self, query: ApplicationsQuery) -> ApplicationsReply {
         let applications = &self.applications;
         let was_standby = applications.has_standby();
         let laggards = match query {
@@ -104,7 +104,7 @@ impl SessionService {
                 self.forget_application(&name).await.map(|()| Vec::new())
             }
         };
-        Standing {
+        ApplicationsReply {
             is_unknown: laggards.is_err(),
             laggards: laggards.unwrap_or_default(),
             applied_through: applications.applied_through(),
@@ -155,7 +155,7 @@ impl SessionService {
         &self,
         member: &str,
         query: &ApplicationsQuery,
-    ) -> Result<Standing, RequestError> {
+    ) -> Result<ApplicationsReply, RequestError> {
         let queries = self.queries_to(member);
 
         // The open question may wait for an application that this change does not concern. And the
@@ -167,20 +167,20 @@ impl SessionService {
             false => None,
         };
         if queries.has_answer_to(query) {
-            return Ok(Standing::default());
+            return Ok(ApplicationsReply::default());
         }
 
         let _permit = queries.permits.acquire().await;
         if queries.has_answer_to(query) {
-            return Ok(Standing::default());
+            return Ok(ApplicationsReply::default());
         }
 
-        let standing = self.query_applications(member, query).await?;
-        let through = standing.applied_through;
+        let reply = self.query_applications(member, query).await?;
+        let through = reply.applied_through;
         let is_shared =
             !matches!(query, ApplicationsQuery::Outcome(revision) if *revision > through);
         *lock(&queries.last) = (through, is_shared);
-        Ok(standing)
+        Ok(reply)
     }
 
     /// Does the same without a shared answer, which may be from a time when that member was standby.
@@ -188,7 +188,7 @@ impl SessionService {
         &self,
         member: &str,
         query: &ApplicationsQuery,
-    ) -> Result<Standing, RequestError> {
+    ) -> Result<ApplicationsReply, RequestError> {
         let queries = self.queries_to(member);
         let _permit = queries.permits.acquire().await;
         self.query_applications(member, query).await
@@ -209,7 +209,7 @@ impl SessionService {
         &self,
         member: &str,
         query: &ApplicationsQuery,
-    ) -> Result<Standing, RequestError> {
+    ) -> Result<ApplicationsReply, RequestError> {
         // Each of the questions can be repeated, so no outcome is in doubt.
         let request =
             RelayedRequest { is_read: true, message: encode(query), ..Default::default() };

@@ -1,7 +1,7 @@
 //! The applications of all members that lack the change of a client, and the commands for them.
 
 use super::active::AwaitedActiveOnly;
-use super::members::{ApplicationsQuery, Standing};
+use super::members::{ApplicationsQuery, ApplicationsReply};
 use crate::application::message::{invalid, printable};
 use crate::device::delivery::receipts::{Laggard, Receipt, WaitLimit};
 use crate::limits::{CONFIRMED_REVISIONS_MAX, OUTCOME_REPORT_MS, OUTCOME_WATCH_MS, RETRY_WAIT_MS};
@@ -271,7 +271,7 @@ impl SessionService {
         };
 
         let laggards = match answer {
-            Some(Ok(Standing { laggards, .. })) => laggards,
+            Some(Ok(ApplicationsReply { laggards, .. })) => laggards,
             Some(Err(_)) | None => queried.awaited.into_iter().map(silent).collect(),
         };
         (member, laggards)
@@ -309,9 +309,9 @@ impl SessionService {
         let (mut laggards, mut is_known) = (Vec::new(), false);
         for (answer, queried) in answers.join_all().await {
             match answer {
-                Ok(standing) => {
-                    is_known |= !standing.is_unknown;
-                    laggards.push((queried, standing.laggards));
+                Ok(reply) => {
+                    is_known |= !reply.is_unknown;
+                    laggards.push((queried, reply.laggards));
                 }
                 Err(error) if member.is_some() => return Err(error),
                 Err(_) => laggards.push((queried, vec![silent(name.to_owned())])),
@@ -339,19 +339,19 @@ impl SessionService {
         member: Option<&str>,
     ) -> Result<(), RequestError> {
         let own = self.cluster().node_name.clone();
-        let standing = self
+        let reply = self
             .command(member.unwrap_or(&own), ApplicationsQuery::Forget(name.to_owned()))
             .await?;
-        if standing.is_unknown { Err(unknown(name, member)) } else { Ok(()) }
+        if reply.is_unknown { Err(unknown(name, member)) } else { Ok(()) }
     }
 
     async fn command(
         &self,
         member: &str,
         query: ApplicationsQuery,
-    ) -> Result<Standing, RequestError> {
+    ) -> Result<ApplicationsReply, RequestError> {
         if self.cluster().node_name == member {
-            return Ok(self.own_standing(query).await);
+            return Ok(self.answer_query(query).await);
         }
 
         let patience = Duration::from_millis(RETRY_WAIT_MS + OUTCOME_REPORT_MS);

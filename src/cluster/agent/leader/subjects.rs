@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// Returns whether an earlier result can be used on the head. For a test, a result on an
 /// earlier revision is good enough, unless participants have to be asked: they know only the
 /// current data.
-pub(super) fn stands(ctx: &AgentContext, test_only: bool, earlier: &Evaluated) -> bool {
+pub(super) fn is_reusable(ctx: &AgentContext, test_only: bool, earlier: &Evaluated) -> bool {
     let Some(head) = to_decide_on(ctx) else { return false };
     let has_participants = head.members.iter().any(|member| !member.participants.is_empty());
     earlier.base == head.revision && earlier.views.hold_for(head) || test_only && !has_participants

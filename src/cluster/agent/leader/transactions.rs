@@ -12,7 +12,7 @@ use crate::agent::leader::conditions::{check_change, check_partial_locks, check_
 use crate::agent::leader::duties::judge_confirmed;
 use crate::agent::leader::named::{ByName, look_up};
 use crate::agent::leader::proposals::{propose, propose_knowing, to_decide_on};
-use crate::agent::leader::subjects::{evaluation_on_head, stands, subject, undone};
+use crate::agent::leader::subjects::{evaluation_on_head, is_reusable, subject, undone};
 use crate::agent::leader::unchecked::unchecked_validators;
 use crate::agent::leader::votes::Participation;
 use crate::agent::notice::Notice;
@@ -76,7 +76,7 @@ impl LeaderRole {
             return self.validate_or_propose(ctx, attempt, undone, step);
         }
         let test_only = attempt.request.test_only;
-        if let Some(earlier) = attempt.earlier.take_if(|known| stands(ctx, test_only, known)) {
+        if let Some(earlier) = attempt.earlier.take_if(|known| is_reusable(ctx, test_only, known)) {
             return self.validate_or_propose(ctx, attempt, earlier, step);
         }
         if let Some((stacked, below)) = self.validations.evaluate_on_newest_stack(ctx, &attempt) {

@@ -111,8 +111,8 @@ impl MemberRole {
     ) {
         // A member that repeats the claim of the majority is in service again. Do not treat it as
         // diverged.
-        let stands = self.passed.is_none_or(|(passed, _)| passed != claim);
-        let received = ReceivedDivergence { claim, at: ctx.now.monotonic, stands };
+        let is_diverged = self.passed.is_none_or(|(passed, _)| passed != claim);
+        let received = ReceivedDivergence { claim, at: ctx.now.monotonic, is_diverged };
         let previous = ctx.peers.claims.insert(from, received);
         if previous.is_none_or(|known| known.claim != claim) {
             let Claim { index, found } = claim;

@@ -16,18 +16,18 @@ pub(in crate::agent) struct ReceivedDivergence {
     pub(in crate::agent) claim: Claim,
     pub(in crate::agent) at: Timestamp,
     /// True if the member is still diverged. False if it has continued with the data of a majority.
-    pub(in crate::agent) stands: bool,
+    pub(in crate::agent) is_diverged: bool,
 }
 
 impl Peers {
     /// Returns whether the member has reported that it diverged, and is not in service again.
     pub(in crate::agent) fn has_diverged(&self, member: Incarnation) -> bool {
-        self.claims.get(&member).is_some_and(|received| received.stands)
+        self.claims.get(&member).is_some_and(|received| received.is_diverged)
     }
 
     /// Records that another member serves clients. Returns whether it was diverged until now.
     pub(in crate::agent) fn serves_again(&mut self, member: Incarnation) -> bool {
-        self.claims.get_mut(&member).is_some_and(|claim| std::mem::take(&mut claim.stands))
+        self.claims.get_mut(&member).is_some_and(|claim| std::mem::take(&mut claim.is_diverged))
     }
 }
 
@@ -41,7 +41,9 @@ mod tests {
         let other = Incarnation(2);
         assert!(!peers.serves_again(other));
         let claim = Claim { index: LogIndex(7), found: Digest::default() };
-        peers.claims.insert(other, ReceivedDivergence { claim, at: Timestamp(0), stands: true });
+        peers
+            .claims
+            .insert(other, ReceivedDivergence { claim, at: Timestamp(0), is_diverged: true });
         assert!(peers.has_diverged(other));
         assert!(peers.serves_again(other));
         assert!(!peers.serves_again(other));

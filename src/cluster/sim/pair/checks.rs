@@ -46,12 +46,12 @@ impl World {
         self.strike_at_commit(n);
 
         // An armed card is checked like one that is alone, because one crash would make it so.
-        let standing = self.nodes[n].card.standing;
+        let status = self.nodes[n].card.status;
         if self.has_lying_fence() {
             Ok(())
-        } else if goes_on_alone || standing.is_alone {
+        } else if goes_on_alone || status.is_alone {
             self.may_be_alone(n, "is the only voter")
-        } else if standing.is_armed {
+        } else if status.is_armed {
             self.may_be_alone(n, "is armed")
         } else {
             Ok(())
@@ -68,15 +68,15 @@ impl World {
             node.card.met_in = life.number;
         }
 
-        let standing = CardStanding {
+        let status = CardStanding {
             voters: seen.seats.voters.len(),
             is_alone: seen.seats.voters == [node.incarnation],
             is_armed: seen.is_armed,
             leads: seen.leads.is_some(),
         };
-        let is_new = std::mem::replace(&mut node.card.standing, standing) != standing;
+        let is_new = std::mem::replace(&mut node.card.status, status) != status;
         if is_new {
-            self.say(format_args!("{n} has {standing:?}"));
+            self.say(format_args!("{n} has {status:?}"));
         }
         is_new
     }
@@ -84,7 +84,7 @@ impl World {
     /// Checks that no other card is the only voter (S45), and that nothing is lost (S46).
     fn may_be_alone(&self, n: usize, what: &str) -> Result<(), Violation> {
         for (other, node) in self.nodes.iter().enumerate() {
-            let is_rival = other != n && !node.is_gone && node.card.standing.is_alone;
+            let is_rival = other != n && !node.is_gone && node.card.status.is_alone;
             ensure("S45", !is_rival, || format!("{n} {what}, while {other} is the only voter"))?;
         }
 
@@ -118,7 +118,7 @@ impl World {
         }
 
         let partner = self.partner_of(n);
-        if !self.nodes[partner].card.standing.is_armed || self.chance.below(10) != 0 {
+        if !self.nodes[partner].card.status.is_armed || self.chance.below(10) != 0 {
             return;
         }
 

@@ -68,7 +68,7 @@ pub(super) struct SimCard {
     driver: SimDriver,
     /// Its last process that was connected to another member.
     met_in: u64,
-    standing: CardStanding,
+    status: CardStanding,
 }
 
 impl SimCard {
@@ -298,7 +298,7 @@ impl World {
     /// Waits until there are two cards, which serve, vote and are armed (V25).
     fn await_armed(&mut self) -> Result<(), Violation> {
         self.await_that("V25", "both cards vote and are armed", QUIET_US, |world| {
-            let is_armed = |n: &usize| world.nodes[*n].card.standing.is_armed;
+            let is_armed = |n: &usize| world.nodes[*n].card.status.is_armed;
             world.all_vote(2) && world.members().iter().all(is_armed)
         })
     }
@@ -307,13 +307,13 @@ impl World {
     fn all_vote(&self, count: usize) -> bool {
         let votes = |n: &usize| {
             let node = &self.nodes[*n];
-            node.life.as_ref().is_some_and(|life| life.ready) && node.card.standing.voters == count
+            node.life.as_ref().is_some_and(|life| life.ready) && node.card.status.voters == count
         };
         let members = self.members();
         members.len() == count && members.iter().all(votes)
     }
 
     fn decides_alone(&self, n: usize) -> bool {
-        self.nodes[n].card.standing.is_alone && self.nodes[n].decides()
+        self.nodes[n].card.status.is_alone && self.nodes[n].decides()
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::choices::exclude_each_other;
-use crate::yang::origin::{DataOrigin, DeviceMark, Provenance, Standing};
+use crate::yang::origin::{DataOrigin, DeviceMark, NodeStatus, Provenance};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{
     Child, ChildRef, Container, ContainerRef, Entries, Key, KeyPath, Seed, Tree,
@@ -156,7 +156,7 @@ impl<'a> Overlay<'a> {
         // A container without `presence` has no origin of its own.
         if !self.schema.node(id).is_non_presence_container() {
             if !is_configured {
-                (own.origin, own.standing) = (DataOrigin::System, Standing::Discovered);
+                (own.origin, own.status) = (DataOrigin::System, NodeStatus::Discovered);
             }
             own.origin = self.explicit.unwrap_or(own.origin);
         }
@@ -186,7 +186,7 @@ impl<'a> Overlay<'a> {
             }
             _ => false,
         };
-        let may_be_default = configured.is_none() && parent.standing == Standing::Configured;
+        let may_be_default = configured.is_none() && parent.status == NodeStatus::Configured;
         let implied = if is_intended {
             DataOrigin::Intended
         } else if may_be_default && equals_default(self.schema.node(id), reported) {
@@ -220,7 +220,7 @@ fn withdraw(
     parent: &mut Provenance,
 ) {
     let Some((step @ (id, key), below)) = path.split_first() else {
-        parent.standing = Standing::NotApplied;
+        parent.status = NodeStatus::NotApplied;
         return;
     };
     let inherited = parent.inherited();
@@ -229,7 +229,7 @@ fn withdraw(
         (Some(Child::List(mut list)), Some(key)) => {
             if below.is_empty() {
                 list.remove(key);
-                provenance.standing = Standing::NotApplied;
+                provenance.status = NodeStatus::NotApplied;
             } else if let Some(mut entry) = list.get(key).cloned() {
                 withdraw(schema, &mut entry, below, provenance);
                 list.insert(key.clone(), entry);

@@ -6,7 +6,7 @@ use super::axes::NodeVisitor;
 use super::evaluate::{EvaluationError, EvaluationFrame, Evaluator, VisitOutcome};
 use super::nodes::{ChildInstance, ChildSlot};
 use super::nodes::{Data, Instance, XpathNode};
-use crate::yang::origin::{NodeProvenance, Standing};
+use crate::yang::origin::{NodeProvenance, NodeStatus};
 use crate::yang::schema::{CaseOf, NodeId, NodeKind, OrderedBy, SchemaNode};
 use crate::yang::tree::{ChildRef, Container, ContainerRef};
 use crate::yang::visibility::Visibility;
@@ -98,7 +98,7 @@ impl<'a> Evaluator<'a> {
         };
         if !is_visible
             || !node.cases.iter().all(|case| self.is_case_in_use(data, *case))
-            || !has_defaults_in_use(node, self.provenance_of(parent).child(id, None).standing)
+            || !has_defaults_in_use(node, self.provenance_of(parent).child(id, None).status)
         {
             return Ok(true);
         }
@@ -211,8 +211,8 @@ impl<'a> Evaluator<'a> {
 }
 
 /// State has its defaults also in an entry that only the device has.
-fn has_defaults_in_use(node: &SchemaNode, standing: Standing) -> bool {
-    standing == Standing::Configured || standing == Standing::Discovered && !node.config
+fn has_defaults_in_use(node: &SchemaNode, standing: NodeStatus) -> bool {
+    standing == NodeStatus::Configured || standing == NodeStatus::Discovered && !node.config
 }
 
 /// Returns whether a stored leaf or leaf-list has exactly the default values of `node`.

@@ -18,7 +18,7 @@ fn saved_path(data_dir: &Path) -> String {
 }
 
 /// Lets a member of a cluster protect the leaf that it knew last.
-pub(crate) fn recall(data_dir: &Path, schema: &Schema) {
+pub(crate) fn load(data_dir: &Path, schema: &Schema) {
     schema.set_passwords_of_members(saved_path(data_dir).lines(), false);
 }
 

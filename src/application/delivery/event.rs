@@ -103,7 +103,7 @@ pub(crate) enum Event {
     Discarded(String),
 
     /// The results of the inquiries.
-    Recalled(Recalled),
+    HistoryLoaded(LoadedVersions),
     Outlined(Outline),
     PendingFound(PendingMark, ChangedPaths),
 }
@@ -127,8 +127,8 @@ pub(crate) enum Action {
     AwaitAnswer,
     /// Answer with `Event::Found`. This can take long.
     FindPaths(PathQuery),
-    /// Answer with `Event::Recalled`.
-    Recall(Recall),
+    /// Answer with `Event::HistoryLoaded`.
+    LoadHistory(HistoryQuery),
     /// Let the hook release a prepared change.
     Abort(Reservation),
     /// Tell the application that its prepared change is committed, and that no `commit` comes.
@@ -192,8 +192,8 @@ pub(crate) enum CommitAnswer {
 
 /// A question whose answer takes long, and for which no hook waits.
 pub(crate) enum Inquiry {
-    /// Answer with `Event::Recalled`.
-    Recall(Recall),
+    /// Answer with `Event::HistoryLoaded`.
+    LoadHistory(HistoryQuery),
     /// Answer with `Event::Outlined`.
     Outline(Version),
     /// Answer with `Event::PendingFound`.
@@ -201,7 +201,7 @@ pub(crate) enum Inquiry {
 }
 
 /// The question for the revisions in the history that a device may hold.
-pub(crate) struct Recall {
+pub(crate) struct HistoryQuery {
     pub(crate) span: RevisionSpan,
     /// The outline of the only one of them, if it was noted before a switch of models.
     pub(crate) outline: Option<Outline>,
@@ -209,7 +209,7 @@ pub(crate) struct Recall {
 }
 
 /// Those of these revisions that matter.
-pub(crate) struct Recalled {
+pub(crate) struct LoadedVersions {
     pub(crate) versions: Vec<Version>,
     pub(crate) is_complete: bool,
     /// Running, if it differs from one of them.

@@ -16,8 +16,8 @@ pub(crate) use self::convergence::{
     Convergence, DeliveryOptions, Occasion, RevisionSpan, StoredConvergence, Version,
 };
 pub(crate) use self::event::{
-    Action, CommitAnswer, Event, FullSyncRequest, HookRequest, Inquiry, PrintedChange, Recall,
-    Recalled, Remark, Reservation,
+    Action, CommitAnswer, Event, FullSyncRequest, HistoryQuery, HookRequest, Inquiry,
+    LoadedVersions, PrintedChange, Remark, Reservation,
 };
 pub(crate) use self::role::{Role, RoleStatus};
 pub(crate) use self::sequence::Sequence;
@@ -111,7 +111,7 @@ impl Delivery {
             Event::Forgotten => device.forget(),
             Event::Discarded(text) => device.record_discarded(text),
 
-            Event::Recalled(recalled) => device.recalled(recalled),
+            Event::HistoryLoaded(loaded) => device.on_history_loaded(loaded),
             Event::Outlined(outline) => device.set_outline(outline),
             Event::PendingFound(mark, paths) => device.set_pending(mark, paths),
 
@@ -157,10 +157,10 @@ impl Delivery {
     /// Returns the next question whose answer completes the status. Ask regularly.
     pub(crate) fn next_inquiry(&self, now: Timestamp, is_switch_near: bool) -> Option<Inquiry> {
         let (device, running) = (&self.convergence, self.running.as_ref()?);
-        if let Some(recall) = device.to_recall(running.version())
+        if let Some(query) = device.history_to_load(running.version())
             && !device.has_released_versions()
         {
-            return Some(Inquiry::Recall(recall));
+            return Some(Inquiry::LoadHistory(query));
         }
 
         // A switch of models can make the earlier revisions unreadable.

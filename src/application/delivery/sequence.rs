@@ -307,9 +307,9 @@ impl Sequence {
         let oldest = self.prepared.front().map(|(call, _)| *call);
         let needs_empty_pipeline = match self.backlog.next()? {
             ChangeTask::First(..) => {
-                let recall = running.and_then(|running| device.to_recall(running.version()));
-                if let Some(recall) = recall {
-                    return Some(Action::Recall(recall));
+                let query = running.and_then(|running| device.history_to_load(running.version()));
+                if let Some(query) = query {
+                    return Some(Action::LoadHistory(query));
                 }
                 true
             }

@@ -4,7 +4,7 @@ use crate::agent::effects::MemberList;
 use crate::agent::sharing::{ShareAnswer, ShareRequest};
 use crate::level::FeatureLevel;
 use crate::replication::message::Invitee;
-use crate::replication::revisions::Recall;
+use crate::replication::revisions::RevisionHandle;
 use crate::replication::state::Authority;
 use crate::replication::web_logins::WebLoginChange;
 use quorate_model::attend::HelperReport;
@@ -147,7 +147,7 @@ pub enum Answer {
     /// and the run of the fence for which the agent waits.
     Permit(u64, Option<FenceOrder>),
     /// The answer to `SessionEvent::Earlier`: running at this revision.
-    Earlier(Revision, Recall),
+    Earlier(Revision, RevisionHandle),
     /// An answer to `SessionEvent::Share`.
     Shared(ShareAnswer),
     /// At least one error, in the order for the reply. Nothing was changed, unless the error is

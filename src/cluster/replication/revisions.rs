@@ -85,7 +85,7 @@ pub struct WayBack {
 
 /// An earlier revision that may have to be computed.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Recall {
+pub struct RevisionHandle {
     newer: Running,
     /// The newest difference comes first.
     ways_back: Vec<WayBack>,
@@ -178,14 +178,14 @@ impl EarlierRevisions {
     }
 
     /// Returns the way to a revision before `running`, if it is kept.
-    pub(crate) fn recall(&self, revision: Revision, running: &Running) -> Option<Recall> {
+    pub(crate) fn handle(&self, revision: Revision, running: &Running) -> Option<RevisionHandle> {
         if let Some(past) = self.in_memory(revision) {
-            return Some(Recall::of(past.clone()));
+            return Some(RevisionHandle::of(past.clone()));
         }
 
         let position = self.spilled.iter().position(|spilled| spilled.info.revision == revision)?;
         let between = self.spilled.iter().rev().take(self.spilled.len() - position);
-        Some(Recall {
+        Some(RevisionHandle {
             newer: self.recent.front().map_or(running, |oldest| &oldest.running).clone(),
             ways_back: between.map(|spilled| spilled.way_back.clone()).collect(),
         })
@@ -437,7 +437,7 @@ impl PartialEq for WayBack {
     }
 }
 
-impl Recall {
+impl RevisionHandle {
     /// Wraps a revision that is in memory.
     pub(crate) fn of(running: Running) -> Self {
         Self { newer: running, ways_back: Vec::new() }

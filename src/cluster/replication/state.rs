@@ -4,7 +4,7 @@ use super::candidate::SharedCandidate;
 use super::lost_edits::LostEdits;
 use super::names::Names;
 use super::outcomes::Outcomes;
-use super::revisions::{EarlierRevisions, Recall};
+use super::revisions::{EarlierRevisions, RevisionHandle};
 use super::validators::Validators;
 use super::voting_site::VotingSite;
 use super::window::Window;
@@ -436,11 +436,11 @@ impl State {
     }
 
     /// Returns the way to running at a revision, if this revision is kept.
-    pub(crate) fn recall(&self, revision: Revision) -> Option<Recall> {
+    pub(crate) fn revision_handle(&self, revision: Revision) -> Option<RevisionHandle> {
         if revision == self.revision {
-            return Some(Recall::of(self.running.clone()));
+            return Some(RevisionHandle::of(self.running.clone()));
         }
-        self.kept.recall(revision, &self.running)
+        self.kept.handle(revision, &self.running)
     }
 
     /// Makes `running` the next revision. `cost` is the number of bytes of the change. Returns the new

@@ -169,7 +169,7 @@ pub(crate) fn start(
     let initial = stores::sealed(settings, schema, seed, initial)?;
     let member_count = members.members.len().max(state.members.len());
     if member_count > 1 {
-        crate::service::password_leaf::recall(&settings.data_dir, schema);
+        crate::service::password_leaf::load(&settings.data_dir, schema);
     }
     let startup = match cannot_convert {
         true => None,

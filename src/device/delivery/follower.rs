@@ -127,9 +127,9 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
                     record.handle(Event::Found(self.applying(search).await?));
                     self.resume_validations().await?;
                 }
-                Action::Recall(recall) => {
-                    let search = Box::pin(self.history.recall(attach, recall));
-                    record.handle(Event::Recalled(self.applying(search).await?));
+                Action::LoadHistory(query) => {
+                    let search = Box::pin(self.history.load_history(attach, query));
+                    record.handle(Event::HistoryLoaded(self.applying(search).await?));
                 }
                 Action::Abort(prepared) => self.end("abort", &prepared).await?,
                 Action::Release(prepared) => self.end("committed", &prepared).await?,

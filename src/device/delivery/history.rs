@@ -2,7 +2,9 @@
 
 use crate::application::attach::{Attach, ChangePhase};
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
-use crate::application::delivery::{Event, Inquiry, Recall, Recalled, RevisionSpan, Version};
+use crate::application::delivery::{
+    Event, HistoryQuery, Inquiry, LoadedVersions, RevisionSpan, Version,
+};
 use crate::application::outline::Outline;
 use crate::runtime::computations::Computations;
 use crate::runtime::handle::AgentHandle;
@@ -36,7 +38,7 @@ pub(crate) struct RunningHistory {
 
 /// An earlier revision, and the way that has led to it.
 struct ComputedRevision {
-    way: revisions::Recall,
+    way: revisions::RevisionHandle,
     running: Running,
     /// The memory of the process before the first revision of the walk.
     size_at_start: u64,
@@ -60,7 +62,9 @@ impl RunningHistory {
     /// Returns the event that answers an inquiry.
     pub(super) async fn answer(&self, attach: &Arc<Attach>, inquiry: Inquiry) -> Event {
         match inquiry {
-            Inquiry::Recall(recall) => Event::Recalled(self.recall(attach, recall).await),
+            Inquiry::LoadHistory(query) => {
+                Event::HistoryLoaded(self.load_history(attach, query).await)
+            }
             Inquiry::Outline(version) => Event::Outlined(self.outline(attach, version).await),
             Inquiry::Pending(mark, query) => {
                 Event::PendingFound(mark, self.changed_paths(attach, query).await)
@@ -69,10 +73,19 @@ impl RunningHistory {
     }
 
     /// Returns the versions that the device may hold.
-    pub(super) async fn recall(&self, attach: &Arc<Attach>, recall: Recall) -> Recalled {
-        let Recall { span: RevisionSpan { first, last }, outline, newest } = recall;
+    pub(super) async fn load_history(
+        &self,
+        attach: &Arc<Attach>,
+        query: HistoryQuery,
+    ) -> LoadedVersions {
+        let HistoryQuery { span: RevisionSpan { first, last }, outline, newest } = query;
         if !attach.has(ChangePhase::Commit) {
-            return Recalled { versions: Vec::new(), is_complete: true, newest: None, bytes: 0 };
+            return LoadedVersions {
+                versions: Vec::new(),
+                is_complete: true,
+                newest: None,
+                bytes: 0,
+            };
         }
 
         let (first, last) = match self.renamed_revision(attach, first, outline).await {
@@ -110,7 +123,7 @@ impl RunningHistory {
         };
         let bytes: usize = self.computations.work(&Arc::from(&*attach.name), measure).await;
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
-        Recalled { versions: found, is_complete, newest: is_behind.then_some(newest), bytes }
+        LoadedVersions { versions: found, is_complete, newest: is_behind.then_some(newest), bytes }
     }
 
     /// Returns the revision after `held`, if a switch of models has made it without any deletion.
@@ -178,7 +191,7 @@ impl RunningHistory {
     /// follows, which cannot be refused.
     async fn compute(
         &self,
-        way: revisions::Recall,
+        way: revisions::RevisionHandle,
         size_at_start: u64,
         application: &str,
     ) -> Result<Option<Running>, Stopped> {

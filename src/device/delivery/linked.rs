@@ -196,7 +196,7 @@ impl Worker {
                 }
                 Action::End => return,
                 Action::AwaitAnswer
-                | Action::Recall(_)
+                | Action::LoadHistory(_)
                 | Action::Release(_)
                 | Action::Announce
                 | Action::Retire

@@ -253,7 +253,7 @@ impl RememberedLogins {
         attempt.may_confirm = true;
 
         let id = self.id_of(&attempt);
-        if let Some(defined_in) = self.recall(&id, clock::now())
+        if let Some(defined_in) = self.find_recent(&id, clock::now())
             && permit == PasswordPermit::Counted
         {
             attempt.succeeded(permit);
@@ -297,7 +297,7 @@ impl RememberedLogins {
         hmac::sign(&self.key, inputs.as_bytes()).as_ref().to_vec()
     }
 
-    fn recall(&self, id: &[u8], now: Timestamp) -> Option<DefinedIn> {
+    fn find_recent(&self, id: &[u8], now: Timestamp) -> Option<DefinedIn> {
         let known = lock(&self.known);
         let login = known.get(id)?;
         (now < login.forgotten_at).then(|| login.defined_in.clone())

@@ -40,14 +40,14 @@ impl ClientSession {
         &self,
         name: RevisionName,
     ) -> Result<(Revision, Running), RequestError> {
-        let (revision, recall) = match self.service.agent.request(SessionEvent::Earlier(name)).await
+        let (revision, handle) = match self.service.agent.request(SessionEvent::Earlier(name)).await
         {
-            Some(Answer::Earlier(revision, recall)) => (revision, recall),
+            Some(Answer::Earlier(revision, handle)) => (revision, handle),
             other => return Err(first_error(other)),
         };
 
         let compute = move |service: &SessionService, steps: &Steps<'_>| {
-            recall.compute(&service.server.schema, steps)
+            handle.compute(&service.server.schema, steps)
         };
         match self.compute(compute).await {
             Ok(running) => Ok((revision, running)),
@@ -64,9 +64,9 @@ impl ClientSession {
         let replaced = usize::try_from(view.changed_bytes).unwrap_or(usize::MAX);
 
         if replaced > READ_COPY_FREE_BYTES.max(length / 4)
-            && let Some(Answer::Earlier(_, recall)) =
+            && let Some(Answer::Earlier(_, handle)) =
                 self.service.agent.request(SessionEvent::Earlier(RevisionName::Back(1))).await
-            && let Some(previous) = recall.in_memory()
+            && let Some(previous) = handle.in_memory()
         {
             return previous.view(&view.cluster.node_name);
         }

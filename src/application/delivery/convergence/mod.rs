@@ -28,7 +28,7 @@ use self::schedule::RepairSchedule;
 use self::spared::SparedRevisions;
 use self::unapplied::UnappliedList;
 use self::versions::DeviceVersions;
-use super::event::{Recall, Recalled};
+use super::event::{HistoryQuery, LoadedVersions};
 use crate::application::attach::Leftovers;
 use crate::application::changed_paths::ChangedPaths;
 use crate::application::changes::FullSyncExtras;
@@ -307,9 +307,13 @@ impl Convergence {
         self.target.iter_mut().for_each(|target| target.tree = newest.clone());
     }
 
-    /// Returns the question for the revisions from before the start of the agent, until `recalled`.
-    pub(super) fn to_recall(&self, newest: Version) -> Option<Recall> {
-        Some(Recall { span: self.versions.to_recall()?, outline: self.versions.outline, newest })
+    /// Returns the question for the revisions from before the start of the agent, until `on_history_loaded`.
+    pub(super) fn history_to_load(&self, newest: Version) -> Option<HistoryQuery> {
+        Some(HistoryQuery {
+            span: self.versions.history_to_load()?,
+            outline: self.versions.outline,
+            newest,
+        })
     }
 
     /// Returns whether the absent application has applied running, whose outline is not noted yet.
@@ -325,9 +329,12 @@ impl Convergence {
         }
     }
 
-    /// Takes the answer to `to_recall`.
-    pub(super) fn recalled(&mut self, Recalled { versions, is_complete, newest, bytes }: Recalled) {
-        if self.versions.recalled(versions, is_complete, bytes) && self.target.is_none() {
+    /// Takes the answer to `history_to_load`.
+    pub(super) fn on_history_loaded(
+        &mut self,
+        LoadedVersions { versions, is_complete, newest, bytes }: LoadedVersions,
+    ) {
+        if self.versions.on_history_loaded(versions, is_complete, bytes) && self.target.is_none() {
             newest.into_iter().for_each(|newest| self.on_relevant_revision(None, newest));
         }
     }

@@ -107,12 +107,12 @@ impl DeviceVersions {
         self.stored.is_none() && !self.has_gap && self.held().next().is_none()
     }
 
-    pub(super) fn to_recall(&self) -> Option<RevisionSpan> {
+    pub(super) fn history_to_load(&self) -> Option<RevisionSpan> {
         self.stored
     }
 
     /// Takes the stored versions. Returns false if they are here already.
-    pub(super) fn recalled(
+    pub(super) fn on_history_loaded(
         &mut self,
         versions: Vec<Version>,
         is_complete: bool,

@@ -4,8 +4,9 @@ use super::hardware::{Driver, MODULE, entries};
 use crate::application::attach::{Attach, ChangePhase, Leftovers};
 use crate::application::changes::{ChangeRequest, FullSyncExtras, last_line};
 use crate::application::delivery::{
-    Action, CommitAnswer, Delivery, DeliveryOptions, Event, FullConfig, HookKind, HookRequest,
-    Inquiry, NewRevision, Recall, Recalled, Reservation, RevisionSpan, Sequence, Version,
+    Action, CommitAnswer, Delivery, DeliveryOptions, Event, FullConfig, HistoryQuery, HookKind,
+    HookRequest, Inquiry, LoadedVersions, NewRevision, Reservation, RevisionSpan, Sequence,
+    Version,
 };
 use crate::application::losses::Losses;
 use quorate_model::api::hook::{CallId, HookAnswer, Proposed};
@@ -259,11 +260,19 @@ impl World {
         self.connect();
     }
 
-    fn recall(&self, Recall { span: RevisionSpan { first, last }, newest, .. }: Recall) -> Event {
+    fn load_history(
+        &self,
+        HistoryQuery { span: RevisionSpan { first, last }, newest, .. }: HistoryQuery,
+    ) -> Event {
         let all = (0..self.history.len()).map(|at| self.version(at));
         let is_held = |it: &Version| (first..=last.unwrap_or(it.revision)).contains(&it.revision);
         let versions = all.filter(is_held).collect();
-        Event::Recalled(Recalled { versions, is_complete: true, newest: Some(newest), bytes: 0 })
+        Event::HistoryLoaded(LoadedVersions {
+            versions,
+            is_complete: true,
+            newest: Some(newest),
+            bytes: 0,
+        })
     }
 
     /// Sends the next request, or takes the answer to an open one. Returns false if neither can happen.
@@ -286,7 +295,7 @@ impl World {
                 Some(Action::FindPaths(query)) => {
                     self.handle(Event::Found(query.run(&self.schema, &self.attach)));
                 }
-                Some(Action::Recall(recall)) => self.handle(self.recall(recall)),
+                Some(Action::LoadHistory(query)) => self.handle(self.load_history(query)),
                 Some(Action::Abort(Reservation { request_id, .. })) => {
                     let is_newest = self.reserved.last() == Some(&request_id);
                     assert!(is_newest || self.linked.is_none(), "an abort ends the newest change");
@@ -390,7 +399,7 @@ impl World {
 
         while let Some(inquiry) = self.machine.next_inquiry(self.now, false) {
             self.handle(match inquiry {
-                Inquiry::Recall(recall) => self.recall(recall),
+                Inquiry::LoadHistory(query) => self.load_history(query),
                 Inquiry::Pending(mark, query) => {
                     Event::PendingFound(mark, query.run(&self.schema, &self.attach))
                 }

@@ -20,7 +20,7 @@ use crate::agent::fault;
 use crate::agent::views::{Indexes, OtherViews, SpreadChange, Views};
 use crate::limits::NACM_RULES_MAX;
 use crate::replication::message::RequestBody;
-use crate::replication::revisions::Recall;
+use crate::replication::revisions::RevisionHandle;
 use crate::rules::{Rule, Rules};
 use quorate_model::base::growth::NoMemory;
 use quorate_model::base::ids::Revision;
@@ -75,7 +75,7 @@ pub(super) enum Subject {
     Change {
         change: Arc<RequestedChange>,
         /// For `RequestedChange::Restore`: the earlier revision, and the member whose view counts.
-        restored: Option<(Recall, String)>,
+        restored: Option<(RevisionHandle, String)>,
         /// The result of an evaluation on an earlier revision.
         earlier: Option<Arc<Evaluated>>,
     },

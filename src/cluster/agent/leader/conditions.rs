@@ -86,7 +86,7 @@ pub(super) fn check_unchanged(
     if let Some(RequestedChange::Restore(revision)) = request.content.change()
         // Without node-local data, the view is the whole revision.
         && head.running.layout().is_some()
-        && let Some(recall) = head.recall(*revision)
+        && let Some(recall) = head.revision_handle(*revision)
         && let Ok(Ok(earlier)) = recall.compute(&ctx.schema, &Steps::only(u64::MAX))
     {
         let member = request.member(head);

@@ -48,7 +48,8 @@ pub(super) fn subject(
             true => format!("there is no revision {revision}: the newest one is {newest}"),
             false => format!("revision {revision} is not kept any more"),
         };
-        let kept = head.recall(*revision).ok_or_else(|| fault::invalid_value(message()))?;
+        let kept =
+            head.revision_handle(*revision).ok_or_else(|| fault::invalid_value(message()))?;
         restored = Some((kept, member_for(ctx, head, request, Rule::RollbackOfOwn).to_owned()));
     }
     Ok(Subject::Change { change: Arc::clone(change), restored, earlier })

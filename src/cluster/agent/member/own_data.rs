@@ -210,7 +210,7 @@ impl MemberRole {
         if ctx.state.previous_schema.is_some() || ctx.is_diverged {
             return Err(fault::not_ready());
         }
-        let kept = ctx.state.recall(revision).ok_or_else(|| {
+        let kept = ctx.state.revision_handle(revision).ok_or_else(|| {
             fault::invalid_value(format!(
                 "this member does not have revision {revision}: see `quorate cluster history`"
             ))

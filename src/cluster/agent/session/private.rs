@@ -121,7 +121,8 @@ impl SessionRole {
                 commits.checked_sub(1).and_then(|at| kept.info().nth_back(at)).map(|it| it.revision)
             }
         };
-        let found = revision.and_then(|it| Some(Answer::Earlier(it, ctx.state.recall(it)?)));
+        let found =
+            revision.and_then(|it| Some(Answer::Earlier(it, ctx.state.revision_handle(it)?)));
         let (oldest, newest) = (ctx.state.oldest_revision(), ctx.state.revision);
         let error = fault::invalid_value(format!(
             "this node keeps only the revisions from {oldest} to {newest}"

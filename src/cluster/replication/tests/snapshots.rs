@@ -112,10 +112,10 @@ fn an_undo_shares_the_earlier_tree_and_a_start_without_memory_keeps_the_revision
     let kept = decoder.finish().unwrap().kept;
 
     for state in &states[..3] {
-        let recall = kept.recall(state.revision, &log.state.running).unwrap();
-        assert!(recall.in_memory().is_none());
+        let handle = kept.handle(state.revision, &log.state.running).unwrap();
+        assert!(handle.in_memory().is_none());
         let steps = quorate_model::base::steps::Steps::only(u64::MAX);
-        assert!(recall.compute(&schema, &steps) == Ok(Ok(state.running.clone())));
+        assert!(handle.compute(&schema, &steps) == Ok(Ok(state.running.clone())));
     }
 }
 
@@ -135,8 +135,8 @@ fn without_memory_even_the_last_revision_goes_to_the_disk_and_comes_back() {
     for (number, state) in states.iter().enumerate() {
         for earlier in &states[..number] {
             let steps = quorate_model::base::steps::Steps::only(u64::MAX);
-            let recall = state.kept.recall(earlier.revision, &state.running).unwrap();
-            assert!(recall.compute(&schema(), &steps) == Ok(Ok(earlier.running.clone())));
+            let handle = state.kept.handle(earlier.revision, &state.running).unwrap();
+            assert!(handle.compute(&schema(), &steps) == Ok(Ok(earlier.running.clone())));
         }
     }
 }
@@ -150,7 +150,7 @@ fn a_revision_on_the_disk_can_be_computed_from_a_later_one() {
         log.done(decide(decision));
         log.state.clone()
     });
-    let way_to = |at: usize| log.state.recall(states[at].revision).unwrap();
+    let way_to = |at: usize| log.state.revision_handle(states[at].revision).unwrap();
 
     let same = way_to(1).shortened_by(&way_to(1), &states[1].running);
     assert!(same.in_memory() == Some(&states[1].running));

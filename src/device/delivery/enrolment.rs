@@ -21,7 +21,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc::error::TrySendError;
 
 /// The place of a connected application. Dropping it makes the application absent.
-pub(crate) struct Enrolment {
+pub(crate) struct AppRegistration {
     pub(super) registry: Registry,
     pub(super) id: ParticipantId,
     pub(crate) attach: Arc<Attach>,
@@ -40,12 +40,12 @@ impl Registry {
     ///
     /// # Errors
     /// Another connection or a linked participant has this name, or the application would wait for itself.
-    pub(crate) fn enrol(
+    pub(crate) fn register(
         &self,
         schema: &Arc<Schema>,
         attach: Attach,
         process: Option<String>,
-    ) -> Result<Enrolment, RequestError> {
+    ) -> Result<AppRegistration, RequestError> {
         let (attach, mut state) = (Arc::new(attach), lock(&self.state));
         state.check_registration(&attach)?;
         state.evict_if_full();
@@ -85,7 +85,7 @@ impl Registry {
         let is_known_to_agent =
             attach.is_validator() || attach.is_active_only || record.update(|it| it.is_required);
         let registry = self.clone();
-        Ok(Enrolment { registry, id, attach, record, mailbox, is_known_to_agent, earlier })
+        Ok(AppRegistration { registry, id, attach, record, mailbox, is_known_to_agent, earlier })
     }
 
     fn begin_to_follow(
@@ -184,7 +184,7 @@ impl RegistryState {
     }
 }
 
-impl Enrolment {
+impl AppRegistration {
     /// Lets the node remember the application, because its `attach` is accepted.
     pub(crate) fn confirm(&self) {
         self.record.update(|it| {
@@ -219,7 +219,7 @@ impl Enrolment {
     }
 }
 
-impl Drop for Enrolment {
+impl Drop for AppRegistration {
     fn drop(&mut self) {
         // The agent must learn of the end before another connection can take the name.
         let gone = Input::Application(self.id, ValidatorEvent::Gone);

@@ -1,6 +1,6 @@
 //! The loop that carries out the actions for one connected application.
 
-use super::enrolment::Enrolment;
+use super::enrolment::AppRegistration;
 use super::history::RunningHistory;
 use super::masking::ReasonMask;
 use super::requests::{ChangeSubject, RequestSender, SentChange};
@@ -31,7 +31,7 @@ const LOG_TARGET: &str = "quorate::service::applications::follower";
 
 /// Carries out the actions for one connected application.
 pub(crate) struct Follower<'a, A> {
-    enrolment: &'a Enrolment,
+    registration: &'a AppRegistration,
     link: &'a ApplicationLink,
     history: &'a RunningHistory,
     amendments: &'a A,
@@ -64,15 +64,15 @@ enum ChangeAnswer {
 
 impl<'a, A: AmendmentReader> Follower<'a, A> {
     pub(crate) fn new(
-        enrolment: &'a Enrolment,
+        registration: &'a AppRegistration,
         link: &'a ApplicationLink,
         history: &'a RunningHistory,
         amendments: &'a A,
     ) -> Self {
         let roles =
-            enrolment.attach.is_active_only.then(|| RoleTeller::new(&enrolment.record, link));
+            registration.attach.is_active_only.then(|| RoleTeller::new(&registration.record, link));
         Self {
-            enrolment,
+            registration,
             link,
             history,
             amendments,
@@ -98,13 +98,13 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     }
 
     async fn carry_out(&self) -> Result<(), Disconnected> {
-        let Enrolment { registry, record, attach, .. } = self.enrolment;
+        let AppRegistration { registry, record, attach, .. } = self.registration;
         if self.history.has_caught_up() {
             registry.become_current();
         }
 
         let mut requests = RequestSender::new(
-            self.enrolment,
+            self.registration,
             self.link,
             &self.history.schema,
             self.roles.as_ref(),
@@ -150,7 +150,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     /// Runs a step of a commit. If that takes long, the time for the votes behind it stands still.
     async fn applying<T>(&self, step: impl Future<Output = T>) -> Result<T, Disconnected> {
         let mut step = pin!(step);
-        let attach = &self.enrolment.attach;
+        let attach = &self.registration.attach;
         if attach.is_validator() && !self.is_applying.load(Ordering::Relaxed) {
             let patience = Duration::from_millis(COMMIT_SLOW_MS.min(attach.deadline_ms / 4));
             if let Ok(result) = timeout(patience, &mut step).await {
@@ -210,7 +210,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
 
     fn mask(&self) -> ReasonMask<'_> {
         let RunningHistory { schema, computations, .. } = self.history;
-        ReasonMask { record: &self.enrolment.record, schema, computations }
+        ReasonMask { record: &self.registration.record, schema, computations }
     }
 
     /// The libraries break a request off when their member becomes standby, which is no failure.
@@ -225,7 +225,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
             roles.sync().await?;
         }
 
-        self.enrolment.record.becomes(ApplicationPresence::Standby);
+        self.registration.record.becomes(ApplicationPresence::Standby);
         self.resume_validations().await?;
         self.report_validator(ValidatorEvent::Released).await
     }
@@ -235,10 +235,10 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         if let ChangeSubject::Revision(revision) | ChangeSubject::Repair(revision) = subject
             && let ChangeAnswer::Failed(error) = answer
         {
-            self.enrolment.record.record_failure(revision, &error.message);
+            self.registration.record.record_failure(revision, &error.message);
         }
 
-        let application = &self.enrolment.attach.name;
+        let application = &self.registration.attach.name;
         match (subject, answer) {
             (ChangeSubject::Revision(revision), ChangeAnswer::Failed(error)) => tracing::error!(
                 target: LOG_TARGET,
@@ -291,7 +291,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         let ignored = ignored.map(|it| format!(" (applications cannot use the tag {it})"));
         let masked = self.mask().reason(given, reason.clone()).await;
         let note = format!("refused a change: {masked}{}", ignored.unwrap_or_default());
-        self.enrolment.record.set_last_error(&note);
+        self.registration.record.set_last_error(&note);
 
         // Nobody has written the text of an exception for a client. Only the models decide whether it is
         // withheld, because a decision from the values would confirm a guess.
@@ -306,11 +306,11 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
 
     async fn may_get_secrets(&self) -> bool {
         let RunningHistory { schema, computations, .. } = self.history;
-        let (schema, attach) = (Arc::clone(schema), Arc::clone(&self.enrolment.attach));
+        let (schema, attach) = (Arc::clone(schema), Arc::clone(&self.registration.attach));
 
         let search =
             move || attach.subscriptions.iter().any(|it| schema.may_have_secrets_at(&it.path));
-        computations.work(&Arc::from(&*self.enrolment.attach.name), search).await
+        computations.work(&Arc::from(&*self.registration.attach.name), search).await
     }
 
     async fn amendment(&self, result: String, given: GivenData) -> HookAnswer {
@@ -319,7 +319,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
             Err(error) => {
                 let reason =
                     format!("its amendment is not valid: {}", message::printable(&error.message));
-                self.enrolment
+                self.registration
                     .record
                     .set_last_error(&self.mask().reason(given, reason.clone()).await);
                 HookAnswer::Refuses { reason, tag: None, app_tag: None, path: error.path }
@@ -328,7 +328,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     }
 
     async fn announce(&self) -> Result<(), Disconnected> {
-        let Enrolment { attach, record, is_known_to_agent, .. } = self.enrolment;
+        let AppRegistration { attach, record, is_known_to_agent, .. } = self.registration;
         if attach.is_active_only {
             let Some(tenure) = record.with(|delivery, _| delivery.tenure()) else { return Ok(()) };
             return self.report_validator(ValidatorEvent::Ready(tenure)).await;
@@ -342,7 +342,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     }
 
     async fn register(&self) -> Result<(), Disconnected> {
-        let attach = &self.enrolment.attach;
+        let attach = &self.registration.attach;
         let is_on_trial = attach.trial.is_some();
         let attached = Attached {
             name: attach.name.clone(),
@@ -361,7 +361,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
 
     async fn admit(&self) -> Result<(), Disconnected> {
         self.is_on_probation.store(true, Ordering::Relaxed);
-        self.enrolment.record.becomes(ApplicationPresence::Present);
+        self.registration.record.becomes(ApplicationPresence::Present);
         self.link.send(message::notification("voting", "{}")).await
     }
 
@@ -370,11 +370,11 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     }
 
     async fn report_validator(&self, event: ValidatorEvent) -> Result<(), Disconnected> {
-        self.send_to_agent(Input::Application(self.enrolment.id, event)).await
+        self.send_to_agent(Input::Application(self.registration.id, event)).await
     }
 
     async fn send_to_agent(&self, input: Input) -> Result<(), Disconnected> {
-        self.enrolment.registry.inputs.send(input).await.map_err(|_ended| Disconnected)
+        self.registration.registry.inputs.send(input).await.map_err(|_ended| Disconnected)
     }
 }
 

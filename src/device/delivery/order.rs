@@ -1,6 +1,6 @@
 //! Holds a commit back until the applications in `after` have answered it.
 
-use super::enrolment::Enrolment;
+use super::enrolment::AppRegistration;
 use quorate_model::base::ids::Revision;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,10 +18,10 @@ impl CommitOrder {
     /// of its deadline is left for the commit itself, and for a vote behind it.
     pub(super) async fn wait_for_predecessors(
         &mut self,
-        enrolment: &Enrolment,
+        registration: &AppRegistration,
         revision: Revision,
     ) -> Vec<&String> {
-        let Enrolment { registry, attach, record, .. } = enrolment;
+        let AppRegistration { registry, attach, record, .. } = registration;
         let deadline = Instant::now() + Duration::from_millis(attach.deadline_ms / 2);
         self.overtaken.retain(|name, missed| !registry.has_passed(name, *missed));
 

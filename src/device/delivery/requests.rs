@@ -1,6 +1,6 @@
 //! Prints the requests with changes for one application, and sends them.
 
-use super::enrolment::Enrolment;
+use super::enrolment::AppRegistration;
 use super::order::CommitOrder;
 use super::roles::{RoleTeller, office};
 use crate::application::attach::ChangePhase;
@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 /// Sends the requests of one connection.
 pub(super) struct RequestSender<'a> {
-    enrolment: &'a Enrolment,
+    registration: &'a AppRegistration,
     link: &'a ApplicationLink,
     schema: &'a Arc<Schema>,
     /// `None` unless the application is active only.
@@ -65,13 +65,13 @@ enum IfEmpty {
 
 impl<'a> RequestSender<'a> {
     pub(super) fn new(
-        enrolment: &'a Enrolment,
+        registration: &'a AppRegistration,
         link: &'a ApplicationLink,
         schema: &'a Arc<Schema>,
         roles: Option<&'a RoleTeller<'a>>,
     ) -> Self {
         Self {
-            enrolment,
+            registration,
             link,
             schema,
             roles,
@@ -97,7 +97,7 @@ impl<'a> RequestSender<'a> {
 
     /// Waits until a revision may be sent. Returns the member `overtaken`, if the request needs it.
     async fn wait_for_predecessors(&mut self, revision: Revision) -> String {
-        let names = self.order.wait_for_predecessors(self.enrolment, revision).await;
+        let names = self.order.wait_for_predecessors(self.registration, revision).await;
         if names.is_empty() { String::new() } else { format!("\"overtaken\":{},", json!(names)) }
     }
 
@@ -112,13 +112,13 @@ impl<'a> RequestSender<'a> {
             true if additions.lost.is_empty() => ChangeSubject::Repair(revision),
             true | false => ChangeSubject::Revision(revision),
         };
-        if !self.enrolment.attach.has(ChangePhase::Commit) {
+        if !self.registration.attach.has(ChangePhase::Commit) {
             return Ok(SentChange::not_sent(subject));
         }
 
         // The hook may crash at a missed deletion, and the agent with it. It must not get that one again.
-        if self.enrolment.record.device(|it, _| it.has_open_attempt()) {
-            let registry = self.enrolment.registry.clone();
+        if self.registration.record.device(|it, _| it.has_open_attempt()) {
+            let registry = self.registration.registry.clone();
             // The write reports its own faults.
             drop(spawn_blocking(move || registry.store()).await);
         }
@@ -180,11 +180,11 @@ impl<'a> RequestSender<'a> {
         call: CallId,
         change: Proposed,
     ) -> Result<SentChange, Disconnected> {
-        if !self.enrolment.attach.has(phase) {
+        if !self.registration.attach.has(phase) {
             return Ok(SentChange::not_sent(ChangeSubject::Validation(phase, call)));
         }
 
-        let deadline_ms = self.enrolment.attach.deadline_ms;
+        let deadline_ms = self.registration.attach.deadline_ms;
         let members = format!("\"deadline-ms\":{deadline_ms},{}{}", self.office, author(&change));
         let before_after = [change.before, change.after];
         self.send_change(
@@ -210,7 +210,8 @@ impl<'a> RequestSender<'a> {
         };
         let pending = self.link.expect_response();
         let (id, schema) = (pending.id(), Arc::clone(self.schema));
-        let (attach, [before, after]) = (Arc::clone(&self.enrolment.attach), before_after.clone());
+        let (attach, [before, after]) =
+            (Arc::clone(&self.registration.attach), before_after.clone());
         let repeated = members.clone();
         let may_skip = matches!(if_empty, IfEmpty::Skip);
         let full_sync =

@@ -10,7 +10,7 @@ use crate::application::later_paths::without_later_paths;
 use crate::application::message::{self, ApplicationRequest, ReceivedMessage, invalid};
 use crate::application::offers::Offers;
 use crate::application::types::{Withheld, check_types};
-use crate::device::delivery::enrolment::Enrolment;
+use crate::device::delivery::enrolment::AppRegistration;
 use crate::device::delivery::follower::Follower;
 use crate::device::delivery::history::RunningHistory;
 use crate::device::delivery::record::ApplicationRecord;
@@ -49,7 +49,7 @@ struct AttachedApplication {
     /// `None` unless the application takes part. It is dropped before the name becomes free.
     offered: Option<Offered>,
     /// `None` unless the application takes part.
-    enrolment: Option<Enrolment>,
+    registration: Option<AppRegistration>,
     listening: Option<Listening>,
     /// The notifications about whose subscribers it is told.
     supervised: Vec<Vec<NodeId>>,
@@ -194,9 +194,9 @@ impl ApplicationConnection<'_> {
         }
     }
 
-    fn link(&self, name: &str, enrolment: Option<&Enrolment>) -> ApplicationLink {
-        let record = match enrolment {
-            Some(enrolment) => Arc::clone(&enrolment.record),
+    fn link(&self, name: &str, registration: Option<&AppRegistration>) -> ApplicationLink {
+        let record = match registration {
+            Some(registration) => Arc::clone(&registration.record),
             None => Arc::new(ApplicationRecord::new(name, Arc::default())),
         };
         let account = self.client.identity.user.to_string();
@@ -214,7 +214,7 @@ impl ApplicationConnection<'_> {
         let (mut attach, models) = Attach::with_its_models(served, params, withheld.changes)?;
         let offered_server = attach.trial.as_ref().map(|_| sessions.server().with_schema(&models));
         let name = attach.name.clone();
-        let (mut enrolment, mut offers, protocol) = (None, None, attach.protocol);
+        let (mut registration, mut offers, protocol) = (None, None, attach.protocol);
         session.follows_changes = !attach.subscriptions.is_empty();
         let takes_part = rules.admit(&attach, &self.client.identity).inspect_err(|error| {
             sessions.applications().record_refused_attach(&name, &error.message);
@@ -232,31 +232,31 @@ impl ApplicationConnection<'_> {
             };
             let attach = session.work(analyse).await;
             offers = Some(Offers::parse(&sessions.server().schema, params)?);
-            enrolment = Some(sessions.applications().enrol(
+            registration = Some(sessions.applications().register(
                 &models,
                 attach,
                 self.process.and_then(process_name),
             )?);
         }
-        let link = self.link(&name, enrolment.as_ref());
+        let link = self.link(&name, registration.as_ref());
         session.application = Some(link.clone());
         let user = ApplicationUser {
             session,
             rules: Arc::clone(rules),
             link,
-            mailbox: enrolment.as_ref().map(|enrolment| Arc::clone(&enrolment.mailbox)),
+            mailbox: registration.as_ref().map(|registration| Arc::clone(&registration.mailbox)),
             awaited_validation: 0.into(),
             offered_server,
         };
         let offered = offers.map(|it| sessions.device().attach(&user.link, it)).transpose();
-        if let (Err(_), Some(enrolment)) = (&offered, &mut enrolment) {
-            enrolment.take_back();
+        if let (Err(_), Some(registration)) = (&offered, &mut registration) {
+            registration.take_back();
         }
         let offered = offered?;
-        if let Some(enrolment) = &enrolment {
-            enrolment.confirm();
+        if let Some(registration) = &registration {
+            registration.confirm();
             sessions.applications().remember_providers(sessions.device());
-            sessions.set_validator(&name, enrolment.attach.validator_options()).await;
+            sessions.set_validator(&name, registration.attach.validator_options()).await;
             let (account, process) = (self.client.identity.user.as_str(), self.process);
             tracing::info!(application = name, account, process, "application attached");
         }
@@ -264,7 +264,7 @@ impl ApplicationConnection<'_> {
         Ok(AttachedApplication {
             user: Arc::new(user),
             offered,
-            enrolment,
+            registration,
             listening,
             supervised,
             protocol,
@@ -311,7 +311,7 @@ impl ApplicationConnection<'_> {
     async fn read(
         &self,
         reader: &mut MessageReader,
-        AttachedApplication { user, offered, enrolment, .. }: &AttachedApplication,
+        AttachedApplication { user, offered, registration, .. }: &AttachedApplication,
         for_agent: mpsc::Sender<Admitted>,
         others: &mut JoinSet<()>,
     ) -> Parting {
@@ -357,7 +357,8 @@ impl ApplicationConnection<'_> {
                     return Parting::Closed;
                 }
             } else if matches!(&*request.method, "applied" | "lost" | "discarded") {
-                let response = Box::pin(report_of_device(user, enrolment.as_ref(), &request)).await;
+                let response =
+                    Box::pin(report_of_device(user, registration.as_ref(), &request)).await;
                 if self.outbox.send(QueuedMessage::Line(response)).await.is_err() {
                     return Parting::Closed;
                 }
@@ -388,12 +389,12 @@ impl ApplicationConnection<'_> {
 
     async fn follow(
         &self,
-        AttachedApplication { user, enrolment, .. }: &AttachedApplication,
+        AttachedApplication { user, registration, .. }: &AttachedApplication,
     ) -> Parting {
-        let Some(enrolment) = enrolment else { return pending().await };
+        let Some(registration) = registration else { return pending().await };
         let schema = Arc::clone(&user.server_of_changes().schema);
         let history = RunningHistory { schema, ..user.session.service().running_history() };
-        let follower = Follower::new(enrolment, &user.link, &history, &user.session);
+        let follower = Follower::new(registration, &user.link, &history, &user.session);
         follower.run().await.map_or(Parting::Closed, |()| Parting::Shutdown)
     }
 }
@@ -462,7 +463,7 @@ impl Parting {
 impl Drop for AttachedApplication {
     fn drop(&mut self) {
         self.user.link.close();
-        if self.enrolment.is_some() {
+        if self.registration.is_some() {
             tracing::info!(application = self.user.link.name(), "application disconnected");
         }
     }

@@ -8,7 +8,7 @@ use crate::application::home_target::HomeTarget;
 use crate::application::message::{self, ApplicationRequest, invalid, parameters, printable};
 use crate::application::requests;
 use crate::application::requests::{CallParameters, Get};
-use crate::device::delivery::enrolment::Enrolment;
+use crate::device::delivery::enrolment::AppRegistration;
 use crate::device::delivery::mailbox::Mailbox;
 use crate::device::link::ApplicationLink;
 use crate::device::output::QueuedMessage;
@@ -107,24 +107,24 @@ struct DiscardedChange {
 /// Takes the requests `applied`, `lost` and `discarded`, which tell of the device. Returns the response.
 pub(super) async fn report_of_device(
     user: &ApplicationUser,
-    enrolment: Option<&Enrolment>,
+    registration: Option<&AppRegistration>,
     ApplicationRequest { id, method, params }: &ApplicationRequest,
 ) -> Vec<u8> {
     let schema = user.session.schema();
-    let noted = match enrolment {
-        Some(enrolment) if method == "lost" => {
-            enrolment.record_loss(&user.server_of_changes().schema, params)
+    let noted = match registration {
+        Some(registration) if method == "lost" => {
+            registration.record_loss(&user.server_of_changes().schema, params)
         }
-        Some(enrolment) if method == "discarded" => match parameters(params) {
+        Some(registration) if method == "discarded" => match parameters(params) {
             Ok(DiscardedChange { message }) => {
-                record_discarded(&user.session, &enrolment.record, &message).await;
+                record_discarded(&user.session, &registration.record, &message).await;
                 Ok(())
             }
             Err(error) => Err(error),
         },
-        Some(enrolment) => match parameters(params) {
+        Some(registration) => match parameters(params) {
             Ok(LaterOutcome { revision, error }) => {
-                restate(&user.session, &enrolment.record, Revision(revision), error).await;
+                restate(&user.session, &registration.record, Revision(revision), error).await;
                 Ok(())
             }
             Err(error) => Err(error),

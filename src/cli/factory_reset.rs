@@ -148,16 +148,16 @@ fn without_agent(settings: &Settings, yes: bool) -> anyhow::Result<String> {
     let directory = &settings.data_dir;
     let shown = directory.display();
     anyhow::ensure!(directory.is_dir(), "no agent runs, and there is no data directory {shown}");
-    let seat = "If the node is still a member of a cluster, run on another member: quorate cluster remove NAME";
+    let member_advice = "If the node is still a member of a cluster, run on another member: quorate cluster remove NAME";
     if !yes {
-        return Ok(format!("The node in {shown} will lose {DELETES}.\n{seat}\n{NOT_YET}"));
+        return Ok(format!("The node in {shown} will lose {DELETES}.\n{member_advice}\n{NOT_YET}"));
     }
     let left = match reset(settings)?.join(", ") {
         files if files.is_empty() => files,
         files => format!(" These files are not the agent's, and stay: {files}"),
     };
     let advice = if may_have_saved_files(settings) { UNKNOWN_DIRECTORIES } else { "" };
-    Ok(format!("Deleted the data in {shown}.{left}{advice}\n{seat}"))
+    Ok(format!("Deleted the data in {shown}.{left}{advice}\n{member_advice}"))
 }
 
 /// Without its configuration file, the command cannot know which directory is the `url-dir` of a node.

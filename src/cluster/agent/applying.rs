@@ -12,7 +12,7 @@ use crate::logging;
 use crate::raft::{CommittedEntry, EntryToApply, MembershipChange, SnapshotMeta};
 use crate::replication::apply::{Effect, Position};
 use crate::replication::confirmed::ConfirmedStep;
-use crate::replication::entry::{Body, Entry, Seat};
+use crate::replication::entry::{Body, Entry, MemberChange};
 use crate::rules::Rule;
 use quorate_model::base::ids::{Incarnation, Revision};
 
@@ -202,13 +202,13 @@ impl Agent {
         }
 
         self.look_after_sessions(&entry.body);
-        self.look_after_seats(&entry.body);
+        self.handle_membership_entry(&entry.body);
         self.pass_on();
 
         if let Body::Validators { .. }
         | Body::Level { .. }
         | Body::NodeUp { .. }
-        | Body::Seat { .. } = entry.body
+        | Body::Membership { .. } = entry.body
         {
             self.validators_changed();
         }
@@ -269,22 +269,22 @@ impl Agent {
             | Body::Level { .. }
             | Body::Layout { .. }
             | Body::Switch { .. }
-            | Body::Seat { .. } => {}
+            | Body::Membership { .. } => {}
         }
     }
 
-    fn look_after_seats(&mut self, body: &Body) {
-        if let Body::Seat { change, .. } = body {
+    fn handle_membership_entry(&mut self, body: &Body) {
+        if let Body::Membership { change, .. } = body {
             self.ctx.pair.arm_by(&self.ctx.core, change);
         }
 
-        if let Body::Seat { change: Seat::Joined { .. }, .. } = body
+        if let Body::Membership { change: MemberChange::Joined { .. }, .. } = body
             && self.ctx.node.is_leader()
         {
             self.ctx.effects.snapshot_wanted = true;
         }
 
-        let Body::Seat { change: Seat::Removed { incarnation }, .. } = body else {
+        let Body::Membership { change: MemberChange::Removed { incarnation }, .. } = body else {
             if let Body::NodeUp { .. } | Body::Level { .. } = body {
                 self.ctx.peers.members_changed(&mut self.ctx.core, &mut self.ctx.pair);
             }

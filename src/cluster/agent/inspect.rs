@@ -19,7 +19,7 @@ pub(crate) struct Inspection<'a> {
     /// The term in which this node is the leader, if it is.
     pub(crate) leads: Option<Term>,
     /// The voters and learners after the applied entries.
-    pub(crate) seats: ConfState,
+    pub(crate) conf_state: ConfState,
     /// True if this node is the leader and has applied everything before its term.
     pub(crate) decides: bool,
     /// True if this card of a pair may fence its partner.
@@ -85,7 +85,7 @@ impl Agent {
             last: self.ctx.node.last_position(),
             term: self.ctx.node.term(),
             leads: self.ctx.node.is_leader().then(|| self.ctx.node.term()),
-            seats: self.ctx.node.conf_state(),
+            conf_state: self.ctx.node.conf_state(),
             decides: self.ctx.head.state().is_some(),
             is_armed: self.ctx.pair.is_armed(&self.ctx.core),
             validation_term: self.member.asked_in(),

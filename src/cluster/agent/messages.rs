@@ -189,8 +189,8 @@ impl Agent {
         // Tell a removed member again. The first `Removed` message is lost if the removal closes
         // the connection too early.
         let is_member = |incarnation| self.ctx.state.member(incarnation).is_some();
-        let had_a_seat = peer.0 < self.ctx.state.next_incarnation;
-        if is_member(self.ctx.parameters.incarnation) && had_a_seat && !is_member(peer) {
+        let was_member = peer.0 < self.ctx.state.next_incarnation;
+        if is_member(self.ctx.parameters.incarnation) && was_member && !is_member(peer) {
             Peers::say_goodbye(&mut self.ctx.core, peer);
         }
 

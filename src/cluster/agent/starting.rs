@@ -197,7 +197,7 @@ impl Agent {
             | Body::Level { .. }
             | Body::Layout { .. }
             | Body::Switch { .. }
-            | Body::Seat { .. } => {}
+            | Body::Membership { .. } => {}
         }
         self.ready_when_started();
     }

@@ -3,7 +3,7 @@
 
 use super::apply_candidate::{edit_candidate, follow_rollback, update_candidate};
 use super::apply_cluster::{
-    add_token, init, raise_level, seat, set_host_keys, set_policy, set_site, set_switch,
+    add_token, change_members, init, raise_level, set_host_keys, set_policy, set_site, set_switch,
 };
 use super::apply_layout::{change_layout, rename};
 use super::apply_sessions::{forget_deleted, lock, partial_step, release, session_end, unlock};
@@ -186,7 +186,9 @@ fn apply_body(
         Body::Level { request, level, candidate } => {
             raise_level(state, request, *level, *candidate, knowledge.schema)
         }
-        Body::Seat { request, change } => seat(state, request, change, knowledge.rules),
+        Body::Membership { request, change } => {
+            change_members(state, request, change, knowledge.rules)
+        }
         Body::Layout { request, change } => change_layout(state, request, change, knowledge),
         Body::Switch { request, switch } => set_switch(state, request, *switch),
         Body::Candidate { request, step } => {

@@ -8,7 +8,7 @@ use super::apply::{
 use super::apply_candidate::follow_raise;
 use super::apply_sessions::release;
 use super::candidate::CandidateAtRaise;
-use super::entry::{RequestHead, Seat, Switch};
+use super::entry::{MemberChange, RequestHead, Switch};
 use super::history_marks;
 use super::state::{ClusterIdentity, Member, State, Token};
 use super::validators::forget_removed_members_validators;
@@ -155,10 +155,10 @@ pub(super) fn raise_level(
 }
 
 /// Applies a change of members to their records (A6).
-pub(super) fn seat(
+pub(super) fn change_members(
     state: &mut State,
     request: &RequestHead,
-    change: &Seat,
+    change: &MemberChange,
     rules: Rules,
 ) -> Applied {
     if is_closed(state, request) {
@@ -168,7 +168,7 @@ pub(super) fn seat(
     let origin = origin_of(state, request);
     let mut effect = Effect::default();
     let comment = match change {
-        Seat::Joined { incarnation, name, address, token, key } => {
+        MemberChange::Joined { incarnation, name, address, token, key } => {
             let is_free = state.member_named(name).is_none()
                 && incarnation.0 == state.next_incarnation
                 && state.tokens.iter().any(|known| known.digest == *token);
@@ -190,7 +190,7 @@ pub(super) fn seat(
             state.next_incarnation = state.incarnation_after(*incarnation);
             format!("member {name} joined")
         }
-        Seat::Promoted { members } => {
+        MemberChange::Promoted { members } => {
             let name = |id: &Incarnation| state.member(*id).map(|member| member.name.as_str());
             match members.iter().map(name).collect::<Option<Vec<&str>>>().as_deref() {
                 None | Some([]) => return Applied::Void,
@@ -199,11 +199,11 @@ pub(super) fn seat(
             }
         }
         // The history already has a line about the members that became voters.
-        Seat::Settled | Seat::Paired { .. } => {
+        MemberChange::Settled | MemberChange::Paired { .. } => {
             state.applied_requests.insert(request.txid);
             return Applied::Done(effect);
         }
-        Seat::Removed { incarnation } => {
+        MemberChange::Removed { incarnation } => {
             let Some(member) = state.member(*incarnation).cloned() else { return Applied::Void };
             remove_member(state, request, *incarnation, &mut effect);
             if let Some(site) = &mut state.voting_site {
@@ -214,14 +214,14 @@ pub(super) fn seat(
             }
             history_marks::removal(&member.name)
         }
-        Seat::Yielded { incarnation } => {
+        MemberChange::Yielded { incarnation } => {
             format!("member {} gave up its vote", state.name_of(*incarnation))
         }
-        Seat::Fenced { incarnation } => match state.member(*incarnation) {
+        MemberChange::Fenced { incarnation } => match state.member(*incarnation) {
             Some(member) => format!("member {} was fenced", member.name),
             None => return Applied::Void,
         },
-        Seat::Role { incarnation, stays_learner } => {
+        MemberChange::Role { incarnation, stays_learner } => {
             let Some(member) = member_mut(state, *incarnation) else { return Applied::Void };
             member.role.stays_learner = *stays_learner;
             let role = if *stays_learner { "learner" } else { "voter" };

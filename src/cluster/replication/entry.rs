@@ -125,9 +125,9 @@ pub enum Body {
         candidate: CandidateAtRaise,
     },
     /// A change of the members' records. This entry is the context of a Raft configuration change.
-    Seat {
+    Membership {
         request: RequestHead,
-        change: Seat,
+        change: MemberChange,
     },
     Layout {
         request: RequestHead,
@@ -215,7 +215,7 @@ pub struct NewData {
 
 /// A change of members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Seat {
+pub enum MemberChange {
     /// A node joined as a learner. Its token stays valid until the node has started.
     Joined {
         incarnation: Incarnation,
@@ -269,7 +269,7 @@ impl Body {
             | Self::Level { request, .. }
             | Self::Layout { request, .. }
             | Self::Switch { request, .. }
-            | Self::Seat { request, .. } => Some(request),
+            | Self::Membership { request, .. } => Some(request),
             Self::NodeUp { .. }
             | Self::NodeDown { .. }
             | Self::SessionIds { .. }

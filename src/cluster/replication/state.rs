@@ -118,12 +118,12 @@ pub struct Member {
     pub participants: Arc<[RegisteredParticipant]>,
     /// A snapshot has it in a later part of its head.
     #[serde(skip)]
-    pub role: SeatRole,
+    pub role: ElectionRole,
 }
 
 /// The limits on the part that a member takes in elections (PROTOCOL W1).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SeatRole {
+pub struct ElectionRole {
     /// True if an operator has made it a learner. Then it gets no vote.
     pub(crate) stays_learner: bool,
     /// True if it has the setting `leads = false`.
@@ -308,7 +308,7 @@ impl Member {
             session_ids: 0..0,
             blocks: Arc::default(),
             participants: Arc::default(),
-            role: SeatRole::default(),
+            role: ElectionRole::default(),
         }
     }
 
@@ -471,7 +471,7 @@ impl State {
     }
 
     /// Returns the role of a member.
-    pub(crate) fn role_of(&self, member: Incarnation) -> SeatRole {
+    pub(crate) fn role_of(&self, member: Incarnation) -> ElectionRole {
         self.member(member).map(|member| member.role).unwrap_or_default()
     }
 

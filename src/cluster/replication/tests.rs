@@ -3,7 +3,9 @@
 mod snapshots;
 
 use super::apply::{Applied, Knowledge, Position, apply};
-use super::entry::{Author, Body, Decision, Entry, NamedRequest, NewData, RequestHead, Seat, Task};
+use super::entry::{
+    Author, Body, Decision, Entry, MemberChange, NamedRequest, NewData, RequestHead, Task,
+};
 use super::snapshot;
 use super::state::{FIRST_EARLY_ID, LockTarget, Member, State, Token, early_session_ids};
 use crate::level;
@@ -485,24 +487,26 @@ fn learners_that_become_voters_together_have_one_line_in_the_history() {
     let mut log = Log::new();
     log.state.members.push(Member::joining(Incarnation(2), "n2", ""));
     log.state.members.push(Member::joining(Incarnation(3), "n3", ""));
-    let seat = |log: &mut Log, change| Body::Seat { request: log.request(None), change };
-    let promoted =
-        |ids: &[u64]| Seat::Promoted { members: ids.iter().copied().map(Incarnation).collect() };
+    let member_change =
+        |log: &mut Log, change| Body::Membership { request: log.request(None), change };
+    let promoted = |ids: &[u64]| MemberChange::Promoted {
+        members: ids.iter().copied().map(Incarnation).collect(),
+    };
     for invalid in [promoted(&[]), promoted(&[2, 4])] {
-        let invalid = seat(&mut log, invalid);
+        let invalid = member_change(&mut log, invalid);
         log.void(invalid);
     }
     for (ids, line) in
         [(&[2, 3][..], "members n2, n3 became voters"), (&[3], "member n3 became a voter")]
     {
-        let votes = seat(&mut log, promoted(ids));
+        let votes = member_change(&mut log, promoted(ids));
         log.done(votes.clone());
         log.known(votes);
         let last = log.state.history.iter().next_back().unwrap();
         assert_eq!(last.comment.as_deref(), Some(line));
     }
     let lines = log.state.history.len();
-    let settled = seat(&mut log, Seat::Settled);
+    let settled = member_change(&mut log, MemberChange::Settled);
     log.done(settled.clone());
     log.known(settled);
     assert_eq!(log.state.history.len(), lines, "the new voters have a line already");
@@ -543,8 +547,8 @@ fn a_member_that_joins_never_gets_the_reserved_session_ids_of_another() {
         let token = Token::new(SCHEMA, WallTime::default());
         log.state.tokens.push(token);
         let (name, address, key) = (name.to_owned(), String::new(), Digest::default());
-        let change = Seat::Joined { incarnation, name, address, token: SCHEMA, key };
-        let joined = Body::Seat { request: log.request(None), change };
+        let change = MemberChange::Joined { incarnation, name, address, token: SCHEMA, key };
+        let joined = Body::Membership { request: log.request(None), change };
         log.done(joined);
         Incarnation(log.state.next_incarnation)
     };

@@ -467,8 +467,8 @@ impl World {
                 to.map_or(Ok(()), |to| self.oracle.took_over(to, open_request.term))?;
             }
             Action::Expel(name) => {
-                let seat = self.oracle.history.last_state().member_named(name);
-                ensure("S18", seat.is_none(), || {
+                let member = self.oracle.history.last_state().member_named(name);
+                ensure("S18", member.is_none(), || {
                     format!("the removal of {name} was acknowledged, but it is still a member")
                 })?;
             }

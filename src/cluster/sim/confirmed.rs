@@ -2,7 +2,7 @@
 
 use super::oracle::{Violation, ensure};
 use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
-use crate::replication::entry::{Body, Seat};
+use crate::replication::entry::{Body, MemberChange};
 use crate::replication::state::State;
 use quorate_model::base::ids::{LogIndex, SessionKey};
 use quorate_model::datastore::running::Running;
@@ -133,7 +133,7 @@ fn ends(body: &Body, owner: SessionKey) -> bool {
     match body {
         Body::SessionEnd { session, .. } => owner == *session,
         Body::NodeDown { incarnation, boot, .. } => owner.is_of(*incarnation, *boot),
-        Body::Seat { change: Seat::Removed { incarnation }, .. } => {
+        Body::Membership { change: MemberChange::Removed { incarnation }, .. } => {
             owner.incarnation == *incarnation
         }
         _ => false,

@@ -154,7 +154,7 @@ impl World {
         let lost = members.iter().filter(|it| ours.contains(it) == (mistake == Some(**it)));
         let lost = lost.map(|it| self.nodes[*it].name.clone()).collect();
         let is_ours = |member| ours.iter().any(|it| self.nodes[*it].incarnation == member);
-        let is_needed = !self.oracle.history.last_seats().decides(is_ours);
+        let is_needed = !self.oracle.history.last_electorate().decides(is_ours);
         self.run_plan(n, vec![Action::Operate(ClusterRequest::TakeOver { lost, is_test: false })])?;
         let Some(NextStart::TakeOver(takeover)) = self.nodes[n].next_start.clone() else {
             let has_space =

@@ -11,7 +11,7 @@ use super::views::Intent;
 use crate::raft::{EntryKind, LogEntry, LogPosition, MembershipChange, RoleChange};
 use crate::replication::apply::{Applied, Knowledge, Position, apply};
 use crate::replication::confirmed::ConfirmedStep;
-use crate::replication::entry::{Body, Decision, Entry, RequestHead, Seat};
+use crate::replication::entry::{Body, Decision, Entry, MemberChange, RequestHead};
 use crate::replication::state::{LockTarget, State};
 use crate::rules::Rules;
 use quorate_model::api::hook::ParticipantId;
@@ -26,7 +26,7 @@ use std::rc::Rc;
 struct Done {
     entry: LogEntry,
     state: State,
-    seats: Rc<Electorate>,
+    electorate: Rc<Electorate>,
     /// The term of the node that applied it first. The entry was committed in this term or an
     /// earlier one.
     known_in: Term,
@@ -160,23 +160,26 @@ impl History {
     }
 
     /// Returns the voters after the entry with this index.
-    pub(super) fn seats(&self, index: LogIndex) -> &Electorate {
-        self.done(index).map_or(&self.founders, |done| &done.seats)
+    pub(super) fn electorate(&self, index: LogIndex) -> &Electorate {
+        self.done(index).map_or(&self.founders, |done| &done.electorate)
     }
 
     /// Returns the voters before the last membership change up to this index. A leader uses a new
     /// configuration after it has applied the change. Until then, it may commit later entries with
     /// the old configuration. There is never more than one change in progress.
-    pub(super) fn seats_before(&self, index: LogIndex) -> &Electorate {
-        let current = self.seats(index);
+    pub(super) fn electorate_before(&self, index: LogIndex) -> &Electorate {
+        let current = self.electorate(index);
         let count = usize::try_from(index.0).unwrap_or(usize::MAX);
-        let earlier = self.entries.iter().take(count).rev().map(|done| &*done.seats);
-        earlier.chain([&*self.founders]).find(|seats| *seats != current).unwrap_or(current)
+        let earlier = self.entries.iter().take(count).rev().map(|done| &*done.electorate);
+        earlier
+            .chain([&*self.founders])
+            .find(|electorate| *electorate != current)
+            .unwrap_or(current)
     }
 
     /// Returns the current voters.
-    pub(super) fn last_seats(&self) -> &Electorate {
-        self.entries.last().map_or(&self.founders, |done| &done.seats)
+    pub(super) fn last_electorate(&self) -> &Electorate {
+        self.entries.last().map_or(&self.founders, |done| &done.electorate)
     }
 
     /// Returns the last entry that is known to be committed in an earlier term than `term`. A
@@ -235,51 +238,58 @@ impl History {
             format!("there is a gap before entry {}", entry.index)
         })?;
         let before = self.last_state().clone();
-        let mut seats = Rc::clone(self.entries.last().map_or(&self.founders, |done| &done.seats));
+        let mut electorate =
+            Rc::clone(self.entries.last().map_or(&self.founders, |done| &done.electorate));
         let state = match entry.kind {
             EntryKind::Normal if entry.data.is_empty() => before,
             EntryKind::Normal => self.commit(time, entry, &entry.data, &before)?,
             EntryKind::Membership => {
                 let change = MembershipChange::decode(&entry.data)
                     .map_err(|what| Violation::new("S18", format!("{}: {what}", entry.index)))?;
-                self.seats_change(&change, Rc::make_mut(&mut seats))?;
+                self.check_membership_change(&change, Rc::make_mut(&mut electorate))?;
                 self.commit(time, entry, change.context(), &before)?
             }
         };
-        self.entries.push(Done { entry: entry.clone(), state, seats, known_in: term });
+        self.entries.push(Done { entry: entry.clone(), state, electorate, known_in: term });
         Ok(())
     }
 
     /// Checks a membership change (S18). It either changes one member, or makes several learners
     /// voters by a joint change, which must end before the next change. An incarnation is never
     /// used again.
-    fn seats_change(
+    fn check_membership_change(
         &mut self,
         change: &MembershipChange,
-        seats: &mut Electorate,
+        electorate: &mut Electorate,
     ) -> Result<(), Violation> {
-        let is_joint = !seats.before.is_empty();
+        let is_joint = !electorate.before.is_empty();
         let leaves = matches!(change, MembershipChange::LeaveJoint { .. });
-        ensure("S18", is_joint == leaves, || format!("{change:?} is not allowed after {seats:?}"))?;
+        ensure("S18", is_joint == leaves, || {
+            format!("{change:?} is not allowed after {electorate:?}")
+        })?;
         match change {
-            MembershipChange::Simple { role, .. } => self.change_role(*role, &mut seats.voters)?,
+            MembershipChange::Simple { role, .. } => {
+                self.change_role(*role, &mut electorate.voters)?
+            }
             MembershipChange::EnterJoint { roles, .. } => {
-                seats.before.clone_from(&seats.voters);
+                electorate.before.clone_from(&electorate.voters);
                 for role in roles {
                     let is_vote = matches!(role, RoleChange::Voter(_));
                     ensure("S18", is_vote, || {
                         format!("a joint change must only promote learners: {change:?}")
                     })?;
-                    self.change_role(*role, &mut seats.voters)?;
+                    self.change_role(*role, &mut electorate.voters)?;
                 }
                 // A single learner becomes a voter by a simple change.
-                let several = seats.voters.len() >= seats.before.len() + 2;
+                let several = electorate.voters.len() >= electorate.before.len() + 2;
                 ensure("S18", several, || {
-                    format!("a joint change must promote several learners: {change:?}, {seats:?}")
+                    format!(
+                        "a joint change must promote several learners: {change:?}, {electorate:?}"
+                    )
                 })?;
                 self.joint += 1;
             }
-            MembershipChange::LeaveJoint { .. } => seats.before.clear(),
+            MembershipChange::LeaveJoint { .. } => electorate.before.clear(),
         }
         Ok(())
     }
@@ -444,7 +454,7 @@ impl History {
                 session.incarnation == *incarnation && session.boot < boot.counter
             }
             Body::NodeDown { incarnation, boot, .. } => session.is_of(*incarnation, *boot),
-            Body::Seat { change: Seat::Removed { incarnation }, .. } => {
+            Body::Membership { change: MemberChange::Removed { incarnation }, .. } => {
                 session.incarnation == *incarnation
             }
             _ => false,

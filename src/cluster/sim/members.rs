@@ -17,8 +17,8 @@ use sha2::Digest as _;
 use std::collections::BTreeSet;
 
 /// The largest and the smallest number of members in a run with membership changes.
-const SEATS_MAX: usize = 5;
-const SEATS_MIN: usize = 2;
+const MEMBERS_MAX: usize = 5;
+const MEMBERS_MIN: usize = 2;
 /// The number of tokens that a cluster has at the beginning.
 const TOKENS: u8 = 32;
 
@@ -35,11 +35,11 @@ pub(super) fn first_state(size: usize, seed: Seed, level: level::FeatureLevel) -
     let mut state = State::new(Tree::empty(seed));
     if size > 1 {
         state.level = level;
-        let seat = |(n, id)| Member {
+        let member = |(n, id)| Member {
             newest_level: level,
             ..Member::joining(Incarnation(id), &format!("node-{n}"), "")
         };
-        state.members = (0..size).zip(1..).map(seat).collect();
+        state.members = (0..size).zip(1..).map(member).collect();
         state.next_incarnation = u64::try_from(size + 1).expect("a small number");
         let authority = Authority { certificate: vec![1], key: vec![2] };
         state.cluster_identity =
@@ -71,9 +71,9 @@ impl World {
         let wait = wait + self.chance.below(if is_first { 200 * MS } else { 2_000 * MS });
         self.after(wait, WorldEvent::Join);
         let n = self.chance.index_below(self.nodes.len());
-        let seats = self.oracle.history.last_state().members.len();
+        let member_count = self.oracle.history.last_state().members.len();
         if !self.nodes[n].life.as_ref().is_some_and(|life| life.ready)
-            || seats >= SEATS_MAX
+            || member_count >= MEMBERS_MAX
             || self.tokens_used >= TOKENS
         {
             return;
@@ -139,7 +139,7 @@ impl World {
         let place = self.chance.index_below(members.len());
         members
             .get(place)
-            .filter(|_| members.len() > SEATS_MIN)
+            .filter(|_| members.len() > MEMBERS_MIN)
             .map(|member| member.name.to_string())
     }
 

@@ -283,7 +283,7 @@ impl World {
         while let Some(what) = self.unfinished() {
             if self.time >= end {
                 self.trace_nodes();
-                let is_joint = !self.oracle.history.last_seats().before.is_empty();
+                let is_joint = !self.oracle.history.last_electorate().before.is_empty();
                 return Err(Violation::new(if is_joint { "V5" } else { "V2" }, what));
             }
             self.remove_members_without_node();
@@ -331,7 +331,7 @@ impl World {
         if self.oracle.history.last_state().is_read_only {
             return Some("the cluster is still read-only".to_owned());
         }
-        let electorate = self.oracle.history.last_seats();
+        let electorate = self.oracle.history.last_electorate();
         let (seats, votes) =
             (self.oracle.history.last_state().members.len(), electorate.voters.len());
         if seats != votes {

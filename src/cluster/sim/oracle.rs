@@ -340,16 +340,16 @@ impl Oracle {
         ensure("S7", first.digest(&self.model.schema) == digest, || {
             format!("{n} has other data in revision {}", state.revision)
         })?;
-        if !seen.seats.contains(own) {
+        if !seen.conf_state.contains(own) {
             // A removed member stops while it applies this entry.
             return Ok(());
         }
         let Some(reference) = self.history.state(seen.applied.index) else { return Ok(()) };
-        let seats = self.history.seats(seen.applied.index);
-        let same = seen.seats.voters.iter().eq(&seats.voters)
-            && seen.seats.voters_outgoing.iter().eq(&seats.before);
+        let electorate = self.history.electorate(seen.applied.index);
+        let same = seen.conf_state.voters.iter().eq(&electorate.voters)
+            && seen.conf_state.voters_outgoing.iter().eq(&electorate.before);
         ensure("S18", same, || {
-            format!("{n} has the wrong voters at {}: {:?}", seen.applied.index, seen.seats)
+            format!("{n} has the wrong voters at {}: {:?}", seen.applied.index, seen.conf_state)
         })?;
         let difference = difference(reference, state, whole);
         ensure("S14", difference.is_none(), || {
@@ -398,16 +398,17 @@ impl Oracle {
         let holds = |node: &Node| node.journal.is_durable(position);
         let holders: BTreeSet<Incarnation> =
             nodes.iter().filter(|node| holds(node)).map(|node| node.incarnation).collect();
-        let on_majority = |seats: &Electorate| seats.decides(|member| holders.contains(&member));
+        let on_majority =
+            |electorate: &Electorate| electorate.decides(|member| holders.contains(&member));
         // After a fence, one card commits its whole log (P4).
         let has_forced = |node: &Node| {
             let forced = node.card.forced.filter(|forced| forced.index > position.index);
             holds(node) && forced.is_some_and(|forced| node.journal.is_durable(forced))
         };
         // The membership may have changed in the meantime.
-        let durable = on_majority(self.history.seats(position.index))
-            || on_majority(self.history.seats_before(position.index))
-            || on_majority(self.history.last_seats())
+        let durable = on_majority(self.history.electorate(position.index))
+            || on_majority(self.history.electorate_before(position.index))
+            || on_majority(self.history.last_electorate())
             || nodes.iter().any(has_forced);
         ensure("S20", durable, || {
             format!(
@@ -425,7 +426,7 @@ impl Oracle {
         if self.history.policies_since(position.index).all(|it| it == Policy::FullySynchronous)
             && waited_us < ACK_TIMEOUT_MS * 900
         {
-            let voters = &self.history.last_seats().voters;
+            let voters = &self.history.last_electorate().voters;
             let counts = |node: &&Node| voters.contains(&node.incarnation);
             let behind = nodes.iter().filter(counts).find(|node| node.applied < position.index);
             ensure("S2", behind.is_none(), || {

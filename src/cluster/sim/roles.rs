@@ -62,7 +62,7 @@ impl World {
             return Ok(());
         }
         life.decided_in = seen.term;
-        let yields = seen.state.role_of(own).is_witness && seen.seats.voters.len() > 1;
+        let yields = seen.state.role_of(own).is_witness && seen.conf_state.voters.len() > 1;
         self.oracle.counts.witness_terms += u64::from(yields);
         ensure("S27", !(yields && seen.decides), || format!("the witness {n} decides requests"))
     }

@@ -58,7 +58,7 @@ impl World {
         if voters.len() < 3 {
             return Ok(());
         }
-        let count = |world: &Self| world.oracle.history.last_seats().voters.len();
+        let count = |world: &Self| world.oracle.history.last_electorate().voters.len();
         let learners = [self.invite("learner-a", false)?, self.invite("learner-b", false)?];
         ensure("S32", count(self) == voters.len(), || "a node that is no seed votes".to_owned())?;
         self.check_settings()?;
@@ -87,7 +87,7 @@ impl World {
         if voters.len() < 3 {
             return Ok(());
         }
-        let count = |world: &Self| world.oracle.history.last_seats().voters.len();
+        let count = |world: &Self| world.oracle.history.last_electorate().voters.len();
         let flip = ClusterRequest::RememberSite { site: "west".to_owned(), left_addresses: None };
         self.run_plan(voters[0], vec![Action::Operate(flip)])?;
 

@@ -159,7 +159,7 @@ impl World {
     }
 
     fn majority_holds(&self, round: u8) -> bool {
-        let voters = self.oracle.history.last_seats().voters.clone();
+        let voters = self.oracle.history.last_electorate().voters.clone();
         let holders =
             voters.iter().filter_map(|it| self.node_of(*it)).filter(|n| self.holds(*n, round));
         holders.count() > voters.len() / 2

@@ -15,7 +15,7 @@ use crate::agent::surroundings::AgentContext;
 use crate::limits::{SECOND_LEARNER_WAIT_MS, SUSPECT_SILENCE_MS};
 use crate::logging;
 use crate::raft::{ConfState, MembershipChange, RoleChange};
-use crate::replication::entry::{Author, Body, Seat, Task};
+use crate::replication::entry::{Author, Body, MemberChange, Task};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use smol_str::SmolStr;
@@ -36,7 +36,7 @@ impl LeaderRole {
         let conf = ctx.node.conf_state();
         if conf.is_joint() {
             let leave = |context| MembershipChange::LeaveJoint { context };
-            return propose_voter_change(ctx, leave, Seat::Settled);
+            return propose_voter_change(ctx, leave, MemberChange::Settled);
         }
         let may_go = |it: &Incarnation| {
             conf.learners.contains(it) || conf.contains(*it) && !ctx.rules.hold(Rule::VotersStay)
@@ -56,7 +56,7 @@ impl LeaderRole {
             _ => MembershipChange::EnterJoint { roles, context },
         };
         if !members.is_empty() {
-            propose_voter_change(ctx, change, Seat::Promoted { members });
+            propose_voter_change(ctx, change, MemberChange::Promoted { members });
         }
     }
 
@@ -109,20 +109,22 @@ fn may_vote(ctx: &AgentContext, learner: Incarnation) -> bool {
 pub(super) fn remove_silent(ctx: &mut AgentContext, incarnation: Incarnation) {
     let change =
         |context| MembershipChange::Simple { role: RoleChange::Removed(incarnation), context };
-    propose_voter_change(ctx, change, Seat::Removed { incarnation });
+    propose_voter_change(ctx, change, MemberChange::Removed { incarnation });
 }
 
 pub(super) fn propose_voter_change(
     ctx: &mut AgentContext,
     change: impl FnOnce(Vec<u8>) -> MembershipChange,
-    seat: Seat,
+    membership: MemberChange,
 ) {
     let request = ctx.core.request_head(
         Author::Agent(Task::Membership),
         SmolStr::default(),
         ctx.core.now.wall,
     );
-    if let Err(error) = propose_membership(ctx, change, Body::Seat { request, change: seat }) {
+    if let Err(error) =
+        propose_membership(ctx, change, Body::Membership { request, change: membership })
+    {
         logging::debug!(%error, "could not propose a change of voters yet");
     }
 }

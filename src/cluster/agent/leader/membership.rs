@@ -19,7 +19,7 @@ use crate::level::FeatureLevel;
 use crate::limits::LEADER_STAYS_MS;
 use crate::logging;
 use crate::raft::{MembershipChange, RoleChange};
-use crate::replication::entry::{Body, Seat, Switch};
+use crate::replication::entry::{Body, MemberChange, Switch};
 use crate::replication::message::{Applicant, Control, Invitee};
 use crate::replication::state::{Member, RegisteredParticipant, State};
 use crate::replication::validators::ValidatorChange;
@@ -177,10 +177,10 @@ impl LeaderRole {
     ) {
         let txid = request.txid();
         let head = ctx.head.deciding();
-        let seat = ctx.node.conf_state().contains(txid.incarnation);
+        let is_in_config = ctx.node.conf_state().contains(txid.incarnation);
         let removed =
             head.member(txid.incarnation).is_none() && ctx.state.member(txid.incarnation).is_some();
-        if !seat || removed {
+        if !is_in_config || removed {
             return self.decisions.forget(txid);
         }
         if head.schema_id != schema_id {
@@ -258,8 +258,8 @@ impl LeaderRole {
         let Applicant { token, name, address, key, .. } = applicant;
         let head = ctx.head.deciding();
         let incarnation = Incarnation(head.next_incarnation);
-        let change = Seat::Joined { incarnation, name, address, token, key };
-        self.propose_seat(ctx, request, RoleChange::Learner(incarnation), change);
+        let change = MemberChange::Joined { incarnation, name, address, token, key };
+        self.propose_member_change(ctx, request, RoleChange::Learner(incarnation), change);
     }
 
     fn evaluate_remove(
@@ -277,7 +277,7 @@ impl LeaderRole {
                 None => self.unchanged(ctx, txid),
             };
         }
-        let change = Seat::Removed { incarnation: member };
+        let change = MemberChange::Removed { incarnation: member };
         self.propose_demotion(ctx, request, RoleChange::Removed(member), change);
     }
 
@@ -296,7 +296,7 @@ impl LeaderRole {
                 self.unchanged(ctx, request.txid())
             }
             Some(_) => {
-                let change = Seat::Role { incarnation: member, stays_learner };
+                let change = MemberChange::Role { incarnation: member, stays_learner };
                 self.propose_demotion(ctx, request, RoleChange::Learner(member), change);
             }
         }
@@ -308,7 +308,7 @@ impl LeaderRole {
         ctx: &mut AgentContext,
         request: &LeaderRequest,
         role: RoleChange,
-        change: Seat,
+        change: MemberChange,
     ) {
         let (txid, member) = (request.txid(), role.member());
         // Without a session, this is the removal of a quarantined member. That member does not vote
@@ -334,7 +334,7 @@ impl LeaderRole {
             }
             return self.decisions.forget(txid);
         }
-        self.propose_seat(ctx, request, role, change);
+        self.propose_member_change(ctx, request, role, change);
     }
 
     fn evaluate_transfer(
@@ -383,15 +383,15 @@ impl LeaderRole {
 
     /// Proposes a change of one member, together with its record in the state. While another change
     /// is pending, the origin has to ask again (PROTOCOL L9, F38).
-    fn propose_seat(
+    fn propose_member_change(
         &mut self,
         ctx: &mut AgentContext,
         request: &LeaderRequest,
-        seat: RoleChange,
-        change: Seat,
+        role: RoleChange,
+        change: MemberChange,
     ) {
-        let body = Body::Seat { request: request.head.clone(), change };
-        let change = |context| MembershipChange::Simple { role: seat, context };
+        let body = Body::Membership { request: request.head.clone(), change };
+        let change = |context| MembershipChange::Simple { role, context };
         match propose_membership(ctx, change, body) {
             Ok(_) => {}
             Err(error @ (NotProposed::NoLeader | NotProposed::Refused(_))) => {

@@ -8,7 +8,7 @@ use crate::agent::surroundings::AgentContext;
 use crate::limits::PAIR_AGAIN_MS;
 use crate::logging;
 use crate::raft::{MembershipChange, RoleChange};
-use crate::replication::entry::{Author, Body, Seat, Task};
+use crate::replication::entry::{Author, Body, MemberChange, Task};
 use quorate_model::base::ids::{Boot, Incarnation, LogIndex};
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::error::RequestError;
@@ -34,7 +34,7 @@ impl LeaderRole {
         } else if ctx.pair.partner_yields(ctx, &ctx.peers) {
             let role = RoleChange::Learner(partner);
             let change = |context| MembershipChange::Simple { role, context };
-            propose_voter_change(ctx, change, Seat::Yielded { incarnation: partner });
+            propose_voter_change(ctx, change, MemberChange::Yielded { incarnation: partner });
         } else {
             self.arm_both(ctx, partner);
         }
@@ -65,7 +65,7 @@ impl LeaderRole {
 
         let author = Author::Agent(Task::Membership);
         let request = ctx.core.request_head(author, SmolStr::default(), ctx.core.now.wall);
-        match propose(ctx, Body::Seat { request, change: Seat::Paired { boots } }) {
+        match propose(ctx, Body::Membership { request, change: MemberChange::Paired { boots } }) {
             Ok(index) => self.pairing = Some(ProposedPairing { boots, index, at: now }),
             Err(error) => logging::debug!(%error, "could not arm the pair yet"),
         }

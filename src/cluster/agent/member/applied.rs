@@ -214,6 +214,6 @@ fn author(body: &Body) -> (String, Option<quorate_model::base::ids::SessionId>) 
         | Body::Level { .. }
         | Body::Layout { .. }
         | Body::Switch { .. }
-        | Body::Seat { .. } => (String::new(), None),
+        | Body::Membership { .. } => (String::new(), None),
     }
 }

@@ -124,7 +124,7 @@ fn may_apply_late(body: &Body) -> bool {
         | Body::LearnerToken { .. }
         | Body::Policy { .. }
         | Body::Site { .. }
-        | Body::Seat { .. } => true,
+        | Body::Membership { .. } => true,
 
         // These decide on logins and provisional changes, which need no leader.
         Body::Logins { .. }

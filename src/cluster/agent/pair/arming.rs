@@ -5,7 +5,7 @@ use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
 use crate::limits::SWITCH_SILENCE_MS;
 use crate::raft::MembershipChange;
-use crate::replication::entry::Seat;
+use crate::replication::entry::MemberChange;
 use crate::rules::Rule;
 use quorate_model::base::ids::LogIndex;
 use quorate_model::base::time::Timestamp;
@@ -36,13 +36,13 @@ impl Pairing {
     }
 
     /// Arms this card, if the applied entry names its present boot (P2).
-    pub(in crate::agent) fn arm_by(&mut self, core: &Core, change: &Seat) {
+    pub(in crate::agent) fn arm_by(&mut self, core: &Core, change: &MemberChange) {
         let own = (core.parameters.incarnation, core.parameters.boot);
         let arms = match change {
-            Seat::Paired { boots } => {
+            MemberChange::Paired { boots } => {
                 boots.contains(&own) || !core.rules.hold(Rule::ArmedForOneBoot)
             }
-            Seat::Promoted { .. } if !core.rules.hold(Rule::ArmedByPaired) => {
+            MemberChange::Promoted { .. } if !core.rules.hold(Rule::ArmedByPaired) => {
                 let logged = core.state.member(core.parameters.incarnation);
                 logged.is_some_and(|member| member.boot == core.parameters.boot)
             }

@@ -8,7 +8,7 @@ use crate::limits::{
 };
 use crate::logging;
 use crate::raft::{MembershipChange, RoleChange};
-use crate::replication::entry::{Author, Body, Entry, Seat, Task};
+use crate::replication::entry::{Author, Body, Entry, MemberChange, Task};
 use crate::replication::pair::FenceHealth;
 use crate::rules::Rule;
 use quorate_model::base::ids::{Incarnation, LogIndex, Term};
@@ -244,7 +244,8 @@ impl Pairing {
     ) -> Result<MembershipChange, String> {
         let author = Author::Agent(Task::Membership);
         let request = core.request_head(author, SmolStr::default(), core.now.wall);
-        let body = Body::Seat { request, change: Seat::Fenced { incarnation: partner } };
+        let body =
+            Body::Membership { request, change: MemberChange::Fenced { incarnation: partner } };
         let entry = Entry { level: core.state.level, term, body };
         let encoded = entry.encode().map_err(|error| error.to_string())?;
 

@@ -2,7 +2,7 @@
 
 use super::{Control, PeerMessage, RequestBody, Verdict};
 use crate::replication::candidate::SharedRequest;
-use crate::replication::entry::{Body, Seat};
+use crate::replication::entry::{Body, MemberChange};
 use crate::replication::shared::SharedMessage;
 use serde::de::DeserializeOwned;
 use serde::de::value::{Error, StrDeserializer};
@@ -42,7 +42,7 @@ fn a_new_message_or_entry_comes_last_and_none_is_removed() {
          Level Seat Layout Switch LearnerToken Candidate HostKeys Partial Logins Site
          CandidateUpdate Validators",
     );
-    check::<Seat>("Joined Promoted Settled Removed Role Yielded Paired Fenced");
+    check::<MemberChange>("Joined Promoted Settled Removed Role Yielded Paired Fenced");
 }
 
 #[test]

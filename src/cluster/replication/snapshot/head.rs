@@ -6,7 +6,9 @@ use crate::replication::candidate_step::{CandidateStep, StepBase, StoredRollback
 use crate::replication::editors::Editors;
 use crate::replication::lost_edits::LostEdits;
 use crate::replication::names::Named;
-use crate::replication::state::{ClusterIdentity, Committed, Lock, Member, SeatRole, State, Token};
+use crate::replication::state::{
+    ClusterIdentity, Committed, ElectionRole, Lock, Member, State, Token,
+};
 use crate::replication::stored_levels::{
     CONVERGENCE, HOLDERS, LOCAL_DATA, ONE_DEVICE, PARTIAL_LOCKS, ROLES, SEEDS, WEB_LOGINS,
 };
@@ -68,7 +70,7 @@ pub(super) struct LocalHead {
 #[derive(Serialize, Deserialize)]
 pub(super) struct RolesHead {
     /// The roles of `StateHeader::members`.
-    pub(super) members: Vec<SeatRole>,
+    pub(super) members: Vec<ElectionRole>,
     pub(super) is_read_only: bool,
 }
 

@@ -11,9 +11,9 @@ fn random_entry(log: &mut Log, dice: &mut Dice) -> Body {
     let generation = log.generation();
     match dice.below(13) {
         12 => {
-            let votes = Seat::Promoted { members: vec![NODE, NODE] };
-            let change = [votes, Seat::Settled][dice.below(2)].clone();
-            Body::Seat { request: log.request(None), change }
+            let votes = MemberChange::Promoted { members: vec![NODE, NODE] };
+            let change = [votes, MemberChange::Settled][dice.below(2)].clone();
+            Body::Membership { request: log.request(None), change }
         }
         0 => log.lock(by),
         1 => log.unlock(by),

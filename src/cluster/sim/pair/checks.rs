@@ -2,7 +2,7 @@
 
 use crate::agent::effects::Effects;
 use crate::raft::{EntryKind, LogEntry, LogPosition, MembershipChange};
-use crate::replication::entry::{Body, Entry, Seat};
+use crate::replication::entry::{Body, Entry, MemberChange};
 use crate::sim::oracle::{Violation, ensure};
 use crate::sim::world::{MS, World, WorldPhase};
 use quorate_model::base::ids::Term;
@@ -69,8 +69,8 @@ impl World {
         }
 
         let status = CardStanding {
-            voters: seen.seats.voters.len(),
-            is_alone: seen.seats.voters == [node.incarnation],
+            voters: seen.conf_state.voters.len(),
+            is_alone: seen.conf_state.voters == [node.incarnation],
             is_armed: seen.is_armed,
             leads: seen.leads.is_some(),
         };
@@ -102,7 +102,7 @@ impl World {
 
         let change = MembershipChange::decode(&entry.data).expect("a change of members");
         match Entry::decode(change.context()).expect("an entry").body {
-            Body::Seat { request, change: Seat::Fenced { .. } } => {
+            Body::Membership { request, change: MemberChange::Fenced { .. } } => {
                 request.txid.incarnation == self.nodes[n].incarnation
             }
             _ => false,

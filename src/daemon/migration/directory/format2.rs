@@ -10,7 +10,7 @@ use quorate_cluster::raft::{EntryKind, LogEntry, MembershipChange};
 use quorate_cluster::replication::apply::{Applied, Knowledge, Position, apply};
 use quorate_cluster::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
 use quorate_cluster::replication::entry::{
-    Author, Body, Decision, Entry, NamedRequest, RequestHead, Seat, Task,
+    Author, Body, Decision, Entry, MemberChange, NamedRequest, RequestHead, Task,
 };
 use quorate_cluster::replication::revisions::WayBack;
 use quorate_cluster::replication::state::{
@@ -100,11 +100,11 @@ enum OldBody {
     Init(OldRequest, ClusterIdentity, String),
     Token(OldRequest, OldToken),
     Policy(OldRequest, Policy),
-    Seat(OldRequest, OldSeat),
+    Membership(OldRequest, OldMembership),
 }
 
 #[derive(Deserialize)]
-enum OldSeat {
+enum OldMembership {
     Joined(Incarnation, String, String, Digest),
     Promoted(Vec<Incarnation>),
     Settled,
@@ -240,9 +240,9 @@ pub(super) fn apply_entry(
     }
     // In format 2, a token ends only when it is used, and incarnations have no gaps. Under the
     // current rules, a later member and all its changes could be void.
-    if let Body::Seat { change, .. } = current.body {
+    if let Body::Membership { change, .. } = current.body {
         next.tokens = state.tokens;
-        if let Seat::Joined { incarnation, token, .. } = change {
+        if let MemberChange::Joined { incarnation, token, .. } = change {
             next.tokens.retain(|it| it.digest != token);
             next.next_incarnation = incarnation.0.saturating_add(1);
         }
@@ -296,7 +296,9 @@ impl OldBody {
             }
             Self::Token(old, token) => Body::Token { request: old.into(), token: token.into() },
             Self::Policy(old, policy) => Body::Policy { request: old.into(), policy },
-            Self::Seat(old, change) => Body::Seat { request: old.into(), change: change.into() },
+            Self::Membership(old, change) => {
+                Body::Membership { request: old.into(), change: change.into() }
+            }
         }
     }
 }
@@ -311,15 +313,15 @@ impl From<OldRequest> for RequestHead {
     }
 }
 
-impl From<OldSeat> for Seat {
-    fn from(old: OldSeat) -> Self {
+impl From<OldMembership> for MemberChange {
+    fn from(old: OldMembership) -> Self {
         match old {
-            OldSeat::Joined(incarnation, name, address, token) => {
+            OldMembership::Joined(incarnation, name, address, token) => {
                 Self::Joined { incarnation, name, address, token, key: Digest::default() }
             }
-            OldSeat::Promoted(members) => Self::Promoted { members },
-            OldSeat::Settled => Self::Settled,
-            OldSeat::Removed(incarnation) => Self::Removed { incarnation },
+            OldMembership::Promoted(members) => Self::Promoted { members },
+            OldMembership::Settled => Self::Settled,
+            OldMembership::Removed(incarnation) => Self::Removed { incarnation },
         }
     }
 }

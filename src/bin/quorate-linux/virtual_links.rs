@@ -30,7 +30,7 @@ pub(crate) const BOND_MODES: [&str; 7] = [
 const PORT_CHECK_MS: u32 = 100;
 
 /// The properties that a link gets at its creation.
-enum Recipe {
+enum LinkOptions {
     Bridge,
     /// Without a mode, a new bond uses LACP, and an existing one keeps its mode.
     Bond {
@@ -43,7 +43,7 @@ enum Recipe {
     Loopback,
 }
 
-impl Recipe {
+impl LinkOptions {
     /// Returns `None` for hardware, and for a VLAN whose parent is unknown or missing.
     fn of(interface: &Interface, links: &Links) -> Option<Self> {
         match interface.kind.strip_prefix("iana-if-type:")? {
@@ -119,9 +119,10 @@ pub(crate) fn synchronize(
 
     let mut stale = Vec::new();
     for link in links.values() {
-        let recipe = interfaces.get(&link.name).and_then(|interface| Recipe::of(interface, &links));
-        match recipe {
-            Some(recipe) if recipe.fits(link) => {}
+        let options =
+            interfaces.get(&link.name).and_then(|interface| LinkOptions::of(interface, &links));
+        match options {
+            Some(options) if options.fits(link) => {}
             _ if link.is_own && !link.driver.is_empty() => stale.push(link),
             Some(_) => errors.push(format!(
                 "{}: another program has created this link with other properties",
@@ -142,10 +143,10 @@ pub(crate) fn synchronize(
         for (name, interface) in interfaces {
             if !links.contains_key(name)
                 && is_name(name)
-                && let Some(recipe) = Recipe::of(interface, &links)
+                && let Some(options) = LinkOptions::of(interface, &links)
                 && tried.insert(name)
             {
-                missing.push(((name, recipe.module()), recipe.creation(name)));
+                missing.push(((name, options.module()), options.creation(name)));
             }
         }
         if missing.is_empty() {
@@ -187,7 +188,7 @@ fn delete(kernel: &mut Netlink, links: &Links, stale: &[&Link]) -> Result<Vec<St
 pub(crate) fn why_absent(interface: &Interface, links: &Links) -> Option<String> {
     let name = &interface.name;
     match &interface.vlan {
-        _ if Recipe::of(interface, links).is_some() && is_name(name) => None,
+        _ if LinkOptions::of(interface, links).is_some() && is_name(name) => None,
         Some(vlan) => Some(format!("{name}: its parent {} does not exist", vlan.parent)),
         None if interface.kind == "iana-if-type:l2vlan" => {
             Some(format!("{name}: there is no such link, and `vlan` with parent and id is not set"))

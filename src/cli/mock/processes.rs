@@ -3,7 +3,7 @@
 use super::layout::LOG_FILE;
 use crate::daemon::configuration::{Overrides, Settings};
 use crate::daemon::startup::folder::SETTINGS_FILE;
-use crate::daemon::startup::recipe::ModelRecipe;
+use crate::daemon::startup::recipe::ModelOptions;
 use crate::daemon::startup::trial::{self, ChildTask};
 use crate::runtime::{lock, random};
 use anyhow::Context;
@@ -72,7 +72,7 @@ impl Processes {
         let file = Some(directory.join(SETTINGS_FILE));
         let settings = Settings::load(Overrides { file, ..Overrides::default() })?;
         let task = self.directory.join("compiler-task");
-        fs::write(&task, serde_json::to_vec(&ChildTask::Compile(ModelRecipe::of(&settings)?))?)?;
+        fs::write(&task, serde_json::to_vec(&ChildTask::Compile(ModelOptions::of(&settings)?))?)?;
 
         // If it fails, the agents compile, and report the error.
         let mut command = trial::child();

@@ -6,7 +6,7 @@ use crate::cli::file::read_text;
 use crate::daemon::configuration::Settings;
 use crate::daemon::startup::folder::{settings_of, take_all_modules};
 use crate::daemon::startup::mock_note::ModuleSelection;
-use crate::daemon::startup::recipe::{ModelRecipe, is_of_server};
+use crate::daemon::startup::recipe::{ModelOptions, is_of_server};
 use quorate_model::yang::libyang::compiled_file::CompilationKey;
 use quorate_model::yang::libyang::library::{ListedModule, library_in};
 use quorate_model::yang::libyang::{CompileOptions, ReadingLog};
@@ -21,7 +21,7 @@ const ADDED_MODULES: [&str; 3] = ["ietf-restconf", "ietf-yang-patch", "ietf-yang
 
 /// The modules that a folder asks for.
 pub(super) struct Selection {
-    recipe: ModelRecipe,
+    model_options: ModelOptions,
     library: Option<SavedLibrary>,
     /// The key of `PreparedModels::own`.
     pub(super) key: CompilationKey,
@@ -55,9 +55,9 @@ impl Selection {
             None => SavedLibrary::only_one_in(folder, takes_all),
         };
 
-        let recipe = ModelRecipe::of(&settings)?;
-        let key = recipe.key(&format!("mock {library:?}"))?;
-        Ok((Self { recipe, library, key }, settings))
+        let model_options = ModelOptions::of(&settings)?;
+        let key = model_options.key(&format!("mock {library:?}"))?;
+        Ok((Self { model_options, library, key }, settings))
     }
 
     /// Returns whether a file selects the modules, of which the settings say nothing.
@@ -70,7 +70,7 @@ impl Selection {
         &self,
         readings: Option<&ReadingLog>,
     ) -> anyhow::Result<(CompileOptions, Vec<String>)> {
-        let mut options = self.recipe.options(readings)?;
+        let mut options = self.model_options.options(readings)?;
         options.mock = Some(MockTolerances::default());
         let Some(SavedLibrary { path, listed, omits_yang_1_1 }) = &self.library else {
             return Ok((options, Vec::new()));

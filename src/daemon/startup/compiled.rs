@@ -3,7 +3,7 @@
 //! The agent writes the file into its data directory. A firmware build can put one beside the modules. Both
 //! are only caches: whatever is wrong with them, the models are compiled.
 
-use super::recipe::ModelRecipe;
+use super::recipe::ModelOptions;
 use super::trial;
 use crate::daemon::configuration::Settings;
 use crate::daemon::space::Space;
@@ -59,11 +59,11 @@ pub(in crate::daemon) fn forget_previous(disk: &dyn Disk, needed: &[Digest]) -> 
 /// Returns the schema from the first file that fits, or compiles it.
 pub(super) fn find_or_compile(
     settings: &Settings,
-    recipe: &ModelRecipe,
+    model_options: &ModelOptions,
     compiler: Compiler,
 ) -> anyhow::Result<(Schema, CacheUpdate)> {
-    let Ok(key) = recipe.key(SERVED) else {
-        return Ok((recipe.compile(&ReadingLog::default())?, CacheUpdate::None));
+    let Ok(key) = model_options.key(SERVED) else {
+        return Ok((model_options.compile(&ReadingLog::default())?, CacheUpdate::None));
     };
 
     let mut errors = Vec::new();
@@ -82,7 +82,7 @@ pub(super) fn find_or_compile(
     }
 
     log_compilation(settings, &errors);
-    compile(recipe, &key, compiler)
+    compile(model_options, &key, compiler)
 }
 
 /// Returns `None` if there is no such file.
@@ -121,7 +121,7 @@ fn log_compilation(settings: &Settings, errors: &[(PathBuf, anyhow::Error)]) {
 }
 
 pub(super) fn compile(
-    recipe: &ModelRecipe,
+    model_options: &ModelOptions,
     key: &CompilationKey,
     compiler: Compiler,
 ) -> anyhow::Result<(Schema, CacheUpdate)> {
@@ -132,14 +132,14 @@ pub(super) fn compile(
 
     // The child is another program if the package was upgraded since this process began.
     if compiler == Compiler::ChildProcess
-        && let Some(bytes) = trial::compile_recipe(recipe)?
+        && let Some(bytes) = trial::compile_selection(model_options)?
         && let Ok(compiled) = with_schema(bytes)
     {
         return Ok(compiled);
     }
 
     let readings = ReadingLog::default();
-    let mut schema = recipe.compile(&readings)?;
+    let mut schema = model_options.compile(&readings)?;
     let Ok(bytes) = CompiledFile::write(&mut schema, key, &readings) else {
         return Ok((schema, CacheUpdate::None));
     };
@@ -150,10 +150,10 @@ pub(super) fn compile(
 }
 
 /// Compiles the models in this process, and returns the content of their file.
-pub(super) fn content_for(recipe: &ModelRecipe) -> anyhow::Result<Vec<u8>> {
+pub(super) fn content_for(model_options: &ModelOptions) -> anyhow::Result<Vec<u8>> {
     let readings = ReadingLog::default();
-    let mut schema = recipe.compile(&readings)?;
-    Ok(CompiledFile::write(&mut schema, &recipe.key(SERVED)?, &readings)?)
+    let mut schema = model_options.compile(&readings)?;
+    Ok(CompiledFile::write(&mut schema, &model_options.key(SERVED)?, &readings)?)
 }
 
 impl CacheUpdate {

@@ -1,6 +1,6 @@
 //! The models that a folder, a module or a file of settings stands for, in the commands of the kit.
 
-use super::recipe::ModelRecipe;
+use super::recipe::ModelOptions;
 use super::{models, trial};
 use crate::daemon::configuration::value::{FeatureChoice, ModuleChoice};
 use crate::daemon::configuration::{Overrides, Settings};
@@ -114,8 +114,8 @@ pub(crate) fn settings_of(path: &Path) -> anyhow::Result<Settings> {
 pub(crate) fn take_all_modules(settings: &mut Settings, path: &Path) -> anyhow::Result<()> {
     if settings.modules.iter().all(|it| it.name.starts_with('!')) {
         settings.modules.push(choice("*"));
-        ModelRecipe::of(settings)
-            .and_then(|recipe| recipe.check_patterns())
+        ModelOptions::of(settings)
+            .and_then(|model_options| model_options.check_patterns())
             .with_context(|| format!("cannot take the YANG files of {}", path.display()))?;
     }
     if settings.features.is_empty() {
@@ -152,5 +152,5 @@ fn choice(name: &str) -> ModuleChoice {
 }
 
 pub(crate) fn options(settings: &Settings) -> anyhow::Result<CompileOptions> {
-    ModelRecipe::of(settings)?.options(None)
+    ModelOptions::of(settings)?.options(None)
 }

@@ -3,7 +3,7 @@
 use super::compiled::{self, CacheUpdate, Compiler, SERVED};
 use super::models;
 use super::previous::PreviousModels;
-use super::recipe::ModelRecipe;
+use super::recipe::ModelOptions;
 use crate::daemon::configuration::Settings;
 use anyhow::{Context, ensure};
 use quorate_model::yang::schema::Schema;
@@ -26,14 +26,14 @@ impl ImageModels {
     /// # Errors
     /// The agent would not start with these models.
     pub(crate) fn compile(mut settings: Settings, root: Option<&Path>) -> anyhow::Result<Self> {
-        let recipe = match root {
-            None => ModelRecipe::of(&settings)?,
-            Some(root) => recipe_below(root, &mut settings)?,
+        let model_options = match root {
+            None => ModelOptions::of(&settings)?,
+            Some(root) => options_below(root, &mut settings)?,
         };
 
-        let key = recipe.key(SERVED)?;
+        let key = model_options.key(SERVED)?;
         let dir = key.dirs.first().context("there is no directory with modules: set yang-dirs")?;
-        let compiled = compiled::compile(&recipe, &key, Compiler::ChildProcess)?;
+        let compiled = compiled::compile(&model_options, &key, Compiler::ChildProcess)?;
         let (schema, CacheUpdate::Replace(content)) = compiled else {
             anyhow::bail!("the name of a file with a module is no UTF-8");
         };
@@ -69,7 +69,7 @@ impl ImageModels {
 }
 
 /// Moves the paths in the settings below `root`, and returns their recipe.
-fn recipe_below(root: &Path, settings: &mut Settings) -> anyhow::Result<ModelRecipe> {
+fn options_below(root: &Path, settings: &mut Settings) -> anyhow::Result<ModelOptions> {
     ensure!(root.is_dir(), "{} is not a directory", root.display());
     for path in settings.yang_dirs.iter_mut().chain(&mut settings.yang_library) {
         *path = below(root, path)?;
@@ -82,7 +82,7 @@ fn recipe_below(root: &Path, settings: &mut Settings) -> anyhow::Result<ModelRec
              modules elsewhere will not use this file"
         );
     }
-    ModelRecipe::with_standard_dir(settings, standard_dir)
+    ModelOptions::with_standard_dir(settings, standard_dir)
 }
 
 /// Returns the standard modules of an image: in the place where this program has them, or in a usual one.

@@ -2,7 +2,7 @@
 
 use super::compiled::{self, CacheUpdate, Compiler};
 use super::push_models;
-use super::recipe::{ModelRecipe, OWN_MODULES};
+use super::recipe::{ModelOptions, OWN_MODULES};
 use crate::daemon::configuration::Settings;
 use crate::limits::LOGGED_GUESSES_MAX;
 use quorate_model::base::limits::VALIDATION_STEPS_MAX;
@@ -51,9 +51,9 @@ pub(crate) struct LoadedModels {
 /// # Errors
 /// The first error, in one line with the file, the line and the reason.
 pub(crate) fn load(settings: &Settings, compiler: Compiler) -> anyhow::Result<LoadedModels> {
-    let recipe = ModelRecipe::of(settings)?;
-    let (mut schema, cache) = compiled::find_or_compile(settings, &recipe, compiler)?;
-    schema.mock.clone_from(&recipe.unselected.mock);
+    let model_options = ModelOptions::of(settings)?;
+    let (mut schema, cache) = compiled::find_or_compile(settings, &model_options, compiler)?;
+    schema.mock.clone_from(&model_options.unselected.mock);
     check(settings, &schema)?;
 
     // The first change must not wait for this analysis.

@@ -103,7 +103,7 @@ const OTHER_SERVERS: [&str; 10] = [
 /// All that the settings say about the models. A compilation sees nothing else of them, so the key of
 /// compiled models cannot miss a setting.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct ModelRecipe {
+pub(crate) struct ModelOptions {
     /// These options can have patterns, and lack the texts in this program.
     pub(super) unselected: CompileOptions,
     /// The number of directories before that of the standard modules.
@@ -115,7 +115,7 @@ pub(crate) struct ModelRecipe {
     yang_push: YangPush,
 }
 
-impl ModelRecipe {
+impl ModelOptions {
     /// Returns the recipe for this machine. It reads no module.
     ///
     /// # Errors
@@ -160,12 +160,12 @@ impl ModelRecipe {
 
     /// Returns the key of the compiled models. `purpose` tells other compilations of this recipe apart.
     pub(crate) fn key(&self, purpose: &str) -> serde_json::Result<CompilationKey> {
-        let mut recipe = self.clone();
-        let dirs = std::mem::take(&mut recipe.unselected.dirs);
+        let mut model_options = self.clone();
+        let dirs = std::mem::take(&mut model_options.unselected.dirs);
         // The tolerated violations have no influence on the compilation.
-        recipe.unselected.mock = recipe.unselected.mock.map(|_| Default::default());
+        model_options.unselected.mock = model_options.unselected.mock.map(|_| Default::default());
 
-        let settings = Digest::of(&serde_json::to_vec(&(purpose, recipe))?);
+        let settings = Digest::of(&serde_json::to_vec(&(purpose, model_options))?);
         Ok(CompilationKey { program: program_digest(), settings, dirs })
     }
 

@@ -1,7 +1,7 @@
 //! `quorate models check`: examines YANG modules, and whether data fit them. It writes nothing.
 
 use super::previous::PreviousModels;
-use super::recipe::ModelRecipe;
+use super::recipe::ModelOptions;
 use super::{check, models, trial};
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
@@ -48,7 +48,7 @@ pub(crate) fn review(
         settings.modules.push(ModuleChoice { name: "*".to_owned(), revision: None });
     }
     progress_line::step("Looking for the modules");
-    let options = ModelRecipe::of(&settings)?.options(None)?;
+    let options = ModelOptions::of(&settings)?.options(None)?;
 
     progress_line::step(&format!("Compiling {} modules and their imports", options.modules.len()));
     // This error also names the features that would resolve it.

@@ -6,7 +6,7 @@
 //! should test their models with `quorate run` or `quorate verify`.
 
 use super::memory_need::InsufficientMemory;
-use super::recipe::ModelRecipe;
+use super::recipe::ModelOptions;
 use super::{compiled, previous};
 use crate::runtime::{allocator, starvation};
 use anyhow::Context;
@@ -40,7 +40,7 @@ pub(crate) enum ChildTask {
     /// Go on after errors, as this search does. It can reach a crash that the first error hides.
     Search(ErrorSearch, CompileOptions),
     /// Write the file of compiled models to standard output.
-    Compile(ModelRecipe),
+    Compile(ModelOptions),
     /// Do the same for stored texts, with the program and the settings of this key.
     CompileTexts(ModelTexts, Digest, Digest),
 }
@@ -68,13 +68,15 @@ pub(crate) fn child() -> Command {
 ///
 /// # Errors
 /// If libyang crashes or reports an error, or with `InsufficientMemory`.
-pub(super) fn compile_recipe(recipe: &ModelRecipe) -> anyhow::Result<Option<Vec<u8>>> {
-    match run_task(child(), ChildTask::Compile(recipe.clone())) {
+pub(super) fn compile_selection(model_options: &ModelOptions) -> anyhow::Result<Option<Vec<u8>>> {
+    match run_task(child(), ChildTask::Compile(model_options.clone())) {
         Ok(ChildOutcome::Passed(content)) => Ok(Some(content)),
         Ok(ChildOutcome::NoMemory) => Err(InsufficientMemory::for_files().into()),
-        Ok(ChildOutcome::Refused(_)) => explain(&child, &recipe.options(None)?).map(|()| None),
+        Ok(ChildOutcome::Refused(_)) => {
+            explain(&child, &model_options.options(None)?).map(|()| None)
+        }
         Ok(ChildOutcome::Crashed(status)) => {
-            try_models(&recipe.options(None)?)?;
+            try_models(&model_options.options(None)?)?;
             anyhow::bail!(
                 "the models cannot be served: their compilation has crashed ({status}). Try the \
                  setting yang-push = \"off\", and report the bug together with the texts of the modules"
@@ -90,7 +92,7 @@ pub(super) fn compile_recipe(recipe: &ModelRecipe) -> anyhow::Result<Option<Vec<
 /// Returns the content of the file for stored texts, whose compilation takes about `memory_bytes`.
 ///
 /// # Errors
-/// As `compile_recipe`.
+/// As `compile_selection`.
 pub(super) fn compile_texts(
     texts: ModelTexts,
     key: &CompilationKey,
@@ -333,7 +335,7 @@ pub(crate) fn run_child() -> anyhow::Result<()> {
         ChildTask::Search(ErrorSearch::Examine, options) => drop(examine(options)),
         ChildTask::Search(ErrorSearch::LeaveOut, options) => drop(unusable_modules(options)),
         ChildTask::Search(ErrorSearch::Repair, options) => drop(repair(options, &|_| ())),
-        ChildTask::Compile(recipe) => write_output(&compiled::content_for(&recipe)?)?,
+        ChildTask::Compile(model_options) => write_output(&compiled::content_for(&model_options)?)?,
         ChildTask::CompileTexts(texts, program, settings) => {
             let key = CompilationKey { program, settings, dirs: Vec::new() };
             write_output(&previous::content_for(&texts, &key)?)?;

@@ -228,7 +228,7 @@ pub(crate) const SYSLOG_BATCH_BYTES: usize = 1 << 20;
 /// Connections that may break over the same lines. A receiver may hang up because of one of them.
 pub(crate) const SYSLOG_SENDS_MAX: usize = 2;
 /// Milliseconds for which a syslog receiver may be silent while it is called or written to.
-pub(crate) const SYSLOG_PATIENCE_MS: u32 = 10_000;
+pub(crate) const SYSLOG_TIMEOUT_MS: u32 = 10_000;
 /// Milliseconds between two attempts to reach a syslog receiver.
 pub(crate) const SYSLOG_RETRY_MS: u64 = 1_000;
 /// Milliseconds for which an agent that stops waits for its syslog receivers.

@@ -351,13 +351,13 @@ pub(crate) const PERMIT_STEP_MS: u64 = 100;
 // A switch to new models
 
 /// Milliseconds for which a switch waits for locks and for changes in the candidate of the cluster.
-pub(crate) const SWITCH_PATIENCE_MS: u64 = 60_000;
+pub(crate) const SWITCH_TIMEOUT_MS: u64 = 60_000;
 /// Entries by which a member may be behind when a switch begins.
 pub(crate) const SWITCH_LAG_ENTRIES: u64 = 16;
 /// Milliseconds for which a switch waits for a member that is further behind.
 pub(crate) const SWITCH_CATCH_UP_MS: u64 = 5_000;
 /// Milliseconds for which the first attempt to switch holds new requests back, so that the open ones can end.
-/// Each further attempt waits twice as long, up to `SWITCH_PATIENCE_MS`.
+/// Each further attempt waits twice as long, up to `SWITCH_TIMEOUT_MS`.
 pub(crate) const SWITCH_DRAIN_MS: u64 = 500;
 /// Milliseconds between two attempts.
 pub(crate) const SWITCH_PAUSE_MS: u64 = 3_000;

@@ -411,7 +411,7 @@ impl Engine {
         let mut batch = Batch::default();
         let began = now(&self.peers);
         let clients_wait = self.usage.clients_wait;
-        let due = [self.agent.wake_at(began), clients_wait, self.flushes.patience_ends()];
+        let due = [self.agent.wake_at(began), clients_wait, self.flushes.slow_deadline()];
         let wake_at = due.into_iter().flatten().min();
         let PeerEvents { prompt, bulk } = &mut inbox.peer_events;
         sleeper.wait(wake_at, async {

@@ -26,9 +26,9 @@ use tokio::time::timeout;
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 const TEXT_TYPE: &str = "text/plain; charset=utf-8";
 /// The time that a client has to send its request, and to take the answer.
-const PATIENCE: Duration = Duration::from_secs(1);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time that a check waits for contact with the leader.
-const READ_PATIENCE: Duration = Duration::from_secs(3);
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause after an error of the listener, for example if there are too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -110,20 +110,20 @@ async fn answer(mut stream: TcpStream, monitor: Monitor) {
     });
     let served = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(PATIENCE)
+        .header_read_timeout(CLIENT_TIMEOUT)
         .max_buf_size(MONITOR_REQUEST_BYTES_MAX)
         .keep_alive(false)
         .half_close(true)
         .title_case_headers(true)
         .serve_connection(TokioIo::new(&mut stream), respond);
-    if !matches!(timeout(READ_PATIENCE + 3 * PATIENCE, served).await, Ok(Ok(()))) {
+    if !matches!(timeout(READ_TIMEOUT + 3 * CLIENT_TIMEOUT, served).await, Ok(Ok(()))) {
         tracing::debug!("a client of the monitoring port was too slow, or does not speak HTTP");
     }
     // If input is left when the socket is closed, the client may lose the answer.
     let rest = async {
         stream.shutdown().await.and(tokio::io::copy(&mut stream, &mut tokio::io::sink()).await)
     };
-    drop(timeout(PATIENCE, rest).await);
+    drop(timeout(CLIENT_TIMEOUT, rest).await);
 }
 
 impl MonitorPage {
@@ -154,7 +154,7 @@ async fn page(path: &str, query: &str, node: Option<&SessionService>) -> Monitor
             None => MonitorPage::text(400, "writes must be 1, true, 0 or false"),
         },
         ("/metrics", Some(node)) => {
-            let text = node.metrics(PATIENCE).await;
+            let text = node.metrics(CLIENT_TIMEOUT).await;
             MonitorPage { status: 200, media_type: METRICS_TYPE, text }
         }
         _ => MonitorPage::text(404, "the pages are /livez, /readyz, /readyz?writes and /metrics"),
@@ -184,7 +184,7 @@ fn is_alive(sessions: &SessionService) -> Result<(), String> {
 }
 
 async fn answers_reads(sessions: &SessionService) -> Result<Arc<ClusterView>, String> {
-    let view = timeout(READ_PATIENCE, sessions.try_read()).await;
+    let view = timeout(READ_TIMEOUT, sessions.try_read()).await;
     let view = view.map_err(|_elapsed| "the leader is busy, so reads have to wait".to_owned())?;
     let view = view.map_err(|error| error.message)?;
     why_closed(&view).map_or(Ok(view), Err)
@@ -192,7 +192,7 @@ async fn answers_reads(sessions: &SessionService) -> Result<Arc<ClusterView>, St
 
 async fn accepts_changes(sessions: &SessionService) -> Result<(), String> {
     answers_reads(sessions).await?;
-    let cluster = sessions.renewed_cluster(PATIENCE).await;
+    let cluster = sessions.renewed_cluster(CLIENT_TIMEOUT).await;
     let own = alarms(&cluster, &sessions.applications().statuses());
     why_no_changes(&cluster).or_else(|| blocking_alarm(&cluster, &own)).map_or(Ok(()), Err)
 }

@@ -88,7 +88,7 @@ pub(crate) const REPAIR_REST_FACTOR: u64 = 10;
 /// The longest such pause, in milliseconds, unless the repair has taken more than half as long.
 pub(crate) const REPAIR_REST_MS_MAX: u64 = 100_000;
 /// Milliseconds for which a repair that is due lets revisions and votes go first.
-pub(crate) const REPAIR_PATIENCE_MS: u64 = 1_000;
+pub(crate) const REPAIR_DEFER_MS: u64 = 1_000;
 /// Milliseconds for which it then holds new votes back, so that the prepared changes can end.
 pub(crate) const REPAIR_HOLD_MS: u64 = 100;
 /// Ranges of revisions for which the agent knows that no fault of an application concerns them.

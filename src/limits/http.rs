@@ -3,7 +3,7 @@
 /// Bytes of the request line and the header fields.
 pub(crate) const HTTP_HEAD_BYTES_MAX: u16 = 32 << 10;
 /// Seconds for the head of a request on a connection without a login, and between two parts of a body.
-pub(crate) const HTTP_PATIENCE_S: u64 = 10;
+pub(crate) const HTTP_READ_TIMEOUT_S: u64 = 10;
 /// Bytes that a body must bring for each further second.
 pub(crate) const HTTP_BODY_RATE_MIN: usize = 1 << 10;
 /// Seconds for which the connection of a user stays open without a request. Load balancers often wait for 60.

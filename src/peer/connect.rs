@@ -39,7 +39,7 @@ const KEEPALIVE: Duration = Duration::from_secs(10);
 const NAME_HEAD_START: Duration = Duration::from_millis(100);
 /// The way to members and seeds. Both must prove who they are, so an outdated address does no harm.
 pub(super) const DIALER: Dialer<'_> =
-    Dialer { lookup: Lookup::Recent, patience: HANDSHAKE_TIMEOUT, device: None };
+    Dialer { lookup: Lookup::Recent, connect_timeout: HANDSHAKE_TIMEOUT, device: None };
 
 /// The reason why there is no connection to a member.
 #[derive(Debug, thiserror::Error)]

@@ -107,10 +107,11 @@ impl ClusterSecret {
         .await?;
 
         // A search waits for the state of every seed.
-        let patience =
+        let time_limit =
             if matches!(request, SeedRequest::State) { STEP_TIMEOUT } else { ANSWER_TIMEOUT };
         let reading = frame::read(&mut stream, PEER_OPENING_BYTES_MAX, ANSWER_TIMEOUT);
-        let reply = timeout(patience, reading).await.map_err(|_elapsed| late("the question"))??;
+        let reply =
+            timeout(time_limit, reading).await.map_err(|_elapsed| late("the question"))??;
         Ok(postcard::from_bytes(reply.strip_prefix(&theirs).context(OTHER_SECRET)?)?)
     }
 

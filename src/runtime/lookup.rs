@@ -55,12 +55,12 @@ impl Lookup {
     async fn resolve(self, name: &str, resolver: Resolver) -> Answer {
         let mut answers = begin(name, resolver).map_err(|it| (it.kind(), it.to_string()))?;
         let takes_last = self == Self::Recent && answers.borrow().is_some();
-        let patience = match takes_last {
+        let time_limit = match takes_last {
             true => Duration::from_millis(LOOKUP_HEAD_START_MS),
             false => Duration::from_secs(LOOKUP_S),
         };
 
-        let is_answered = timeout(patience, answers.changed()).await.is_ok();
+        let is_answered = timeout(time_limit, answers.changed()).await.is_ok();
         let answer = answers.borrow().clone().filter(|_| is_answered || takes_last);
         answer.unwrap_or_else(|| {
             Err((io::ErrorKind::Other, format!("no name server has answered in {LOOKUP_S} s")))

@@ -27,7 +27,7 @@ static BUDGET: OnceLock<ProcessBudget> = OnceLock::new();
 
 thread_local! {
     /// The time for which this thread may still wait in `wait_for_space`.
-    static PATIENCE_MS: Cell<u64> = const { Cell::new(0) };
+    static WAIT_BUDGET_MS: Cell<u64> = const { Cell::new(0) };
 }
 
 struct ProcessBudget {
@@ -247,7 +247,7 @@ pub(super) fn trim_for_large_block() {
 /// earlier revision in turn, which may not fit beside them. The largest one has so many bytes.
 pub(crate) fn yield_to_requests(bytes: usize) {
     if is_frugal() {
-        PATIENCE_MS.set(SNAPSHOT_PAUSES_MS_MAX);
+        WAIT_BUDGET_MS.set(SNAPSHOT_PAUSES_MS_MAX);
         wait_for_space(u64::try_from(bytes).unwrap_or(u64::MAX));
     }
 }
@@ -261,8 +261,8 @@ pub(super) fn wait_for_space(bytes: u64) {
 
     let Some(budget) = BUDGET.get().filter(|_| bytes > FREE_GROWTH_BYTES) else { return };
     let size_max = budget.short_from().saturating_sub(bytes);
-    while PATIENCE_MS.get() >= PAUSE_MS && budget.size() > size_max {
-        PATIENCE_MS.set(PATIENCE_MS.get() - PAUSE_MS);
+    while WAIT_BUDGET_MS.get() >= PAUSE_MS && budget.size() > size_max {
+        WAIT_BUDGET_MS.set(WAIT_BUDGET_MS.get() - PAUSE_MS);
         #[expect(clippy::disallowed_methods, reason = "nothing announces that memory is free")]
         std::thread::sleep(Duration::from_millis(PAUSE_MS));
         allocator::give_back();

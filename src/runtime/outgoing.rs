@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 pub(crate) struct Dialer<'a> {
     pub(crate) lookup: Lookup,
     /// The time that each address has to accept the connection.
-    pub(crate) patience: Duration,
+    pub(crate) connect_timeout: Duration,
     /// The network device or VRF to use, whatever the routes say.
     pub(crate) device: Option<&'a str>,
 }
@@ -66,7 +66,7 @@ impl Dialer<'_> {
 
     async fn connect_to(self, address: SocketAddr) -> io::Result<TcpStream> {
         let connecting = socket(address, self.device)?.connect(address);
-        timeout(self.patience, connecting)
+        timeout(self.connect_timeout, connecting)
             .await
             .map_err(|_elapsed| late("the TCP connection"))?
             .map_err(|error| with_zone_advice(error, address))

@@ -5,7 +5,7 @@ use super::access::Authorized;
 use super::auth::accounts::DefinedIn;
 use super::auth::logins::PasswordAttempt;
 use super::write::resources::plain_commit;
-use crate::limits::{HTTP_PATIENCE_S, PRIVATE_CANDIDATE_BYTES_MAX};
+use crate::limits::{HTTP_READ_TIMEOUT_S, PRIVATE_CANDIDATE_BYTES_MAX};
 use crate::policy::incoming::Incoming;
 use crate::policy::startup::Save;
 use crate::runtime::login::Login;
@@ -147,7 +147,7 @@ impl ClientSession {
         let attempt = PasswordAttempt::new(&self.service.accounts, &self.user, password, source);
 
         let Ok(permit) =
-            timeout(Duration::from_secs(HTTP_PATIENCE_S), attempt.wait_for_permit()).await
+            timeout(Duration::from_secs(HTTP_READ_TIMEOUT_S), attempt.wait_for_permit()).await
         else {
             return Err(failed("too many logins have failed: try again later"));
         };

@@ -35,9 +35,15 @@ impl NetworkDevice {
         outgoing::socket(address, self.0.as_deref())
     }
 
-    /// Connects to `host:port` through this device. Each address has the time `patience`.
-    pub(super) async fn connect(&self, name: &str, patience: Duration) -> io::Result<TcpStream> {
-        Dialer { lookup: Lookup::Fresh, patience, device: self.0.as_deref() }.connect(name).await
+    /// Connects to `host:port` through this device. Each address has the time `connect_timeout`.
+    pub(super) async fn connect(
+        &self,
+        name: &str,
+        connect_timeout: Duration,
+    ) -> io::Result<TcpStream> {
+        Dialer { lookup: Lookup::Fresh, connect_timeout, device: self.0.as_deref() }
+            .connect(name)
+            .await
     }
 }
 

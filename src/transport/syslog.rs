@@ -9,7 +9,7 @@ use super::tls::receiver::ReceiverVerifier;
 use crate::credentials::certificates::{CredentialError, certificates, private_key};
 use crate::credentials::cryptography::tls_provider;
 use crate::credentials::x509::trust::ClientTrust;
-use crate::limits::{CERTIFICATE_FILE_BYTES_MAX, SYSLOG_PATIENCE_MS};
+use crate::limits::{CERTIFICATE_FILE_BYTES_MAX, SYSLOG_TIMEOUT_MS};
 use crate::runtime::clock;
 use crate::runtime::lookup::{Lookup, with_zone_advice};
 use crate::runtime::outgoing::Dialer;
@@ -70,7 +70,7 @@ impl SyslogConnection {
             SyslogAddress::Local(path) => {
                 let socket = UnixDatagram::unbound()?;
                 socket.connect(path)?;
-                socket.set_write_timeout(Some(patience()))?;
+                socket.set_write_timeout(Some(io_timeout()))?;
                 Ok(Self::Local(socket))
             }
             SyslogAddress::Udp(name) => open_udp(name, skipped).map(Self::Udp),
@@ -136,7 +136,7 @@ fn flush_stream(mut socket: &TcpStream, unwritten: &mut Vec<u8>) -> io::Result<(
         if unwritten.is_empty() && queue.unacknowledged_bytes == 0 {
             return Ok(());
         }
-        if waited() < patience() {
+        if waited() < io_timeout() {
             continue;
         }
         if queue.retransmissions < RETRANSMISSIONS_MAX {
@@ -149,8 +149,8 @@ fn flush_stream(mut socket: &TcpStream, unwritten: &mut Vec<u8>) -> io::Result<(
     }
 }
 
-fn patience() -> Duration {
-    Duration::from_millis(SYSLOG_PATIENCE_MS.into())
+fn io_timeout() -> Duration {
+    Duration::from_millis(SYSLOG_TIMEOUT_MS.into())
 }
 
 fn block_on<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
@@ -177,14 +177,14 @@ fn open_udp(name: &str, skipped: usize) -> io::Result<UdpSocket> {
 }
 
 fn open_tcp(name: &str) -> io::Result<TcpStream> {
-    let dialer = Dialer { lookup: Lookup::Fresh, patience: patience(), device: None };
+    let dialer = Dialer { lookup: Lookup::Fresh, connect_timeout: io_timeout(), device: None };
     let stream = block_on(async { dialer.connect(name).await?.into_std() })?;
     stream.set_nonblocking(false)?;
-    stream.set_read_timeout(Some(patience()))?;
-    stream.set_write_timeout(Some(patience()))?;
+    stream.set_read_timeout(Some(io_timeout()))?;
+    stream.set_write_timeout(Some(io_timeout()))?;
     // TCP_USER_TIMEOUT is not set, because it also ends the connection to a receiver that pauses.
     sockopt::set_socket_keepalive(&stream, true)?;
-    sockopt::set_tcp_keepidle(&stream, patience())?;
+    sockopt::set_tcp_keepidle(&stream, io_timeout())?;
     Ok(stream)
 }
 

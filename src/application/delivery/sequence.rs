@@ -11,7 +11,7 @@ use crate::application::changed_paths::ChangedPaths;
 use crate::application::losses::Losses;
 use crate::application::planted::{Bug, is_planted};
 use crate::limits::{
-    APPLICATION_PIPELINE_MAX, APPLICATION_PIPELINE_MS, REPAIR_HOLD_MS, REPAIR_PATIENCE_MS,
+    APPLICATION_PIPELINE_MAX, APPLICATION_PIPELINE_MS, REPAIR_DEFER_MS, REPAIR_HOLD_MS,
 };
 use quorate_model::api::hook::{CallId, HookAnswer};
 use quorate_model::base::time::Timestamp;
@@ -210,7 +210,7 @@ impl Sequence {
         let urgent = device.overdue_repair().into_iter().chain(self.loss_due()).min();
         let is_urgent = urgent.is_some_and(|due| due <= now) && !self.prepared.is_empty();
         if let Some(attach) = self.kind.attach().filter(|_| is_urgent)
-            && now >= self.hold_end.plus_ms(REPAIR_PATIENCE_MS)
+            && now >= self.hold_end.plus_ms(REPAIR_DEFER_MS)
             && !self.backlog.is_empty()
         {
             self.hold_end = now.plus_ms(REPAIR_HOLD_MS.min(attach.deadline_ms / 4));

@@ -98,7 +98,7 @@ impl Flushes {
     }
 
     /// Returns when the agent stops going on beside the running flush.
-    pub(super) fn patience_ends(&self) -> Option<Timestamp> {
+    pub(super) fn slow_deadline(&self) -> Option<Timestamp> {
         self.running.map(|flush| flush.began.plus_ms(SLOW_DISK_MS))
     }
 
@@ -196,7 +196,7 @@ impl Engine {
     /// Waits for a flush that takes too long. A member whose disk hangs must fall silent, so that the
     /// others elect another leader and stop waiting for it.
     pub(super) fn await_slow_flush(&mut self, now: Timestamp) -> Result<(), EngineError> {
-        if self.flushes.patience_ends().is_some_and(|end| end <= now) {
+        if self.flushes.slow_deadline().is_some_and(|end| end <= now) {
             self.await_running_flush()?;
         }
         Ok(())

@@ -245,8 +245,8 @@ pub(super) fn delay_opening(
         for seed in &addresses {
             // The first address of a name may be dead.
             let second_address_ms = seed.parse::<SocketAddr>().map_or(NEXT_ADDRESS_MS, |_| 0);
-            let patience = LINEAGE_TIMEOUT + Duration::from_millis(second_address_ms);
-            let answer = timeout(patience, Box::pin(secret.lineage(seed, None))).await;
+            let wait_max = LINEAGE_TIMEOUT + Duration::from_millis(second_address_ms);
+            let answer = timeout(wait_max, Box::pin(secret.lineage(seed, None))).await;
             if matches!(answer, Ok(Some(other)) if other != lineage) {
                 // This returns early when the agent ends.
                 agent.seen(TAKEOVER_NEWS_TIMEOUT, |_| None::<()>).await;

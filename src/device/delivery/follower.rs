@@ -152,8 +152,8 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         let mut step = pin!(step);
         let attach = &self.registration.attach;
         if attach.is_validator() && !self.is_applying.load(Ordering::Relaxed) {
-            let patience = Duration::from_millis(COMMIT_SLOW_MS.min(attach.deadline_ms / 4));
-            if let Ok(result) = timeout(patience, &mut step).await {
+            let slow_after = Duration::from_millis(COMMIT_SLOW_MS.min(attach.deadline_ms / 4));
+            if let Ok(result) = timeout(slow_after, &mut step).await {
                 return Ok(result);
             }
             self.is_applying.store(true, Ordering::Relaxed);

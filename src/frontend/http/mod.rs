@@ -31,7 +31,7 @@ use self::login::Logins;
 use self::sessions::SessionPool;
 use self::subscriptions::WebSubscriptions;
 use crate::limits::{
-    DRAIN_TIMEOUT_S, HTTP_CANCELLED_MAX, HTTP_HEAD_BYTES_MAX, HTTP_IDLE_S, HTTP_PATIENCE_S,
+    DRAIN_TIMEOUT_S, HTTP_CANCELLED_MAX, HTTP_HEAD_BYTES_MAX, HTTP_IDLE_S, HTTP_READ_TIMEOUT_S,
     HTTP_REQUESTS_MAX, HTTP_SEND_BUFFER_BYTES,
 };
 use crate::runtime::admission::{AdmissionControl, ConnectionPermit, InSession};
@@ -56,7 +56,7 @@ use tokio::time::{sleep, timeout};
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The time that the agent waits for the next part of a request.
-const READ_TIMEOUT: Duration = Duration::from_secs(HTTP_PATIENCE_S);
+const READ_TIMEOUT: Duration = Duration::from_secs(HTTP_READ_TIMEOUT_S);
 
 /// The state that all connections share.
 #[derive(Clone)]
@@ -204,7 +204,7 @@ impl WebClient {
             }
 
             let has_login = self.admitted.get().is_some();
-            let timeout_s = if has_login { HTTP_IDLE_S } else { HTTP_PATIENCE_S };
+            let timeout_s = if has_login { HTTP_IDLE_S } else { HTTP_READ_TIMEOUT_S };
             if clock::now().ms_since(active_at) >= 1000 * timeout_s {
                 return;
             }

@@ -161,9 +161,9 @@ impl SessionService {
         // The open question may wait for an application that this change does not concern. And the
         // answers of a member with a fault hold only for their own revision.
         let (_, are_answers_shared) = *lock(&queries.last);
-        let patience = Duration::from_millis(OUTCOME_SHARED_WAIT_MS);
+        let wait_max = Duration::from_millis(OUTCOME_SHARED_WAIT_MS);
         let _guard = match are_answers_shared {
-            true => timeout(patience, queries.in_flight.lock()).await.ok(),
+            true => timeout(wait_max, queries.in_flight.lock()).await.ok(),
             false => None,
         };
         if queries.has_answer_to(query) {

@@ -262,12 +262,12 @@ impl SessionService {
         query: ApplicationsQuery,
         limit: WaitLimit,
     ) -> (String, Vec<Laggard>) {
-        let patience = Duration::from_millis(queried.wait_ms.saturating_add(OUTCOME_REPORT_MS));
-        let until = limit.cut(Instant::now() + patience);
+        let wait_max = Duration::from_millis(queried.wait_ms.saturating_add(OUTCOME_REPORT_MS));
+        let until = limit.cut(Instant::now() + wait_max);
         let answer = tokio::select! {
             biased;
             answer = timeout_at(until, self.query_shared(&member, &query)) => answer.ok(),
-            Some(()) = self.sees_down(&member, patience) => None,
+            Some(()) = self.sees_down(&member, wait_max) => None,
         };
 
         let laggards = match answer {
@@ -354,8 +354,8 @@ impl SessionService {
             return Ok(self.answer_query(query).await);
         }
 
-        let patience = Duration::from_millis(RETRY_WAIT_MS + OUTCOME_REPORT_MS);
-        timeout(patience, self.query_applications(member, &query)).await.unwrap_or_else(|_late| {
+        let wait_max = Duration::from_millis(RETRY_WAIT_MS + OUTCOME_REPORT_MS);
+        timeout(wait_max, self.query_applications(member, &query)).await.unwrap_or_else(|_late| {
             let message = format!("{member} has not answered in time");
             Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message))
         })

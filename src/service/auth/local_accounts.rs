@@ -32,7 +32,7 @@ use tokio::time::timeout;
 /// The files with the names of the local users and groups.
 const PASSWD: &str = "/etc/passwd";
 const GROUP: &str = "/etc/group";
-const PATIENCE: Duration = Duration::from_secs(ACCOUNT_LOOKUP_TIMEOUT_S);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(ACCOUNT_LOOKUP_TIMEOUT_S);
 
 /// Looks up the account of each local connection once.
 pub(crate) struct LocalAccounts {
@@ -109,7 +109,8 @@ impl LocalAccounts {
         let Ok(_waiting) = self.waiting.try_acquire() else {
             return Err(io::Error::other("too many connections wait for the name service"));
         };
-        let _permit = timeout(PATIENCE, self.running.acquire()).await?.map_err(io::Error::other)?;
+        let _permit =
+            timeout(LOOKUP_TIMEOUT, self.running.acquire()).await?.map_err(io::Error::other)?;
         look_up.await
     }
 }
@@ -137,7 +138,7 @@ impl LocalClient {
             })
         };
         let from_name_service =
-            || gid_in(output_of("getent", &["passwd", &uid.to_string()], PATIENCE).ok()?);
+            || gid_in(output_of("getent", &["passwd", &uid.to_string()], LOOKUP_TIMEOUT).ok()?);
         match gid_in(text_of(PASSWD)).or_else(from_name_service) {
             Some(gid) => Ok(Self { uid, gid }),
             None if is_admin(uid) => Ok(Self { uid, gid: rustix::process::getegid().as_raw() }),
@@ -215,17 +216,17 @@ pub(crate) fn group_id(group: &str) -> io::Result<u32> {
         line.split(':').nth(2)?.parse().ok()
     };
     let from_name_service =
-        || number_in(output_of("getent", &["group", "--", group], PATIENCE).ok()?);
+        || number_in(output_of("getent", &["group", "--", group], LOOKUP_TIMEOUT).ok()?);
     let found = group.parse().ok().or_else(|| number_in(text_of(GROUP))).or_else(from_name_service);
     found.ok_or_else(|| io::Error::other("there is no such group"))
 }
 
 fn query_name_service(uid: u32, gid: u32) -> io::Result<Identity> {
-    let name = name_in(&output_of("getent", &["passwd", &uid.to_string()], PATIENCE)?, uid);
+    let name = name_in(&output_of("getent", &["passwd", &uid.to_string()], LOOKUP_TIMEOUT)?, uid);
     // Ask for numbers, because the names of groups can contain spaces.
-    let numbers = name.as_ref().map(|name| output_of("id", &["-G", "--", name], PATIENCE));
+    let numbers = name.as_ref().map(|name| output_of("id", &["-G", "--", name], LOOKUP_TIMEOUT));
     let query = format!("group {gid} {}", numbers.transpose()?.unwrap_or_default());
-    let lines = output_of("getent", &Vec::from_iter(query.split_whitespace()), PATIENCE)?;
+    let lines = output_of("getent", &Vec::from_iter(query.split_whitespace()), LOOKUP_TIMEOUT)?;
     let mut groups: Vec<SmolStr> =
         lines.lines().filter_map(|line| Some(line.split_once(':')?.0.into())).collect();
     groups.sort();
@@ -233,11 +234,11 @@ fn query_name_service(uid: u32, gid: u32) -> io::Result<Identity> {
     Ok(Identity { groups, ..Identity::of_user(name.unwrap_or_else(|| uid.to_string())) })
 }
 
-/// Runs a program and returns its output. Kills it if it is silent for `patience`.
-fn output_of(program: &str, arguments: &[&str], patience: Duration) -> io::Result<String> {
+/// Runs a program and returns its output. Kills it if it is silent for `read_timeout`.
+fn output_of(program: &str, arguments: &[&str], read_timeout: Duration) -> io::Result<String> {
     // Unlike a pipe, a socket can have a timeout.
     let (reader, writer) = std::os::unix::net::UnixStream::pair()?;
-    reader.set_read_timeout(Some(patience))?;
+    reader.set_read_timeout(Some(read_timeout))?;
     let mut child = Command::new(program)
         .args(arguments)
         .stdin(Stdio::null())
@@ -311,7 +312,7 @@ fn groups_in(group: &str, user: &str, gid: u32) -> Vec<SmolStr> {
 #[cfg(test)]
 mod tests {
     use super::{
-        ACCOUNT_LOOKUPS_MAX, ACCOUNT_LOOKUPS_WAITING_MAX, Duration, LocalAccounts, PATIENCE,
+        ACCOUNT_LOOKUPS_MAX, ACCOUNT_LOOKUPS_WAITING_MAX, Duration, LOOKUP_TIMEOUT, LocalAccounts,
         groups_in, identity_of, is_admin, name_in, output_of, query_name_service,
     };
     use std::sync::Arc;
@@ -324,15 +325,16 @@ mod tests {
         for _ in 0..=ACCOUNT_LOOKUPS_WAITING_MAX {
             let accounts = Arc::clone(&accounts);
             let slow = async {
-                sleep(2 * PATIENCE).await;
+                sleep(2 * LOOKUP_TIMEOUT).await;
                 Ok(())
             };
             clients
                 .spawn(async move { (accounts.with_permit(slow).await.is_ok(), start.elapsed()) });
         }
         let mut expected = vec![(false, Duration::ZERO)];
-        expected.extend([(false, PATIENCE); ACCOUNT_LOOKUPS_WAITING_MAX - ACCOUNT_LOOKUPS_MAX]);
-        expected.extend([(true, 2 * PATIENCE); ACCOUNT_LOOKUPS_MAX]);
+        expected
+            .extend([(false, LOOKUP_TIMEOUT); ACCOUNT_LOOKUPS_WAITING_MAX - ACCOUNT_LOOKUPS_MAX]);
+        expected.extend([(true, 2 * LOOKUP_TIMEOUT); ACCOUNT_LOOKUPS_MAX]);
         assert_eq!(clients.join_all().await, expected);
     }
 
@@ -356,8 +358,8 @@ mod tests {
     #[test]
     fn late_endless_and_failed_answers_are_errors() {
         assert!(output_of("sleep", &["600"], Duration::from_millis(10)).is_err());
-        assert!(output_of("yes", &[], PATIENCE).is_err());
-        assert!(output_of("false", &[], PATIENCE).is_err());
+        assert!(output_of("yes", &[], LOOKUP_TIMEOUT).is_err());
+        assert!(output_of("false", &[], LOOKUP_TIMEOUT).is_err());
     }
 
     #[test]

@@ -21,7 +21,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// The wait for the agent or for an application. A hang may be the reason for the archive.
-const PATIENCE: Duration = Duration::from_secs(1);
+const COLLECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 const APPLICATIONS: &str = "/quorate-cluster:cluster-state/application";
 
@@ -46,7 +46,7 @@ pub(super) async fn collect(session: &ClientSession) -> MemberFiles {
         ("alarms.txt", Ok(alarms(session, cluster).await)),
         ("applications.txt", applications.map(|root| print(root, DataFormat::Braces))),
         ("history.txt", history.map(|root| report(StateReport::History, root))),
-        ("metrics.txt", Ok(service.metrics(PATIENCE).await)),
+        ("metrics.txt", Ok(service.metrics(COLLECT_TIMEOUT).await)),
         ("log.txt", Ok(text(recent_log::lines()))),
         ("settings.json", Ok(service.node_files.settings.clone())),
     ];
@@ -106,7 +106,7 @@ async fn state_and_gaps(
     let read = session.read(Read::Get { filter, mode: RetrievalMode::Explicit }, options);
 
     let answered =
-        timeout(2 * PATIENCE, Box::pin(read)).await.map_err(|_late| "it takes too long")?;
+        timeout(2 * COLLECT_TIMEOUT, Box::pin(read)).await.map_err(|_late| "it takes too long")?;
     let answered = answered.map_err(|error| error.message)?;
     match answered.output {
         ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) => {

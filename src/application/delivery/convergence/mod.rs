@@ -34,7 +34,7 @@ use crate::application::changed_paths::ChangedPaths;
 use crate::application::changes::FullSyncExtras;
 use crate::application::losses::{LossExtent, Losses};
 use crate::application::outline::Outline;
-use crate::limits::REPAIR_PATIENCE_MS;
+use crate::limits::REPAIR_DEFER_MS;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::path_edit::key_path;
@@ -444,7 +444,7 @@ impl Convergence {
     /// Returns from when the next repair overtakes revisions and votes.
     pub(super) fn overdue_repair(&self) -> Option<Timestamp> {
         let due = self.repairs.due().filter(|_| self.options.lets_failures_wait)?;
-        Some(due.plus_ms(REPAIR_PATIENCE_MS))
+        Some(due.plus_ms(REPAIR_DEFER_MS))
     }
 
     /// Returns whether the hooks have got their first content, and have no open commit.

@@ -1,7 +1,7 @@
 //! Decides when a leader switches its cluster to other models (PROTOCOL K2, K3, K5).
 
 use crate::limits::{
-    SWITCH_CATCH_UP_MS, SWITCH_DRAIN_MS, SWITCH_PATIENCE_MS, SWITCH_PAUSE_MS, SWITCH_STEP_MS,
+    SWITCH_CATCH_UP_MS, SWITCH_DRAIN_MS, SWITCH_PAUSE_MS, SWITCH_STEP_MS, SWITCH_TIMEOUT_MS,
 };
 use quorate_model::base::models::OnLoss;
 use quorate_model::base::time::Timestamp;
@@ -59,15 +59,15 @@ impl SwitchPlan {
         }
         let waited_ms = now.ms_since(*self.agreed_at.get_or_insert(now));
         let may_begin =
-            (!inputs.is_in_use || self.forced.is_some() || waited_ms >= SWITCH_PATIENCE_MS)
+            (!inputs.is_in_use || self.forced.is_some() || waited_ms >= SWITCH_TIMEOUT_MS)
                 && (!inputs.has_laggard || waited_ms >= SWITCH_CATCH_UP_MS);
         if self.stage == Stage::Serving && may_begin && now >= self.next_attempt {
             self.stage = Stage::Draining(now);
             self.attempt = now;
         }
-        let drain_ms = (SWITCH_DRAIN_MS << self.attempts.min(16)).min(SWITCH_PATIENCE_MS);
+        let drain_ms = (SWITCH_DRAIN_MS << self.attempts.min(16)).min(SWITCH_TIMEOUT_MS);
         // Six doublings reach the longest timeout of a converter.
-        let try_ms = SWITCH_PATIENCE_MS << self.attempts.min(6);
+        let try_ms = SWITCH_TIMEOUT_MS << self.attempts.min(6);
         self.stage = match self.stage {
             Stage::Draining(_) | Stage::Trying(_) if inputs.is_quiet && inputs.is_tried => {
                 Stage::Leaving(now)

@@ -55,13 +55,13 @@ impl AlarmTracker {
         alarms: Vec<NodeAlarm>,
     ) -> Vec<(AlarmChange, DatedAlarm)> {
         self.has_started |= matches!(phase, NodePhase::Ready | NodePhase::Stale);
-        let patience_ms = self.patience_ms();
+        let raise_delay_ms = self.raise_delay_ms();
         let (mut earlier, mut changes) = (std::mem::take(&mut self.causes), Vec::new());
         for alarm in alarms {
             let key = (alarm.id, alarm.resource.clone());
             let (began, due, severity) = match earlier.remove(&key) {
                 Some(known) => (known.began, known.due, known.alarm.severity),
-                None => (now, Some(now.monotonic.plus_ms(patience_ms)), alarm.severity),
+                None => (now, Some(now.monotonic.plus_ms(raise_delay_ms)), alarm.severity),
             };
             let change = match due {
                 Some(due) => (due <= now.monotonic).then_some(AlarmChange::Raised),
@@ -92,7 +92,7 @@ impl AlarmTracker {
             let is_urgent = alarm.blocks_changes
                 || [APPLICATION_MISSING, "participant-failed"].contains(&alarm.id);
             if is_urgent {
-                let due = Some(now.monotonic.plus_ms(self.patience_ms()));
+                let due = Some(now.monotonic.plus_ms(self.raise_delay_ms()));
                 let cause =
                     TrackedCause { alarm: alarm.clone(), began: now, due, absent_since: None };
                 self.causes.entry(key.clone()).or_insert(cause);
@@ -105,7 +105,7 @@ impl AlarmTracker {
         all
     }
 
-    fn patience_ms(&self) -> u64 {
+    fn raise_delay_ms(&self) -> u64 {
         if self.has_started { ALARM_RAISE_MS } else { ALARM_START_MS }
     }
 

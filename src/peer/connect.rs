@@ -5,7 +5,7 @@ use super::doubt::{invites_back, is_removal_proved};
 use super::frame::{self, FrameError};
 use super::greeting::{ConnectionPurpose, Greeting, Opening, PeerMismatch, TAKEN_OVER, one_line};
 use super::link::{LinkIdentity, LinkStage};
-use super::meeting::TakeoverNews;
+use super::meeting::TakeoverInfo;
 use super::server::PeerContext;
 use super::tls::key_of;
 use super::{PeerEvent, meeting, models};
@@ -67,7 +67,7 @@ pub(super) enum DialError {
     #[error("refused: {0}")]
     Removed(String),
     #[error("{TAKEN_OVER}")]
-    TakenOver(Box<TakeoverNews>),
+    TakenOver(Box<TakeoverInfo>),
     /// The member serves other models. It sends their texts on this connection.
     #[error("refused: {1}")]
     OtherModels(ServedModels, String, Box<TlsStream<TcpStream>>),
@@ -252,12 +252,12 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
 async fn act_on(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError) {
     let member = peer.incarnation;
     // A node that was removed must not be able to stop the members.
-    if let DialError::TakenOver(news) = &error
+    if let DialError::TakenOver(takeover) = &error
         && (shared.links.is_confirmed(member, peer.key).await
             || shared.links.is_undisputed(member, peer.key)
                 && meeting::has_other_lineage(shared, &peer.address).await)
     {
-        let TakeoverNews { fork, side } = **news;
+        let TakeoverInfo { fork, side } = **takeover;
         shared.events.send(PeerEvent::TakenOver { by: member, fork, side }).await;
     }
     if shows_removal(shared, peer, &error).await {
@@ -384,8 +384,8 @@ async fn greet(
             Ok((stream, greeting))
         }
         Some(Opening::Refused(why)) if why == TAKEN_OVER => {
-            let news = meeting::query_survivor(shared, &mut stream).await?;
-            Err(DialError::TakenOver(Box::new(news)))
+            let takeover = meeting::query_survivor(shared, &mut stream).await?;
+            Err(DialError::TakenOver(Box::new(takeover)))
         }
         Some(Opening::Refused(why)) => Err(DialError::Refused(one_line(&why))),
         Some(Opening::Removed(why)) => Err(DialError::Removed(one_line(&why))),

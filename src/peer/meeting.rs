@@ -26,7 +26,7 @@ const MEMBER_PAUSE: Duration = Duration::from_secs(10);
 
 /// The word of a survivor.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct TakeoverNews {
+pub(super) struct TakeoverInfo {
     pub(super) fork: Option<Fork>,
     pub(super) side: Option<OtherSide>,
 }
@@ -110,14 +110,14 @@ pub(super) fn receive_visitor(shared: &PeerContext, visitor: &Side) -> Side {
 pub(super) async fn query_survivor(
     shared: &PeerContext,
     stream: &mut TlsStream<TcpStream>,
-) -> Result<TakeoverNews, FrameError> {
+) -> Result<TakeoverInfo, FrameError> {
     let own = own_side(shared);
     write_opening(stream, &Opening::Meeting(own.clone(), None)).await?;
 
     let Some(Opening::Meeting(survivor, fork)) = read_opening(stream).await? else {
-        return Ok(TakeoverNews::default());
+        return Ok(TakeoverInfo::default());
     };
-    Ok(TakeoverNews { fork, side: Some(own.meet(&survivor)) })
+    Ok(TakeoverInfo { fork, side: Some(own.meet(&survivor)) })
 }
 
 /// Refuses a member of a lineage that this node has left, and answers its question.

@@ -14,7 +14,7 @@ impl LastErrors {
     /// Remembers a problem with a member. Returns whether it differs from the last two. If
     /// there are too many notes, removes those about nodes that are not members, and then that
     /// about the oldest member. In the worst case, its problem is logged once more.
-    pub(super) fn is_news(
+    pub(super) fn insert(
         &mut self,
         member: Incarnation,
         text: &str,
@@ -52,19 +52,19 @@ mod tests {
         let mut errors = LastErrors::default();
         let is_member = |member: Incarnation| member.0 <= 3;
         for member in [1, 2, 3] {
-            assert!(errors.is_news(Incarnation(member), "silent", is_member));
+            assert!(errors.insert(Incarnation(member), "silent", is_member));
         }
         for member in 4..=1000 {
-            assert!(errors.is_news(Incarnation(member), "silent", is_member));
+            assert!(errors.insert(Incarnation(member), "silent", is_member));
             assert!(errors.0.len() <= PEER_LAST_ERRORS_MAX);
         }
-        assert!(!errors.is_news(Incarnation(2), "silent", is_member));
-        assert!(errors.is_news(Incarnation(2), "refused", is_member));
-        assert!(!errors.is_news(Incarnation(2), "silent", is_member));
+        assert!(!errors.insert(Incarnation(2), "silent", is_member));
+        assert!(errors.insert(Incarnation(2), "refused", is_member));
+        assert!(!errors.insert(Incarnation(2), "silent", is_member));
         errors.forget(Incarnation(2));
-        assert!(errors.is_news(Incarnation(2), "refused", is_member));
+        assert!(errors.insert(Incarnation(2), "refused", is_member));
         for member in 1001..=2000 {
-            assert!(errors.is_news(Incarnation(member), "silent", |_| true));
+            assert!(errors.insert(Incarnation(member), "silent", |_| true));
             assert!(errors.0.len() <= PEER_LAST_ERRORS_MAX);
         }
     }

@@ -104,8 +104,8 @@ impl Roster {
     /// may be newer, and is then kept.
     pub(super) fn follow(&self, list: MemberList) {
         self.0.send_if_modified(|known| {
-            let is_news = list.at >= known.log.at && list != known.log;
-            if is_news {
+            let has_changed = list.at >= known.log.at && list != known.log;
+            if has_changed {
                 // If the log changes the record of a member, the address in it is newer than the
                 // stated one.
                 let KnownMembers { log, advertised, .. } = known;
@@ -116,7 +116,7 @@ impl Roster {
                 known.log = list;
                 known.tidy();
             }
-            is_news
+            has_changed
         });
     }
 

@@ -294,7 +294,7 @@ impl PeerContext {
     /// Logs a problem with a member, unless it is the same as the last one.
     pub(super) fn log_error(&self, member: Incarnation, text: String, is_expected: bool) {
         let is_member = |member| matches!(self.roster.status(member), MemberStatus::Member(_));
-        if !lock(&self.last_errors).is_news(member, &text, is_member) {
+        if !lock(&self.last_errors).insert(member, &text, is_member) {
             tracing::debug!("{text}");
         } else if is_expected {
             tracing::info!("{text}");
@@ -311,13 +311,13 @@ impl PeerContext {
             return self.log_error(from, text.to_owned(), is_expected);
         }
         let is_member = |member| matches!(self.roster.status(member), MemberStatus::Member(_));
-        let is_news = lock(&self.last_errors).is_news(unproven, text, is_member);
-        let admitted = if is_news { self.strangers.admit(clock::now()) } else { None };
+        let is_new = lock(&self.last_errors).insert(unproven, text, is_member);
+        let admitted = if is_new { self.strangers.admit(clock::now()) } else { None };
         match admitted {
             Some(suppressed) if is_expected => tracing::info!(suppressed, "{text}"),
             Some(suppressed) => tracing::warn!(suppressed, "{text}"),
             None => {
-                if is_news {
+                if is_new {
                     // The reason was not logged, so it is still new at the next attempt.
                     self.clear_error(unproven);
                 }

@@ -49,7 +49,7 @@ pub(super) struct Listing {
 
 /// The parameters of `subscribed` and `unsubscribed`.
 #[derive(Clone, Serialize)]
-pub(crate) struct SubscriberNews {
+pub(crate) struct SubscriberParameters {
     subscription: u64,
     session: u32,
     user: String,
@@ -70,7 +70,7 @@ pub(crate) struct SubscriberWatch {
     pub(crate) last_number: u64,
     /// The access rules, and the subscriptions with all their matches, at the last look.
     rules: Container,
-    announced: BTreeMap<u64, (Arc<Subscriber>, SubscriberNews)>,
+    announced: BTreeMap<u64, (Arc<Subscriber>, SubscriberParameters)>,
 }
 
 impl Subscribers {
@@ -163,7 +163,7 @@ impl SubscriberWatch {
     }
 
     /// Waits for a change, and returns the method and the parameters of each message about it.
-    pub(crate) async fn next(&mut self) -> Vec<(&'static str, SubscriberNews)> {
+    pub(crate) async fn next(&mut self) -> Vec<(&'static str, SubscriberParameters)> {
         let has_new_rules = self.changed().await;
         let table = {
             let locked = self.table.borrow_and_update();
@@ -176,16 +176,16 @@ impl SubscriberWatch {
         for (number, (subscriber, _)) in table {
             let announced = earlier.remove(&number);
             let now = match &announced {
-                Some((same, news)) if Arc::ptr_eq(same, &subscriber) && !has_new_rules => {
-                    news.clone()
+                Some((same, parameters)) if Arc::ptr_eq(same, &subscriber) && !has_new_rules => {
+                    parameters.clone()
                 }
                 _ => self.describe(number, &subscriber).await,
             };
 
-            let before = announced.map(|(_, news)| news.matches).unwrap_or_default();
+            let before = announced.map(|(_, parameters)| parameters.matches).unwrap_or_default();
             let only = |these: &[usize], not: &[usize]| {
                 let matches = these.iter().copied().filter(|index| !not.contains(index)).collect();
-                SubscriberNews { matches, ..now.clone() }
+                SubscriberParameters { matches, ..now.clone() }
             };
             if before != now.matches {
                 messages.push(("unsubscribed", only(&before, &now.matches)));
@@ -195,8 +195,8 @@ impl SubscriberWatch {
         }
 
         // A session may have ended one subscription, and then begun another.
-        let ended = earlier.into_values().map(|(_, news)| ("unsubscribed", news));
-        ended.chain(messages).filter(|(_, news)| !news.matches.is_empty()).collect()
+        let ended = earlier.into_values().map(|(_, parameters)| ("unsubscribed", parameters));
+        ended.chain(messages).filter(|(_, parameters)| !parameters.matches.is_empty()).collect()
     }
 
     /// Waits until the table or the access rules change, and returns whether the rules have.
@@ -220,7 +220,7 @@ impl SubscriberWatch {
         true
     }
 
-    async fn describe(&self, subscription: u64, subscriber: &Subscriber) -> SubscriberNews {
+    async fn describe(&self, subscription: u64, subscriber: &Subscriber) -> SubscriberParameters {
         let schema = &*self.service.server.schema;
         let identity = &subscriber.client.identity;
         let rights =
@@ -230,7 +230,7 @@ impl SubscriberWatch {
             self.wanted.iter().enumerate().filter(|(_, nodes)| nodes.iter().any(can_get));
 
         let view = self.service.agent.view();
-        SubscriberNews {
+        SubscriberParameters {
             subscription,
             session: subscriber.session.0,
             user: identity.user.to_string(),

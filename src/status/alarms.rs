@@ -158,7 +158,7 @@ pub(super) fn lines(state: &ClusterStatus) -> Vec<Line> {
 pub(super) fn lines_of_members(state: &ClusterStatus) -> Vec<Line> {
     let mut subjects: BTreeSet<_> = state.alarms.iter().map(|it| (&it.id, &it.resource)).collect();
     // Only the leader can know more than this node about the silence of a member.
-    let is_news = |it: &&AlarmStatus| {
+    let is_new = |it: &&AlarmStatus| {
         let is_known = state.alarms.iter().any(|own| own.resource == it.resource);
         it.id != "member-silent" || it.member == state.leader && !is_known
     };
@@ -168,7 +168,7 @@ pub(super) fn lines_of_members(state: &ClusterStatus) -> Vec<Line> {
             || it.id == POLICY_NEEDS_MEMBER && it.member == state.leader
     };
 
-    let all = state.member_alarms.iter().filter(is_news);
+    let all = state.member_alarms.iter().filter(is_new);
     all.filter(|it| is_separate(it) || subjects.insert((&it.id, &it.resource)))
         .map(AlarmStatus::line)
         .collect()

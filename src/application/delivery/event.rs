@@ -220,7 +220,7 @@ pub(crate) struct LoadedVersions {
 
 impl Event {
     /// Returns false if the event cannot end a wait for the device, or change its alarms.
-    pub(crate) fn may_be_news(&self) -> bool {
+    pub(crate) fn may_change_status(&self) -> bool {
         !matches!(
             self,
             Self::Committed(_)

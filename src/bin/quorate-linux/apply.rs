@@ -90,7 +90,7 @@ impl Job for Applier {
         let mut has_message = true;
         loop {
             let commit = if has_message { Commit::read(agent)? } else { None };
-            let mut is_affected = self.dhcp.has_news();
+            let mut is_affected = self.dhcp.has_changed();
             if !events.drain(|event| is_affected = is_affected || self.is_affected_by(event))?
                 || is_affected
             {

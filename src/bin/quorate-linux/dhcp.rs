@@ -66,21 +66,21 @@ impl DhcpClients {
     }
 
     /// Returns whether a lease has changed or ended, or a client has ended, since the last call.
-    pub(crate) fn has_news(&mut self) -> bool {
-        let mut has_news = self.due.take_if(|due| *due <= clock::uptime()).is_some();
+    pub(crate) fn has_changed(&mut self) -> bool {
+        let mut has_changed = self.due.take_if(|due| *due <= clock::uptime()).is_some();
         self.running.retain(|_, client| match client.output.read(&mut [0; 256]) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => true,
             Ok(1..) => {
-                has_news = true;
+                has_changed = true;
                 true
             }
             Ok(0) | Err(_) => {
-                has_news = true;
+                has_changed = true;
                 self.paused_until = clock::uptime() + RESTART_PAUSE;
                 false
             }
         });
-        has_news
+        has_changed
     }
 
     /// Starts and stops clients, and returns the valid leases. Adds the interfaces without one to

@@ -18,7 +18,7 @@ use crate::agent::views::Indexes;
 use crate::level::ONE_CANDIDATE;
 use crate::raft::{RaftNode, RaftStartError};
 use crate::replication::entry::Entry;
-use crate::replication::message::{FreeSpace, ValidatorNews, Verdict};
+use crate::replication::message::{FreeSpace, ValidatorStatus, Verdict};
 use crate::replication::state::State;
 use crate::rules::Rule;
 use crate::rules::Rules;
@@ -69,7 +69,7 @@ pub(super) struct Core {
     /// The answers of the participants of this leader that are not counted yet.
     pub(super) own_verdicts: VecDeque<(ValidationId, Verdict)>,
     /// The same for the news of its validators.
-    pub(super) own_news: Vec<ValidatorNews>,
+    pub(super) own_validator_statuses: Vec<ValidatorStatus>,
     /// The log index of the last commit that started or extended the pending confirmed commit, and
     /// the time at which this node applied it.
     pub(super) confirmed_since: Option<(LogIndex, Timestamp)>,
@@ -170,7 +170,7 @@ impl Core {
             evaluations: Evaluations::default(),
             origin: Origin::new(),
             own_verdicts: VecDeque::new(),
-            own_news: Vec::new(),
+            own_validator_statuses: Vec::new(),
             confirmed_since: None,
             is_diverged: false,
             rights: KnownRights::default(),

@@ -108,7 +108,7 @@ impl Agent {
                 let request = TxRequest { conditions: *conditions, ..*request };
                 self.leader.take_request(ctx, from, request, view)
             }
-            PeerMessage::Validator(news) => self.leader.hear_of_validator(ctx, news),
+            PeerMessage::Validator(status) => self.leader.hear_of_validator(ctx, status),
             PeerMessage::Abort { txid, term, errors } => {
                 let conclusion = Conclusion::Abort(fault::decode(&errors));
                 self.session.concluded(ctx, txid, term, conclusion);

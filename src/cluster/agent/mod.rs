@@ -285,12 +285,12 @@ impl Agent {
             }
             self.leader.go_on_with_shared(&mut self.ctx);
             self.pass_on();
-            if self.ctx.own_verdicts.is_empty() && self.ctx.own_news.is_empty() {
+            if self.ctx.own_verdicts.is_empty() && self.ctx.own_validator_statuses.is_empty() {
                 break;
             }
 
-            for news in std::mem::take(&mut self.ctx.own_news) {
-                self.leader.hear_of_validator(&mut self.ctx, news);
+            for status in std::mem::take(&mut self.ctx.own_validator_statuses) {
+                self.leader.hear_of_validator(&mut self.ctx, status);
                 self.pass_on();
             }
 

@@ -6,7 +6,7 @@ use crate::agent::fault;
 use crate::agent::notice::Notice;
 use crate::agent::surroundings::AgentContext;
 use crate::level::KNOWN_VALIDATORS;
-use crate::replication::message::{PeerMessage, ValidatorNews};
+use crate::replication::message::{PeerMessage, ValidatorStatus};
 use crate::replication::state::{Member, State};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::validators::{KnownValidators, ValidatorOptions, ValidatorState};
@@ -176,11 +176,13 @@ impl AgentContext {
             return;
         }
 
-        let news = ValidatorNews { name: name.to_owned(), is_back };
+        let status = ValidatorStatus { name: name.to_owned(), is_back };
         match self.node.leader() {
-            Some(leader) if leader == self.parameters.incarnation => self.own_news.push(news),
+            Some(leader) if leader == self.parameters.incarnation => {
+                self.own_validator_statuses.push(status)
+            }
             Some(to) if self.state.level >= KNOWN_VALIDATORS => {
-                self.effects.sends.push(ToPeer { to, message: PeerMessage::Validator(news) });
+                self.effects.sends.push(ToPeer { to, message: PeerMessage::Validator(status) });
             }
             Some(_) | None => {}
         }

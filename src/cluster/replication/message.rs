@@ -158,12 +158,12 @@ pub enum PeerMessage {
     /// Replaces `RequestIf` if the conditions have an exemption. From the feature level `KNOWN_VALIDATORS` on.
     ExemptRequest(Box<ChangeConditions>, Option<SmolStr>, Box<TxRequest>),
     /// To the leader. From the feature level `KNOWN_VALIDATORS` on.
-    Validator(ValidatorNews),
+    Validator(ValidatorStatus),
 }
 
 /// A known validator can vote again, or has just missed a deadline (PROTOCOL L19).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ValidatorNews {
+pub struct ValidatorStatus {
     pub(crate) name: String,
     pub(crate) is_back: bool,
 }

@@ -45,7 +45,7 @@ const PAUSE_MS: (u64, u64) = (50, 30_000);
 /// The time for which a card that starts waits for the lineage of a seed. An empty slot is silent.
 const LINEAGE_TIMEOUT: Duration = Duration::from_millis(250);
 /// The time in which a partner with another lineage proves its takeover, if there was one.
-const TAKEOVER_NEWS_TIMEOUT: Duration = Duration::from_secs(3);
+const TAKEOVER_PROOF_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The way in which a node with seeds goes on.
 pub(super) enum SeedOutcome {
@@ -249,7 +249,7 @@ pub(super) fn delay_opening(
             let answer = timeout(wait_max, Box::pin(secret.lineage(seed, None))).await;
             if matches!(answer, Ok(Some(other)) if other != lineage) {
                 // This returns early when the agent ends.
-                agent.seen(TAKEOVER_NEWS_TIMEOUT, |_| None::<()>).await;
+                agent.seen(TAKEOVER_PROOF_TIMEOUT, |_| None::<()>).await;
             }
         }
 

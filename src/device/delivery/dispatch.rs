@@ -34,7 +34,7 @@ impl Registry {
             Hook::Start { revision, tree, stale: is_stale, .. } => {
                 state.start(&FullConfig { revision, tree, is_stale });
                 self.signals.progress.notify_waiters();
-                self.signals.news.notify_one();
+                self.signals.changed.notify_one();
             }
             Hook::Commit { revision, change, bytes } => {
                 state.commit(revision, change, bytes);

@@ -245,7 +245,7 @@ impl Registry {
 
         let known = &mut lock(&self.state).known;
         known.retain(|other, it| other != name || !it.is_removable());
-        self.signals.news.notify_one();
+        self.signals.changed.notify_one();
         Ok(())
     }
 

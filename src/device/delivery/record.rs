@@ -41,7 +41,7 @@ pub(crate) struct RecordSignals {
     /// Wakes all that wait for a revision, or for the answer of an application.
     pub(crate) progress: Notify,
     /// Wakes the task that reports to the other members.
-    pub(crate) news: Notify,
+    pub(crate) changed: Notify,
     /// Wakes the task that writes the file, so that a crash does not hide a new failure.
     pub(super) failure: Notify,
 }
@@ -99,15 +99,15 @@ impl ApplicationRecord {
 
     /// Passes an event to the state machine, and wakes those whom it concerns.
     pub(super) fn handle(&self, event: Event) -> Option<Remark> {
-        let (may_be_news, now) = (event.may_be_news(), clock::now());
+        let (may_change_status, now) = (event.may_change_status(), clock::now());
         let is_about_role = matches!(event, Event::Role(_));
         let failure = |it: &Delivery| (it.device().has_failed(), it.device().can_be_repaired());
 
         let mut state = lock(&self.state);
         let RecordState { delivery, sleep, .. } = &mut *state;
-        let before = may_be_news.then(|| failure(delivery));
+        let before = may_change_status.then(|| failure(delivery));
         let remark = delivery.handle(now, event);
-        let has_news = before.is_some_and(|before| before != failure(delivery));
+        let has_changed = before.is_some_and(|before| before != failure(delivery));
         let wakes = sleep.take_if(|end| *end != delivery.due(now)).is_some();
         let is_linked = state.status.presence == ApplicationPresence::Linked;
         drop(state);
@@ -120,11 +120,11 @@ impl ApplicationRecord {
         if is_about_role {
             self.role.notify_one();
         }
-        if may_be_news {
+        if may_change_status {
             self.signals.progress.notify_waiters();
         }
-        if has_news {
-            self.signals.news.notify_one();
+        if has_changed {
+            self.signals.changed.notify_one();
             self.signals.failure.notify_one();
         }
         remark
@@ -167,7 +167,7 @@ impl ApplicationRecord {
         if presence == ApplicationPresence::Absent {
             self.handle(Event::Disconnected);
         }
-        self.signals.news.notify_one();
+        self.signals.changed.notify_one();
     }
 
     /// Notes an error. The text may come from the application.

@@ -121,7 +121,7 @@ impl Registry {
                 record.handle(Event::Leads(leads));
             }
         }
-        self.signals.news.notify_one();
+        self.signals.changed.notify_one();
     }
 
     pub(crate) fn has_active_only(&self) -> bool {
@@ -177,7 +177,7 @@ impl Registry {
             let known = state.know(name, &self.signals);
             known.trial = None;
             known.record.handle(Event::SchemaMismatch(reason.to_owned()));
-            self.signals.news.notify_one();
+            self.signals.changed.notify_one();
         }
     }
 

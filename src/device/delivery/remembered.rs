@@ -166,12 +166,12 @@ impl Registry {
     pub(crate) fn remember_providers(&self, device: &Device) {
         let mut state = lock(&self.state);
         state.providers = device.provider_paths();
-        self.signals.news.notify_one();
+        self.signals.changed.notify_one();
     }
 
     /// Does the same as `store`, unless the only news are commits that concern no application. After a crash,
     /// the history shows these, so the stored revision must stay well ahead of its `oldest` one.
-    pub(super) fn store_news(&self, oldest: Revision) {
+    pub(super) fn store_if_changed(&self, oldest: Revision) {
         let Some(file) = &self.file else { return };
         let newest = lock(&self.state).revision().unwrap_or_default();
         let is_recent = |stored: &Revision| {

@@ -108,7 +108,7 @@ impl Registry {
         for trial in known.values_mut().filter_map(|it| it.trial.as_mut()) {
             trial.follow(copy, is_stale);
         }
-        self.signals.news.notify_one();
+        self.signals.changed.notify_one();
     }
 }
 

@@ -63,7 +63,7 @@ async fn report_to_members(applications: &Registry, agent: &AgentHandle) {
 
         let pause_ms = if is_alone { APPLICATIONS_STORE_MS } else { REPORT_LOOK_MS };
         tokio::select! {
-            () = applications.signals.news.notified() => {}
+            () = applications.signals.changed.notified() => {}
             () = clock::next_multiple(pause_ms), if applications.has_any() => {}
         }
     }
@@ -107,7 +107,7 @@ async fn keep_file(applications: &Registry, agent: &AgentHandle) {
             applications.copy_unlogged_releases(agent);
             let (applications, oldest) = (applications.clone(), agent.view().oldest_revision);
             // The write reports its own faults.
-            drop(spawn_blocking(move || applications.store_news(oldest)).await);
+            drop(spawn_blocking(move || applications.store_if_changed(oldest)).await);
         }
 
         let pause = clock::next_multiple(APPLICATIONS_STORE_MS);

@@ -135,8 +135,8 @@ pub(super) async fn report_subscribers(
     let mut watch = SubscriberWatch::new(session.service(), filters.to_vec());
     loop {
         link.set_announced_subscription(watch.last_number);
-        for (method, news) in watch.next().await {
-            if link.send(message::notification(method, &json!(news).to_string())).await.is_err() {
+        for (method, change) in watch.next().await {
+            if link.send(message::notification(method, &json!(change).to_string())).await.is_err() {
                 return Parting::Closed;
             }
         }

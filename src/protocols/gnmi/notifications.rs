@@ -200,14 +200,14 @@ impl UpdateWalk<'_> {
     ) -> Result<(), Halt> {
         let below = DataFilter { pattern: &[], levels: levels.saturating_sub(1) };
         let mut olds = old.into_iter().flat_map(|old| old.iter_from(from)).peekable();
-        let mut news = new.iter_from(from).peekable();
+        let mut new_entries = new.iter_from(from).peekable();
 
         loop {
-            let heads = olds.peek().into_iter().chain(news.peek());
+            let heads = olds.peek().into_iter().chain(new_entries.peek());
             let Some(node) = heads.map(|(id, _)| *id).min() else { return Ok(()) };
             let before_after = BeforeAfter {
                 old: olds.next_if(|(id, _)| *id == node).map(|(_, child)| child),
-                new: news.next_if(|(id, _)| *id == node).map(|(_, child)| child),
+                new: new_entries.next_if(|(id, _)| *id == node).map(|(_, child)| child),
             };
             if !self.values.shows(node, levels) {
                 continue;

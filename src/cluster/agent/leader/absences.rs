@@ -7,7 +7,7 @@ use crate::agent::leader::unchecked::MissingValidators;
 use crate::agent::leader::votes::BlockedRequest;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::TX_QUEUE_MAX;
-use crate::replication::message::ValidatorNews;
+use crate::replication::message::ValidatorStatus;
 use quorate_model::base::ids::{SessionKey, TxId};
 use quorate_model::base::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,7 +85,7 @@ impl LeaderRole {
     pub(in crate::agent) fn hear_of_validator(
         &mut self,
         ctx: &mut AgentContext,
-        ValidatorNews { name, is_back }: ValidatorNews,
+        ValidatorStatus { name, is_back }: ValidatorStatus,
     ) {
         let head = ctx.head.state();
         if !head.is_some_and(|head| ctx.validator_copies(head).any(|copy| copy.name == name)) {

@@ -80,9 +80,9 @@ impl Instance {
                 if self.repeat_at.take_if(|at| *at <= now).is_some() || is_disturbed {
                     return Some(RoleStep::Repeat);
                 }
-                let is_news = known.term != tenure.term
+                let has_changed = known.term != tenure.term
                     || known.until.0.abs_diff(tenure.until.0) >= PERMIT_STEP_MS;
-                is_news.then_some((Stage::Active(tenure), RoleStep::Extend(tenure.until)))?
+                has_changed.then_some((Stage::Active(tenure), RoleStep::Extend(tenure.until)))?
             }
             (Stage::Active(_), _) => (Stage::Releasing, RoleStep::Standby),
             (Stage::New | Stage::Standby, Some(tenure)) if self.may_activate(ctx, name, tenure) => {

@@ -29,7 +29,7 @@ pub(in crate::agent) struct KnownLinks {
     /// The number of connections at the last report.
     connections: usize,
     /// Whether another member has reported a change since then.
-    has_news: bool,
+    has_changed: bool,
     settings_repeated_at: Timestamp,
     /// The recent reports, including that of this node.
     reports: BTreeMap<Incarnation, LinksReport>,
@@ -72,13 +72,13 @@ impl KnownLinks {
         from: Incarnation,
         reached: BTreeSet<Incarnation>,
     ) {
-        self.has_news |= self.reports.get(&from).is_none_or(|last| last.reached != reached);
+        self.has_changed |= self.reports.get(&from).is_none_or(|last| last.reached != reached);
         self.reports.insert(from, LinksReport { at: now.monotonic, reached });
     }
 
     /// Returns whether the next report is due.
     fn is_due(&self, now: Timestamp, is_idle: bool, connections: usize) -> bool {
-        let is_unchanged = !self.has_news && connections == self.connections;
+        let is_unchanged = !self.has_changed && connections == self.connections;
         let may_wait = is_idle && is_unchanged && self.missing.is_empty();
         let delay_ms = if may_wait { IDLE_LINKS_DELAY_MS } else { 0 };
 
@@ -163,7 +163,7 @@ impl Peers {
 
         self.links.report_at = core.now.monotonic.plus_ms(LINKS_REPORT_MS);
         self.links.connections = connections;
-        self.links.has_news = false;
+        self.links.has_changed = false;
 
         let own = core.parameters.incarnation;
         let members: BTreeSet<_> = core.state.members.iter().map(|it| it.incarnation).collect();

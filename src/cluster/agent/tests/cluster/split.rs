@@ -29,7 +29,7 @@ fn after_takeover() -> (Cluster, Fork) {
     (cluster, fork)
 }
 
-fn news(fork: Fork) -> Input {
+fn takeover_input(fork: Fork) -> Input {
     Input::TakenOver { by: fork.survivor, fork: Some(fork), side: None }
 }
 
@@ -48,7 +48,7 @@ fn check(cluster: &mut Cluster, id: u64, input: Input, leaves: bool) {
 fn an_election_is_no_change_that_a_member_keeps() {
     let (mut cluster, fork) = after_takeover();
     let leader = cluster.leader();
-    check(&mut cluster, leader, news(fork), true);
+    check(&mut cluster, leader, takeover_input(fork), true);
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn members_with_a_later_change_go_on() {
     let (mut cluster, fork) = after_takeover();
     cluster.set_a(cluster.leader(), "2");
     for id in [cluster.leader(), cluster.follower()] {
-        check(&mut cluster, id, news(fork), false);
+        check(&mut cluster, id, takeover_input(fork), false);
     }
 
     cluster.set_a(cluster.follower(), "3");
@@ -69,7 +69,7 @@ fn a_change_of_the_cluster_counts_too() {
     let (mut cluster, fork) = after_takeover();
     let leader = cluster.leader();
     cluster.at_console(leader, ClusterRequest::SetPolicy { policy: Policy::Majority });
-    check(&mut cluster, leader, news(fork), false);
+    check(&mut cluster, leader, takeover_input(fork), false);
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn an_acknowledged_change_counts_before_it_is_applied() {
     cluster.ok(at, cluster.set(Datastore::Running, "a", Some("2")));
 
     assert_eq!(cluster.running(follower), "a=1");
-    check(&mut cluster, follower, news(fork), false);
+    check(&mut cluster, follower, takeover_input(fork), false);
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn a_connected_member_with_a_newer_change_does_not_follow() {
     agent.peer_lost(now, Incarnation(behind));
 
     let fork = fork_at(&cluster, behind);
-    check(&mut cluster, ahead, news(fork), false);
+    check(&mut cluster, ahead, takeover_input(fork), false);
     check(&mut cluster, behind, follow(ahead), true);
 }
 

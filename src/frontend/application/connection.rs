@@ -58,7 +58,7 @@ struct AttachedApplication {
 
 /// The reason why a connection ends.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Parting {
+pub(super) enum CloseReason {
     #[error("it has closed the connection")]
     Closed,
     /// The application may still read.
@@ -82,21 +82,21 @@ impl ApplicationConnection<'_> {
     pub(super) async fn serve(
         &self,
         reader: &mut MessageReader,
-        gone: impl Future<Output = Parting>,
-    ) -> Parting {
+        gone: impl Future<Output = CloseReason>,
+    ) -> CloseReason {
         let mut shutdown = self.service.shutdown.clone();
         let mut gone = std::pin::pin!(gone);
         let attach =
             timeout(Duration::from_secs(APPLICATION_ATTACH_TIMEOUT_S), self.attach(reader));
         let attached = tokio::select! {
-            parting = &mut gone => return parting,
-            () = shutdown.requested() => return Parting::Shutdown,
+            close_reason = &mut gone => return close_reason,
+            () = shutdown.requested() => return CloseReason::Shutdown,
             attached = attach => match attached {
                 Ok(Ok(attached)) => attached,
-                Ok(Err(parting)) => return parting,
+                Ok(Err(close_reason)) => return close_reason,
                 Err(_) => {
                     let reason = format!("no attach within {APPLICATION_ATTACH_TIMEOUT_S} s");
-                    return Parting::Violation(reason.into());
+                    return CloseReason::Violation(reason.into());
                 }
             },
         };
@@ -113,15 +113,15 @@ impl ApplicationConnection<'_> {
         let (for_agent, mut requests) = mpsc::channel(APPLICATION_REQUESTS_MAX);
         let mut others = JoinSet::new();
         let taking_part = async {
-            let parting = tokio::select! {
+            let close_reason = tokio::select! {
                 biased;
-                parting = self.read(reader, &attached, for_agent, &mut others) => parting,
-                parting = self.follow(&attached) => parting,
-                parting = Box::pin(attached.listen()) => parting,
+                close_reason = self.read(reader, &attached, for_agent, &mut others) => close_reason,
+                close_reason = self.follow(&attached) => close_reason,
+                close_reason = Box::pin(attached.listen()) => close_reason,
             };
-            let parting = parting.recorded(&user.link);
+            let close_reason = close_reason.recorded(&user.link);
             drop(attached);
-            parting
+            close_reason
         };
         // An application that has only stopped sending still gets its responses.
         let answering = async {
@@ -133,35 +133,35 @@ impl ApplicationConnection<'_> {
             tokio::join!(taking_part, in_order).0
         };
         let mut end_cause = EndCause::Closed;
-        let parting = tokio::select! {
+        let close_reason = tokio::select! {
             biased;
-            parting = answering => if let Parting::Closed = parting {
+            close_reason = answering => if let CloseReason::Closed = close_reason {
                 // If a message could not be sent, the writer knows why.
-                timeout(Duration::ZERO, &mut gone).await.unwrap_or(parting)
+                timeout(Duration::ZERO, &mut gone).await.unwrap_or(close_reason)
             } else {
-                parting
+                close_reason
             },
-            parting = &mut gone => parting,
-            () = stopping => Parting::Shutdown,
+            close_reason = &mut gone => close_reason,
+            () = stopping => CloseReason::Shutdown,
             cause = user.session.ended() => {
                 end_cause = cause;
-                Parting::SessionEnded
+                CloseReason::SessionEnded
             }
         };
         user.session.end(end_cause).await;
-        if let Parting::EndOfInput = parting {
+        if let CloseReason::EndOfInput = close_reason {
             tokio::select! { _ = others.join_all() => {}, _ = gone => {}, () = shutdown.requested() => {} }
         }
-        parting
+        close_reason
     }
 
     /// Answers requests until one of them is a successful `attach`.
-    async fn attach(&self, reader: &mut MessageReader) -> Result<AttachedApplication, Parting> {
+    async fn attach(&self, reader: &mut MessageReader) -> Result<AttachedApplication, CloseReason> {
         let sessions = &self.service.sessions;
         let schema = &sessions.server().schema;
         loop {
             let message =
-                reader.next().await.map_err(Parting::Violation)?.ok_or(Parting::Closed)?;
+                reader.next().await.map_err(CloseReason::Violation)?.ok_or(CloseReason::Closed)?;
             let ReceivedMessage::Request(ApplicationRequest { id, method, params }) = message
             else {
                 continue;
@@ -187,7 +187,10 @@ impl ApplicationConnection<'_> {
                     message::refusal(&id, error, schema)
                 }
             };
-            self.outbox.send(QueuedMessage::Line(line)).await.map_err(|_closed| Parting::Closed)?;
+            self.outbox
+                .send(QueuedMessage::Line(line))
+                .await
+                .map_err(|_closed| CloseReason::Closed)?;
             if let Ok(attached) = attached {
                 return Ok(attached);
             }
@@ -314,7 +317,7 @@ impl ApplicationConnection<'_> {
         AttachedApplication { user, offered, registration, .. }: &AttachedApplication,
         for_agent: mpsc::Sender<Admitted>,
         others: &mut JoinSet<()>,
-    ) -> Parting {
+    ) -> CloseReason {
         // Each request takes an equal share of the bytes, or its length if that is more.
         let unanswered = Arc::new(Semaphore::new(APPLICATION_LINE_BYTES_MAX * 2));
         let share = APPLICATION_LINE_BYTES_MAX * 2 / APPLICATION_REQUESTS_MAX;
@@ -334,13 +337,13 @@ impl ApplicationConnection<'_> {
                 Ok(None) => {
                     // Let the follower take the last answer, which the agent would otherwise miss.
                     tokio::task::yield_now().await;
-                    return Parting::EndOfInput;
+                    return CloseReason::EndOfInput;
                 }
-                Err(error) => return Parting::Violation(error),
+                Err(error) => return CloseReason::Violation(error),
             };
             let bytes = u32::try_from(request.params.len().max(share)).unwrap_or(u32::MAX);
             let Ok(permit) = Arc::clone(&unanswered).acquire_many_owned(bytes).await else {
-                return Parting::Closed;
+                return CloseReason::Closed;
             };
             while others.try_join_next().is_some() {}
 
@@ -354,13 +357,13 @@ impl ApplicationConnection<'_> {
                     // Its answers to votes must be read while the other members get the state.
                     others.spawn(boxed(async move { drop((response.await, permit)) }));
                 } else if !response.await {
-                    return Parting::Closed;
+                    return CloseReason::Closed;
                 }
             } else if matches!(&*request.method, "applied" | "lost" | "discarded") {
                 let response =
                     Box::pin(report_of_device(user, registration.as_ref(), &request)).await;
                 if self.outbox.send(QueuedMessage::Line(response)).await.is_err() {
-                    return Parting::Closed;
+                    return CloseReason::Closed;
                 }
             } else if request.method == "notify" {
                 let (done, next) = oneshot::channel();
@@ -390,29 +393,29 @@ impl ApplicationConnection<'_> {
     async fn follow(
         &self,
         AttachedApplication { user, registration, .. }: &AttachedApplication,
-    ) -> Parting {
+    ) -> CloseReason {
         let Some(registration) = registration else { return pending().await };
         let schema = Arc::clone(&user.server_of_changes().schema);
         let history = RunningHistory { schema, ..user.session.service().running_history() };
         let follower = Follower::new(registration, &user.link, &history, &user.session);
-        follower.run().await.map_or(Parting::Closed, |()| Parting::Shutdown)
+        follower.run().await.map_or(CloseReason::Closed, |()| CloseReason::Shutdown)
     }
 }
 
 impl AttachedApplication {
-    async fn listen(&self) -> Parting {
+    async fn listen(&self) -> CloseReason {
         tokio::select! {
-            parting = self.pass_events() => parting,
-            parting = report_subscribers(&self.user.session, &self.user.link, &self.supervised) => parting,
+            close_reason = self.pass_events() => close_reason,
+            close_reason = report_subscribers(&self.user.session, &self.user.link, &self.supervised) => close_reason,
         }
     }
 
-    async fn pass_events(&self) -> Parting {
+    async fn pass_events(&self) -> CloseReason {
         let Some(listening) = &self.listening else { return pending().await };
         listening
             .run(&self.user.session, &self.user.link)
             .await
-            .unwrap_or_else(|error| Parting::Violation(error.to_string().into()))
+            .unwrap_or_else(|error| CloseReason::Violation(error.to_string().into()))
     }
 }
 
@@ -450,7 +453,7 @@ async fn respond_to_push(
     outbox.send(QueuedMessage::Line(line)).await.is_ok()
 }
 
-impl Parting {
+impl CloseReason {
     /// Shows a fault as the last error of the application.
     fn recorded(self, link: &ApplicationLink) -> Self {
         if let Self::Violation(_) = self {

@@ -1,6 +1,6 @@
 //! Sends an application the notifications that it has asked for in `attach`, and their subscribers.
 
-use super::connection::Parting;
+use super::connection::CloseReason;
 use crate::application::message::{self, invalid, printable};
 use crate::application::state::keys_text;
 use crate::device::link::ApplicationLink;
@@ -41,7 +41,7 @@ impl Listening {
         &self,
         session: &ClientSession,
         link: &ApplicationLink,
-    ) -> Result<Parting, SubscriptionFailed> {
+    ) -> Result<CloseReason, SubscriptionFailed> {
         let all = EventSelection(self.filters.iter().flat_map(|it| it.0.clone()).collect());
         let mut subscription = session.subscribe_at(self.start, all);
         loop {
@@ -50,12 +50,12 @@ impl Listening {
                 let event = match notice {
                     Notice::Event(event) => event,
                     Notice::Missing(_) => {
-                        return Ok(Parting::Violation(
+                        return Ok(CloseReason::Violation(
                             "it would miss events that could not be stored".to_owned().into(),
                         ));
                     }
                     Notice::Complete(_) => {
-                        return Ok(Parting::Violation(
+                        return Ok(CloseReason::Violation(
                             "it may no longer subscribe to events".to_owned().into(),
                         ));
                     }
@@ -74,7 +74,7 @@ impl Listening {
                     String::from_utf8_lossy(&members)
                 );
                 if link.send(message::notification("notification", &params)).await.is_err() {
-                    return Ok(Parting::Closed);
+                    return Ok(CloseReason::Closed);
                 }
             }
         }
@@ -127,7 +127,7 @@ pub(super) async fn report_subscribers(
     session: &ClientSession,
     link: &ApplicationLink,
     filters: &[Vec<NodeId>],
-) -> Parting {
+) -> CloseReason {
     if filters.is_empty() {
         return std::future::pending().await;
     }
@@ -137,7 +137,7 @@ pub(super) async fn report_subscribers(
         link.set_announced_subscription(watch.last_number);
         for (method, change) in watch.next().await {
             if link.send(message::notification(method, &json!(change).to_string())).await.is_err() {
-                return Parting::Closed;
+                return CloseReason::Closed;
             }
         }
     }

@@ -6,7 +6,7 @@ mod listening;
 mod requests;
 mod trace;
 
-use self::connection::{ApplicationConnection, Parting};
+use self::connection::{ApplicationConnection, CloseReason};
 use self::input::MessageReader;
 use crate::application::accounts::AccountRules;
 use crate::application::message;
@@ -109,10 +109,10 @@ impl Service for ApplicationService {
         };
         let gone = async {
             tokio::select! {
-                () = stopped_reading => Parting::Closed,
+                () = stopped_reading => CloseReason::Closed,
                 error = failure => match error {
-                    Ok(error) if error.raw_os_error().is_none() => Parting::Violation(error.to_string().into()),
-                    Ok(_) | Err(_) => Parting::Closed,
+                    Ok(error) if error.raw_os_error().is_none() => CloseReason::Violation(error.to_string().into()),
+                    Ok(_) | Err(_) => CloseReason::Closed,
                 },
             }
         };
@@ -123,7 +123,9 @@ impl Service for ApplicationService {
                 MessageReader::new(reader, memory, threads, Arc::from(account), Arc::clone(&tap));
             let connection =
                 ApplicationConnection { service: self, client: &peer, process, outbox };
-            if let Parting::Violation(error) = Box::pin(connection.serve(&mut reader, gone)).await {
+            if let CloseReason::Violation(error) =
+                Box::pin(connection.serve(&mut reader, gone)).await
+            {
                 tracing::warn!(
                     account,
                     process,

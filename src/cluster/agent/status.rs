@@ -210,7 +210,7 @@ impl Core {
     pub(super) fn versions_of(&self, state: &State) -> Versions {
         Versions {
             newest: Etag::new(state.revision, self.parameters.lineage.0),
-            ages: state.ages.clone(),
+            etag_revisions: state.etag_revisions.clone(),
             changed_at: state.event_time,
         }
     }

@@ -23,7 +23,7 @@ use quorate_model::base::ids::{
     Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
 };
 use quorate_model::base::time::WallTime;
-use quorate_model::datastore::ages::Ages;
+use quorate_model::datastore::ages::EtagRevisions;
 use quorate_model::datastore::running::Running;
 use quorate_model::nacm::configuration::with_first_rules;
 use quorate_model::yang::schema::Schema;
@@ -123,9 +123,9 @@ pub fn apply(
         next.event_time = earlier.unwrap_or_default().followed_by(line.at);
     }
     if next.level < PARTIAL_LOCKS || matches!(entry.body, Body::Schema { .. }) {
-        next.ages = Ages::since(next.revision);
+        next.etag_revisions = EtagRevisions::since(next.revision);
     } else if next.revision != state.revision {
-        next.ages.record(
+        next.etag_revisions.record(
             state.models(knowledge.schema),
             next.revision,
             [&state.running, &next.running],

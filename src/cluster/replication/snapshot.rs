@@ -30,7 +30,7 @@ use quorate_model::base::ids::Digest;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::EventTime;
 use quorate_model::base::web_logins::WebLogins;
-use quorate_model::datastore::ages::{Ages, NamedAges};
+use quorate_model::datastore::ages::{EtagRevisions, NamedEtagRevisions};
 use quorate_model::datastore::partial_locks::NamedLocks;
 use quorate_model::datastore::running::Running;
 use quorate_model::yang::schema::Schema;
@@ -184,7 +184,7 @@ pub struct SnapshotDecoder<'a> {
     local: LocalHead,
     device: DeviceHead,
     /// The part of the head that the feature level `PARTIAL_LOCKS` has added.
-    partial: Option<(NamedLocks, NamedAges)>,
+    partial: Option<(NamedLocks, NamedEtagRevisions)>,
     web_logins: WebLogins,
     event_time: EventTime,
     rollback: StoredRollbackState,
@@ -306,10 +306,11 @@ impl<'a> SnapshotDecoder<'a> {
             self.device.candidate.map(|it| self.rollback.with(&it, self.schema, &running));
         let CandidateHead { editors, lost_edits } = self.candidate;
         let candidate = candidate.transpose().map_err(error)?;
-        let (partial_locks, ages) = self.partial.unzip();
+        let (partial_locks, etag_revisions) = self.partial.unzip();
         Ok(State {
             partial_locks: partial_locks.unwrap_or_default().resolve(self.schema),
-            ages: ages.map_or(Ages::since(head.revision), |it| it.resolve(self.schema)),
+            etag_revisions: etag_revisions
+                .map_or(EtagRevisions::since(head.revision), |it| it.resolve(self.schema)),
             candidate: candidate.map(|shared| Arc::new(SharedCandidate { editors, ..shared })),
             lost_edits,
             host_keys: self.device.host_keys,

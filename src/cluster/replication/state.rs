@@ -22,7 +22,7 @@ use quorate_model::base::ids::{
 use quorate_model::base::policy::Policy;
 use quorate_model::base::time::{EventTime, LogTime, WallTime};
 use quorate_model::base::web_logins::WebLogins;
-use quorate_model::datastore::ages::Ages;
+use quorate_model::datastore::ages::EtagRevisions;
 use quorate_model::datastore::partial_locks::PartialLocks;
 use quorate_model::datastore::running::{MemberNames, Running};
 use quorate_model::yang::schema::Schema;
@@ -238,7 +238,7 @@ pub struct State {
     pub locks: Vec<Lock>,
     pub partial_locks: PartialLocks,
     /// The transaction ids. Below the feature level `PARTIAL_LOCKS`, all of them are `revision`.
-    pub ages: Ages,
+    pub etag_revisions: EtagRevisions,
     pub confirmed: Option<ConfirmedCommit>,
     pub outcomes: Outcomes,
     /// The ids of requests that took effect and are not closed by the floor of their origin yet.
@@ -369,7 +369,7 @@ impl State {
             members: Vec::new(),
             locks: Vec::new(),
             partial_locks: PartialLocks::default(),
-            ages: Ages::default(),
+            etag_revisions: EtagRevisions::default(),
             confirmed: None,
             outcomes: Outcomes::default(),
             applied_requests: imbl::OrdSet::new(),

@@ -8,7 +8,7 @@ use super::web_logins::withdraw_cookie_key;
 use crate::rules::{Rule, Rules};
 use quorate_model::base::ids::{Digest, Incarnation, Revision};
 use quorate_model::base::time::WallTime;
-use quorate_model::datastore::ages::Ages;
+use quorate_model::datastore::ages::EtagRevisions;
 use quorate_model::yang::schema::Schema;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -79,7 +79,7 @@ impl Takeover {
         if let Some(undone) = &undone {
             follow_rollback(&mut state, undone, &tried, schema);
         }
-        state.ages = Ages::since(state.revision);
+        state.etag_revisions = EtagRevisions::since(state.revision);
         state.event_time = state.event_time.followed_by(self.at);
         state.push_history(Committed {
             number: 0,

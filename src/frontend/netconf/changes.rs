@@ -126,7 +126,7 @@ impl<'a> Conversation<'a> {
             let etag = match accepted.revision {
                 Some(own) => session
                     .versions()
-                    .map(|it| Etag { revision: it.ages.of(None).min(own), ..it.newest }),
+                    .map(|it| Etag { revision: it.etag_revisions.of(None).min(own), ..it.newest }),
                 None => before.map(|it| it.of(None)),
             };
             self.machine.set_etag(Some(

@@ -48,17 +48,17 @@ impl fmt::Display for Etag {
 
 /// The revision of the last change at or below each versioned node, in the view of any member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Ages {
+pub struct EtagRevisions {
     /// The revision for all nodes that `changed` lacks.
     since: Revision,
     changed: OrdMap<VersionedNode, Revision>,
 }
 
-/// `Ages` in a form that can be stored.
+/// `EtagRevisions` in a form that can be stored.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct NamedAges(Revision, Vec<(NamedPath, Revision)>);
+pub struct NamedEtagRevisions(Revision, Vec<(NamedPath, Revision)>);
 
-impl Ages {
+impl EtagRevisions {
     /// Returns the ages of data that may all have changed in this revision.
     pub fn since(since: Revision) -> Self {
         Self { since, changed: OrdMap::new() }
@@ -111,20 +111,20 @@ impl Ages {
         }
     }
 
-    pub fn named(&self, schema: &Schema) -> NamedAges {
+    pub fn named(&self, schema: &Schema) -> NamedEtagRevisions {
         let path = |node| KeyPath(schema.path_to(node).into_iter().map(|id| (id, None)).collect());
         let named =
             self.changed.iter().map(|(node, it)| (NamedPath::of(schema, &path(*node)), *it));
-        NamedAges(self.since, named.collect())
+        NamedEtagRevisions(self.since, named.collect())
     }
 }
 
-impl NamedAges {
+impl NamedEtagRevisions {
     /// Returns the ages of the nodes that the models have.
-    pub fn resolve(&self, schema: &Schema) -> Ages {
+    pub fn resolve(&self, schema: &Schema) -> EtagRevisions {
         let node = |path: &NamedPath| Some(path.resolve(schema)?.0.last().map(|step| step.0));
         let changed = self.1.iter().filter_map(|(path, revision)| Some((node(path)?, *revision)));
-        Ages { since: self.0, changed: changed.collect() }
+        EtagRevisions { since: self.0, changed: changed.collect() }
     }
 }
 
@@ -133,7 +133,7 @@ impl NamedAges {
 pub struct Versions {
     /// The id of that revision itself.
     pub newest: Etag,
-    pub ages: Ages,
+    pub etag_revisions: EtagRevisions,
     /// The time of the last line in the history.
     pub changed_at: EventTime,
 }
@@ -141,12 +141,12 @@ pub struct Versions {
 impl Versions {
     /// Returns the id of a node.
     pub fn of(&self, node: VersionedNode) -> Etag {
-        Etag { revision: self.ages.of(node), ..self.newest }
+        Etag { revision: self.etag_revisions.of(node), ..self.newest }
     }
 
     /// Returns whether a client with this id knows the node as it is now.
     pub(crate) fn is_current(&self, node: VersionedNode, etag: Option<Etag>) -> bool {
-        let unchanged = self.ages.of(node)..=self.newest.revision;
+        let unchanged = self.etag_revisions.of(node)..=self.newest.revision;
         etag.is_some_and(|it| it.lineage == self.newest.lineage && unchanged.contains(&it.revision))
     }
 }

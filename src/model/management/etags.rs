@@ -109,7 +109,7 @@ impl ConditionalRead {
         };
         let node = self
             .rules
-            .filter(|rules| versions.ages.of(*rules) > versions.ages.of(node))
+            .filter(|rules| versions.etag_revisions.of(*rules) > versions.etag_revisions.of(node))
             .unwrap_or(node);
         if versions.is_current(node, etag) {
             UNCHANGED.to_owned()

@@ -152,7 +152,7 @@ pub(super) fn with_later_parts(
         postcard::to_extend(&DeviceHead::from_state(state, schema), &mut head).map_err(error)?;
     }
     if state.level >= PARTIAL_LOCKS {
-        let parts = (state.partial_locks.named(schema), state.ages.named(schema));
+        let parts = (state.partial_locks.named(schema), state.etag_revisions.named(schema));
         postcard::to_extend(&parts, &mut head).map_err(error)?;
     }
     if state.level >= WEB_LOGINS {

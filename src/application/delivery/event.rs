@@ -2,7 +2,7 @@
 
 use super::backlog::{FullConfig, NewRevision};
 use super::convergence::{
-    CommitError, CommitOutcome, DeliveryOptions, Occasion, PendingMark, RevisionSpan, Version,
+    CommitError, CommitOutcome, DeliveryOptions, PendingMark, RepairTrigger, RevisionSpan, Version,
 };
 use super::sequence::Sequence;
 use crate::application::attach::ChangePhase;
@@ -94,7 +94,7 @@ pub(crate) enum Event {
     Restated(Revision, Option<String>),
 
     /// A client or an operator asks for a repair.
-    RepairRequested(Occasion),
+    RepairRequested(RepairTrigger),
     /// An ok no longer waits for this revision.
     DeadlineMissed(Revision),
     /// An operator has corrected the device.

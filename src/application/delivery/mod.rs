@@ -13,7 +13,7 @@ mod tests;
 
 pub(crate) use self::backlog::{FullConfig, HookKind, NewRevision};
 pub(crate) use self::convergence::{
-    Convergence, DeliveryOptions, Occasion, RevisionSpan, StoredConvergence, Version,
+    Convergence, DeliveryOptions, RepairTrigger, RevisionSpan, StoredConvergence, Version,
 };
 pub(crate) use self::event::{
     Action, CommitAnswer, Event, FullSyncRequest, HistoryQuery, HookRequest, Inquiry,
@@ -104,7 +104,7 @@ impl Delivery {
             }
 
             Event::Restated(revision, error) => device.restate(revision, error),
-            Event::RepairRequested(occasion) => device.request_repair(now, occasion),
+            Event::RepairRequested(trigger) => device.request_repair(now, trigger),
             Event::DeadlineMissed(revision) => {
                 return device.miss_deadline(revision).then_some(Remark::Overdue);
             }

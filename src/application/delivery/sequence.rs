@@ -380,8 +380,8 @@ impl Sequence {
         let freshness = if is_stale { Freshness::Stale } else { Freshness::Current };
 
         let lost = (!is_planted(Bug::LossUnmarked)).then_some(std::mem::take(&mut self.lost));
-        let occasion = FullSyncContext { purpose, freshness, lost: lost.unwrap_or_default() };
-        let additions = device.begin_full_sync(now, &self.schema, content.version(), occasion);
+        let context = FullSyncContext { purpose, freshness, lost: lost.unwrap_or_default() };
+        let additions = device.begin_full_sync(now, &self.schema, content.version(), context);
         let is_repair = purpose == FullSyncPurpose::Repair;
         let request = Action::Request(HookRequest::FullSync(FullSyncRequest {
             content,

@@ -2,7 +2,7 @@
 
 use super::record::ApplicationRecord;
 use super::registry::Registry;
-use crate::application::delivery::{Convergence, Event, Occasion, Remark};
+use crate::application::delivery::{Convergence, Event, Remark, RepairTrigger};
 use crate::application::message::{invalid, printable};
 use crate::limits::{OUTCOME_REPORT_MS, RETRY_WAIT_MS};
 use crate::runtime::lock;
@@ -209,7 +209,7 @@ impl Registry {
     pub(crate) async fn repeat(&self, limit: &WaitLimit) -> Vec<Laggard> {
         let records: Vec<_> = lock(&self.state).records().cloned().collect();
         for record in records.iter().filter(|record| record.device(|it, _| it.can_be_repaired())) {
-            record.handle(Event::RepairRequested(Occasion::Change));
+            record.handle(Event::RepairRequested(RepairTrigger::Change));
         }
 
         let (began, mut laggards) = (Instant::now(), Vec::new());
@@ -227,7 +227,7 @@ impl Registry {
     /// This node does not know the application.
     pub(crate) async fn retry(&self, name: &str) -> Result<Option<Laggard>, RequestError> {
         let record = self.record_named(name)?;
-        record.handle(Event::RepairRequested(Occasion::Command));
+        record.handle(Event::RepairRequested(RepairTrigger::Command));
 
         let until = Instant::now() + Duration::from_millis(RETRY_WAIT_MS);
         let laggard = self.await_repair(&record, until).await;

@@ -4,7 +4,7 @@ use super::schedule::RepairSchedule;
 use super::unapplied::{FoundDeletions, FullSyncOutcome};
 use super::versions::DeviceVersions;
 use super::{
-    CommitError, CommitKind, CommitOutcome, Convergence, Failure, Link, Occasion, OpenCommit,
+    CommitError, CommitKind, CommitOutcome, Convergence, Failure, Link, OpenCommit, RepairTrigger,
     Version, has,
 };
 use crate::application::changed_paths::{ChangedPaths, PathQuery, TouchedPaths};
@@ -133,7 +133,7 @@ impl Convergence {
 
         // Only a content without these deletions shows whether anything else has failed.
         if has_attempts && outcome.error().is_some_and(|it| it.named.is_none()) {
-            self.repairs.plan(now, Occasion::Pause);
+            self.repairs.plan(now, RepairTrigger::Pause);
         }
         self.plan_attempts(now);
     }
@@ -172,7 +172,7 @@ impl Convergence {
             CommitKind::FullSync { repair: None, .. } if self.outlasts_start(outcome) => {
                 self.link = Link::Following;
                 self.versions = DeviceVersions::default();
-                self.repairs.plan(now, Occasion::Pause);
+                self.repairs.plan(now, RepairTrigger::Pause);
             }
             CommitKind::FullSync { is_stale, loss, .. } => {
                 let (options, revision) = (&self.options.clone(), after.revision);
@@ -269,7 +269,7 @@ impl Convergence {
                 if self.options.lets_failures_wait && !self.unapplied.has_failures() {
                     self.repairs.end_rest();
                 }
-                self.request_repair(now, Occasion::Change);
+                self.request_repair(now, RepairTrigger::Change);
             }
         }
     }

@@ -4,7 +4,7 @@
 //! they are sent, and only their success removes them from the list.
 
 use super::deletion::{Attempt, OpenDeletion};
-use super::{CommitError, CommitKind, Convergence, Occasion, OpenCommit};
+use super::{CommitError, CommitKind, Convergence, OpenCommit, RepairTrigger};
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
 use crate::application::message::NamedFailures;
 use crate::application::planted::{Bug, is_planted};
@@ -114,7 +114,7 @@ impl Convergence {
     /// Plans a whole content, if a missed deletion waits for its attempt. The client that has made it waits, too.
     pub(super) fn plan_attempts(&mut self, now: Timestamp) {
         if self.has_untried_deletions() && !self.owes_removal {
-            self.repairs.plan(now, Occasion::Change);
+            self.repairs.plan(now, RepairTrigger::Change);
         }
     }
 

@@ -16,7 +16,7 @@ mod terms;
 mod unapplied;
 mod versions;
 
-pub(crate) use self::schedule::Occasion;
+pub(crate) use self::schedule::RepairTrigger;
 pub(crate) use self::status::StoredConvergence;
 pub(crate) use self::terms::DeliveryOptions;
 pub(super) use self::unapplied::CommitError;
@@ -128,7 +128,7 @@ struct OpenCommit {
 #[derive(Debug)]
 enum CommitKind {
     Change { before: Tree },
-    FullSync { is_stale: bool, repair: Option<Occasion>, loss: LossExtent },
+    FullSync { is_stale: bool, repair: Option<RepairTrigger>, loss: LossExtent },
 }
 
 /// The failures since the device was last known to equal running.
@@ -362,8 +362,8 @@ impl Convergence {
         after: Version,
         FullSyncContext { purpose, freshness, lost }: FullSyncContext,
     ) -> FullSyncExtras {
-        let occasion = self.repairs.take().unwrap_or(Occasion::Pause);
-        let repair = (purpose == FullSyncPurpose::Repair).then_some(occasion);
+        let trigger = self.repairs.take().unwrap_or(RepairTrigger::Pause);
+        let repair = (purpose == FullSyncPurpose::Repair).then_some(trigger);
         let is_stale = freshness == Freshness::Stale;
         self.versions.interrupt();
         self.versions.outline = None;
@@ -417,9 +417,9 @@ impl Convergence {
     }
 
     /// Plans a repair now, if the application has failed and accepts repairs.
-    pub(super) fn request_repair(&mut self, now: Timestamp, occasion: Occasion) {
+    pub(super) fn request_repair(&mut self, now: Timestamp, trigger: RepairTrigger) {
         if self.can_be_repaired() {
-            self.repairs.plan(now, occasion);
+            self.repairs.plan(now, trigger);
         }
     }
 
@@ -427,7 +427,7 @@ impl Convergence {
     /// leftovers now.
     pub(super) fn became_current(&mut self, now: Timestamp) {
         if self.owes_removal && self.failure.is_none() && self.open.is_empty() {
-            self.repairs.plan(now, Occasion::Pause);
+            self.repairs.plan(now, RepairTrigger::Pause);
         }
     }
 

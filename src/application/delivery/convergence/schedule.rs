@@ -7,7 +7,7 @@ use quorate_model::base::time::Timestamp;
 /// The next repair of one application.
 #[derive(Debug, Default)]
 pub(super) struct RepairSchedule {
-    next: Option<(Timestamp, Occasion)>,
+    next: Option<(Timestamp, RepairTrigger)>,
     /// The last pause before a periodic repair.
     pause_ms: u64,
     /// The periodic repairs that were wanted since the last new failure, also those beyond their limit.
@@ -23,7 +23,7 @@ pub(super) struct RepairSchedule {
 
 /// The reason for a repair. A later one outranks an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Occasion {
+pub(crate) enum RepairTrigger {
     /// The pause after a failure is over.
     Pause,
     /// A later change has succeeded, or a client has repeated a change.
@@ -34,19 +34,19 @@ pub(crate) enum Occasion {
 
 impl RepairSchedule {
     pub(super) fn due(&self) -> Option<Timestamp> {
-        let (at, occasion) = self.next?;
-        Some(if occasion == Occasion::Command { at } else { at.max(self.rested_at) })
+        let (at, trigger) = self.next?;
+        Some(if trigger == RepairTrigger::Command { at } else { at.max(self.rested_at) })
     }
 
     /// Returns whether a client has caused the repair, and it begins so soon that the client can wait.
     pub(super) fn is_imminent(&self, now: Timestamp) -> bool {
-        self.next.is_some_and(|(_, occasion)| occasion != Occasion::Pause)
+        self.next.is_some_and(|(_, trigger)| trigger != RepairTrigger::Pause)
             && self.due().is_some_and(|due| due <= now.plus_ms(*REPAIR_PAUSE_MS.start()))
     }
 
-    pub(super) fn plan(&mut self, at: Timestamp, occasion: Occasion) {
-        let (planned_at, planned_for) = self.next.unwrap_or((at, occasion));
-        self.next = Some((planned_at.min(at), planned_for.max(occasion)));
+    pub(super) fn plan(&mut self, at: Timestamp, trigger: RepairTrigger) {
+        let (planned_at, planned_for) = self.next.unwrap_or((at, trigger));
+        self.next = Some((planned_at.min(at), planned_for.max(trigger)));
     }
 
     /// Plans a periodic repair, unless these are used up. A new kind of failure begins with the shortest
@@ -67,7 +67,7 @@ impl RepairSchedule {
         if !self.is_used_up(options) {
             let doubled = self.pause_ms.saturating_mul(2);
             self.pause_ms = doubled.clamp(*REPAIR_PAUSE_MS.start(), *REPAIR_PAUSE_MS.end());
-            self.plan(now.plus_ms(self.pause_ms), Occasion::Pause);
+            self.plan(now.plus_ms(self.pause_ms), RepairTrigger::Pause);
         }
     }
 
@@ -82,8 +82,8 @@ impl RepairSchedule {
     }
 
     /// Ends the plan, because a whole content is on its way. Returns the occasion.
-    pub(super) fn take(&mut self) -> Option<Occasion> {
-        self.next.take().map(|(_, occasion)| occasion)
+    pub(super) fn take(&mut self) -> Option<RepairTrigger> {
+        self.next.take().map(|(_, trigger)| trigger)
     }
 
     pub(super) fn on_failed_change(&mut self) {

@@ -4,7 +4,7 @@ use super::fitness::Condition;
 use super::unapplied::UnappliedList;
 use super::versions::{DeviceVersions, StoredVersions};
 use super::{
-    CommitKind, Convergence, Failure, Link, Occasion, OpenCommit, PendingMark, SchemaMismatch,
+    CommitKind, Convergence, Failure, Link, OpenCommit, PendingMark, RepairTrigger, SchemaMismatch,
 };
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
 use crate::application::planted::{Bug, is_planted};
@@ -150,7 +150,7 @@ impl Convergence {
 
     /// Returns whether a repair that a client has caused is about to show the state of the device.
     pub(crate) fn is_being_repaired(&self, now: Timestamp) -> bool {
-        let is_caused = |it: &OpenCommit| matches!(it.kind, CommitKind::FullSync { repair: Some(by), .. } if by != Occasion::Pause);
+        let is_caused = |it: &OpenCommit| matches!(it.kind, CommitKind::FullSync { repair: Some(by), .. } if by != RepairTrigger::Pause);
         let is_next =
             self.link != Link::Absent && self.target.is_none() && self.repairs.is_imminent(now);
         (is_next || self.open.iter().any(is_caused)) && self.hanging(now).is_none()

@@ -2,7 +2,7 @@
 
 use super::hardware::Driver;
 use super::world::{World, schema};
-use crate::application::delivery::{Event, FullConfig, Occasion, Version};
+use crate::application::delivery::{Event, FullConfig, RepairTrigger, Version};
 use crate::limits::{DEVICE_VERSIONS_MAX, UNAPPLIED_PATHS_MAX};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::unapplied::{Fitness, UnappliedCause, UnappliedChange};
@@ -52,9 +52,9 @@ fn a_repeated_change_does_not_shorten_the_rest_after_a_long_repair() {
     world.now = world.now.plus_ms(3000);
     world.step();
 
-    world.handle(Event::RepairRequested(Occasion::Change));
+    world.handle(Event::RepairRequested(RepairTrigger::Change));
     assert_eq!(world.machine.due(world.now), Some(world.now.plus_ms(30_000)));
-    world.handle(Event::RepairRequested(Occasion::Command));
+    world.handle(Event::RepairRequested(RepairTrigger::Command));
     assert_eq!(world.machine.due(world.now), Some(world.now));
 }
 
@@ -89,7 +89,7 @@ fn items_get_six_periodic_repairs_unless_the_program_says_otherwise() {
 
         assert!(expected.contains(&world.repairs), "{form} {retry:?}: {}", world.repairs);
         assert_eq!(world.status().repairs == Repairs::Periodic, *expected.end() > 6);
-        world.handle(Event::RepairRequested(Occasion::Command));
+        world.handle(Event::RepairRequested(RepairTrigger::Command));
         assert_eq!(world.machine.due(world.now), Some(world.now));
     }
 }
@@ -131,7 +131,7 @@ fn a_repair_that_calls_no_hook_does_not_end_a_stated_failure() {
     world.handle(Event::Restated(Revision(0), Some("the card is gone".to_owned())));
     assert_eq!(world.machine.due(world.now), None);
 
-    world.handle(Event::RepairRequested(Occasion::Command));
+    world.handle(Event::RepairRequested(RepairTrigger::Command));
     world.run_for(1);
     assert!(world.status().alarm.is_some());
 }

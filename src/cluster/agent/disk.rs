@@ -9,7 +9,7 @@ use quorate_model::base::ids::{LogIndex, Revision};
 
 impl Agent {
     /// Returns whether the state may be stored as a snapshot.
-    pub fn has_sound_data(&self) -> bool {
+    pub fn has_valid_data(&self) -> bool {
         !self.ctx.is_diverged
     }
 

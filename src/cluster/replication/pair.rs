@@ -17,7 +17,7 @@ pub struct PairReport {
 pub(crate) struct CardState {
     pub(crate) is_armed: bool,
     /// True if the card has sound data and room for the next log entry, and has stored its `NodeUp`.
-    pub(crate) is_sound: bool,
+    pub(crate) is_healthy: bool,
     pub(crate) fence: FenceHealth,
     /// True if a required application of the card is away.
     pub(crate) lacks_application: bool,

@@ -357,7 +357,7 @@ impl World {
         self.begin_next_flush(n)?;
         let Some(life) = &mut self.nodes[n].life else { return Ok(()) };
         if life.snapshot.is_none()
-            && life.agent.has_sound_data()
+            && life.agent.has_valid_data()
             && life.log.bytes() >= life.snapshot_at
         {
             let SnapshotContent { meta, state } = life.agent.snapshot();

@@ -39,7 +39,7 @@ impl Engine {
         self.handover.content().ended = Some(EndedAgent {
             schema: Arc::clone(&self.schema),
             kept: agent.kept_across_switch(clock::now()),
-            applied: agent.has_sound_data().then(|| (agent.applied(), agent.snapshot().state)),
+            applied: agent.has_valid_data().then(|| (agent.applied(), agent.snapshot().state)),
         });
     }
 

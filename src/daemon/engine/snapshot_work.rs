@@ -56,7 +56,7 @@ impl Engine {
         let is_sending = !self.peers.sent_snapshots().is_empty();
         let (log_bytes, applied) = (self.log.bytes(), self.agent.applied());
         let is_due = self.schedule.is_due(clock::now(), log_bytes, applied, is_sending);
-        if is_due && self.agent.has_sound_data() {
+        if is_due && self.agent.has_valid_data() {
             self.write_snapshot();
         }
         Ok(())
@@ -116,7 +116,7 @@ impl Engine {
         let is_long = self.log.bytes() >= RESUME_LOG_BYTES;
         if !is_long
             || self.agent.applied() <= self.agent.snapshot_index()
-            || !self.agent.has_sound_data()
+            || !self.agent.has_valid_data()
         {
             return;
         }

@@ -60,7 +60,7 @@ pub enum FailoverObstacle {
     SlowDisk(SmolStr),
     Stopping(SmolStr),
     /// The card has diverged, or has no room for the log.
-    NotSound(SmolStr),
+    Unhealthy(SmolStr),
     /// The card has just started, or the cluster switches to new models.
     NotArmed(SmolStr),
     /// The process `quorate attend` of the card does not run.
@@ -139,7 +139,7 @@ impl fmt::Display for FailoverObstacle {
             Self::Stopping(card) => write!(f, "{card} is stopping"),
             Self::NoVote(card) => write!(f, "{card} has no vote"),
             Self::SlowDisk(card) => write!(f, "{card} has no vote: its disk is slow, or was full"),
-            Self::NotSound(card) => write!(f, "{card} has diverged, or its disk is full"),
+            Self::Unhealthy(card) => write!(f, "{card} has diverged, or its disk is full"),
             Self::NotArmed(card) => write!(f, "{card} is starting, or switches to new models"),
             Self::Unattended(card) => write!(f, "quorate attend does not run on {card}"),
             Self::NoInterface(card) => write!(f, "{card} cannot set the virtual addresses"),

@@ -84,7 +84,7 @@ impl Pairing {
     pub(in crate::agent) fn expects_failover(&self, core: &Core) -> bool {
         let failover = &self.failover;
         let has_fence = matches!(self.fence.health(), FenceHealth::Ready | FenceHealth::Failed);
-        self.may_go_alone(core) && Self::is_sound(core) && has_fence && failover.failures == 0
+        self.may_go_alone(core) && Self::is_healthy(core) && has_fence && failover.failures == 0
     }
 
     /// Returns whether no fence is near.
@@ -167,7 +167,7 @@ impl Pairing {
             return;
         }
 
-        if self.may_go_alone(core) && Self::is_sound(core) && self.fence.is_free() {
+        if self.may_go_alone(core) && Self::is_healthy(core) && self.fence.is_free() {
             logging::warn!(
                 partner = core.state.name_of(partner),
                 "the partner is silent, fencing it"
@@ -210,7 +210,7 @@ impl Pairing {
     fn go_on_alone(&mut self, core: &mut Core, peers: &mut Peers) {
         // Entries that had arrived before the silence may have disarmed this card since.
         let Some(partner) =
-            self.partner.filter(|_| self.may_go_alone(core) && Self::is_sound(core))
+            self.partner.filter(|_| self.may_go_alone(core) && Self::is_healthy(core))
         else {
             return self.failover.pause(core.now.monotonic, core.now.monotonic);
         };

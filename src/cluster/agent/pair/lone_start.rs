@@ -119,7 +119,7 @@ impl Pairing {
         let is_stranded = core.leaderless_ms() >= wait_ms
             && !core.node.is_only_voter()
             && !self.may_go_alone(core);
-        let is_able = core.takes_part() && Self::is_sound(core) && !self.stops;
+        let is_able = core.takes_part() && Self::is_healthy(core) && !self.stops;
         (is_stranded && is_able && !has_sign_of_life).then_some(partner)
     }
 }

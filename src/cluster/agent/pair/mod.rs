@@ -100,7 +100,7 @@ impl Pairing {
     }
 
     /// Returns whether this card could apply and store what it needs to go on alone.
-    fn is_sound(core: &Core) -> bool {
+    fn is_healthy(core: &Core) -> bool {
         // Without a leader, no entry arrives that would show that there is room again.
         let is_full = core.node.lacks_space() && core.free_space.is_full();
         !core.is_diverged && !is_full

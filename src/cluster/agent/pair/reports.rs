@@ -180,7 +180,7 @@ impl Pairing {
     pub(super) fn own_card(&self, core: &Core, peers: &Peers) -> CardState {
         CardState {
             is_armed: self.is_armed(core),
-            is_sound: Self::is_sound(core) && core.phase != Phase::Recovering,
+            is_healthy: Self::is_healthy(core) && core.phase != Phase::Recovering,
             fence: self.fence.health(),
             lacks_application: self.is_application_missing,
             lacks_interface: peers.vip_problem(core) == Some(HelperProblem::NoInterface),

@@ -121,7 +121,7 @@ impl Pairing {
 fn check_card(card: CardState, name: &str) -> Result<(), FailoverObstacle> {
     let obstacle: fn(SmolStr) -> FailoverObstacle = match card.fence {
         _ if card.yields == Some(YieldReason::Stop) => FailoverObstacle::Stopping,
-        _ if card.is_armed && !card.is_sound => FailoverObstacle::NotSound,
+        _ if card.is_armed && !card.is_healthy => FailoverObstacle::Unhealthy,
         FenceHealth::Unattended => FailoverObstacle::Unattended,
         FenceHealth::Missing => FailoverObstacle::NoFence,
         FenceHealth::Failed => FailoverObstacle::FenceFailed,

@@ -34,7 +34,7 @@ impl Pairing {
     /// Returns whether a learner must wait for its vote, although it has caught up.
     pub(in crate::agent) fn withholds_vote(&self, core: &Core, peers: &Peers) -> bool {
         // Before its first flush, a card does not know whether its disk is slow.
-        let is_unproven = self.partner_card(core, peers).is_some_and(|card| !card.is_sound);
+        let is_unproven = self.partner_card(core, peers).is_some_and(|card| !card.is_healthy);
 
         // A card that must give up its own vote has no better successor.
         let backs_off =

@@ -14,21 +14,21 @@ fn notices(rules: &str, nodes: usize, seed: u64, by: &[&str]) {
     notices_in(Options::new(nodes), rules, seed, by);
 }
 
-/// Checks that a run passes with the options `sound`, but violates one of the properties in `by`
+/// Checks that a run passes with the options `correct`, but violates one of the properties in `by`
 /// without these rules.
 #[track_caller]
-fn notices_in(sound: Options, rules: &str, seed: u64, by: &[&str]) {
+fn notices_in(correct: Options, rules: &str, seed: u64, by: &[&str]) {
     let model = Model::new();
-    let sound = sound.planted(AS_AT_LEVEL_20).expect("the rule exists");
-    let planted = sound.planted(rules).expect("the rules exist");
+    let correct = correct.planted(AS_AT_LEVEL_20).expect("the rule exists");
+    let planted = correct.planted(rules).expect("the rules exist");
     let found = simulate(seed, planted, &model, None).violation;
 
-    let kind = if sound.is_pair {
+    let kind = if correct.is_pair {
         "--pair".to_owned()
-    } else if sound.is_attended {
+    } else if correct.is_attended {
         "--address --nodes 3".to_owned()
     } else {
-        format!("--nodes {}", sound.nodes)
+        format!("--nodes {}", correct.nodes)
     };
     assert!(
         found.as_ref().is_some_and(|found| by.contains(&found.property)),
@@ -36,7 +36,7 @@ fn notices_in(sound: Options, rules: &str, seed: u64, by: &[&str]) {
          tools/simulate {kind} --seeds 2000 --planted {AS_AT_LEVEL_20}+{rules}"
     );
 
-    let found = simulate(seed, sound, &model, None).violation;
+    let found = simulate(seed, correct, &model, None).violation;
     assert!(found.is_none(), "{rules}, seed {seed}: {found:?}");
 }
 

@@ -172,7 +172,7 @@ fn no_failover(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
         FailoverObstacle::Unattended(_) => {
             (Major, "On that card, start the service quorate-attend. If it runs, see its log.")
         }
-        FailoverObstacle::NotSound(_)
+        FailoverObstacle::Unhealthy(_)
         | FailoverObstacle::FenceFailed(_)
         | FailoverObstacle::NoInterface(_)
         | FailoverObstacle::NoApplication(_) => (Major, "See the alarms of that card."),

@@ -189,7 +189,7 @@ struct SubscriptionParameters {
 }
 
 impl GivenPhase {
-    fn of_change(self) -> Option<ChangePhase> {
+    fn change_phase(self) -> Option<ChangePhase> {
         match self {
             Self::Amend => Some(ChangePhase::Amend),
             Self::Validate => Some(ChangePhase::Validate),
@@ -224,7 +224,7 @@ impl Attach {
             given.providers.len() + given.operations.len() + given.subscribers.len() + states;
         let deadline_ms = given.deadline_ms.unwrap_or(PARTICIPANT_DEADLINE_MS);
         let is_active_only = given.phases.contains(&GivenPhase::ActiveOnly);
-        let mut phases = Vec::from_iter(given.phases.iter().filter_map(|it| it.of_change()));
+        let mut phases = Vec::from_iter(given.phases.iter().filter_map(|it| it.change_phase()));
         if phases.is_empty() && !given.subscriptions.is_empty() {
             phases.push(ChangePhase::Commit);
         }
@@ -263,7 +263,7 @@ impl Attach {
                 protocol: given.protocol.min(FAILURES_WAIT),
                 phases,
                 subscriptions: subscriptions
-                    .map(|it| Subscription::of(schema, it).map_err(invalid))
+                    .map(|it| Subscription::parse(schema, it).map_err(invalid))
                     .collect::<Result<_, _>>()?,
                 priority: given.priority,
                 after: given.after,
@@ -297,7 +297,7 @@ impl Attach {
     /// models, so it is done only for an application that is admitted.
     pub(crate) fn find_influences(&mut self, schema: &Schema) {
         for Subscription { path, influences, keys, entries, .. } in &mut self.subscriptions {
-            *influences = Influences::of(schema, path);
+            *influences = Influences::for_path(schema, path);
             let lists = path.iter().filter(|list| !influences.cross_entries_of(**list));
             *entries = lists.filter_map(|list| Some((*list, keys.entry(schema, *list)?))).collect();
         }
@@ -390,10 +390,10 @@ impl Attach {
 
     /// Parses what `remembered` has returned, without the subscriptions that these models lack.
     /// Returns `None` if none is left.
-    pub(crate) fn of_remembered(schema: &Schema, mut params: serde_json::Value) -> Option<Self> {
+    pub(crate) fn from_remembered(schema: &Schema, mut params: serde_json::Value) -> Option<Self> {
         let fits = |it: &serde_json::Value| {
             SubscriptionParameters::deserialize(it)
-                .is_ok_and(|it| Subscription::of(schema, it).is_ok())
+                .is_ok_and(|it| Subscription::parse(schema, it).is_ok())
         };
         params.get_mut("subscriptions")?.as_array_mut()?.retain(fits);
         Self::parse(schema, &params.to_string()).ok()
@@ -495,7 +495,7 @@ pub(crate) fn welcome(schema: &Schema, node: &str, protocol: u64) -> String {
 }
 
 impl Subscription {
-    fn of(schema: &Schema, given: SubscriptionParameters) -> Result<Self, String> {
+    fn parse(schema: &Schema, given: SubscriptionParameters) -> Result<Self, String> {
         let (path, keys) = keyed_configuration(schema, &given.path)?;
         let is_list = path.last().is_some_and(|node| schema.node(*node).list().is_some());
         let is_container =

@@ -172,7 +172,7 @@ pub(crate) fn call_parameters(
     let input = object_text(schema, Some(call.operation), input.as_ref());
     let path = json!(path_text::print(schema, &call.path()));
     let (operation, user) = (json!(offered.text), json!(user));
-    let keys = Demand::of_instance(schema, &call.instance).keys_at(schema, call.operation);
+    let keys = Demand::for_instance(schema, &call.instance).keys_at(schema, call.operation);
     let (keys, session) = (keys_text(schema, call.operation, &keys), session.unwrap_or(0));
     Ok(format!(
         "{{\"path\":{path},\"operation\":{operation},\"keys\":{keys},\"input\":{input},\
@@ -221,7 +221,7 @@ fn checked(
 /// Returns the error with which an application has answered a call.
 pub(crate) fn refusal(schema: &Schema, failure: ApplicationError) -> RequestError {
     let ApplicationError { message, tag, app_tag, path, .. } = failure;
-    let tag = ErrorTag::of_application(tag.as_deref().unwrap_or_default());
+    let tag = ErrorTag::from_application_tag(tag.as_deref().unwrap_or_default());
     let error = RequestError::new(ErrorType::Application, tag, message);
     RequestError { app_tag, path: path.and_then(|path| parse_path(schema, &path).ok()), ..error }
 }

@@ -139,8 +139,12 @@ impl PathQuery {
                 return ChangedPaths { nodes: Some(nodes.unwrap_or(too_many)), ..paths };
             }
             Self::Deleted { versions, after, .. } => {
-                let of_versions = versions.clone();
-                (after, after, Some(FullSyncExtras { of_versions, ..FullSyncExtras::default() }))
+                let earlier_versions = versions.clone();
+                (
+                    after,
+                    after,
+                    Some(FullSyncExtras { earlier_versions, ..FullSyncExtras::default() }),
+                )
             }
         };
 

@@ -41,7 +41,7 @@ pub(crate) struct ChangeRequest<'a> {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct FullSyncExtras {
     /// The nodes of these versions that are no longer configured.
-    pub(crate) of_versions: Vec<Tree>,
+    pub(crate) earlier_versions: Vec<Tree>,
     /// True if only their items count, because the library deletes the entries itself.
     pub(crate) skips_entries: bool,
     pub(crate) repeated: Vec<Deletion>,
@@ -128,7 +128,7 @@ impl ChangeRequest<'_> {
     /// Compares the versions whose deletions come with the whole content. After a long absence, their whole
     /// differences would take as much memory as running.
     fn missed_versions(&self, steps: &Steps<'_>) -> Result<Vec<ComparedVersion<'_>>, Stopped> {
-        let Some(full_sync) = self.full_sync.filter(|it| !it.of_versions.is_empty()) else {
+        let Some(full_sync) = self.full_sync.filter(|it| !it.earlier_versions.is_empty()) else {
             return Ok(Vec::new());
         };
 
@@ -144,7 +144,7 @@ impl ChangeRequest<'_> {
 
         let is_plain = |node| are_known && !influential.contains(&node);
         let mut versions = Vec::new();
-        for tree in &full_sync.of_versions {
+        for tree in &full_sync.earlier_versions {
             let difference = diff_for_deletions([tree, self.after], &is_plain, steps)?;
             versions.push(ComparedVersion { tree, difference });
         }
@@ -214,7 +214,7 @@ impl PartWriter<'_> {
             compares_all: false,
             is_container: path.last().is_some_and(|node| schema.node(*node).list().is_none()),
         };
-        entries.descend(path, roots, ChangedContent::of(trees, &before.difference))
+        entries.descend(path, roots, ChangedContent::from_diff(trees, &before.difference))
     }
 
     fn items(
@@ -251,7 +251,7 @@ impl PartWriter<'_> {
             Pass::Deletions => {
                 each_deletion(
                     schema,
-                    ChangedContent::of(before_after, difference),
+                    ChangedContent::from_diff(before_after, difference),
                     within,
                     steps,
                     visit,

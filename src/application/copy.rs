@@ -68,7 +68,7 @@ pub(crate) fn refitted_copy(from: &Schema, to: &Schema, bytes: &[u8]) -> Result<
     let root = JsonParser::fitting_state(to, &text).map_err(|error| error.message)?;
 
     let nodes = nodes_of_copy(to, bytes);
-    let paths: Vec<_> = nodes.into_iter().map(|node| KeyedPath::of(to, node)).collect();
+    let paths: Vec<_> = nodes.into_iter().map(|node| KeyedPath::for_node(to, node)).collect();
     encode_copy(to, &paths, &Tree { root, seed }).map_err(|error| error.message)
 }
 
@@ -93,7 +93,7 @@ mod fuzz {
         let (mut tree, top) = (Tree::empty(Seed(1)), schema.top[0]);
         let parser = JsonParser::new(schema, tree.seed, ParsedContent::State);
         tree.root.set(top, parser.value(top, STATE).unwrap().unwrap());
-        let bytes = encode_copy(schema, &[KeyedPath::of(schema, top)], &tree).unwrap();
+        let bytes = encode_copy(schema, &[KeyedPath::for_node(schema, top)], &tree).unwrap();
         assert_eq!(nodes_of_copy(schema, &bytes), [top]);
         assert_eq!(decode_copy(schema, tree.seed, &bytes), Ok(tree.root));
         let check = |input: &[u8], _: &mut Chance| {

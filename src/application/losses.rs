@@ -61,7 +61,7 @@ impl Losses {
     ///
     /// # Errors
     /// A path is wrong, or has nothing that the application applies.
-    pub(crate) fn of(
+    pub(crate) fn from_report(
         schema: &Schema,
         attach: &Attach,
         report: &LossReport,
@@ -91,9 +91,9 @@ impl Losses {
 
     /// Returns the losses in `attach`. Nobody could take an error for them, and a switch of models may
     /// have removed a path. So a wrong report stands for everything.
-    pub(super) fn of_attach(schema: &Schema, attach: &Attach) -> Self {
+    pub(super) fn from_attach(schema: &Schema, attach: &Attach) -> Self {
         let Some(report) = &attach.lost else { return Self::default() };
-        Self::of(schema, attach, report).unwrap_or_else(|_wrong| Self {
+        Self::from_report(schema, attach, report).unwrap_or_else(|_wrong| Self {
             paths: vec![LostPath::default()],
             number: report.number,
             is_partial: true,

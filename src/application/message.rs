@@ -212,14 +212,14 @@ impl From<ErrorObject> for ApplicationError {
             text.map(|text| printable(&text)).filter(|text| !text.trim().is_empty())
         };
         let message = clean(message).unwrap_or_else(|| "it gave no reason".to_owned());
-        let named = failed.and_then(|it| NamedFailures::of(it, more == Some(Value::Bool(true))));
+        let named = failed.and_then(|it| NamedFailures::parse(it, more == Some(Value::Bool(true))));
         Self { code, message, tag: clean(tag), app_tag: clean(app_tag), path: clean(path), named }
     }
 }
 
 impl NamedFailures {
     /// Returns `None` unless `failed` is an array with at least one valid element.
-    fn of(failed: Value, has_more: bool) -> Option<Box<Self>> {
+    fn parse(failed: Value, has_more: bool) -> Option<Box<Self>> {
         let all: Vec<FailedElement> = serde_json::from_value(failed).ok()?;
         let has_more = has_more || all.len() > UNAPPLIED_PATHS_MAX;
 

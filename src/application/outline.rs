@@ -12,7 +12,7 @@ pub(crate) struct Outline(u64);
 
 impl Outline {
     /// Returns the outline of the data at the paths of the subscriptions. It visits all these data.
-    pub(crate) fn of(attach: &Attach, tree: &Tree) -> Self {
+    pub(crate) fn new(attach: &Attach, tree: &Tree) -> Self {
         let mut sum = 0_u64;
         let root = ChildRef::Container(tree.root.as_ref());
         let paths = attach.subscriptions.iter().map(|it| it.path.as_slice());

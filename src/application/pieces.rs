@@ -30,7 +30,7 @@ pub(crate) struct ListChunk {
 pub(crate) struct EntryCursor {
     /// The object for `after`: the keys as the provider has written them, and its own cursor.
     pub(crate) json: String,
-    /// True if `of_keys` gives the same, so that the keys alone are enough.
+    /// True if `from_keys` gives the same, so that the keys alone are enough.
     pub(crate) is_plain: bool,
 }
 
@@ -57,7 +57,7 @@ impl ChunkExtent {
 
 impl EntryCursor {
     /// Returns the place of an entry for a provider that writes its keys in the canonical form.
-    pub(crate) fn of_keys(schema: &Schema, list: NodeId, values: &[Text]) -> Self {
+    pub(crate) fn from_keys(schema: &Schema, list: NodeId, values: &[Text]) -> Self {
         let keys = schema.keys(list).iter().zip(values);
         let members =
             keys.map(|(key, value)| (&*schema.node(*key).name, printed(schema, *key, value)));

@@ -160,7 +160,7 @@ fn readable_children(schema: &Schema, parent: Option<NodeId>) -> impl Iterator<I
 }
 
 fn shape_of(schema: &Schema, node: NodeId) -> Option<Shape> {
-    schema.type_of(node).map(|id| Shape::of(schema, id))
+    schema.type_of(node).map(|id| Shape::for_type(schema, id))
 }
 
 /// Collects a map. Each use of `BTreeMap::from_iter` would add its own sorting code to the program.

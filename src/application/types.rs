@@ -57,7 +57,7 @@ pub(crate) struct Withheld {
 
 impl Shape {
     /// Returns the shape of a value. A union is text, unless all its members are names or integers.
-    pub(crate) fn of(schema: &Schema, id: TypeId) -> Self {
+    pub(crate) fn for_type(schema: &Schema, id: TypeId) -> Self {
         match schema.type_info(id) {
             Type::Boolean => Self::Boolean,
             Type::Empty => Self::Empty,
@@ -67,9 +67,9 @@ impl Shape {
             Type::Enumeration(all) => Self::Names(all.iter().map(|it| it.0.to_string()).collect()),
             Type::Bits(all) => Self::Bits(all.iter().map(|it| it.0.to_string()).collect()),
             Type::Identityref(bases) => Self::Names(identities(schema, bases)),
-            Type::Leafref { target_type, .. } => Self::of(schema, *target_type),
+            Type::Leafref { target_type, .. } => Self::for_type(schema, *target_type),
             Type::Union(members) => {
-                let members = members.iter().map(|member| Self::of(schema, *member));
+                let members = members.iter().map(|member| Self::for_type(schema, *member));
                 members.reduce(Self::united).unwrap_or(Self::Text)
             }
             Type::String { .. }
@@ -159,7 +159,7 @@ pub(crate) fn check_types(schema: &Schema, params: &str) -> Result<Withheld, Req
 
     let Err(reason) = check(schema) else { return Ok(Withheld::default()) };
     match schema.offered.get() {
-        Some(offered) if check(offered).is_ok() => Ok(Withheld::of(&types, schema, offered)),
+        Some(offered) if check(offered).is_ok() => Ok(Withheld::new(&types, schema, offered)),
         _ => Err(invalid(format!(
             "its generated code does not fit the models: {}. Run `quorate models generate` \
              with the models and features of this agent",
@@ -170,7 +170,7 @@ pub(crate) fn check_types(schema: &Schema, params: &str) -> Result<Withheld, Req
 
 impl Withheld {
     /// The types must fit the offered models.
-    fn of(types: &[Expectation], served: &Schema, offered: &Schema) -> Self {
+    fn new(types: &[Expectation], served: &Schema, offered: &Schema) -> Self {
         let in_configuration = replacements::in_configuration(served, offered);
         let mut followed = BTreeSet::new();
         let mut operations = BTreeMap::new();
@@ -319,7 +319,7 @@ impl Checker<'_> {
 
 fn check_value(schema: &Schema, node: NodeId, shape: &Shape) -> Result<(), String> {
     let actual = match schema.type_of(node) {
-        Some(id) => Shape::of(schema, id),
+        Some(id) => Shape::for_type(schema, id),
         None => Shape::Nodes(BTreeMap::new()),
     };
 

@@ -70,7 +70,7 @@ impl CompareArguments {
     fn findings(&self) -> anyhow::Result<(Findings, bool)> {
         let mut old = revision_at(&self.old, &self.yang_dir)?;
         let mut new = revision_at(&self.new, &self.yang_dir)?;
-        let error = match Findings::of(&old, &new) {
+        let error = match Findings::compare(&old, &new) {
             Ok(findings) => return Ok((findings, true)),
             Err(error) => error,
         };
@@ -83,7 +83,7 @@ impl CompareArguments {
         }
         let has_files =
             old.modules.iter().any(|(name, _)| old.sources.iter().all(|(own, _)| own != name));
-        let findings = Findings::of(&old, &new).ok().filter(|_| has_files).ok_or(error)?;
+        let findings = Findings::compare(&old, &new).ok().filter(|_| has_files).ok_or(error)?;
 
         for (name, error) in unusable {
             super::report(&anyhow::anyhow!("{name} is not compared: {error}"));

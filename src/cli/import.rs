@@ -112,7 +112,7 @@ impl ImportArguments {
         // A merge deletes nothing, but the first file has deleted what a later export may lack.
         let later = files.iter().skip(1).filter(|_| !self.merge);
         let partial =
-            Vec::from_iter(later.filter(|it| ExportMarks::of_text(&it.text).partial.is_some()));
+            Vec::from_iter(later.filter(|it| ExportMarks::from_text(&it.text).partial.is_some()));
         commands.extend(
             partial.iter().map(|it| format!("load override check bytes {}", it.text.len())),
         );

@@ -74,8 +74,8 @@ fn differences(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
         Ok(read) => read,
         Err(error) => return vec![error],
     };
-    let of = |tree: Tree| new_configuration(schema, tree, Revision(0));
-    let (before, after) = (of(tree.clone()), of(read));
+    let configuration = |tree: Tree| new_configuration(schema, tree, Revision(0));
+    let (before, after) = (configuration(tree.clone()), configuration(read));
     let change = new_change(before, after, Author::default());
     let items = change.items().into_iter().take(VALIDATION_ERRORS_MAX);
     let why = "the type of its value, or the keys or order of its list, has changed";

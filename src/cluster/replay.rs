@@ -103,7 +103,7 @@ impl Player {
             }
             Record::TakeEffects(now) => {
                 let effects = self.agent.take_effects(now);
-                self.taken = Outline::of(&effects);
+                self.taken = Outline::from_effects(&effects);
                 self.handle_effects(now.monotonic, effects);
             }
             Record::Effects(recorded) if recorded != self.taken => {

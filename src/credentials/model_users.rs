@@ -75,8 +75,9 @@ impl UsersSetting {
             let path = path.get(list.len()..).unwrap_or_default();
             let node = path.last().map(|id| schema.node(*id)).filter(|node| node.config);
 
-            let has_type =
-                node.and_then(|it| it.type_id()).is_some_and(|id| Shape::of(schema, id) == shape);
+            let has_type = node
+                .and_then(|it| it.type_id())
+                .is_some_and(|id| Shape::for_type(schema, id) == shape);
             // A user can have several public keys.
             let is_single =
                 setting == "key" || path.iter().all(|id| schema.node(*id).elements().is_none());

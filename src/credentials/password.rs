@@ -132,7 +132,7 @@ impl PasswordHash {
 
 impl PasswordEffort {
     /// Returns the effort that covers all these hashes.
-    pub(crate) fn of<'a>(hashes: impl Iterator<Item = &'a PasswordHash> + Clone) -> Self {
+    pub(crate) fn for_hashes<'a>(hashes: impl Iterator<Item = &'a PasswordHash> + Clone) -> Self {
         let most =
             |method| hashes.clone().filter(|it| it.method == method).map(|it| it.rounds).max();
         Self { sha_512: most(SHA_512), sha_256: most(SHA_256) }
@@ -220,7 +220,7 @@ mod tests {
     fn a_wrong_password_costs_the_same_for_all_users_and_for_strangers() {
         let hashes = [(SHA_512, 5_000), (SHA_512, 20_000), (SHA_256, 7_000)]
             .map(|(method, rounds)| PasswordHash::decoy(method, rounds));
-        let effort = PasswordEffort::of(hashes.iter());
+        let effort = PasswordEffort::for_hashes(hashes.iter());
         for own in hashes.iter().map(Some).chain([None]) {
             let decoys = effort.decoys_after(own);
             for (method, expected) in [(SHA_512, 21_000), (SHA_256, 8_000)] {

@@ -35,7 +35,7 @@ pub(crate) struct KeyLeafs {
 
 impl KeyLeafs {
     /// Finds the containers that this schema has.
-    pub(crate) fn of(schema: &Schema) -> Self {
+    pub(crate) fn from_schema(schema: &Schema) -> Self {
         let tops = TOPS
             .iter()
             .filter_map(|(module, name)| schema.child_in_module(None, module, name).found())
@@ -80,7 +80,7 @@ impl KeyLeafs {
         edit: &mut Edit,
     ) -> Result<(), RequestError> {
         for top in edit.nodes.iter_mut().filter(|top| self.tops.contains(&top.node)) {
-            seal_below(schema, &Seal::of(seed), &InstancePath::default(), top)?;
+            seal_below(schema, &Seal::from_seed(seed), &InstancePath::default(), top)?;
         }
 
         Ok(())
@@ -201,7 +201,7 @@ pub(crate) struct Seal {
 
 impl Seal {
     /// Derives the secret from the seed.
-    pub(crate) fn of(seed: Seed) -> Self {
+    pub(crate) fn from_seed(seed: Seed) -> Self {
         Self { secret: hmac::Key::new(hmac::HMAC_SHA256, &seed.0.to_le_bytes()) }
     }
 
@@ -266,7 +266,7 @@ mod tests {
              <tcp-server-parameters>{setting}</tcp-server-parameters></netconf-server>"
         );
         let mut edit = read_fragment(&xml, &schema).unwrap();
-        let result = KeyLeafs::of(&schema).seal(&schema, Seed(1), &mut edit);
+        let result = KeyLeafs::from_schema(&schema).seal(&schema, Seed(1), &mut edit);
         assert_outcome(result.map_err(|error| error.message), expected);
     }
 

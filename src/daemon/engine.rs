@@ -398,8 +398,8 @@ impl Engine {
             PeerEvent::Refused { peer, why } => {
                 self.agent.take_in(now, Input::PeerRefused { peer, why });
             }
-            PeerEvent::SnapshotProgress { arrived, of } => {
-                self.agent.take_in(now, Input::SnapshotProgress { arrived, of });
+            PeerEvent::SnapshotProgress { arrived, total: of } => {
+                self.agent.take_in(now, Input::SnapshotProgress { arrived, total_bytes: of });
             }
         }
         Ok(())

@@ -50,7 +50,7 @@ impl RecordedAgent {
     }
 
     pub(super) fn take_in(&mut self, now: Now, input: Input) {
-        self.record(|schema| Ok(Record::of(now, &input, schema)));
+        self.record(|schema| Ok(Record::from_input(now, &input, schema)));
         self.agent.take_in(now, input);
     }
 
@@ -85,7 +85,7 @@ impl RecordedAgent {
             recorder.flush();
         }
         let effects = self.agent.take_effects(now);
-        self.record(|_| Ok(Record::Effects(Outline::of(&effects))));
+        self.record(|_| Ok(Record::Effects(Outline::from_effects(&effects))));
         effects
     }
 
@@ -180,7 +180,7 @@ mod tests {
     /// Lets an agent start, and opens a session.
     fn run(agent: &mut RecordedAgent) {
         let client = Client {
-            identity: quorate_model::base::identity::Identity::of_user("ann"),
+            identity: quorate_model::base::identity::Identity::for_user("ann"),
             transport: Transport::Ssh,
             source_host: None,
             login_time: WallTime(1),

@@ -41,7 +41,7 @@ pub(crate) struct Space {
 impl Space {
     /// Computes the sizes for a file system of `total` bytes and a newest snapshot of `snapshot`
     /// bytes.
-    pub(super) fn of(settings: &StorageSettings, total: u64, snapshot: u64) -> Self {
+    pub(super) fn new(settings: &StorageSettings, total: u64, snapshot: u64) -> Self {
         let log = snapshot
             .saturating_mul(LOG_PER_SNAPSHOT)
             .clamp(SNAPSHOT_LOG_BYTES_MIN, SNAPSHOT_LOG_BYTES_MAX)
@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn a_small_configuration_needs_8_mib_on_any_file_system() {
         for total in [16 * MIB, 64 * MIB, 1 << 30, 1 << 40, u64::MAX] {
-            let space = Space::of(&DEFAULT, total, 300 << 10);
+            let space = Space::new(&DEFAULT, total, 300 << 10);
             assert!(used_max(&space, 300 << 10) <= 8 * MIB, "{total}: {space:?}");
         }
     }
@@ -93,7 +93,7 @@ mod tests {
     #[test]
     fn many_named_changes_need_16_mib() {
         for total in [16 * MIB, 64 * MIB, 1 << 30, 1 << 40, u64::MAX] {
-            let space = Space::of(&DEFAULT, total, 684 << 10);
+            let space = Space::new(&DEFAULT, total, 684 << 10);
             assert!(used_max(&space, 684 << 10) <= 16 * MIB, "{total}: {space:?}");
         }
     }
@@ -102,7 +102,7 @@ mod tests {
     fn log_and_reserve_never_fill_the_file_system() {
         for total in [8 * MIB, 16 * MIB, 100 * MIB, 1 << 34] {
             for snapshot in [0, total / 64, total / 8, total] {
-                let space = Space::of(&DEFAULT, total, snapshot);
+                let space = Space::new(&DEFAULT, total, snapshot);
                 assert!(used_max(&space, 0) <= total / 3, "{total}, {snapshot}: {space:?}");
             }
         }
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn a_large_configuration_is_written_rarely() {
-        let space = Space::of(&DEFAULT, 1 << 40, 100 * MIB);
+        let space = Space::new(&DEFAULT, 1 << 40, 100 * MIB);
         assert_eq!((space.log_bytes, space.segment_bytes), (64 * MIB, 16 * MIB));
         assert_eq!((space.reserve_bytes, space.needed_bytes), (64 * MIB, 132 * MIB));
     }
@@ -122,7 +122,7 @@ mod tests {
             log_segment_bytes: Some(5 * MIB),
             reserve_bytes: Some(0),
         };
-        let space = Space::of(&settings, 16 * MIB, 0);
+        let space = Space::new(&settings, 16 * MIB, 0);
         assert_eq!((space.log_bytes, space.segment_bytes, space.reserve_bytes), (MIB, 5 * MIB, 0));
     }
 }

@@ -18,7 +18,7 @@ pub(super) struct AwaitedProvider {
 impl AwaitedProvider {
     pub(super) fn failure(&self) -> FailedProvider {
         let Self { application, path } = self;
-        ReadError::NotConnected.of(application, path)
+        ReadError::NotConnected.for_provider(application, path)
     }
 }
 

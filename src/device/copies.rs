@@ -182,7 +182,7 @@ impl ReplicatedState {
             state.sources.extend(&known.nodes);
             let needed = known.nodes.iter().filter(|node| needs(node));
             let paths =
-                Vec::from_iter(needed.map(|node| KeyedPath::of(&self.worker.schema, *node)));
+                Vec::from_iter(needed.map(|node| KeyedPath::for_node(&self.worker.schema, *node)));
             match self.root_of(&known, application, &copy.bytes).await {
                 Ok(Some(root)) => state.reports.push(DeviceReport { root, nodes: known.nodes.clone(), ..DeviceReport::default() }),
                 Ok(None) => state.partial.extend(paths),

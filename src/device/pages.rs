@@ -214,7 +214,7 @@ impl PagedList {
             }
             Some(PageStart::Keys(values)) => {
                 if !self.has_own_cursors() {
-                    let after = Some(EntryCursor::of_keys(schema, list, values));
+                    let after = Some(EntryCursor::from_keys(schema, list, values));
                     let plain = GrowingPage::new(self.request.clone(), reader.rights.cloned());
                     let result = self.fill(worker, reader, (parent, after), plain).await;
                     if result.as_ref().is_ok_and(|page| page.seen == 0) {

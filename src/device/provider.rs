@@ -112,7 +112,7 @@ impl ReadError {
     pub(super) const SMALLER_PAGES: &str = "ask for fewer entries, with `?limit=100` in RESTCONF";
 
     /// Returns the form for a reply.
-    pub(super) fn of(&self, application: &str, path: &KeyedPath) -> FailedProvider {
+    pub(super) fn for_provider(&self, application: &str, path: &KeyedPath) -> FailedProvider {
         FailedProvider {
             path: path.clone(),
             application: application.to_owned(),
@@ -206,7 +206,7 @@ impl Provider {
 
     /// Returns an error in the form for a reply.
     pub(super) fn error(&self, error: &ReadError) -> FailedProvider {
-        error.of(self.link.name(), &self.offer.path)
+        error.for_provider(self.link.name(), &self.offer.path)
     }
 
     /// Returns how to read less than the answer to `question`.

@@ -26,7 +26,7 @@ const RULES: &str = r#"{"ietf-netconf-acm:nacm": {"write-default": "permit",
         "rule": [{"name": "price", "path": "/lamp:price", "action": "deny"}]}]}}"#;
 
 fn log_in(service: &SessionService, user: &str) -> ClientSession {
-    let identity = Identity { recovery: user == "root", ..Identity::of_user(user) };
+    let identity = Identity { recovery: user == "root", ..Identity::for_user(user) };
     let (transport, admin) = (Transport::Unix, identity.recovery);
     ClientSession::new(
         service,

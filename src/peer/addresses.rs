@@ -30,7 +30,7 @@ impl SeenAddresses {
     }
 
     /// Returns where the member that advertises this address was last seen.
-    pub(super) fn of(&self, advertised: &str) -> Option<SocketAddr> {
+    pub(super) fn get(&self, advertised: &str) -> Option<SocketAddr> {
         self.0.borrow().iter().find(|(name, _)| name == advertised).map(|(_, seen)| *seen)
     }
 
@@ -41,7 +41,7 @@ impl SeenAddresses {
         let Some(port) = port_of_name(advertised) else { return };
         seen.set_ip(seen.ip().to_canonical());
         seen.set_port(port);
-        if self.of(advertised) == Some(seen) {
+        if self.get(advertised) == Some(seen) {
             return;
         }
 

@@ -185,7 +185,7 @@ fn without_end() -> CertificateParams {
 
 impl MemberName {
     /// Returns the identity of the member `incarnation` of the same cluster.
-    pub(crate) fn of(&self, incarnation: Incarnation) -> Self {
+    pub(crate) fn with_incarnation(&self, incarnation: Incarnation) -> Self {
         Self { incarnation, ..*self }
     }
 

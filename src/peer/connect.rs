@@ -88,7 +88,7 @@ impl From<io::Error> for DialError {
 impl DialError {
     /// Converts an error of the TLS handshake. Either the connection was lost, or the other side is
     /// not the expected member.
-    fn of_handshake(error: io::Error) -> Self {
+    fn from_handshake(error: io::Error) -> Self {
         let is_proof = error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>());
         if is_proof { Self::Tls(error) } else { Self::Unreachable(error) }
     }
@@ -405,7 +405,7 @@ async fn reach(
 ) -> Result<TlsStream<TcpStream>, DialError> {
     let lineage = shared.own.name.lineage;
     let mut advertised = pin!(authenticate(shared, lineage, peer, &peer.address));
-    let Some(address) = shared.addresses.of(&peer.address) else { return advertised.await };
+    let Some(address) = shared.addresses.get(&peer.address) else { return advertised.await };
     let address = &address.to_string();
     let try_seen = |pause| async move {
         sleep(pause).await;
@@ -453,10 +453,11 @@ async fn check_member(
     stream: TcpStream,
 ) -> Result<TlsStream<TcpStream>, DialError> {
     set_options(&stream);
-    let name = MemberName { lineage, ..shared.own.name.of(peer.incarnation) }.server_name();
+    let name =
+        MemberName { lineage, ..shared.own.name.with_incarnation(peer.incarnation) }.server_name();
     let name = name.ok_or(DialError::NoGreeting)?;
     let connector = TlsConnector::from(Arc::clone(&shared.tls.client));
-    let stream = connector.connect(name, stream).await.map_err(DialError::of_handshake)?;
+    let stream = connector.connect(name, stream).await.map_err(DialError::from_handshake)?;
     let stream = TlsStream::from(stream);
     // Check the key before anything that the other side sends is trusted.
     if peer_key(&stream) != Some(peer.key) {

@@ -39,7 +39,7 @@ impl Opinion {
 
     /// Counts the members that consider a node a member, according to the log of this node and the
     /// lists in the greetings of the others.
-    fn of_member(
+    fn for_member(
         peer: Incarnation,
         key: Digest,
         log: &MemberList,
@@ -48,7 +48,8 @@ impl Opinion {
         let names = |list: &MemberList| {
             list.members.iter().any(|it| (it.incarnation, it.key) == (peer, key))
         };
-        let is_member = |of: Incarnation| log.members.iter().any(|known| known.incarnation == of);
+        let is_member =
+            |member: Incarnation| log.members.iter().any(|known| known.incarnation == member);
         let (mut agree, mut contradict) = (usize::from(names(log)), 0);
         let mut counted = vec![peer];
         for (greeter, list) in greetings {
@@ -70,7 +71,7 @@ impl Opinion {
     }
 
     /// Counts the members that report the removal of this node, and those that deny it by their link.
-    fn of_removal(
+    fn for_removal(
         log: &MemberList,
         reporters: &[Incarnation],
         greetings: &[(Incarnation, MemberList)],
@@ -108,7 +109,7 @@ impl Opinion {
 
 impl Links {
     fn opinion_of(&self, peer: Incarnation, key: Digest) -> Opinion {
-        Opinion::of_member(peer, key, &self.roster.list(), &self.greetings())
+        Opinion::for_member(peer, key, &self.roster.list(), &self.greetings())
     }
 
     /// Returns whether a node that has no link is confirmed as a member within the waiting time.
@@ -173,12 +174,12 @@ impl Links {
         let since = removals.values().min().map_or(Duration::ZERO, Instant::elapsed);
 
         let reporters = Vec::from_iter(removals.keys().copied());
-        Opinion::of_removal(&log, &reporters, &self.greetings()).holds(since)
+        Opinion::for_removal(&log, &reporters, &self.greetings()).holds(since)
     }
 
     /// Returns whether a connected member considers this node a member.
     fn is_removal_disputed(&self) -> bool {
-        Opinion::of_removal(&self.roster.list(), &[], &self.greetings()).contradict > 0
+        Opinion::for_removal(&self.roster.list(), &[], &self.greetings()).contradict > 0
     }
 }
 
@@ -235,7 +236,7 @@ mod tests {
         let greetings: Vec<_> =
             greetings.iter().map(|(from, list)| (Incarnation(*from), list.clone())).collect();
         let opinion =
-            Opinion::of_member(Incarnation(1), Digest([0; 32]), &list(5, log), &greetings);
+            Opinion::for_member(Incarnation(1), Digest([0; 32]), &list(5, log), &greetings);
         assert_eq!(
             (opinion.holds(Duration::ZERO), opinion.holds(DOUBT_TIMEOUT)),
             expected,
@@ -287,7 +288,7 @@ mod tests {
         let greetings =
             Vec::from_iter(linked.iter().map(|(it, at)| (Incarnation(*it), list(*at, &members))));
 
-        let opinion = Opinion::of_removal(&log, &reporters, &greetings);
+        let opinion = Opinion::for_removal(&log, &reporters, &greetings);
         let found = (opinion.holds(Duration::ZERO), opinion.holds(DOUBT_TIMEOUT));
         assert_eq!(found, expected, "{opinion:?}");
     }

@@ -138,7 +138,7 @@ fn peer() {
     let greeting = postcard::to_vec(&greeting).unwrap();
     let mut corpus = corpus();
     corpus.push([header(&greeting).as_slice(), &greeting, &corpus[0]].concat());
-    let side = Side::of(&Default::default(), "n1:8830".to_owned(), Default::default());
+    let side = Side::from_state(&Default::default(), "n1:8830".to_owned(), Default::default());
     let meeting = postcard::to_vec(&Opening::Meeting(side, None)).unwrap();
     corpus.push([header(&meeting).as_slice(), &meeting, &corpus[0]].concat());
     let check = |input: &[u8], chance: &mut Chance| check(&runtime, input, chance);

@@ -170,7 +170,7 @@ const ADDRESS_PROBE: u8 = b'?';
 pub(super) struct ExportedSecret([u8; 32]);
 
 impl ExportedSecret {
-    pub(super) fn of(stream: &TlsStream<TcpStream>) -> Result<Self, rustls::Error> {
+    pub(super) fn from_stream(stream: &TlsStream<TcpStream>) -> Result<Self, rustls::Error> {
         let (output, label) = ([0; 32], b"EXPORTER-quorate-join");
         let secret = match stream {
             TlsStream::Client(stream) => {
@@ -183,12 +183,12 @@ impl ExportedSecret {
         secret.map(Self)
     }
 
-    pub(super) fn digest(&self, purpose: &[u8], of: &[u8]) -> Digest {
+    pub(super) fn digest(&self, purpose: &[u8], input: &[u8]) -> Digest {
         Digest(
             Sha256::new()
                 .chain_update(purpose)
                 .chain_update(self.0)
-                .chain_update(of)
+                .chain_update(input)
                 .finalize()
                 .into(),
         )
@@ -235,7 +235,7 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
         }
         None => None,
     };
-    let session = ExportedSecret::of(&stream).map_err(TlsError::from)?;
+    let session = ExportedSecret::from_stream(&stream).map_err(TlsError::from)?;
     let secret = applicant.token.secret;
     let request = JoinRequestFrame {
         masked_secret: session.mask(secret_digest(&secret), secret),
@@ -459,7 +459,7 @@ pub(super) async fn admit(
     let Ok((request, rest)) = request else {
         return context.refused("", "the join request is not valid");
     };
-    let session = match ExportedSecret::of(&stream) {
+    let session = match ExportedSecret::from_stream(&stream) {
         Ok(session) => session,
         Err(error) => {
             return tracing::debug!(%source, %error, "could not answer a join request");
@@ -561,7 +561,7 @@ async fn grant(
         Err(_) => return Err("the cluster did not decide in time: try again".to_owned()),
     };
     let Admission { incarnation, authority, members } = admission;
-    let certificate = sign(&authority, &own.name.of(incarnation), &public_key)
+    let certificate = sign(&authority, &own.name.with_incarnation(incarnation), &public_key)
         .map_err(|error| error.to_string())?;
     Ok(JoinGrant {
         certificate,

@@ -93,7 +93,7 @@ pub(super) async fn has_other_lineage(shared: &PeerContext, address: &str) -> bo
 
 /// Returns what this member tells a second cluster.
 pub(super) fn own_side(shared: &PeerContext) -> Side {
-    Side::of(&shared.agent.view().cluster, shared.own.address.clone(), clock::now())
+    Side::from_state(&shared.agent.view().cluster, shared.own.address.clone(), clock::now())
 }
 
 /// Returns the side of this seed for a visitor that has proved the secret.

@@ -105,7 +105,7 @@ pub(crate) enum PeerEvent {
     },
     SnapshotProgress {
         arrived: u64,
-        of: u64,
+        total: u64,
     },
     /// The member runs, but one of the two refuses to work with the other. This event is sent at
     /// each attempt.

@@ -35,7 +35,8 @@ pub(super) async fn refuse(
     write_opening(stream, &Opening::OtherModels(served, why)).await?;
     frame::read(stream, 0, HANDSHAKE_TIMEOUT).await?;
     let schema = Arc::clone(&context.schema);
-    let texts = spawn_blocking(move || serde_json::to_vec(&ModelTexts::of(&schema))).await??;
+    let texts =
+        spawn_blocking(move || serde_json::to_vec(&ModelTexts::from_schema(&schema))).await??;
     Ok(frame::write(stream, &texts, TRANSFER_TIMEOUT).await?)
 }
 

@@ -91,7 +91,7 @@ pub(super) enum SeedReply {
 impl ClusterSecret {
     /// Returns the proofs for the question and for the answer.
     fn proofs(self, stream: &TlsStream<TcpStream>) -> anyhow::Result<[[u8; 32]; 2]> {
-        let session = ExportedSecret::of(stream)?;
+        let session = ExportedSecret::from_stream(stream)?;
         Ok(["question", "answer"].map(|purpose| session.digest(purpose.as_bytes(), &self.0.0).0))
     }
 

@@ -218,7 +218,7 @@ async fn receive_all<S: AsyncRead + AsyncWrite + Unpin>(
         }
         if arrived.saturating_sub(reported) >= PROGRESS_BYTES {
             reported = arrived;
-            events.send(PeerEvent::SnapshotProgress { arrived, of: bytes }).await;
+            events.send(PeerEvent::SnapshotProgress { arrived, total: bytes }).await;
         }
         if logged.elapsed() >= PROGRESS_PAUSE {
             logged = Instant::now();
@@ -231,7 +231,7 @@ async fn receive_all<S: AsyncRead + AsyncWrite + Unpin>(
         .await
         .map_err(|error| SnapshotTransferError::Disk(error.to_string()))?
         .map_err(SnapshotTransferError::Disk)?;
-    events.send(PeerEvent::SnapshotProgress { arrived, of: arrived }).await;
+    events.send(PeerEvent::SnapshotProgress { arrived, total: arrived }).await;
     tracing::info!(index = meta.position.index.0, bytes = arrived, "snapshot received");
     Ok((meta, state, frame))
 }

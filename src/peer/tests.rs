@@ -78,13 +78,15 @@ fn own(incarnation: u64) -> LocalMember {
 /// Returns the credentials of a member. They are the same at each call.
 fn credentials(authority: &Authority, name: &MemberName) -> Credentials {
     static ISSUED: Mutex<Vec<(Digest, MemberName, Credentials)>> = Mutex::new(Vec::new());
-    let of = fingerprint(&authority.certificate);
+    let authority_digest = fingerprint(&authority.certificate);
     let mut issued = ISSUED.lock().unwrap();
-    if let Some((.., known)) = issued.iter().find(|(by, whose, _)| (by, whose) == (&of, name)) {
+    if let Some((.., known)) =
+        issued.iter().find(|(by, whose, _)| (by, whose) == (&authority_digest, name))
+    {
         return known.clone();
     }
     let new = Credentials::issue(authority, name).unwrap();
-    issued.push((of, *name, new.clone()));
+    issued.push((authority_digest, *name, new.clone()));
     new
 }
 
@@ -503,7 +505,7 @@ async fn reach(member: &Member) -> TcpStream {
 
 async fn dial(member: &Member, tls: &Tls) -> TlsStream<TcpStream> {
     let stream = reach(member).await;
-    let name = own(1).name.of(member.incarnation).server_name().unwrap();
+    let name = own(1).name.with_incarnation(member.incarnation).server_name().unwrap();
     let connector = TlsConnector::from(Arc::clone(&tls.client));
     TlsStream::from(connector.connect(name, stream).await.unwrap())
 }

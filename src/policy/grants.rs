@@ -33,7 +33,7 @@ pub(crate) struct Grants {
 impl Grants {
     /// Returns whether an operation is granted. The access rules can still deny it.
     pub(crate) fn include(&self, operation: &str, steps: &Steps<'_>) -> Result<bool, Stopped> {
-        let nacm = Nacm::of(&self.schema, &self.running);
+        let nacm = Nacm::from_tree(&self.schema, &self.running);
         if self.is_admin || nacm.is_some_and(|nacm| nacm.has_in_admin_group(&self.identity)) {
             return Ok(true);
         }
@@ -67,7 +67,7 @@ impl Grants {
 
     fn has_rule_naming(&self, operation: &str, steps: &Steps<'_>) -> Result<bool, Stopped> {
         let rpc = operation_node(&self.schema, MODULE, operation);
-        match Nacm::of(&self.schema, &self.running).zip(rpc) {
+        match Nacm::from_tree(&self.schema, &self.running).zip(rpc) {
             Some((nacm, rpc)) => is_granted_by_name(nacm, &self.identity, rpc, steps),
             None => Ok(false),
         }
@@ -108,7 +108,7 @@ mod tests {
             let grants = Grants {
                 schema: Arc::clone(&schema),
                 running: tree_of(&schema, Default::default(), &rules).unwrap(),
-                identity: Identity { groups: vec![group.into()], ..Identity::of_user("ann") },
+                identity: Identity { groups: vec![group.into()], ..Identity::for_user("ann") },
                 is_admin,
             };
 

@@ -134,7 +134,7 @@ impl Restore {
 
         // The export may be from another device, so the defaults of RFC 8341 count as well.
         for rules in [&self.running, &Tree::default()] {
-            let Some(nacm) = Nacm::of(&self.schema, rules) else { continue };
+            let Some(nacm) = Nacm::from_tree(&self.schema, rules) else { continue };
 
             for identity in possible_exporters(nacm, mark)? {
                 let rights = Rights::new(&self.schema, nacm, &identity, &steps)?;
@@ -153,7 +153,7 @@ impl Restore {
 /// Returns one user of each class that the rules distinguish. Transports can add any groups to a
 /// user, so it tries each group and each pair.
 fn possible_exporters(nacm: Nacm<'_>, mark: &PartialMark) -> Result<Vec<Identity>, Stopped> {
-    let named = Identity::of_user(mark.user.as_deref().unwrap_or_default());
+    let named = Identity::for_user(mark.user.as_deref().unwrap_or_default());
     let in_groups = |groups: &[&str]| Identity {
         groups: groups.iter().copied().map(Into::into).collect(),
         ..named.clone()
@@ -161,14 +161,14 @@ fn possible_exporters(nacm: Nacm<'_>, mark: &PartialMark) -> Result<Vec<Identity
 
     let groups = nacm.groups_with_rules();
     let singles = groups.iter().map(|group| in_groups(&[group]));
-    let listed = nacm.listed_users().into_iter().map(Identity::of_user);
+    let listed = nacm.listed_users().into_iter().map(Identity::for_user);
     let pairs = groups.iter().flat_map(|one| groups.iter().map(move |other| [*one, *other]));
     let pairs = pairs.take(EXPORTER_CLASSES_MAX).map(|pair| in_groups(&pair));
 
     let mut classes = Vec::new();
     let mut exporters = Vec::new();
     for identity in [named.clone()].into_iter().chain(singles).chain(listed).chain(pairs) {
-        let class = UserClass::of(nacm, &identity, &growth::steps())?;
+        let class = UserClass::for_user(nacm, &identity, &growth::steps())?;
         if !classes.contains(&class) {
             classes.push(class);
             exporters.push(identity);

@@ -90,7 +90,7 @@ impl StartupKind {
 
 impl StartupEffect {
     /// Returns the effect of a request whose result is to be saved.
-    pub(crate) fn of(request: &Request) -> Self {
+    pub(crate) fn for_request(request: &Request) -> Self {
         match request {
             Request::Lock { target: Datastore::Startup } => Self::BlocksSaves,
             Request::Commit(commit) if commit.confirmed.is_some() => Self::BlocksSaves,
@@ -168,7 +168,7 @@ mod tests {
             (&lock, Distinct, Save::Yes, true, (StartupEffect::BlocksSaves, false)),
             (&Request::DiscardChanges, Mirror, Save::Yes, true, (StartupEffect::None, false)),
         ] {
-            let effect = StartupEffect::of(request);
+            let effect = StartupEffect::for_request(request);
             let changes_running = request.changes_running();
             let info = SaveContext { startup, effect, save, changes_running, has_leader };
             assert_eq!((info.final_effect(), info.needs_unlocked_startup()), expected, "{row:?}");

@@ -219,12 +219,12 @@ impl Disk for RealDisk {
     }
 
     fn list(&self) -> Result<Vec<String>, DiskError> {
-        names(&self.directory).map_err(|error| DiskError::of("listing", ".", error))
+        names(&self.directory).map_err(|error| DiskError::from_io("listing", ".", error))
     }
 
     fn size(&self, file: &str) -> Result<u64, DiskError> {
         let length = std::fs::metadata(self.path(file)).map(|metadata| metadata.len());
-        length.map_err(|error| DiskError::of("reading the size", file, error))
+        length.map_err(|error| DiskError::from_io("reading the size", file, error))
     }
 
     fn create(&self, file: &str, size: u64) -> Result<(), DiskError> {
@@ -233,7 +233,7 @@ impl Disk for RealDisk {
             // Remove the file, because its space is needed. If that fails, the first error is still
             // the more useful one.
             std::fs::remove_file(self.path(file)).unwrap_or_default();
-            DiskError::of("creation", file, error)
+            DiskError::from_io("creation", file, error)
         })
     }
 
@@ -245,7 +245,7 @@ impl Disk for RealDisk {
             open.read_exact_at(&mut bytes, offset)?;
             Ok(bytes)
         };
-        read().map_err(|error| DiskError::of("reading", file, error))
+        read().map_err(|error| DiskError::from_io("reading", file, error))
     }
 
     fn write(&self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
@@ -255,7 +255,7 @@ impl Disk for RealDisk {
             begin_writeback(&open, offset, bytes.len());
             Ok(())
         });
-        written.map_err(|error| DiskError::of("writing", file, error))
+        written.map_err(|error| DiskError::from_io("writing", file, error))
     }
 
     fn sync(&self, file: &str) -> Result<(), DiskError> {
@@ -272,7 +272,7 @@ impl Disk for RealDisk {
     fn rename(&self, from: &str, to: &str) -> Result<(), DiskError> {
         let mut open = self.open_files();
         std::fs::rename(self.path(from), self.path(to))
-            .map_err(|error| DiskError::of("renaming", from, error))?;
+            .map_err(|error| DiskError::from_io("renaming", from, error))?;
         open.remove(to);
         if let Some(renamed) = open.remove(from) {
             open.insert(to.to_owned(), renamed);
@@ -286,13 +286,13 @@ impl Disk for RealDisk {
         // only freed when the file is closed as well.
         let open = self.open_files().remove(file);
         drop(open);
-        removed.map_err(|error| DiskError::of("removal", file, error))
+        removed.map_err(|error| DiskError::from_io("removal", file, error))
     }
 
     fn free_bytes(&self) -> Result<u64, DiskError> {
         let free = rustix::fs::statvfs(&self.directory)
             .map(|system| system.f_bavail.saturating_mul(system.f_frsize));
-        free.map_err(|error| DiskError::of("reading the free space", ".", error.into()))
+        free.map_err(|error| DiskError::from_io("reading the free space", ".", error.into()))
     }
 }
 

@@ -53,7 +53,7 @@ impl MemberClocks {
     }
 
     fn correct(&self, samples: &BTreeMap<Incarnation, (i64, Timestamp)>) {
-        let correction = offsets_of(samples).of_majority().unwrap_or(0);
+        let correction = offsets_of(samples).majority_offset().unwrap_or(0);
         self.correction_ms.store(correction, Ordering::Relaxed);
     }
 }

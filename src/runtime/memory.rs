@@ -113,8 +113,8 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
     }
 
     let shares = match setting_mib {
-        Some(_) => MemoryShares::of_setting(bytes - fixed),
-        None => MemoryShares::of_machine(bytes - fixed, ceiling - fixed),
+        Some(_) => MemoryShares::from_setting(bytes - fixed),
+        None => MemoryShares::for_machine(bytes - fixed, ceiling - fixed),
     };
     let margin = ceiling / if setting_mib.is_some() { 8 } else { 16 };
     let full_from = ceiling - margin;
@@ -343,9 +343,9 @@ pub(super) fn anonymous_bytes(statm: &File) -> Option<u64> {
 
     let mut pages = text.split(' ').skip(1).map(str::parse::<u64>);
     let resident = pages.next()?.ok()?;
-    let of_files = pages.next()?.ok()?;
+    let file_backed = pages.next()?.ok()?;
     let page_bytes = u64::try_from(rustix::param::page_size()).ok()?;
-    Some(resident.saturating_sub(of_files) * page_bytes)
+    Some(resident.saturating_sub(file_backed) * page_bytes)
 }
 
 /// Returns the limit of the control group, if it has one, and the memory of the machine.

@@ -64,7 +64,7 @@ mod tests {
     fn log_lines_that_any_node_can_cause_are_limited() {
         let (one, two) = (RareLine::default(), RareLine::up_to(2));
         let mut now = Timestamp(5);
-        for (pause_ms, of_one, of_two) in [
+        for (pause_ms, expected_one, expected_two) in [
             (0, Some(0), Some(0)),
             (0, None, Some(0)),
             (STRANGER_LINE_MS - 1, None, None),
@@ -74,7 +74,7 @@ mod tests {
             (STRANGER_LINE_MS, Some(0), Some(0)),
         ] {
             now = now.plus_ms(pause_ms);
-            assert_eq!((one.admit(now), two.admit(now)), (of_one, of_two), "{now:?}");
+            assert_eq!((one.admit(now), two.admit(now)), (expected_one, expected_two), "{now:?}");
         }
     }
 }

@@ -243,7 +243,7 @@ impl ClientSession {
         if self.client.identity.recovery {
             return None;
         }
-        let nacm = Nacm::of(&self.service.server.schema, &view.running)?;
+        let nacm = Nacm::from_tree(&self.service.server.schema, &view.running)?;
 
         let known = lock(&self.known_rights).upgrade();
         let rights = match known.filter(|known| known.follow_from(nacm)) {
@@ -399,8 +399,8 @@ impl SessionService {
         running: &Tree,
         steps: &Steps<'_>,
     ) -> Result<Option<Arc<Rights>>, Stopped> {
-        let Some(nacm) = Nacm::of(&self.server.schema, running) else { return Ok(None) };
-        let class = UserClass::of(nacm, identity, steps)?;
+        let Some(nacm) = Nacm::from_tree(&self.server.schema, running) else { return Ok(None) };
+        let class = UserClass::for_user(nacm, identity, steps)?;
         if let Some(known) = lock(&self.access.classes).rights(&class, nacm) {
             return Ok(Some(known));
         }

@@ -271,7 +271,7 @@ impl RequestRecord<'_> {
         write: impl FnOnce(&mut TraceText<'_>) -> Option<()>,
     ) -> Self {
         if let Some(trace) = self.trace.as_deref_mut() {
-            trace.request = TraceText::of(self.session.schema(), write);
+            trace.request = TraceText::build(self.session.schema(), write);
         }
         self
     }
@@ -358,7 +358,7 @@ impl RequestRecord<'_> {
         write: impl FnOnce(&mut TraceText<'_>) -> Option<()>,
     ) -> Self {
         if let Some(trace) = self.trace.as_deref_mut() {
-            trace.reply = TraceText::of(self.session.schema(), write);
+            trace.reply = TraceText::build(self.session.schema(), write);
         }
         self
     }

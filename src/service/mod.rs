@@ -211,7 +211,7 @@ impl SessionService {
         let device = Device::new(Arc::clone(&server.schema), computations.clone(), agent.clone());
         device.await_providers(&parts.applications.providers());
 
-        accounts.include(SystemUsers::of(&server.schema, agent.clone(), accounts.policy()));
+        accounts.include(SystemUsers::new(&server.schema, agent.clone(), accounts.policy()));
         events.announce(&server.capabilities);
 
         Self {
@@ -227,7 +227,7 @@ impl SessionService {
             admission: parts.admission,
             applications: parts.applications,
             alarms: Arc::new(AlarmState::new(parts.clocks)),
-            passwords: Arc::new(PasswordLeafs::of(&server.schema)),
+            passwords: Arc::new(PasswordLeafs::new(&server.schema)),
             publisher: Publisher::new(device.clone()),
             subscribers: subscribers::Subscribers::default(),
             read_copies: ReadCopies::new(),
@@ -284,7 +284,7 @@ impl SessionService {
 
     /// Returns the milliseconds that the clock of this node lacks, if most members contradict it.
     pub(crate) fn clock_correction_ms(&self) -> i64 {
-        self.alarms.clock_offsets().of_majority().unwrap_or(0)
+        self.alarms.clock_offsets().majority_offset().unwrap_or(0)
     }
 
     /// Sets the state from which the alarms about certificates and endpoints follow.

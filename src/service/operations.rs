@@ -98,10 +98,10 @@ impl ClientSession {
         if let Some(result) = self.service.publisher.configured.operate(self, &call) {
             return result;
         }
-        if SubscriptionOperation::of(&self.service.server, &call)
+        if SubscriptionOperation::from_call(&self.service.server, &call)
             == Some(SubscriptionOperation::Kill)
         {
-            let id = Parameters::of(self.schema(), &call)?.id()?;
+            let id = Parameters::from_call(self.schema(), &call)?.id()?;
             self.service.publisher.kill(id)?;
             return Ok(Container::default());
         }
@@ -179,7 +179,7 @@ impl ClientSession {
             return Ok(());
         }
 
-        let demand = Demand::of_instance(schema, &path);
+        let demand = Demand::for_instance(schema, &path);
         let state = self.service.device.gather(&self.user, &demand, |_| true).await;
         let is_known = schema.node(last).config
             || state.sources.iter().any(|source| is_inside(schema, last, *source));

@@ -234,7 +234,7 @@ impl SubscriberWatch {
             subscription,
             session: subscriber.session.0,
             user: identity.user.to_string(),
-            groups: Nacm::of(schema, &view.running)
+            groups: Nacm::from_tree(schema, &view.running)
                 .map(|it| it.group_names(identity))
                 .unwrap_or_default(),
             stream: subscriber.stream.clone(),

@@ -55,14 +55,14 @@ pub(crate) struct AlarmStatus {
 impl AlarmStatus {
     /// Returns the alarms in a list of `cluster-state`, in the order in which operators should read them.
     pub(crate) fn all_of(state: &XmlElement, list: &str) -> Vec<Self> {
-        let mut all: Vec<Self> = state.all(list).map(Self::of).collect();
+        let mut all: Vec<Self> = state.all(list).map(Self::from_xml).collect();
         all.sort_by_cached_key(|alarm| rank(&alarm.id));
         all
     }
 
     /// Returns the alarms of the other members. Their unapplied paths arrive a moment earlier, and a
     /// script that checks the status right after its commit must not miss these.
-    pub(crate) fn of_members(state: &XmlElement, now: WallTime) -> Vec<Self> {
+    pub(crate) fn for_other_members(state: &XmlElement, now: WallTime) -> Vec<Self> {
         let mut all = Self::all_of(state, "member-alarm");
         let is_foreign = |it: &&XmlElement| it.value("member") != state.value("member-name");
 
@@ -86,7 +86,7 @@ impl AlarmStatus {
         all
     }
 
-    fn of(entry: &XmlElement) -> Self {
+    fn from_xml(entry: &XmlElement) -> Self {
         let text = |name| entry.value(name).unwrap_or_default().to_owned();
         Self {
             member: entry.value("member").map(str::to_owned),

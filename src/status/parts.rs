@@ -18,7 +18,7 @@ pub(crate) struct PairStatus {
 }
 
 impl PairStatus {
-    pub(crate) fn of(pair: &XmlElement) -> Self {
+    pub(crate) fn from_xml(pair: &XmlElement) -> Self {
         Self {
             role: pair.get("role").unwrap_or_default(),
             partner: pair.get("partner"),
@@ -49,7 +49,7 @@ pub(crate) struct NodeLocalStatus {
 }
 
 impl NodeLocalStatus {
-    pub(crate) fn of(state: &XmlElement) -> Self {
+    pub(crate) fn from_xml(state: &XmlElement) -> Self {
         let all = |name| state.all(name).map(|it| it.text().to_owned()).collect();
         Self {
             local: all("local"),
@@ -120,7 +120,7 @@ pub(crate) fn unapplied_of(state: &XmlElement) -> Vec<UnappliedStatus> {
 }
 
 impl ApplicationStatus {
-    pub(crate) fn of(entry: &XmlElement) -> Self {
+    pub(crate) fn from_xml(entry: &XmlElement) -> Self {
         let text = |name| entry.value(name).map(str::to_owned);
         Self {
             name: text("name").unwrap_or_default(),

@@ -22,7 +22,7 @@ pub(crate) fn status_in(
     let xml = print_all(schema, &Tree { root, ..Tree::default() });
     let state = XmlElement::parse(&xml).ok().filter(|_| !xml.is_empty())?;
 
-    let mut status = ClusterStatus::of(&state, now);
+    let mut status = ClusterStatus::from_xml(&state, now);
     status.is_of_this_version = true;
     Some(status)
 }

@@ -271,7 +271,7 @@ impl ClusterStatus {
     }
 
     /// Returns the state that the agent has reported at `now`.
-    pub(crate) fn of(state: &XmlElement, now: WallTime) -> Self {
+    pub(crate) fn from_xml(state: &XmlElement, now: WallTime) -> Self {
         let text = |name| state.value(name).map(str::to_owned);
         let counted = |name| state.get(name).unwrap_or(0);
         Self {
@@ -285,7 +285,7 @@ impl ClusterStatus {
             boot: state.get("boot"),
             phase: text("phase").unwrap_or_default(),
             in_sync: state.get("in-sync").unwrap_or(false),
-            join: state.child("join").map(JoinStatus::of),
+            join: state.child("join").map(JoinStatus::from_xml),
             role: text("role"),
             voting: state.get("voting"),
             leader: text("leader"),
@@ -294,21 +294,24 @@ impl ClusterStatus {
             voted_for: text("voted-for"),
             leadership_changes: counted("leadership-changes"),
             last_leadership_change: text("last-leadership-change"),
-            log: state.child("log").map(LogStatus::of).unwrap_or_default(),
-            snapshot: state.child("snapshot").map(SnapshotStatus::of).unwrap_or_default(),
+            log: state.child("log").map(LogStatus::from_xml).unwrap_or_default(),
+            snapshot: state.child("snapshot").map(SnapshotStatus::from_xml).unwrap_or_default(),
             revision: counted("revision"),
             virtual_addresses: state.get("virtual-addresses"),
             fallen_back_to: state.get("fallen-back-to"),
-            pair: state.child("pair").map(PairStatus::of),
+            pair: state.child("pair").map(PairStatus::from_xml),
             digest: text("digest"),
             schema_id: text("schema-id"),
             feature_level: state.get("feature-level"),
             access_control: text("access-control"),
-            node_local: state.child("node-local").map(NodeLocalStatus::of).unwrap_or_default(),
+            node_local: state
+                .child("node-local")
+                .map(NodeLocalStatus::from_xml)
+                .unwrap_or_default(),
             set_aside: state.texts("set-aside"),
             transactions: state
                 .child("transactions")
-                .map(TransactionCounts::of)
+                .map(TransactionCounts::from_xml)
                 .unwrap_or_default(),
             reads: counted("reads"),
             failed_changes: state
@@ -317,23 +320,25 @@ impl ClusterStatus {
                 .collect(),
             ack_degraded: state
                 .child("ack-degraded")
-                .map(AckDegradedStatus::of)
+                .map(AckDegradedStatus::from_xml)
                 .unwrap_or_default(),
-            locks: state.all("lock").map(LockStatus::of).collect(),
-            confirmed_commit: state.child("confirmed-commit").map(ConfirmedCommitStatus::of),
-            candidate_changes: state.child("candidate-changes").map(CandidateChangesStatus::of),
+            locks: state.all("lock").map(LockStatus::from_xml).collect(),
+            confirmed_commit: state.child("confirmed-commit").map(ConfirmedCommitStatus::from_xml),
+            candidate_changes: state
+                .child("candidate-changes")
+                .map(CandidateChangesStatus::from_xml),
             outgoing_voters: state.texts("outgoing-voter"),
-            members: state.all("member").map(MemberStatus::of).collect(),
-            applications: state.all("application").map(ApplicationStatus::of).collect(),
-            replicated_state: state.all("replicated-state").map(CopyStatus::of).collect(),
+            members: state.all("member").map(MemberStatus::from_xml).collect(),
+            applications: state.all("application").map(ApplicationStatus::from_xml).collect(),
+            replicated_state: state.all("replicated-state").map(CopyStatus::from_xml).collect(),
             alarm_count: state.get("alarm-count"),
             alarms: AlarmStatus::all_of(state, "alarm"),
-            member_alarms: AlarmStatus::of_members(state, now),
+            member_alarms: AlarmStatus::for_other_members(state, now),
             unapplied: unapplied_of(state),
             https_address: state.texts("https-address"),
             publisher_id: state.get("publisher-id"),
             host_key: state.texts("host-key"),
-            call_home_target: state.all("call-home-target").map(CallHomeStatus::of).collect(),
+            call_home_target: state.all("call-home-target").map(CallHomeStatus::from_xml).collect(),
             device: DeviceAlarms::default(),
             is_of_this_version: false,
         }
@@ -341,7 +346,7 @@ impl ClusterStatus {
 }
 
 impl CallHomeStatus {
-    fn of(target: &XmlElement) -> Self {
+    fn from_xml(target: &XmlElement) -> Self {
         Self {
             application: target.get("application"),
             address: target.get("address"),
@@ -354,13 +359,13 @@ impl CallHomeStatus {
 }
 
 impl JoinStatus {
-    fn of(join: &XmlElement) -> Self {
+    fn from_xml(join: &XmlElement) -> Self {
         Self { received: number(join, "received"), size: number(join, "size") }
     }
 }
 
 impl LogStatus {
-    fn of(log: &XmlElement) -> Self {
+    fn from_xml(log: &XmlElement) -> Self {
         Self {
             first_index: log.get("first-index"),
             last_index: number(log, "last-index"),
@@ -374,25 +379,25 @@ impl LogStatus {
 }
 
 impl SnapshotStatus {
-    fn of(snapshot: &XmlElement) -> Self {
+    fn from_xml(snapshot: &XmlElement) -> Self {
         Self { index: number(snapshot, "index") }
     }
 }
 
 impl TransactionCounts {
-    fn of(transactions: &XmlElement) -> Self {
+    fn from_xml(transactions: &XmlElement) -> Self {
         Self {
             committed: number(transactions, "committed"),
             failed: number(transactions, "failed"),
             queue_depth: number(transactions, "queue-depth"),
             last_commit: transactions.value("last-commit").map(str::to_owned),
-            waiting_for: transactions.all("waiting-for").map(WaitStatus::of).collect(),
+            waiting_for: transactions.all("waiting-for").map(WaitStatus::from_xml).collect(),
         }
     }
 }
 
 impl CopyStatus {
-    fn of(copy: &XmlElement) -> Self {
+    fn from_xml(copy: &XmlElement) -> Self {
         let text = |name| copy.value(name).unwrap_or_default().to_owned();
         let (age, size) = (number(copy, "age"), number(copy, "size"));
         Self { member: text("member"), application: text("application"), age, size }
@@ -400,7 +405,7 @@ impl CopyStatus {
 }
 
 impl WaitStatus {
-    fn of(wait: &XmlElement) -> Self {
+    fn from_xml(wait: &XmlElement) -> Self {
         let text = |name| wait.value(name).map(str::to_owned);
         Self {
             member: text("member").unwrap_or_default(),
@@ -411,7 +416,7 @@ impl WaitStatus {
 }
 
 impl AckDegradedStatus {
-    fn of(degraded: &XmlElement) -> Self {
+    fn from_xml(degraded: &XmlElement) -> Self {
         let missing = degraded.all("missing").map(|name| name.text().to_owned());
         Self {
             count: number(degraded, "count"),
@@ -422,17 +427,17 @@ impl AckDegradedStatus {
 }
 
 impl LockStatus {
-    fn of(lock: &XmlElement) -> Self {
+    fn from_xml(lock: &XmlElement) -> Self {
         let datastore = lock.value("datastore").unwrap_or_default().to_owned();
-        Self { datastore, holder: BlockerStatus::of(lock) }
+        Self { datastore, holder: BlockerStatus::from_xml(lock) }
     }
 }
 
 impl ConfirmedCommitStatus {
-    fn of(commit: &XmlElement) -> Self {
+    fn from_xml(commit: &XmlElement) -> Self {
         let persistent = commit.get("persistent").unwrap_or(false);
         Self {
-            owner: BlockerStatus::of(commit),
+            owner: BlockerStatus::from_xml(commit),
             persistent,
             remaining_time: commit.get("remaining-time"),
         }
@@ -440,8 +445,8 @@ impl ConfirmedCommitStatus {
 }
 
 impl CandidateChangesStatus {
-    fn of(changes: &XmlElement) -> Self {
-        let editor = changes.child("session-id").map(|_| BlockerStatus::of(changes));
+    fn from_xml(changes: &XmlElement) -> Self {
+        let editor = changes.child("session-id").map(|_| BlockerStatus::from_xml(changes));
         Self {
             editor,
             age: changes.get("age"),
@@ -452,7 +457,7 @@ impl CandidateChangesStatus {
 }
 
 impl BlockerStatus {
-    fn of(blocker: &XmlElement) -> Self {
+    fn from_xml(blocker: &XmlElement) -> Self {
         let text = |name| blocker.value(name).map(str::to_owned);
         Self {
             session_id: number(blocker, "session-id"),
@@ -472,7 +477,7 @@ impl fmt::Display for BlockerStatus {
 }
 
 impl MemberStatus {
-    fn of(member: &XmlElement) -> Self {
+    fn from_xml(member: &XmlElement) -> Self {
         Self {
             name: member.value("name").unwrap_or_default().to_owned(),
             incarnation: member.get("incarnation"),

@@ -15,7 +15,7 @@ use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
 use quorate_model::yang::types::words::type_text;
 
 fn parsed(xml: &str) -> ClusterStatus {
-    ClusterStatus::of(&XmlElement::parse(xml.as_bytes()).unwrap(), WallTime(0))
+    ClusterStatus::from_xml(&XmlElement::parse(xml.as_bytes()).unwrap(), WallTime(0))
 }
 
 /// Returns the state as the command gets it from an agent.

@@ -129,7 +129,7 @@ fn flush_stream(mut socket: &TcpStream, unwritten: &mut Vec<u8>) -> io::Result<(
         std::thread::sleep(ACKNOWLEDGEMENT_PAUSE);
 
         // Without the table of sockets, written bytes count as acknowledged.
-        let queue = SendQueue::of(socket).unwrap_or_default();
+        let queue = SendQueue::for_socket(socket).unwrap_or_default();
         if let Some(error) = socket.take_error()? {
             return Err(error);
         }

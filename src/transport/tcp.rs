@@ -91,7 +91,7 @@ impl Arrival {
         let Self { stream, permit, accounts, local_socket } = self;
         let (client, identity) = {
             let ends = (stream.peer_addr()?, stream.local_addr()?);
-            let find = move || owner_of(ends.0, ends.1).and_then(LocalClient::of_account);
+            let find = move || owner_of(ends.0, ends.1).and_then(LocalClient::from_uid);
             let client = spawn_blocking(find).await??;
             (client, accounts.look_up(client).await?)
         };

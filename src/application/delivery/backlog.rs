@@ -259,15 +259,14 @@ impl Backlog {
     }
 
     /// Spares the hooks a vote that they have not been asked for yet. Returns whether there was one.
-    pub(super) fn withdraw(&mut self, of: CallId) -> bool {
-        let is_it =
-            |it: &ChangeTask| matches!(it, ChangeTask::Validation { call, .. } if *call == of);
+    pub(super) fn withdraw(&mut self, withdrawn: CallId) -> bool {
+        let is_it = |it: &ChangeTask| matches!(it, ChangeTask::Validation { call, .. } if *call == withdrawn);
         let Some(at) = self.tasks.iter().rposition(is_it) else { return false };
 
         // Only for an application does the agent count the calls without an answer.
         self.tasks.remove(at);
         if !self.is_linked {
-            self.tasks.insert(at, ChangeTask::ObsoleteValidation(of));
+            self.tasks.insert(at, ChangeTask::ObsoleteValidation(withdrawn));
         }
         true
     }

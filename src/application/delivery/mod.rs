@@ -45,8 +45,8 @@ pub(crate) struct Delivery {
 
 impl Delivery {
     /// Returns the state after a restart.
-    pub(crate) fn of_stored(stored: StoredConvergence) -> Self {
-        Self { convergence: Convergence::of_stored(stored), ..Self::default() }
+    pub(crate) fn from_stored(stored: StoredConvergence) -> Self {
+        Self { convergence: Convergence::from_stored(stored), ..Self::default() }
     }
 
     /// Returns the knowledge about the device.

@@ -74,7 +74,7 @@ struct Batch {
 impl Sequence {
     /// Returns the sequence of new hooks. The revisions that wait for them may take `bytes_max`.
     pub(crate) fn new(kind: HookKind, schema: Arc<Schema>, bytes_max: u64) -> Box<Self> {
-        let lost = kind.attach().map(|it| Losses::of_attach(&schema, it)).unwrap_or_default();
+        let lost = kind.attach().map(|it| Losses::from_attach(&schema, it)).unwrap_or_default();
         Box::new(Self {
             lost,
             lost_due: Timestamp::default(),

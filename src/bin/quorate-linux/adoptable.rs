@@ -47,7 +47,7 @@ impl FoundRoute {
     pub(crate) fn all(kernel: &mut Netlink) -> io::Result<Vec<Self>> {
         kernel.dump(&RouteNetlinkMessage::GetRoute(RouteMessage::default()), |payload| {
             let message = RouteMessage::parse(payload).ok()?;
-            let route = Route::of(&message)?;
+            let route = Route::from_message(&message)?;
             Some(Self {
                 is_in_main_table: message.header.table == RouteHeader::RT_TABLE_MAIN,
                 has_onlink_flag: message.header.flags.contains(RouteFlags::OnLink),

@@ -258,7 +258,7 @@ fn desired_settings(
 ) -> BTreeMap<SettingKey, String> {
     let mut desired = BTreeMap::new();
     for (link, interface) in configured {
-        for (setting, value) in Setting::of(interface) {
+        for (setting, value) in Setting::for_interface(interface) {
             desired.insert((link.index, setting), value);
         }
         if let Some(mtu) = leases.get(&link.index).and_then(|lease| lease.mtu_for(link, interface))

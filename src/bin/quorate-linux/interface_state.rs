@@ -118,7 +118,7 @@ fn row<'a>(
             .then(|| ("mtu".to_owned(), link.mtu.min(u16::MAX.into()).into())),
     );
     // Each of these costs a file, so only the configured ones are read.
-    for (setting, _) in configured.into_iter().flat_map(Setting::of) {
+    for (setting, _) in configured.into_iter().flat_map(Setting::for_interface) {
         let is_on = || setting.read(link).map(|value| value != "0");
         let (members, name, value) = match setting {
             Setting::Ipv4Forwarding => (&mut ipv4, "forwarding", json!(is_on())),
@@ -155,7 +155,7 @@ fn row<'a>(
             .iter()
             .any(|byte| *byte != 0)
             .then(|| hexadecimal(&link.hardware_address)),
-        statistics: Statistics::of(&link.counters),
+        statistics: Statistics::from_counters(&link.counters),
         ipv4: Some(ipv4).filter(|it| !it.is_empty()),
         ipv6: Some(ipv6).filter(|it| !it.is_empty()),
         kind: Some(&*link.driver).filter(|it| !it.is_empty()),
@@ -165,7 +165,7 @@ fn row<'a>(
 }
 
 impl Statistics {
-    fn of(counters: &Stats64) -> Self {
+    fn from_counters(counters: &Stats64) -> Self {
         let counter32 = |count: u64| count & u64::from(u32::MAX);
         Self {
             in_octets: counters.rx_bytes.to_string(),

@@ -62,14 +62,16 @@ impl Route {
     /// Decodes a message. Returns `None` unless it is about a route of the main table.
     pub(crate) fn parse(payload: &[u8]) -> Option<Self> {
         let message = RouteMessage::parse(payload).ok()?;
-        let route = Self::of(&message)?;
+        let route = Self::from_message(&message)?;
 
         let has_known_type = route.special.is_some() || message.header.kind == RouteType::Unicast;
         (message.header.table == RouteHeader::RT_TABLE_MAIN && has_known_type).then_some(route)
     }
 
     /// Returns the route of a message about IPv4 or IPv6, whatever its table and its type are.
-    pub(crate) fn of(RouteMessage { header, attributes, .. }: &RouteMessage) -> Option<Self> {
+    pub(crate) fn from_message(
+        RouteMessage { header, attributes, .. }: &RouteMessage,
+    ) -> Option<Self> {
         let special =
             SPECIAL.iter().find(|(_, kind)| *kind == header.kind).map(|(special, _)| *special);
         let ip = match header.address_family {
@@ -85,10 +87,10 @@ impl Route {
                 RouteAttribute::Destination(address) => route.prefix.ip = ip_of(address)?,
                 RouteAttribute::Priority(metric) => route.metric = *metric,
                 RouteAttribute::Oif(link) if special.is_none() => {
-                    route.hops = vec![Hop::of(*link, attributes)]
+                    route.hops = vec![Hop::new(*link, attributes)]
                 }
                 RouteAttribute::MultiPath(all) => {
-                    route.hops = all.iter().map(Hop::of_list).collect()
+                    route.hops = all.iter().map(Hop::from_next_hop).collect()
                 }
                 _ => {}
             }
@@ -189,7 +191,7 @@ impl Route {
 }
 
 impl Hop {
-    fn of(link: u32, attributes: &[RouteAttribute]) -> Self {
+    fn new(link: u32, attributes: &[RouteAttribute]) -> Self {
         Self {
             link,
             gateway: attributes.iter().find_map(|it| {
@@ -198,7 +200,7 @@ impl Hop {
         }
     }
 
-    fn of_list(hop: &RouteNextHop) -> Self {
+    fn from_next_hop(hop: &RouteNextHop) -> Self {
         let gateway = hop.attributes.iter().find_map(|it| {
             if let RouteNextHopAttribute::Gateway(address) = it { ip_of(address) } else { None }
         });

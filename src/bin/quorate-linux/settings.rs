@@ -145,7 +145,7 @@ impl Settings {
 
 impl Setting {
     /// Returns the settings of a configured interface, except for its master.
-    pub(crate) fn of(
+    pub(crate) fn for_interface(
         Interface { description, enabled, ipv4, ipv6, bridge, .. }: &Interface,
     ) -> impl Iterator<Item = (Self, String)> {
         let numbers = [

@@ -45,7 +45,7 @@ enum LinkOptions {
 
 impl LinkOptions {
     /// Returns `None` for hardware, and for a VLAN whose parent is unknown or missing.
-    fn of(interface: &Interface, links: &Links) -> Option<Self> {
+    fn for_interface(interface: &Interface, links: &Links) -> Option<Self> {
         match interface.kind.strip_prefix("iana-if-type:")? {
             "bridge" => Some(Self::Bridge),
             "softwareLoopback" => Some(Self::Loopback),
@@ -119,8 +119,9 @@ pub(crate) fn synchronize(
 
     let mut stale = Vec::new();
     for link in links.values() {
-        let options =
-            interfaces.get(&link.name).and_then(|interface| LinkOptions::of(interface, &links));
+        let options = interfaces
+            .get(&link.name)
+            .and_then(|interface| LinkOptions::for_interface(interface, &links));
         match options {
             Some(options) if options.fits(link) => {}
             _ if link.is_own && !link.driver.is_empty() => stale.push(link),
@@ -143,7 +144,7 @@ pub(crate) fn synchronize(
         for (name, interface) in interfaces {
             if !links.contains_key(name)
                 && is_name(name)
-                && let Some(options) = LinkOptions::of(interface, &links)
+                && let Some(options) = LinkOptions::for_interface(interface, &links)
                 && tried.insert(name)
             {
                 missing.push(((name, options.module()), options.creation(name)));
@@ -188,7 +189,7 @@ fn delete(kernel: &mut Netlink, links: &Links, stale: &[&Link]) -> Result<Vec<St
 pub(crate) fn why_absent(interface: &Interface, links: &Links) -> Option<String> {
     let name = &interface.name;
     match &interface.vlan {
-        _ if LinkOptions::of(interface, links).is_some() && is_name(name) => None,
+        _ if LinkOptions::for_interface(interface, links).is_some() && is_name(name) => None,
         Some(vlan) => Some(format!("{name}: its parent {} does not exist", vlan.parent)),
         None if interface.kind == "iana-if-type:l2vlan" => {
             Some(format!("{name}: there is no such link, and `vlan` with parent and id is not set"))

@@ -34,7 +34,8 @@ pub(super) fn text(client: &mut NetconfClient, limit: usize, json: bool) -> anyh
 }
 
 fn newest(history: &XmlElement, limit: usize) -> Vec<HistoryEntry> {
-    let mut commits: Vec<HistoryEntry> = history.all("commit").map(HistoryEntry::of).collect();
+    let mut commits: Vec<HistoryEntry> =
+        history.all("commit").map(HistoryEntry::from_element).collect();
     commits.sort_unstable_by_key(|commit| std::cmp::Reverse(commit.number));
     commits.truncate(limit);
     commits
@@ -59,7 +60,7 @@ fn table(commits: &[HistoryEntry]) -> String {
 }
 
 impl HistoryEntry {
-    fn of(commit: &XmlElement) -> Self {
+    fn from_element(commit: &XmlElement) -> Self {
         let text = |name| commit.value(name).map(str::to_owned);
         Self {
             number: commit.get("number").unwrap_or(0),

@@ -65,7 +65,7 @@ pub(in crate::cli) fn status(client: &mut NetconfClient) -> anyhow::Result<Clust
 
 /// Returns the state that the agent has just reported.
 pub(super) fn parsed(state: &XmlElement) -> ClusterStatus {
-    ClusterStatus::of(state, clock::wall())
+    ClusterStatus::from_xml(state, clock::wall())
 }
 
 /// Reads the whole state as another member knows it.

@@ -16,7 +16,7 @@ pub(super) struct PreparedModels {
     /// The compiled models with which the mock reads the data. Their key decides whether all this is current.
     pub(super) own: ByteBuf,
     /// The compiled models of the agents.
-    pub(super) of_agents: ByteBuf,
+    pub(super) agent_models: ByteBuf,
     /// The names and texts of the repaired modules.
     pub(super) files: Vec<(String, String)>,
     /// The modules that the mock has added.
@@ -67,6 +67,6 @@ fn file_of(folder: &Path) -> Option<PathBuf> {
     let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|it| it.is_absolute());
     let cache = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")))?;
 
-    let name = Digest::of(folder.canonicalize().ok()?.as_os_str().as_encoded_bytes());
+    let name = Digest::from_content(folder.canonicalize().ok()?.as_os_str().as_encoded_bytes());
     Some(cache.join("quorate/mock").join(name.to_string()))
 }

@@ -29,7 +29,7 @@ pub(super) struct MockModels {
 impl MockModels {
     /// Reads the settings of a folder. The repaired modules will be below `directory`.
     pub(super) fn select(folder: &Path, directory: &Path) -> anyhow::Result<Self> {
-        let (selection, mut settings) = Selection::of(folder)?;
+        let (selection, mut settings) = Selection::from_folder(folder)?;
 
         let repaired_dir = directory.join("repaired");
         fs::create_dir(&repaired_dir)?;
@@ -50,7 +50,7 @@ impl MockModels {
         };
 
         self.adopt(prepared, report)?;
-        fs::write(self.repaired_dir.join(compiled::FILE), &self.prepared.of_agents)?;
+        fs::write(self.repaired_dir.join(compiled::FILE), &self.prepared.agent_models)?;
         self.keep_only_schema();
         Ok(Some(schema))
     }
@@ -91,10 +91,10 @@ impl MockModels {
         let schema = self.schema()?;
         report.progress("compiling the models for the agents");
         processes.await_compiler();
-        self.prepared.of_agents = fs::read(&agents_file)?.into();
+        self.prepared.agent_models = fs::read(&agents_file)?.into();
 
         // The compiler leaves nothing if it fails.
-        if !self.prepared.of_agents.is_empty() {
+        if !self.prepared.agent_models.is_empty() {
             // Without a cache, the next start only takes longer.
             self.prepared.save(&self.folder).unwrap_or_default();
         }

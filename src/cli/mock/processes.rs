@@ -72,7 +72,10 @@ impl Processes {
         let file = Some(directory.join(SETTINGS_FILE));
         let settings = Settings::load(Overrides { file, ..Overrides::default() })?;
         let task = self.directory.join("compiler-task");
-        fs::write(&task, serde_json::to_vec(&ChildTask::Compile(ModelOptions::of(&settings)?))?)?;
+        fs::write(
+            &task,
+            serde_json::to_vec(&ChildTask::Compile(ModelOptions::from_settings(&settings)?))?,
+        )?;
 
         // If it fails, the agents compile, and report the error.
         let mut command = trial::child();

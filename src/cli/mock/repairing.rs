@@ -68,7 +68,7 @@ pub(in crate::cli) fn run_child(folder: &Path, output: &Path) -> anyhow::Result<
 
 fn repair_folder(folder: &Path) -> anyhow::Result<Repaired> {
     let progress = |step: &str| drop(writeln!(io::stdout(), "{step}"));
-    let (selection, mut settings) = Selection::of(folder)?;
+    let (selection, mut settings) = Selection::from_folder(folder)?;
     let readings = ReadingLog::default();
     let (mut selected, notes) = selection.options(Some(&readings))?;
     let feature_count = selected.features.len();

@@ -38,7 +38,7 @@ struct SavedLibrary {
 
 impl Selection {
     /// Reads the settings of a folder, and warns of the lists of modules that have no effect.
-    pub(super) fn of(folder: &Path) -> anyhow::Result<(Self, Settings)> {
+    pub(super) fn from_folder(folder: &Path) -> anyhow::Result<(Self, Settings)> {
         let mut settings = settings_of(folder)?;
         let takes_all = settings.modules.iter().all(|module| module.name == "*")
             && settings.features.iter().all(|feature| feature.module == "*");
@@ -55,7 +55,7 @@ impl Selection {
             None => SavedLibrary::only_one_in(folder, takes_all),
         };
 
-        let model_options = ModelOptions::of(&settings)?;
+        let model_options = ModelOptions::from_settings(&settings)?;
         let key = model_options.key(&format!("mock {library:?}"))?;
         Ok((Self { model_options, library, key }, settings))
     }

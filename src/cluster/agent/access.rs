@@ -51,7 +51,7 @@ impl Requester {
         running: &Tree,
         steps: &Steps<'_>,
     ) -> Result<Option<Arc<Rights>>, Stopped> {
-        let Some(nacm) = Nacm::of(schema, running) else { return Ok(None) };
+        let Some(nacm) = Nacm::from_tree(schema, running) else { return Ok(None) };
         Ok(Some(match self.known.as_ref().filter(|known| known.follow_from(nacm)) {
             Some(known) => Arc::clone(known),
             None => Arc::new(Rights::new(schema, nacm, &self.identity, steps)?),
@@ -141,7 +141,9 @@ pub(super) type UnloggedChanges = BTreeMap<Incarnation, VecDeque<UnloggedChange>
 
 /// Returns whether the access rules of a state are enforced.
 pub(super) fn enforcement(state: &State, own: &Schema) -> Enforcement {
-    Nacm::of(state.models(own), &state.running.shared).map(Enforcement::of).unwrap_or_default()
+    Nacm::from_tree(state.models(own), &state.running.shared)
+        .map(Enforcement::from_nacm)
+        .unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -156,10 +158,10 @@ mod tests {
         let module = include_str!("../../../yang/ietf/ietf-netconf-acm.yang");
         let schema = compile_for_test(&[("ietf-netconf-acm", module)]);
         let empty = Tree::empty(Seed(1));
-        let nacm = Nacm::of(&schema, &empty).unwrap();
+        let nacm = Nacm::from_tree(&schema, &empty).unwrap();
         for (bytes, kept) in [(1, USER_CLASSES_MAX), (KNOWN_RIGHTS_BYTES_MAX / 3, 3)] {
             let mut known = KnownRights::default();
-            let users: Vec<_> = (0..=kept).map(|it| Identity::of_user(it.to_string())).collect();
+            let users: Vec<_> = (0..=kept).map(|it| Identity::for_user(it.to_string())).collect();
             for user in &users {
                 let mut rights = Rights::new(&schema, nacm, user, &Steps::only(u64::MAX)).unwrap();
                 rights.bytes = bytes;

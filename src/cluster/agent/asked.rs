@@ -135,7 +135,7 @@ impl RequestContent {
     }
 
     /// Returns the content for a change.
-    pub(super) fn of(change: RequestedChange) -> Self {
+    pub(super) fn from_change(change: RequestedChange) -> Self {
         Self::Change(Arc::new(change))
     }
 }
@@ -200,7 +200,7 @@ impl ValidatedContent {
                 edit.count(steps)?;
                 with_final_values(schema, running, edit)
                     .and_then(|edit| tree_of(schema, running.seed, &edit))
-                    .map_err(|error| fault::of_data(vec![error]))
+                    .map_err(|error| fault::from_data_errors(vec![error]))
             }
         })
     }
@@ -220,7 +220,7 @@ impl RequestedChange {
 
 impl LeaderRequest {
     /// Returns a change that the leader decides by itself.
-    pub(super) fn of_leader(
+    pub(super) fn for_task(
         core: &mut Core,
         task: Task,
         comment: &str,
@@ -234,7 +234,7 @@ impl LeaderRequest {
             test_only: false,
             comment: Some(comment.to_owned()),
             view: None,
-            content: RequestContent::of(change),
+            content: RequestContent::from_change(change),
             conditions: ChangeConditions::default(),
             empties_candidate: false,
         }
@@ -444,23 +444,27 @@ pub(super) fn read_body(
     seed: Seed,
 ) -> Result<Option<RequestContent>, String> {
     Ok(Some(match body {
-        RequestBody::Edit(edit) => RequestContent::of(RequestedChange::Edit(edit)),
-        RequestBody::Initial(edit) => RequestContent::of(RequestedChange::Initial(edit)),
+        RequestBody::Edit(edit) => RequestContent::from_change(RequestedChange::Edit(edit)),
+        RequestBody::Initial(edit) => RequestContent::from_change(RequestedChange::Initial(edit)),
         RequestBody::Replace(bytes, explicit) => {
             let explicit = decode_explicit(explicit, schema, seed)?;
             let tree = decode_tree(&bytes, schema, seed)?;
-            RequestContent::of(RequestedChange::Replace(tree, explicit))
+            RequestContent::from_change(RequestedChange::Replace(tree, explicit))
         }
         RequestBody::Validate(bytes, explicit) => {
             let explicit = decode_explicit(explicit, schema, seed)?;
             let tree = decode_tree(&bytes, schema, seed)?;
-            RequestContent::of(RequestedChange::Validate(ValidatedContent::Tree(tree, explicit)))
+            RequestContent::from_change(RequestedChange::Validate(ValidatedContent::Tree(
+                tree, explicit,
+            )))
         }
         RequestBody::ValidateChange(_, diff, explicit) => {
             let Some(base) = base else { return Ok(None) };
             let explicit = decode_explicit(explicit, schema, seed)?;
             let tree = apply_encoded(&diff, schema, &base).map_err(|error| error.to_string())?;
-            RequestContent::of(RequestedChange::Validate(ValidatedContent::Tree(tree, explicit)))
+            RequestContent::from_change(RequestedChange::Validate(ValidatedContent::Tree(
+                tree, explicit,
+            )))
         }
         RequestBody::Candidate(change) => {
             let CandidateChange { base: revision, diff, footprint, explicit, .. } = *change;
@@ -470,12 +474,18 @@ pub(super) fn read_body(
             let explicit = decode_explicit(explicit, schema, seed)?;
             let candidate =
                 Box::new(Candidate::from_parts(revision, tree, changed, footprint, explicit));
-            RequestContent::of(RequestedChange::Candidate { candidate, parameters, confirms })
+            RequestContent::from_change(RequestedChange::Candidate {
+                candidate,
+                parameters,
+                confirms,
+            })
         }
         RequestBody::Cancel { persist_id } => {
-            RequestContent::of(RequestedChange::Cancel { persist_id })
+            RequestContent::from_change(RequestedChange::Cancel { persist_id })
         }
-        RequestBody::Restore(revision) => RequestContent::of(RequestedChange::Restore(revision)),
+        RequestBody::Restore(revision) => {
+            RequestContent::from_change(RequestedChange::Restore(revision))
+        }
         RequestBody::Lock(target) => RequestContent::Lock(target),
         RequestBody::Unlock(target) => RequestContent::Unlock(target),
         RequestBody::SessionEnd(session) => RequestContent::SessionEnd(session),

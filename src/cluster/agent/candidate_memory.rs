@@ -69,7 +69,7 @@ pub(super) fn limit_on_unconfirmed_base(
     state: &State,
     candidate: &Candidate,
 ) -> Option<usize> {
-    let pending = state.confirmed.as_ref().map(PendingCommitId::of)?;
+    let pending = state.confirmed.as_ref().map(PendingCommitId::from_pending)?;
     pending.underlies(candidate).then(|| budget(ctx, state) / UNCONFIRMED_BASE_DIVISOR)
 }
 

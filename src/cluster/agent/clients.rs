@@ -165,7 +165,7 @@ impl Agent {
         let holds = self.ctx.state.holders().any(|holder| holder == session);
         let needs_entry = holds || self.session.has_open_request(session);
         if needs_entry {
-            let order = Order::of_agent(
+            let order = Order::for_task(
                 self.ctx.now,
                 Task::SessionEnd,
                 RequestContent::SessionEnd(session),

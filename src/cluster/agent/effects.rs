@@ -88,7 +88,7 @@ pub struct MemberList {
 
 impl MemberList {
     /// Returns the members in `state`, which is the state after the entry `at`.
-    pub fn of(state: &State, at: LogIndex) -> Self {
+    pub fn from_state(state: &State, at: LogIndex) -> Self {
         let member = |member: &Member| PeerAddress {
             incarnation: member.incarnation,
             name: member.name.to_string(),

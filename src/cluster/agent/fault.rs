@@ -322,7 +322,7 @@ pub(super) fn not_yours(
     }
 }
 
-pub(super) fn of_data(errors: Vec<DataError>) -> Vec<RequestError> {
+pub(super) fn from_data_errors(errors: Vec<DataError>) -> Vec<RequestError> {
     errors.into_iter().map(RequestError::from).collect()
 }
 

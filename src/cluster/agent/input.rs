@@ -68,7 +68,7 @@ pub enum Input {
     SnapshotSent(Incarnation, Delivery),
     SnapshotProgress {
         arrived: u64,
-        of: u64,
+        total_bytes: u64,
     },
     SnapshotWritten(SnapshotMeta),
     Participant(CallId, HookAnswer),
@@ -122,7 +122,9 @@ impl Agent {
             Input::SessionlessRead => self.ctx.peers.record_sessionless_read(&self.ctx.core),
             Input::Stranger(peer) => self.ctx.peers.stranger_came(&mut self.ctx.core, peer),
             Input::SnapshotSent(to, delivery) => self.snapshot_sent(now, to, delivery),
-            Input::SnapshotProgress { arrived, of } => self.ctx.snapshot_progress(arrived, of),
+            Input::SnapshotProgress { arrived, total_bytes } => {
+                self.ctx.snapshot_progress(arrived, total_bytes)
+            }
             Input::SnapshotWritten(meta) => self.snapshot_written(meta),
             Input::Participant(call, answer) => self.hook_answered(now, call, answer),
             Input::Application(connection, event) => {

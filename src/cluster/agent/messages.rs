@@ -314,8 +314,9 @@ impl Agent {
 
 impl Core {
     /// Notes how many bytes of a snapshot have arrived, for the status.
-    pub(super) fn snapshot_progress(&mut self, arrived: u64, of: u64) {
-        self.info.join_progress = Some(JoinProgress { received_bytes: arrived, size_bytes: of });
+    pub(super) fn snapshot_progress(&mut self, arrived: u64, total_bytes: u64) {
+        self.info.join_progress =
+            Some(JoinProgress { received_bytes: arrived, size_bytes: total_bytes });
         self.view_is_stale = true;
     }
 }

@@ -78,7 +78,7 @@ pub(in crate::agent) struct Order {
 
 impl Order {
     /// Returns a request of the agent itself.
-    pub(in crate::agent) fn of_agent(now: Now, task: Task, content: RequestContent) -> Self {
+    pub(in crate::agent) fn for_task(now: Now, task: Task, content: RequestContent) -> Self {
         Self {
             reply: None,
             author: Author::Agent(task),

@@ -196,7 +196,7 @@ impl Peers {
 
     /// Returns the latest time that was received of the clock of the leader of `term`.
     pub(in crate::agent) fn leader_clock_in(&self, term: Term) -> Option<Timestamp> {
-        self.leader_clock.filter(|(of, _)| *of == term).map(|(_, at)| at)
+        self.leader_clock.filter(|(in_term, _)| *in_term == term).map(|(_, at)| at)
     }
 
     /// Returns whether the cluster has committed entries for which this member had no room (M5).
@@ -440,7 +440,7 @@ impl Peers {
         self.alone = conf.voters == [own] && conf.learners.is_empty() && !conf.is_joint();
         pair.follow_partner(core);
         // `publish` sets the index at the end of this step.
-        let mut list = MemberList::of(&core.state, LogIndex(0));
+        let mut list = MemberList::from_state(&core.state, LogIndex(0));
         list.learners.extend(conf.learners.iter().filter(|learner| **learner != own));
         // A new incarnation counts only when it has become a member.
         let published = MemberList { next_incarnation: 0, ..list.clone() };

@@ -123,7 +123,8 @@ pub(super) struct RequiredData {
 
 impl RequiredData {
     pub(super) fn new(schema: &Schema, paths: &[Vec<NodeId>]) -> Self {
-        let own: Vec<_> = paths.iter().map(|it| (it.clone(), Influences::of(schema, it))).collect();
+        let own: Vec<_> =
+            paths.iter().map(|it| (it.clone(), Influences::for_path(schema, it))).collect();
         let outside = own.iter().flat_map(|(_, influences)| influences.outside());
         Self { watched: registered_paths(paths.iter().chain(outside)), own }
     }

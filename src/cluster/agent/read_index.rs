@@ -45,8 +45,8 @@ impl<T> ReadIndex<T> {
 
     /// Adds a request with its question from `reserve_query`. It overtakes no other request.
     pub(super) fn add_reserved(&mut self, query: u64, request: T) {
-        let of_last = self.waiting.back().map_or(0, |(query, _)| *query);
-        self.waiting.push_back((query.max(of_last), request));
+        let last_query = self.waiting.back().map_or(0, |(query, _)| *query);
+        self.waiting.push_back((query.max(last_query), request));
     }
 
     /// Returns the number of the question to ask now, if one is due: for new requests, or because

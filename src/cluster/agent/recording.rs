@@ -93,7 +93,7 @@ pub struct CandidateRecord {
 }
 
 impl CandidateRecord {
-    fn of(candidate: &Candidate, schema: &Schema) -> Self {
+    fn from_candidate(candidate: &Candidate, schema: &Schema) -> Self {
         let explicit =
             if let ExplicitData::Nodes(tree) = candidate.explicit() { Some(tree) } else { None };
         Self {
@@ -116,7 +116,7 @@ fn tree_bytes(tree: &Tree, schema: &Schema) -> Vec<u8> {
 /// A `Conversion` with its encoded tree.
 #[derive(Debug, Serialize, Deserialize)]
 struct ConversionRecord {
-    of: Digest,
+    source_schema: Digest,
     data: Option<(Vec<u8>, LocalDifference, String)>,
 }
 
@@ -131,7 +131,7 @@ pub struct Outline {
 }
 
 impl Outline {
-    pub fn of(effects: &Effects) -> Self {
+    pub fn from_effects(effects: &Effects) -> Self {
         let entries = || effects.persist.iter().flat_map(|persist| &persist.write.entries);
         Self {
             last_entry: entries()
@@ -158,14 +158,19 @@ pub enum RecordingError {
 
 impl StartRecord {
     /// Records the start of an agent.
-    fn of(start: &AgentStart) -> Result<Self, RecordingError> {
+    fn from_start(start: &AgentStart) -> Result<Self, RecordingError> {
         let AgentStart { schema, parameters, raft, log, state, free_space, conversion, .. } = start;
         let data = |(data, why): &(Running, String)| {
-            (tree_bytes(&data.shared, schema), LocalDifference::of(data, schema), why.clone())
+            (
+                tree_bytes(&data.shared, schema),
+                LocalDifference::from_running(data, schema),
+                why.clone(),
+            )
         };
-        let earlier: Vec<_> = schema.earlier_models().iter().map(|it| ModelTexts::of(it)).collect();
+        let earlier: Vec<_> =
+            schema.earlier_models().iter().map(|it| ModelTexts::from_schema(it)).collect();
         Ok(Self {
-            models: serde_json::to_string(&(ModelTexts::of(schema), earlier))?,
+            models: serde_json::to_string(&(ModelTexts::from_schema(schema), earlier))?,
             parameters: parameters.clone(),
             raft: raft.clone(),
             log: log.clone(),
@@ -173,7 +178,7 @@ impl StartRecord {
             free_space: *free_space,
             conversion: conversion.as_ref().map(|it| {
                 let data = it.data.as_ref().map(data);
-                ConversionRecord { of: it.of, data }
+                ConversionRecord { source_schema: it.source_digest, data }
             }),
         })
     }
@@ -188,13 +193,13 @@ pub fn bytes_of(state: &State, schema: &Schema) -> Result<Vec<u8>, RecordingErro
 
 impl Record<'_> {
     /// Returns the record of an input.
-    pub fn of<'a>(now: Now, input: &'a Input, schema: &Schema) -> Record<'a> {
+    pub fn from_input<'a>(now: Now, input: &'a Input, schema: &Schema) -> Record<'a> {
         let candidate = if let Input::Session(
             _,
             SessionEvent::Request { request: Request::Transact(it), .. },
         ) = input
         {
-            Some(Box::new(CandidateRecord::of(&it.candidate, schema)))
+            Some(Box::new(CandidateRecord::from_candidate(&it.candidate, schema)))
         } else {
             None
         };
@@ -218,6 +223,6 @@ impl Record<'_> {
 
 /// Returns the beginning of the recording of an agent.
 pub fn begin(start: &AgentStart) -> Result<Vec<u8>, RecordingError> {
-    let start = Record::Start(Box::new(StartRecord::of(start)?)).encode()?;
+    let start = Record::Start(Box::new(StartRecord::from_start(start)?)).encode()?;
     Ok([BEGINNING, &start].concat())
 }

@@ -133,11 +133,11 @@ impl Agent {
 
         match tree {
             Ok(tree) => {
-                let content = RequestContent::of(asked::RequestedChange::Replace(
+                let content = RequestContent::from_change(asked::RequestedChange::Replace(
                     tree,
                     ExplicitData::Everything,
                 ));
-                let order = Order::of_agent(self.ctx.now, Task::InitialConfiguration, content);
+                let order = Order::for_task(self.ctx.now, Task::InitialConfiguration, content);
                 self.session.order(
                     &mut self.ctx,
                     Order { comment: Some("loaded startup".to_owned()), ..order },

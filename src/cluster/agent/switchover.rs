@@ -94,7 +94,7 @@ impl Switchover {
     }
 
     fn offer_of(&self, member: Incarnation) -> Option<&ModelOffer> {
-        if member == self.own { self.offer.as_ref() } else { self.others.of(member) }
+        if member == self.own { self.offer.as_ref() } else { self.others.get(member) }
     }
 
     /// Returns the offers that are known here.

@@ -43,7 +43,7 @@ pub fn first_snapshot(
     let counts = |index| index <= log.hard_state.committed || rules.hold(Rule::WholeLogCounts);
     let (entries, _) = log.entries.split_at(log.entries.partition_point(|it| counts(it.index)));
     let last = replay(state, entries, schema)?;
-    let members = MemberList::of(&last, log.last().index).members;
+    let members = MemberList::from_state(&last, log.last().index).members;
 
     let state = takeover.first_state(last, schema, rules);
     let index = LogIndex(log.last().index.0.saturating_add(1));

@@ -57,7 +57,7 @@ pub(super) struct OtherViews<'a> {
 }
 
 impl Views {
-    pub(super) fn of(state: &State, member: &str) -> Self {
+    pub(super) fn new(state: &State, member: &str) -> Self {
         let members = state.running.layout().map(|_| state.member_names()).unwrap_or_default();
         Self { running: state.running.clone(), member: member.into(), members }
     }
@@ -107,7 +107,7 @@ impl ChangedPaths {
 }
 
 impl Indexes {
-    pub(super) fn of(&self, member: &str) -> &Index {
+    pub(super) fn for_member(&self, member: &str) -> &Index {
         self.others.get(member).unwrap_or(&self.own)
     }
 }
@@ -152,7 +152,9 @@ impl OtherViews<'_> {
                                 .settled(name, [&before; 2], Before::Unknown, steps)?
                                 .is_err() => {}
                     Err(errors) => violations.extend(
-                        fault::of_data(errors).into_iter().map(|it| fault::in_other_view(name, it)),
+                        fault::from_data_errors(errors)
+                            .into_iter()
+                            .map(|it| fault::in_other_view(name, it)),
                     ),
                 }
             }
@@ -170,8 +172,11 @@ impl OtherViews<'_> {
         known: Before,
         steps: &Steps<'_>,
     ) -> Result<Settled, Stopped> {
-        let before =
-            TreeBefore { tree: &DiffBase::new(before), known, index: self.indexes.of(member) };
+        let before = TreeBefore {
+            tree: &DiffBase::new(before),
+            known,
+            index: self.indexes.for_member(member),
+        };
         settle(self.schema, before, after, &|_| Ok(true), steps)
     }
 }

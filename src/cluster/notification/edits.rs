@@ -28,7 +28,7 @@ pub(super) fn edits(
     let known = encoded.and_then(|bytes| decode_diff(bytes, schema, before.seed).ok());
     let diff = known.unwrap_or_else(|| shortened_diff(before, after, EVENT_EDITS_MAX));
     let mut walk = EditWalk { schema, path: InstancePath::default(), edits: Vec::new(), bytes: 0 };
-    walk.children(ChangedContent::of([before, after], &diff))?;
+    walk.children(ChangedContent::from_diff([before, after], &diff))?;
     Some(walk.edits)
 }
 

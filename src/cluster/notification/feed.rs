@@ -160,7 +160,7 @@ const CLUSTER_SLOT: u64 = 0;
 
 /// Returns whether all members have the event with this time.
 pub fn is_shared_event(time: EventTime) -> bool {
-    let is_of_log = time.of_member() != time;
+    let is_of_log = time.next_for_member() != time;
     is_of_log && time.0 % 8 != 7 - LOCAL_SLOT
 }
 

@@ -83,7 +83,7 @@ impl SharedEvent {
         steps: &Steps<'_>,
     ) -> Result<EventDelivery, EvaluationError> {
         let Some(ParsedEvent { instance, node, content }) =
-            self.parsed.get_or_init(|| ParsedEvent::of(schema, &self.event))
+            self.parsed.get_or_init(|| ParsedEvent::parse(schema, &self.event))
         else {
             return Ok(EventDelivery::Skip);
         };
@@ -131,7 +131,7 @@ impl SharedEvent {
 }
 
 impl ParsedEvent {
-    fn of(schema: &Schema, event: &StreamEvent) -> Option<Self> {
+    fn parse(schema: &Schema, event: &StreamEvent) -> Option<Self> {
         let (instance, node) = notification_at(schema, &event.path)?;
         let parser = JsonParser::new(schema, Seed::default(), ParsedContent::Output);
         let content = parser.object(Some(node), &event.content).ok().or_else(|| {

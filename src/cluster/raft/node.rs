@@ -471,8 +471,8 @@ impl RaftNode {
     /// Returns the position of a received snapshot that will replace the log next.
     pub(crate) fn pending_snapshot(&self) -> Option<LogPosition> {
         let snapshot = self.raw.raft.raft_log.unstable.snapshot.as_ref()?;
-        let of = snapshot.get_metadata();
-        Some(LogPosition { index: LogIndex(of.index), term: Term(of.term) })
+        let meta = snapshot.get_metadata();
+        Some(LogPosition { index: LogIndex(meta.index), term: Term(meta.term) })
     }
 
     /// Notes that this node has a durable snapshot, which can be sent to members that lag behind.

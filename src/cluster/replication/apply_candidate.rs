@@ -72,7 +72,7 @@ fn apply_step(
     };
 
     if let Some(shared) = edited.as_mut().filter(|_| state.level >= CONVERGENCE) {
-        let pending = state.confirmed.as_ref().map(PendingCommitId::of);
+        let pending = state.confirmed.as_ref().map(PendingCommitId::from_pending);
         shared.rollback.record_edit(schema, &shared.candidate, session, pending);
     }
     if let Some(shared) = edited.as_mut().filter(|_| state.level >= ONE_CANDIDATE) {
@@ -118,8 +118,11 @@ pub(super) fn follow_rollback(
 
     let mut shared = shared.clone();
     let running = state.running.view(&shared.member);
-    let undoing =
-        Undoing { commit: PendingCommitId::of(undone), revision: state.revision, running };
+    let undoing = Undoing {
+        commit: PendingCommitId::from_pending(undone),
+        revision: state.revision,
+        running,
+    };
     shared.rollback.undo(state.models(own), &mut shared.candidate, &undoing);
 
     // The author's commit would bring back the undone one without the data of other members.

@@ -243,8 +243,8 @@ fn remove_member(
     incarnation: Incarnation,
     effect: &mut Effect,
 ) {
-    let of_it = |session: &SessionKey| session.incarnation == incarnation;
-    let lost: Vec<SessionKey> = state.holders().filter(of_it).collect();
+    let is_its_session = |session: &SessionKey| session.incarnation == incarnation;
+    let lost: Vec<SessionKey> = state.holders().filter(is_its_session).collect();
     for session in lost {
         release(state, session, &request.user, request.at, effect);
     }

@@ -92,7 +92,7 @@ pub(super) fn forget_deleted(
     before: &Running,
 ) {
     if let Some(session) =
-        request.session().filter(|it| state.partial_locks.of(*it).next().is_some())
+        request.session().filter(|it| state.partial_locks.held_by(*it).next().is_some())
     {
         let [before, after] =
             [before, &state.running].map(|it| it.view(state.name_of(session.incarnation)));

@@ -44,7 +44,7 @@ pub(crate) struct Undoing {
 }
 
 impl PendingCommitId {
-    pub(crate) fn of(pending: &ConfirmedCommit) -> Self {
+    pub(crate) fn from_pending(pending: &ConfirmedCommit) -> Self {
         Self { base_revision: pending.base_revision, owner: pending.owner }
     }
 

@@ -33,7 +33,8 @@ pub fn renumbered(tree: &Tree, from: &Schema, to: &Schema) -> Result<Tree, Strin
 
 /// Does the same for the configuration of all members.
 pub fn all_renumbered(running: &Running, from: &Schema, to: &Schema) -> Result<Running, String> {
-    LocalDifference::of(running, from).join_with_shared(renumbered(&running.shared, from, to)?, to)
+    LocalDifference::from_running(running, from)
+        .join_with_shared(renumbered(&running.shared, from, to)?, to)
 }
 
 /// Applies `Schema`: from now on, the data are valid under the modules `schema_id`. Running stays

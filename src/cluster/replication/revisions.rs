@@ -180,7 +180,7 @@ impl EarlierRevisions {
     /// Returns the way to a revision before `running`, if it is kept.
     pub(crate) fn handle(&self, revision: Revision, running: &Running) -> Option<RevisionHandle> {
         if let Some(past) = self.in_memory(revision) {
-            return Some(RevisionHandle::of(past.clone()));
+            return Some(RevisionHandle::from_running(past.clone()));
         }
 
         let position = self.spilled.iter().position(|spilled| spilled.info.revision == revision)?;
@@ -269,7 +269,7 @@ impl EarlierRevisions {
         while self.sums.recent_memory > spill.memory_max
             && let Some((oldest, newer)) = self.recent.front().zip(self.recent.get(1))
         {
-            match SpilledRevision::of(oldest, &newer.running, schema, &spill) {
+            match SpilledRevision::spill(oldest, &newer.running, schema, &spill) {
                 Some(spilled) => {
                     self.pop_recent();
                     self.push_spilled(spilled);
@@ -304,7 +304,7 @@ impl EarlierRevisions {
             return;
         }
 
-        if let Some(spilled) = SpilledRevision::of(newest, running, schema, spill) {
+        if let Some(spilled) = SpilledRevision::spill(newest, running, schema, spill) {
             self.pop_recent();
             self.push_spilled(spilled);
         }
@@ -371,7 +371,12 @@ impl EarlierRevisions {
 
 impl SpilledRevision {
     /// Puts the revision before `newer` on the shelf, if that has room.
-    fn of(past: &PastRevision, newer: &Running, schema: &Schema, on: &SpillConfig) -> Option<Self> {
+    fn spill(
+        past: &PastRevision,
+        newer: &Running,
+        schema: &Schema,
+        on: &SpillConfig,
+    ) -> Option<Self> {
         let replaced = past.running.digests_differing_from(newer, schema).into();
         let way_back = WayBack::between(newer, &past.running, schema).moved_to(on)?;
         Some(Self { info: past.info, way_back, replaced })
@@ -439,7 +444,7 @@ impl PartialEq for WayBack {
 
 impl RevisionHandle {
     /// Wraps a revision that is in memory.
-    pub(crate) fn of(running: Running) -> Self {
+    pub(crate) fn from_running(running: Running) -> Self {
         Self { newer: running, ways_back: Vec::new() }
     }
 

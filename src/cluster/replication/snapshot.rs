@@ -407,9 +407,11 @@ impl<'a> SnapshotDecoder<'a> {
             self.is_read_only = roles.is_read_only;
         }
         if level >= SEEDS {
-            let of_learners: Vec<Digest>;
-            (of_learners, rest) = postcard::take_from_bytes(rest).map_err(error)?;
-            head.tokens.iter_mut().for_each(|it| it.is_learner = of_learners.contains(&it.digest));
+            let learner_tokens: Vec<Digest>;
+            (learner_tokens, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+            head.tokens
+                .iter_mut()
+                .for_each(|it| it.is_learner = learner_tokens.contains(&it.digest));
         }
         if level >= ONE_DEVICE {
             (self.device, rest) = postcard::take_from_bytes(rest).map_err(error)?;

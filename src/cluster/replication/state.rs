@@ -438,7 +438,7 @@ impl State {
     /// Returns the way to running at a revision, if this revision is kept.
     pub(crate) fn revision_handle(&self, revision: Revision) -> Option<RevisionHandle> {
         if revision == self.revision {
-            return Some(RevisionHandle::of(self.running.clone()));
+            return Some(RevisionHandle::from_running(self.running.clone()));
         }
         self.kept.handle(revision, &self.running)
     }

@@ -96,7 +96,7 @@ pub(super) struct Verdicts {
 
 impl Cast {
     /// Returns the applications for a seed.
-    pub(super) fn of(seed: u64) -> Self {
+    pub(super) fn from_seed(seed: u64) -> Self {
         match seed % 20 {
             8 if seed / 20 % 5 == 4 => Self::Amending,
             8 => Self::Optional,
@@ -215,7 +215,7 @@ impl World {
     pub(super) fn call_application(&mut self, n: usize, call: HookCall) -> Result<(), Violation> {
         let HookCall { participant, call } = call;
         let all = self.applications(n);
-        if let Hook::Decided { of } = call {
+        if let Hook::Decided { call_id: of } = call {
             ensure("S22", all.agreed.contains(&of), || {
                 format!("{n}: call {} was decided, but not accepted", of.0)
             })?;
@@ -231,14 +231,14 @@ impl World {
                 all.has_required |= it.application == REQUIRED;
             }
             (Hook::Late { .. }, Some(it)) => it.is_validating = false,
-            (Hook::Abort { of }, Some(it)) if it.validations.contains(&of) => {}
-            (Hook::Abort { of }, Some(it)) => {
+            (Hook::Abort { call_id: of }, Some(it)) if it.validations.contains(&of) => {}
+            (Hook::Abort { call_id: of }, Some(it)) => {
                 let newest = it.prepared.pop().map(|(call, ..)| call);
                 ensure("S22", newest == Some(of), || {
                     format!("{n}: {of:?} ends before {newest:?}")
                 })?;
             }
-            (Hook::Decided { of }, Some(it)) => {
+            (Hook::Decided { call_id: of }, Some(it)) => {
                 let is_oldest = it.prepared.first().is_some_and(|(call, ..)| *call == of);
                 ensure("S22", is_oldest, || format!("{n}: {of:?} is decided out of order"))?;
                 let (_, before, after) = it.prepared.remove(0);

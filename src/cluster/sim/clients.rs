@@ -161,7 +161,7 @@ impl World {
         let client = Opening {
             identity: Identity {
                 recovery: self.habits.has_views || self.phase == WorldPhase::Probe,
-                ..Identity::of_user(format!("user-{c}"))
+                ..Identity::for_user(format!("user-{c}"))
             },
             transport: Transport::Unix,
             source_host: None,

@@ -311,7 +311,7 @@ impl World {
             _ => return Reply::Ok,
         };
 
-        let mut values = DeviceValues::of(&self.model, tree);
+        let mut values = DeviceValues::from_view(&self.model, tree);
         let mut numbers = |name| {
             let number = |text: String| text.parse::<u64>().expect("managers write numbers");
             Vec::from_iter(BTreeSet::from_iter(values.take(name).into_iter().map(number)))

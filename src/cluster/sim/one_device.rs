@@ -178,7 +178,7 @@ impl World {
     }
 
     pub(super) fn connect_at(&mut self, n: usize) -> Result<(usize, SessionKey), Violation> {
-        let identity = Identity { recovery: true, ..Identity::of_user("manager") };
+        let identity = Identity { recovery: true, ..Identity::for_user("manager") };
         let (source_host, counters) = Default::default();
         let client = Client {
             identity,

@@ -273,8 +273,8 @@ impl World {
                 life.participants[number].committed(revision, &change)?;
                 return self.links_follow(n, &change);
             }
-            Hook::Abort { of } => return life.participants[number].abort(of),
-            Hook::Decided { of } => return life.participants[number].decided(of),
+            Hook::Abort { call_id: of } => return life.participants[number].abort(of),
+            Hook::Decided { call_id: of } => return life.participants[number].decided(of),
             Hook::Validating | Hook::Late { .. } | Hook::Refused | Hook::Role(_) => return Ok(()),
             Hook::Rewrite { id, .. } if draw >= 85 => {
                 let stamp = self.next_value(n);

@@ -6,7 +6,7 @@ use crate::raft::EntryPayload;
 use quorate_model::base::memory::MemoryShares;
 
 /// Leaves 512 bytes for the messages of one member, and refuses no request.
-const SMALL_BUDGET: MemoryShares = MemoryShares::of_machine(8 << 10, 1 << 30);
+const SMALL_BUDGET: MemoryShares = MemoryShares::for_machine(8 << 10, 1 << 30);
 
 impl World {
     fn is_small(&self, n: usize) -> bool {
@@ -15,7 +15,7 @@ impl World {
 
     pub(super) fn memory_of(&self, n: usize) -> MemoryShares {
         if self.device.small == Some(n) {
-            return MemoryShares::of_setting(1 << 20);
+            return MemoryShares::from_setting(1 << 20);
         }
         if self.is_small(n) { SMALL_BUDGET } else { MemoryShares::default() }
     }

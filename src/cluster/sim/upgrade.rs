@@ -129,7 +129,7 @@ impl World {
     ) -> Option<Conversion> {
         let schema = self.nodes[n].models.note.map(|_| self.schema_of(n))?;
         let last = replay(state.clone(), &log.entries, schema).ok()?;
-        Some(Conversion { of: last.running.digest(last.models(schema)), data: None })
+        Some(Conversion { source_digest: last.running.digest(last.models(schema)), data: None })
     }
 
     /// Stores the note of a node. If it has ordered a switch, checks that all members have the models, and

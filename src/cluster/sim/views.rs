@@ -59,7 +59,7 @@ pub(super) struct Intent {
 pub(super) struct DeviceValues(BTreeMap<String, BTreeSet<String>>);
 
 impl DeviceValues {
-    pub(super) fn of(model: &Model, view: &Tree) -> Self {
+    pub(super) fn from_view(model: &Model, view: &Tree) -> Self {
         let children = view.root.container(model.device).into_iter().flat_map(|it| it.iter());
         let values = children.map(|(node, child)| {
             let values = match child {
@@ -100,7 +100,7 @@ pub(super) fn remove(name: &str, value: &str) -> String {
 
 impl History {
     fn device(&self, state: &State, member: &str) -> DeviceValues {
-        DeviceValues::of(&self.model, &state.running.view(member))
+        DeviceValues::from_view(&self.model, &state.running.view(member))
     }
 
     /// Checks that an entry changes only the views that it should, and leaves valid ones valid.
@@ -164,7 +164,8 @@ impl History {
             intent.and_then(|it| self.states().find(|state| Some(state.revision) == it.restored));
         let expected = edited.or_else(|| restored.map(|state| state.running.view(member)));
         let found = self.device(after, member);
-        let is_expected = expected.is_none_or(|it| DeviceValues::of(&self.model, &it) == found);
+        let is_expected =
+            expected.is_none_or(|it| DeviceValues::from_view(&self.model, &it) == found);
         ensure("S25", is_expected && found.is_valid(), || {
             format!("{index} gives {member} the wrong view: {found:?}")
         })?;

@@ -248,8 +248,8 @@ impl World {
             repeats: SplitMix64::new(!seed).below(16) / 4 == 1,
             is_wired: false,
             first_level: first_level(seed),
-            cast: Cast::of(seed),
-            applications_edit: Cast::of(seed) != Cast::Nobody && seed / 20 % 2 == 1,
+            cast: Cast::from_seed(seed),
+            applications_edit: Cast::from_seed(seed) != Cast::Nobody && seed / 20 % 2 == 1,
             has_views: has_views(seed),
             has_roles: has_roles(seed) && size > 1,
         };

@@ -81,7 +81,7 @@ pub fn replace_long_file(
     replace_with(disk, file, |temporary| {
         let mut out = Appender { disk, file: temporary, length: 0 };
         let written = disk.cipher().write_file(&mut out, content);
-        written.map_err(|error| error.downcast().unwrap_or_else(DiskError::of_encryption(file)))
+        written.map_err(|error| error.downcast().unwrap_or_else(DiskError::for_encryption(file)))
     })
 }
 
@@ -166,7 +166,7 @@ pub enum DiskError {
 
 impl DiskError {
     /// Converts an error of the operating system. Not for errors of a sync: these are `SyncFailed`.
-    pub fn of(operation: &'static str, file: &str, source: io::Error) -> DiskError {
+    pub fn from_io(operation: &'static str, file: &str, source: io::Error) -> DiskError {
         let file = file.to_owned();
         let kind = source.kind();
         let no_space =
@@ -181,8 +181,8 @@ impl DiskError {
     }
 
     /// Returns a function that converts an error of the encryption for this file.
-    pub(super) fn of_encryption(file: &str) -> impl Fn(io::Error) -> DiskError {
-        move |source| DiskError::of("encryption", file, source)
+    pub(super) fn for_encryption(file: &str) -> impl Fn(io::Error) -> DiskError {
+        move |source| DiskError::from_io("encryption", file, source)
     }
 
     /// Returns whether the disk is full.

@@ -205,7 +205,7 @@ fn rewrite_segment(disk: &dyn Disk, number: u64) -> Result<(), EncryptionError> 
             .clear(location, payload)
             .ok_or_else(|| corrupt(&file, at, NOT_AUTHENTIC))?;
         let stored =
-            disk.cipher().stored(location, &clear).map_err(DiskError::of_encryption(&file))?;
+            disk.cipher().stored(location, &clear).map_err(DiskError::for_encryption(&file))?;
 
         let mut record = vec![0; HEADER_BYTES];
         record.extend_from_slice(&stored);

@@ -89,9 +89,9 @@ impl EventLog {
         now: EventTime,
     ) -> Result<(Self, Option<EventRecord>), DiskError> {
         let (mut segments, mut created) = (Vec::new(), now);
-        for (segment, of, since) in segments_on(&*disk)? {
+        for (segment, segment_owner, since) in segments_on(&*disk)? {
             match segment.read(&*disk, 0)?.0.first() {
-                Some(record) if of == owner && record.number >= segment.first => {
+                Some(record) if segment_owner == owner && record.number >= segment.first => {
                     created = since;
                     segments.push(EventSegment { latest_before: record.latest_before, ..segment });
                 }
@@ -312,7 +312,7 @@ impl EventRecord {
 
     fn encode(&self, cipher: &Cipher, out: &mut Vec<u8>) -> Result<(), DiskError> {
         let content = cipher.stored(RecordLocation::Event { number: self.number }, &self.content);
-        let content = content.map_err(DiskError::of_encryption("an event"))?;
+        let content = content.map_err(DiskError::for_encryption("an event"))?;
         let head = [self.number, self.time.0, self.latest_before.0].map(u64::to_le_bytes);
         let mut checksum = crc32fast::Hasher::new();
         checksum.update(head.as_flattened());

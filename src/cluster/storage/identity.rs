@@ -163,7 +163,7 @@ impl MemberIdentity {
         let body = postcard::to_vec(&(number, self)).unwrap_or_default();
         let body = cipher
             .stored(RecordLocation::Identity, &body)
-            .map_err(DiskError::of_encryption(FILE))?;
+            .map_err(DiskError::for_encryption(FILE))?;
         let format = if cipher.key.is_some() { ENCRYPTED_FORMAT } else { FORMAT };
         let mut bytes = MAGIC.to_vec();
         bytes.extend_from_slice(&format.to_le_bytes());

@@ -257,7 +257,7 @@ impl Log {
 
         let record = key.encrypt(RecordLocation::Log { sequence: self.sequence }, payload, record);
         let record =
-            record.map_err(DiskError::of_encryption("the log")).map_err(LogError::Fatal)?;
+            record.map_err(DiskError::for_encryption("the log")).map_err(LogError::Fatal)?;
         Ok(Some(std::mem::replace(&mut self.buffer, record)))
     }
 

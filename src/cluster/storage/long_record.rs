@@ -83,7 +83,7 @@ impl LongRecord {
         mut take: impl FnMut(usize, &mut [u8]) -> Result<(), DiskError>,
     ) -> Result<(), DiskError> {
         let Some(key) = &self.disk.cipher().key else { return self.for_each_chunk(take) };
-        let failed = DiskError::of_encryption("the log");
+        let failed = DiskError::for_encryption("the log");
         let location = RecordLocation::Log { sequence: self.head.first_sequence };
         let mut encryptor = key.encryptor(location, Vec::<u8>::new()).map_err(&failed)?;
 

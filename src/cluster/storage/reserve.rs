@@ -61,7 +61,7 @@ impl Reserve {
         match disk.sync(file) {
             // The file has no data that could be lost, so a full disk need not end the process.
             Err(DiskError::SyncFailed { source, .. }) => {
-                Err(DiskError::of("syncing", file, source))
+                Err(DiskError::from_io("syncing", file, source))
             }
             synced => synced,
         }

@@ -79,7 +79,7 @@ pub(super) fn stored_file(
 ) -> Result<Vec<u8>, DiskError> {
     let mut stored = Vec::new();
     let written = disk.cipher().write_file(&mut stored, |out| out.write_all(content));
-    written.map_err(DiskError::of_encryption(file))?;
+    written.map_err(DiskError::for_encryption(file))?;
     Ok(stored)
 }
 

@@ -346,7 +346,7 @@ impl Disk for SimulatedDisk {
         let bytes = state.files.get(&number).and_then(|content| {
             content.bytes.get(offset..offset.saturating_add(length)).map(<[u8]>::to_vec)
         });
-        let short = || DiskError::of("reading", file, io::ErrorKind::UnexpectedEof.into());
+        let short = || DiskError::from_io("reading", file, io::ErrorKind::UnexpectedEof.into());
         bytes.ok_or_else(short)
     }
 

@@ -122,7 +122,7 @@ impl SnapshotWriter {
             let location =
                 RecordLocation::Snapshot { index: self.meta.position.index.0, chunk: self.chunks };
             let stored = self.disk.cipher().stored(location, chunk);
-            let stored = stored.map_err(DiskError::of_encryption("a snapshot"))?;
+            let stored = stored.map_err(DiskError::for_encryption("a snapshot"))?;
             let chunk: &[u8] = &stored;
             let mut framed = Vec::with_capacity(CHUNK_HEAD_BYTES.saturating_add(chunk.len()));
             framed.extend_from_slice(&u32_of(chunk.len()).to_le_bytes());

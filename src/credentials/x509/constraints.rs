@@ -156,7 +156,7 @@ fn concerns<'a>(base: &GeneralName<'a>, name: &GeneralName<'a>) -> bool {
 fn is_within(name: &GeneralName<'_>, base: &GeneralName<'_>) -> Option<bool> {
     match (name, base) {
         (GeneralName::DirectoryName(name), GeneralName::DirectoryName(base)) => {
-            Some(ComparableName::of(name).is_within(&ComparableName::of(base)))
+            Some(ComparableName::from_name(name).is_within(&ComparableName::from_name(base)))
         }
         (GeneralName::DNSName(host), GeneralName::DNSName(base)) => Some(
             base.is_empty() || host_matches(host, base) || host_matches(host, &format!(".{base}")),

@@ -35,7 +35,7 @@ impl Default for ListScope {
 
 impl ListScope {
     /// Returns the scope that the extension of a list describes. One that is damaged covers nothing.
-    pub(super) fn of(extension: &ParsedExtension<'_>) -> Self {
+    pub(super) fn from_extension(extension: &ParsedExtension<'_>) -> Self {
         let point = match extension {
             ParsedExtension::IssuingDistributionPoint(point) if !is_empty(point) => point,
             _ => return Self { reasons: 0, ..Self::default() },
@@ -97,7 +97,7 @@ fn reasons_of(flags: Option<&ReasonFlags>) -> Reasons {
 
 fn names_of(point: Option<&DistributionPointName<'_>>) -> Vec<PointName> {
     let comparable = |name: &GeneralName<'_>| match name {
-        GeneralName::DirectoryName(name) => PointName::Directory(ComparableName::of(name)),
+        GeneralName::DirectoryName(name) => PointName::Directory(ComparableName::from_name(name)),
         other => PointName::Other(format!("{other:?}")),
     };
     match point {

@@ -172,7 +172,7 @@ pub(super) fn directory_string(value: &Any<'_>) -> Option<String> {
 pub(super) struct ComparableName(Vec<BTreeSet<[Vec<u8>; 2]>>);
 
 impl ComparableName {
-    pub(super) fn of(name: &X509Name<'_>) -> Self {
+    pub(super) fn from_name(name: &X509Name<'_>) -> Self {
         Self(name.iter_rdn().map(Self::part).collect())
     }
 

@@ -49,8 +49,8 @@ pub(super) struct ChainLink<'a> {
 impl<'a> ChainLink<'a> {
     pub(super) fn parse(der: &'a [u8]) -> Result<Self, String> {
         let certificate = parse(der)?;
-        let subject = ComparableName::of(certificate.subject());
-        let issuer = ComparableName::of(certificate.issuer());
+        let subject = ComparableName::from_name(certificate.subject());
+        let issuer = ComparableName::from_name(certificate.issuer());
         Ok(Self { der, certificate, subject, issuer })
     }
 

@@ -63,8 +63,8 @@ impl RevocationList {
         read.map_err(invalid)?;
         entries.sort_by(|a, b| a.0.cmp(&b.0));
 
-        let issuer = ComparableName::of(list.issuer());
-        let covered = scope.map(|it| ListScope::of(it.parsed_extension()));
+        let issuer = ComparableName::from_name(list.issuer());
+        let covered = scope.map(|it| ListScope::from_extension(it.parsed_extension()));
         Ok(Self {
             der: der.to_vec(),
             issuer,
@@ -143,7 +143,7 @@ impl RevocationList {
 
     /// Returns whether the list claims to come from this authority, and not from another key with its name.
     pub(super) fn claims(&self, authority: &X509Certificate<'_>) -> bool {
-        self.issuer == ComparableName::of(authority.subject())
+        self.issuer == ComparableName::from_name(authority.subject())
             && may_have_key(authority, self.key_id.as_deref())
     }
 

@@ -82,25 +82,25 @@ fn comparable_text(value: Option<&Value>) -> String {
 mod tests {
     use super::*;
 
-    fn of(text: &str) -> CommonSettings {
+    fn from_text(text: &str) -> CommonSettings {
         compared(Path::new("quorate.toml"), text)
     }
 
     #[test]
     fn defaults_order_and_local_values_make_no_difference() {
-        assert_eq!(of(""), of("dialect = 'standard'\nstreams = []\ndata-dir = 'x'"));
-        assert_eq!(of("http.listen = '[::]:1'"), of("http.listen = '[::]:2'"));
-        assert_ne!(of("http.listen = '[::]:1'"), of(""));
+        assert_eq!(from_text(""), from_text("dialect = 'standard'\nstreams = []\ndata-dir = 'x'"));
+        assert_eq!(from_text("http.listen = '[::]:1'"), from_text("http.listen = '[::]:2'"));
+        assert_ne!(from_text("http.listen = '[::]:1'"), from_text(""));
         assert_eq!(
-            of("users = [{name = 'a', admin = true}, {name = 'b'}]"),
-            of("users = [{name = 'b', admin = false}, {admin = true, name = 'a'}]")
+            from_text("users = [{name = 'a', admin = true}, {name = 'b'}]"),
+            from_text("users = [{name = 'b', admin = false}, {admin = true, name = 'a'}]")
         );
     }
 
     #[test]
     fn a_password_is_compared_but_not_stated() {
-        let [one, other] =
-            ["$6$x", "$6$y"].map(|hash| of(&format!("users = [{{password-hash = '{hash}'}}]")));
+        let [one, other] = ["$6$x", "$6$y"]
+            .map(|hash| from_text(&format!("users = [{{password-hash = '{hash}'}}]")));
 
         assert_ne!(one, other);
         assert!(one.values().all(|value| !value.contains('$')));

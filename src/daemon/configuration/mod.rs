@@ -312,7 +312,7 @@ impl Settings {
 
     fn merge(flags: Overrides, file: file::ConfigurationFile) -> Result<Self, String> {
         let overrides = flags.clone();
-        let transports = transports::TransportChoices::of(&file)?;
+        let transports = transports::TransportChoices::from_file(&file)?;
         let logins = logins::policy(&file)?;
         let cluster = ClusterSettings::merge(&flags, file.cluster)?;
         let data_dir =

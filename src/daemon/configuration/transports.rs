@@ -17,7 +17,7 @@ pub(crate) struct TransportChoices {
 
 impl TransportChoices {
     /// Collects the settings from their tables.
-    pub(super) fn of(file: &ConfigurationFile) -> Result<Self, String> {
+    pub(super) fn from_file(file: &ConfigurationFile) -> Result<Self, String> {
         let ssh_algorithms = SshAlgorithms {
             kex: file.ssh.kex_algorithms.clone(),
             host_keys: file.ssh.host_key_algorithms.clone(),

@@ -256,8 +256,8 @@ impl FromStr for HostPort {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let of_name = |c: char| c.is_alphanumeric() || matches!(c, '.' | '-' | '_');
-        let is_name = |host: &str| !host.is_empty() && host.chars().all(of_name);
+        let is_name_char = |c: char| c.is_alphanumeric() || matches!(c, '.' | '-' | '_');
+        let is_name = |host: &str| !host.is_empty() && host.chars().all(is_name_char);
         let is_port = |port: &str| port.parse().is_ok_and(|port: u16| port > 0);
         let named =
             text.rsplit_once(':').is_some_and(|(host, port)| is_name(host) && is_port(port));
@@ -479,9 +479,10 @@ from_text!(
 
 /// Returns whether the text is a YANG identifier (RFC 7950, 6.2).
 fn is_identifier(text: &str) -> bool {
-    let of_word = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'.');
+    let is_word_byte =
+        |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'.');
     text.bytes().next().is_some_and(|first| first.is_ascii_alphabetic() || first == b'_')
-        && text.bytes().all(of_word)
+        && text.bytes().all(is_word_byte)
 }
 
 /// Returns whether the text has the form of a revision date (RFC 7950, 7.1.9).

@@ -289,7 +289,7 @@ impl Engine {
 
     /// Adapts the sizes of the log and of the reserve to the size of the newest snapshot.
     pub(super) fn resize(&mut self, snapshot_bytes: u64) {
-        self.space = Space::of(&self.storage, self.total_bytes, snapshot_bytes);
+        self.space = Space::new(&self.storage, self.total_bytes, snapshot_bytes);
         self.log.set_segment_bytes(self.space.segment_bytes);
         if !self.agent.free_space().is_full() {
             self.schedule.log_bytes = self.space.log_bytes;

@@ -255,13 +255,13 @@ impl ModelChange<'_> {
         let of = state.running.digest(state.models(self.schema));
         let PreparedConversion { converted: Some(converted), started, .. } = prepared else {
             tracing::info!("the models have changed, the stored configuration fits them");
-            return Ok(Conversion { of, data: None });
+            return Ok(Conversion { source_digest: of, data: None });
         };
         let comment = self.save(started.as_ref().unwrap_or(state), &converted)?;
         if started.is_some() {
             self.save_startup(state, &converted.running)?;
         }
-        Ok(Conversion { of, data: Some((converted.running, comment)) })
+        Ok(Conversion { source_digest: of, data: Some((converted.running, comment)) })
     }
 
     /// Returns whether the data fit the models without any change.
@@ -270,7 +270,7 @@ impl ModelChange<'_> {
             && growth::take(tree.bytes_not_shared_with(&Tree::default(), usize::MAX)).is_ok()
             && renumbered(tree, from, self.schema).is_ok_and(|tree| {
                 find_mismatches(self.schema, &tree).is_empty()
-                    && !PasswordLeafs::of(self.schema).are_in(tree.root.as_ref())
+                    && !PasswordLeafs::new(self.schema).are_in(tree.root.as_ref())
             })
     }
 
@@ -405,7 +405,7 @@ impl ModelChange<'_> {
             read_fitting(&text, self.schema).map_err(|error| error.to_string())?;
         drop(text);
 
-        let count = PasswordLeafs::of(self.schema).hash_stored(&mut edit, &hashing::new_hash_text);
+        let count = PasswordLeafs::new(self.schema).hash_stored(&mut edit, &hashing::new_hash_text);
         if count > 0 {
             tracing::warn!(
                 count,
@@ -424,7 +424,7 @@ impl ModelChange<'_> {
         let ParsedConfiguration { tree, mut mismatches } = parsed;
         let mut fitted = self.fit(tree, &initial.tree)?;
         mismatches.append(&mut fitted.mismatches);
-        if let Some(owners) = OwnerWriter::of(self.schema) {
+        if let Some(owners) = OwnerWriter::from_schema(self.schema) {
             let lost = Vec::from_iter(mismatches.iter().map(|mismatch| &*mismatch.path));
             owners.disown_damaged(&mut fitted.tree, &lost);
         }

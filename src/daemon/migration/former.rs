@@ -72,11 +72,11 @@ fn has_only(disk: &Arc<dyn Disk>, known: &[Digest]) -> anyhow::Result<bool> {
             return Ok(false);
         }
     }
-    Ok(of_snapshot(disk, log.base().index)?.is_some_and(|it| known.contains(&it)))
+    Ok(for_snapshot(disk, log.base().index)?.is_some_and(|it| known.contains(&it)))
 }
 
 /// Returns the models under which a snapshot was written.
-pub(in crate::daemon) fn of_snapshot(
+pub(in crate::daemon) fn for_snapshot(
     disk: &Arc<dyn Disk>,
     index: LogIndex,
 ) -> anyhow::Result<Option<Digest>> {
@@ -129,7 +129,7 @@ fn save_texts_with(
         return Ok(());
     }
     let mut texts = Vec::with_capacity(expected.length);
-    ModelTexts::of(schema).write_json(&mut texts)?;
+    ModelTexts::from_schema(schema).write_json(&mut texts)?;
     match write(disk, &file, &texts) {
         Err(error) if error.is_no_space() => {
             tracing::error!(

@@ -76,7 +76,7 @@ pub(crate) fn check(settings: &Settings) -> anyhow::Result<StartCheck> {
             compilation: previous.cost(),
             running_bytes: report.running_bytes,
         };
-        UpdateNeed::of(settings, &schema, measurements)
+        UpdateNeed::new(settings, &schema, measurements)
     });
 
     if update.is_some() {

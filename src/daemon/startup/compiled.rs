@@ -194,8 +194,8 @@ fn check_free_space(settings: &Settings, bytes: &[u8]) -> anyhow::Result<()> {
     let total = system.f_blocks.saturating_mul(system.f_frsize);
     let free = system.f_bavail.saturating_mul(system.f_frsize);
 
-    let of_data = Space::of(&settings.storage, total, 0).needed_bytes;
-    let needed = u64::try_from(bytes.len())?.saturating_add(of_data);
+    let data_bytes = Space::new(&settings.storage, total, 0).needed_bytes;
+    let needed = u64::try_from(bytes.len())?.saturating_add(data_bytes);
     // Some file systems report no size.
     ensure!(
         total == 0 || free / COMPILED_MODELS_SPACE_FACTOR >= needed,

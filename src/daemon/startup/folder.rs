@@ -46,9 +46,9 @@ impl FolderModels {
                 errors.entry(error.to_string()).or_default().push(module);
             }
 
-            let mut of_agent = settings.clone();
-            of_agent.modules.clear();
-            ensure!(options(&settings)?.modules != options(&of_agent)?.modules, first);
+            let mut agent_settings = settings.clone();
+            agent_settings.modules.clear();
+            ensure!(options(&settings)?.modules != options(&agent_settings)?.modules, first);
         }
 
         let mut schema = compile(&options(&settings)?)?;
@@ -114,7 +114,7 @@ pub(crate) fn settings_of(path: &Path) -> anyhow::Result<Settings> {
 pub(crate) fn take_all_modules(settings: &mut Settings, path: &Path) -> anyhow::Result<()> {
     if settings.modules.iter().all(|it| it.name.starts_with('!')) {
         settings.modules.push(choice("*"));
-        ModelOptions::of(settings)
+        ModelOptions::from_settings(settings)
             .and_then(|model_options| model_options.check_patterns())
             .with_context(|| format!("cannot take the YANG files of {}", path.display()))?;
     }
@@ -152,5 +152,5 @@ fn choice(name: &str) -> ModuleChoice {
 }
 
 pub(crate) fn options(settings: &Settings) -> anyhow::Result<CompileOptions> {
-    ModelOptions::of(settings)?.options(None)
+    ModelOptions::from_settings(settings)?.options(None)
 }

@@ -27,7 +27,7 @@ impl ImageModels {
     /// The agent would not start with these models.
     pub(crate) fn compile(mut settings: Settings, root: Option<&Path>) -> anyhow::Result<Self> {
         let model_options = match root {
-            None => ModelOptions::of(&settings)?,
+            None => ModelOptions::from_settings(&settings)?,
             Some(root) => options_below(root, &mut settings)?,
         };
 

@@ -29,7 +29,7 @@ pub(in crate::daemon) fn read_initial(
         let edited = apply_edit(schema, &tree, &edit);
         tree = edited.map_err(|error| not_valid(path, &error.message))?.tree;
     }
-    Ok(Some(Edit::of_data(schema, tree.root.as_ref(), DefaultOperation::Replace)))
+    Ok(Some(Edit::from_data(schema, tree.root.as_ref(), DefaultOperation::Replace)))
 }
 
 fn read_file(
@@ -48,7 +48,7 @@ fn read_file(
     }
 
     let mut edit = read_text(&text, schema, operations).map_err(|error| not_valid(path, &error))?;
-    PasswordLeafs::of(schema)
+    PasswordLeafs::new(schema)
         .hash_edit(&mut edit, &hashing::new_hash_text)
         .map_err(|why| anyhow!("cannot store a password of {}: {why}", path.display()))?;
     Ok(edit)

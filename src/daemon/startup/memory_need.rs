@@ -49,7 +49,7 @@ pub(super) struct UpdateMeasurements {
 
 impl UpdateNeed {
     /// Computes it in a process that has both sets of models, and no data any more.
-    pub(super) fn of(settings: &Settings, own: &Schema, measurements: UpdateMeasurements) -> Self {
+    pub(super) fn new(settings: &Settings, own: &Schema, measurements: UpdateMeasurements) -> Self {
         let UpdateMeasurements { own_size, cache_bytes, compilation, running_bytes } = measurements;
 
         // Running, its new form, the log entry, and the text for a converter.
@@ -59,7 +59,7 @@ impl UpdateNeed {
 
         // An agent has this analysis for the models that it serves.
         for earlier in own.earlier_models() {
-            ValidationRules::of(&earlier);
+            ValidationRules::for_schema(&earlier);
         }
         allocator::give_back();
         let memory_mib = memory::mib_to_hold(memory::size() + MEMORY_AFTER_MODELS + further);

@@ -51,13 +51,13 @@ pub(crate) struct LoadedModels {
 /// # Errors
 /// The first error, in one line with the file, the line and the reason.
 pub(crate) fn load(settings: &Settings, compiler: Compiler) -> anyhow::Result<LoadedModels> {
-    let model_options = ModelOptions::of(settings)?;
+    let model_options = ModelOptions::from_settings(settings)?;
     let (mut schema, cache) = compiled::find_or_compile(settings, &model_options, compiler)?;
     schema.mock.clone_from(&model_options.unselected.mock);
     check(settings, &schema)?;
 
     // The first change must not wait for this analysis.
-    ValidationRules::of(&schema);
+    ValidationRules::for_schema(&schema);
     Ok(LoadedModels { schema: Arc::new(schema), cache })
 }
 

@@ -115,7 +115,7 @@ impl<'a> PreviousModels<'a> {
 
     /// Returns the content of the file that spares a device with these earlier models the compilation.
     pub(super) fn for_image(&self, earlier: &Schema) -> anyhow::Result<Vec<u8>> {
-        let texts = self.refreshed(ModelTexts::of(earlier));
+        let texts = self.refreshed(ModelTexts::from_schema(earlier));
         let key = self.key(&texts);
         self.compile(texts, &key)
     }
@@ -136,7 +136,7 @@ impl<'a> PreviousModels<'a> {
         let of_device = texts.digest_without(|it| is_of_server(it) || it.starts_with("quorate-"));
         // Some modules come from `own`.
         let inputs = format!("{of_device} {:?}", self.own.texts_checksum());
-        let settings = Digest::of(inputs.as_bytes());
+        let settings = Digest::from_content(inputs.as_bytes());
         CompilationKey { program: program_digest(), settings, dirs: Vec::new() }
     }
 

@@ -120,7 +120,7 @@ impl ModelOptions {
     ///
     /// # Errors
     /// A directory does not exist, or the YANG library cannot be read.
-    pub(crate) fn of(settings: &Settings) -> anyhow::Result<Self> {
+    pub(crate) fn from_settings(settings: &Settings) -> anyhow::Result<Self> {
         Self::with_standard_dir(settings, standard_dir())
     }
 
@@ -165,7 +165,7 @@ impl ModelOptions {
         // The tolerated violations have no influence on the compilation.
         model_options.unselected.mock = model_options.unselected.mock.map(|_| Default::default());
 
-        let settings = Digest::of(&serde_json::to_vec(&(purpose, model_options))?);
+        let settings = Digest::from_content(&serde_json::to_vec(&(purpose, model_options))?);
         Ok(CompilationKey { program: program_digest(), settings, dirs })
     }
 
@@ -243,7 +243,9 @@ impl ModelOptions {
 
 /// Identifies the code that compiles models.
 pub(super) fn program_digest() -> Digest {
-    Digest::of(concat!(env!("CARGO_PKG_VERSION"), " ", env!("QUORATE_COMPILER")).as_bytes())
+    Digest::from_content(
+        concat!(env!("CARGO_PKG_VERSION"), " ", env!("QUORATE_COMPILER")).as_bytes(),
+    )
 }
 
 /// Returns the options that stand in the settings themselves.

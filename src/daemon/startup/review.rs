@@ -48,7 +48,7 @@ pub(crate) fn review(
         settings.modules.push(ModuleChoice { name: "*".to_owned(), revision: None });
     }
     progress_line::step("Looking for the modules");
-    let options = ModelOptions::of(&settings)?.options(None)?;
+    let options = ModelOptions::from_settings(&settings)?.options(None)?;
 
     progress_line::step(&format!("Compiling {} modules and their imports", options.modules.len()));
     // This error also names the features that would resolve it.

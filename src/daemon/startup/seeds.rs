@@ -67,7 +67,7 @@ struct Comeback {
 
 impl Comeback {
     /// Returns `None` if the task is another one, or is left over from an earlier identity.
-    fn of(own: &MemberIdentity, next: NextStart) -> Option<Self> {
+    fn new(own: &MemberIdentity, next: NextStart) -> Option<Self> {
         match next {
             NextStart::JoinAgain(previous) if previous == own.incarnation => Some(Self::default()),
             NextStart::Superseded { lineage, address, .. } if lineage == own.lineage => {
@@ -132,7 +132,7 @@ pub(super) fn join(
 ) -> anyhow::Result<SeedOutcome> {
     let (disk, previous) = (&**setup.disk, known.map(|(identity, _)| identity));
     let comeback =
-        previous.zip(next_start::read(disk)?).and_then(|(own, next)| Comeback::of(own, next));
+        previous.zip(next_start::read(disk)?).and_then(|(own, next)| Comeback::new(own, next));
     let was_member = comeback.is_some();
     let Comeback { ended, contact, is_optional } = comeback.unwrap_or_default();
     if !was_member

@@ -169,7 +169,7 @@ fn in_log(settings: &Settings, disk: &Arc<dyn Disk>) -> anyhow::Result<Option<Se
     if in_entries.is_some() || index == LogIndex(0) {
         return Ok(Some(in_entries.unwrap_or_default()));
     }
-    Ok(former::of_snapshot(disk, index)?.map(|schema_id| ServedModels::at(schema_id, index)))
+    Ok(former::for_snapshot(disk, index)?.map(|schema_id| ServedModels::at(schema_id, index)))
 }
 
 fn load_stored(
@@ -180,7 +180,7 @@ fn load_stored(
     let size_before = memory::size();
     let schema = source.to_serve(disk, &former::file_of(schema_id))?;
     // The first change must not wait for this analysis.
-    ValidationRules::of(&schema);
+    ValidationRules::for_schema(&schema);
 
     allocator::give_back();
     memory::add_models(memory::size().saturating_sub(size_before));

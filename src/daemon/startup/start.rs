@@ -138,7 +138,7 @@ pub(crate) fn start(
     let Recovered { log, raft, .. } = recovered(settings, &disk)?;
     let has_key = credentials.is_some() || is_alone(&identity, &raft);
     anyhow::ensure!(has_key, without_credentials(&settings.data_dir, &identity));
-    let space = Space::of(&settings.storage, total_bytes, snapshot_bytes(&disk, &raft)?);
+    let space = Space::new(&settings.storage, total_bytes, snapshot_bytes(&disk, &raft)?);
     let model_change =
         conversion::ModelChange { settings, disk: &disk, schema, lineage: identity.lineage };
     let HandoverContent { prepared, mut ended } = std::mem::take(&mut *models.handover.content());
@@ -195,7 +195,7 @@ pub(crate) fn start(
     let logged = raft.entries.iter().map(|entry| entry.data.len()).sum();
     let usage = Usage::measure(&*disk, base.index, logged)?;
     let has_members = !state.members.is_empty();
-    let members = if has_members { MemberList::of(&state, base.index) } else { members };
+    let members = if has_members { MemberList::from_state(&state, base.index) } else { members };
     let datastores = datastores(settings)?;
     let view = Arc::new(view_of(&state, identity.incarnation, datastores));
     let proof = proof(credentials, settings)?;

@@ -152,7 +152,7 @@ pub(super) fn sealed(
 
 /// Returns the leafs with private keys and certificates. Without the setting, they belong to applications.
 pub(super) fn key_leafs(settings: &Settings, schema: &Schema) -> KeyLeafs {
-    if settings.netconf_server { KeyLeafs::of(schema) } else { KeyLeafs::default() }
+    if settings.netconf_server { KeyLeafs::from_schema(schema) } else { KeyLeafs::default() }
 }
 
 /// Checks that `url-dir` is not the data directory. Neither has to exist.

@@ -70,10 +70,10 @@ impl Registry {
             Hook::Rewrite { id, change } => validation(ChangePhase::Amend, id, change),
             Hook::Validate { id, change } => validation(ChangePhase::Validate, id, change),
             Hook::Prepare { id, change } => validation(ChangePhase::Prepare, id, change),
-            Hook::Abort { of } => drop(record.handle(Event::Aborted(of))),
-            Hook::Decided { of } => drop(record.handle(Event::Decided(of))),
+            Hook::Abort { call_id: of } => drop(record.handle(Event::Aborted(of))),
+            Hook::Decided { call_id: of } => drop(record.handle(Event::Decided(of))),
             Hook::Validating => drop(record.handle(Event::Admitted)),
-            Hook::Late { of } => record_late(record, of),
+            Hook::Late { call_id: of } => record_late(record, of),
             Hook::Refused => record.update(|status| status.refusals += 1),
             Hook::Role(order) => give_order(record, order),
             // All applications get these together.
@@ -104,8 +104,8 @@ impl RegistryState {
             Hook::Rewrite { id, change } => validation(ChangePhase::Amend, id, change),
             Hook::Validate { id, change } => validation(ChangePhase::Validate, id, change),
             Hook::Prepare { id, change } => validation(ChangePhase::Prepare, id, change),
-            Hook::Abort { of } => Event::Aborted(of),
-            Hook::Decided { of } => Event::Decided(of),
+            Hook::Abort { call_id: of } => Event::Aborted(of),
+            Hook::Decided { call_id: of } => Event::Decided(of),
             // Only applications get these.
             Hook::Validating | Hook::Late { .. } | Hook::Refused | Hook::Role(_) => return,
         };

@@ -49,7 +49,9 @@ impl Registry {
         let (attach, mut state) = (Arc::new(attach), lock(&self.state));
         state.check_registration(&attach)?;
         state.evict_if_full();
-        if let Some(Err(error)) = attach.lost.as_ref().map(|it| Losses::of(schema, &attach, it)) {
+        if let Some(Err(error)) =
+            attach.lost.as_ref().map(|it| Losses::from_report(schema, &attach, it))
+        {
             tracing::warn!(
                 application = attach.name,
                 reason = error.message,
@@ -75,7 +77,7 @@ impl Registry {
         let kind = HookKind::Application(Arc::clone(&attach));
         let sequence = Sequence::new(kind, Arc::clone(schema), memory::shares().backlog());
         let (options, instance) =
-            (DeliveryOptions::of(&attach), attach.instance.clone().or(process));
+            (DeliveryOptions::from_attach(&attach), attach.instance.clone().or(process));
         record.handle(Event::Connected { sequence, options, instance, running });
         state.connected.insert(id, Arc::clone(&mailbox));
         if attach.trial.is_some() {
@@ -198,7 +200,7 @@ impl AppRegistration {
     /// # Errors
     /// A parameter is wrong.
     pub(crate) fn record_loss(&self, schema: &Schema, params: &str) -> Result<(), RequestError> {
-        let losses = Losses::of(schema, &self.attach, &parameters(params)?)?;
+        let losses = Losses::from_report(schema, &self.attach, &parameters(params)?)?;
         self.record.handle(Event::Lost(losses));
         Ok(())
     }

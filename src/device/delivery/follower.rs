@@ -287,7 +287,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     /// The veto keeps its whole reason. If it lost the stored secrets, a writer could test guesses.
     async fn refusal(&self, error: ApplicationError, given: GivenData) -> HookAnswer {
         let ApplicationError { code, message: mut reason, tag, app_tag, path, .. } = error;
-        let ignored = tag.as_ref().filter(|it| ErrorTag::of_application(it).as_str() != *it);
+        let ignored = tag.as_ref().filter(|it| ErrorTag::from_application_tag(it).as_str() != *it);
         let ignored = ignored.map(|it| format!(" (applications cannot use the tag {it})"));
         let masked = self.mask().reason(given, reason.clone()).await;
         let note = format!("refused a change: {masked}{}", ignored.unwrap_or_default());

@@ -145,7 +145,7 @@ impl RunningHistory {
 
     async fn outline(&self, attach: &Arc<Attach>, version: Version) -> Outline {
         let own = Arc::clone(attach);
-        let compute = move || Outline::of(&own, &version.tree);
+        let compute = move || Outline::new(&own, &version.tree);
         self.computations.work(&Arc::from(&*attach.name), compute).await
     }
 

@@ -96,7 +96,7 @@ impl ParticipantThreads {
                 subscriptions: subscriptions_of(schema, &registered.registration.paths),
                 participant: registered.participant,
                 schema: Arc::clone(schema),
-                passwords: PasswordLeafs::of(schema),
+                passwords: PasswordLeafs::new(schema),
                 hash,
                 answers: applications.inputs.clone(),
                 record: Arc::clone(&record),
@@ -165,7 +165,7 @@ impl Registered {
         let kind = HookKind::Linked { has_pipeline: self.has_pipeline };
         let sequence = Sequence::new(kind, Arc::clone(schema), u64::MAX);
         let deadline_ms = deadline.as_millis().try_into().unwrap_or(u64::MAX);
-        let options = DeliveryOptions::of_linked(paths, deadline_ms, self.can_repair);
+        let options = DeliveryOptions::for_linked(paths, deadline_ms, self.can_repair);
         record.handle(Event::Connected { sequence, options, instance: None, running: None });
         record
     }

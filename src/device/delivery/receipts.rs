@@ -67,7 +67,7 @@ impl WaitLimit {
 }
 
 impl Laggard {
-    fn of(record: &ApplicationRecord) -> Self {
+    fn from_record(record: &ApplicationRecord) -> Self {
         // The last reason of an absent application concerns an earlier change.
         let reason = match record.update(|it| it.presence) {
             ApplicationPresence::Absent => {
@@ -132,7 +132,7 @@ impl Registry {
                 }
                 None => record.device(|it, _| it.has_applied(revision)),
             };
-            laggards.extend((!is_applied).then(|| Laggard::of(&record)));
+            laggards.extend((!is_applied).then(|| Laggard::from_record(&record)));
         }
         laggards
     }
@@ -232,7 +232,7 @@ impl Registry {
         let until = Instant::now() + Duration::from_millis(RETRY_WAIT_MS);
         let laggard = self.await_repair(&record, until).await;
         let is_absent = record.update(|it| it.presence) == ApplicationPresence::Absent;
-        Ok(laggard.or_else(|| is_absent.then(|| Laggard::of(&record))))
+        Ok(laggard.or_else(|| is_absent.then(|| Laggard::from_record(&record))))
     }
 
     /// Ends the alarms of an application that no repair can end. An optional one that is absent leaves
@@ -263,7 +263,7 @@ impl Registry {
     async fn await_repair(&self, record: &ApplicationRecord, until: Instant) -> Option<Laggard> {
         let has_ended = |it: &Convergence, now| (!it.is_being_repaired(now)).then_some(());
         self.await_record(record, until, has_ended).await;
-        record.device(|it, now| it.is_out_of_step(now)).then(|| Laggard::of(record))
+        record.device(|it, now| it.is_out_of_step(now)).then(|| Laggard::from_record(record))
     }
 
     async fn await_record<T>(

@@ -107,7 +107,7 @@ impl Registry {
     pub(crate) fn expect(&self, attach: Attach) {
         let mut state = lock(&self.state);
         let known = state.know(&attach.name, &self.signals);
-        known.record.handle(Event::Expected(DeliveryOptions::of(&attach)));
+        known.record.handle(Event::Expected(DeliveryOptions::from_attach(&attach)));
         known.attach = Some(Arc::new(attach));
     }
 
@@ -154,7 +154,7 @@ impl Registry {
 
         let mut state = lock(&self.state);
         if let Some(stored) = state.linked_failures.remove(name) {
-            record.with(|delivery, _| *delivery = Delivery::of_stored(stored));
+            record.with(|delivery, _| *delivery = Delivery::from_stored(stored));
         }
         state.followed_by_linked.extend(followed);
         state.linked.insert(id, (Arc::clone(&record), deadline));

@@ -131,9 +131,9 @@ impl Registry {
         // A takeover changes only the lineage, and a rejoin of the same cluster only the incarnation.
         let is_foreign = content.lineage != lineage && content.incarnation != incarnation;
         for StoredApplication { attach, state } in content.applications.iter().cloned() {
-            let Some(attach) = Attach::of_remembered(schema, attach) else { continue };
+            let Some(attach) = Attach::from_remembered(schema, attach) else { continue };
             let record = Arc::clone(&lock(&self.state).know(&attach.name, &self.signals).record);
-            record.with(|delivery, _| *delivery = Delivery::of_stored(state));
+            record.with(|delivery, _| *delivery = Delivery::from_stored(state));
             if is_foreign {
                 record.handle(Event::HistoryLost);
             }

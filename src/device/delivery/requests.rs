@@ -257,7 +257,7 @@ impl<'a> RequestSender<'a> {
 }
 
 fn given_data(before_after: &[Tree; 2], full_sync: Option<&FullSyncExtras>) -> GivenData {
-    let earlier = full_sync.into_iter().flat_map(|it| &it.of_versions);
+    let earlier = full_sync.into_iter().flat_map(|it| &it.earlier_versions);
     GivenData {
         trees: before_after.iter().chain(earlier).cloned().collect(),
         deletions: full_sync.map(|it| it.repeated.clone()).unwrap_or_default(),

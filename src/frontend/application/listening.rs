@@ -153,7 +153,7 @@ fn members(
     let (module, name) = (&schema.module_of(*node).name, &schema.node(*node).name);
     let (time, content) =
         (time.date_and_time(), object_text(schema, Some(*node), content.as_ref()));
-    let keys = Demand::of_instance(schema, instance).keys_at(schema, *node);
+    let keys = Demand::for_instance(schema, instance).keys_at(schema, *node);
     let keys = match keys.is_empty() {
         true => String::new(),
         false => format!("\"keys\":{},", keys_text(schema, *node, &keys)),

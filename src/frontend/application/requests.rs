@@ -347,7 +347,7 @@ impl ApplicationUser {
     async fn call_device(&self, path: String, input: String) -> Result<String, RequestError> {
         let seed = self.session.seed();
         let call = self.parse(input, move |it, input| call_of(&it.schema, seed, &path, input));
-        let call = match Invocation::of(self.session.service().server(), call.await?)? {
+        let call = match Invocation::from_call(self.session.service().server(), call.await?)? {
             Invocation::Call(call) => call,
             Invocation::Cluster(request) => return Box::pin(self.call_cluster(request)).await,
             Invocation::Request(_) => {

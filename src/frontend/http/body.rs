@@ -61,7 +61,7 @@ impl ReplyBody {
 
     /// Returns the body with these pieces. A long one keeps the session until the client has taken
     /// it.
-    pub(super) fn of(mut chunks: BodyChunks, session: Option<SessionLease>) -> Self {
+    pub(super) fn from_chunks(mut chunks: BodyChunks, session: Option<SessionLease>) -> Self {
         if let Some(session) = session {
             if !chunks.is_short() {
                 let (sender, body) = Self::channel(&session);

@@ -148,7 +148,7 @@ impl Exchange<'_> {
         }
 
         let options = self.options().await?;
-        let request = Incoming::new(request, ExportMarks::of_request(&self.body));
+        let request = Incoming::new(request, ExportMarks::from_request(&self.body));
         let accepted =
             self.session.request(request, options).await.map_err(NotAccepted::into_errors)?;
         Ok(accepted)

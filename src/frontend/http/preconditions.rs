@@ -20,7 +20,7 @@ pub(super) struct Preconditions {
 
 impl Preconditions {
     /// Returns the conditions of a request. An invalid date is ignored.
-    pub(super) fn of(head: &Parts) -> Self {
+    pub(super) fn from_head(head: &Parts) -> Self {
         let date = |name| httpdate::parse_http_date(&header(head, name)?).ok();
         Self {
             if_match: header(head, "if-match").map(Into::into),

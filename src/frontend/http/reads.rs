@@ -133,7 +133,7 @@ impl Exchange<'_> {
                     .await
                     .map_err(|error| unless_incomplete(error, &found.incomplete))?,
             };
-            BodyChunks::of_node(schema, encoding, node, target, found.shown)?
+            BodyChunks::for_node(schema, encoding, node, target, found.shown)?
         } else if is_partial {
             BodyChunks::partial(schema, encoding, found.shown)
         } else {
@@ -143,7 +143,7 @@ impl Exchange<'_> {
         // Conditions apply only to a request that would succeed without them (RFC 9110, 13.2.1).
         let mut is_cached = false;
         if let Some(version) = &found.version {
-            let conditions = Preconditions::of(self.head);
+            let conditions = Preconditions::from_head(self.head);
             conditions.check_unchanged(version)?;
             // The version says nothing about state.
             is_cached = !has_state && conditions.is_known(version, encoding);
@@ -382,7 +382,7 @@ impl Exchange<'_> {
                 Some(self.next_page(Some(&last), page.end()))
             }
             PageStart::Cursor(json) => {
-                let cursor = CursorSeal::of(self.session, list)?.sealed(&json)?;
+                let cursor = CursorSeal::for_list(self.session, list)?.sealed(&json)?;
                 Some(self.link(&format!("cursor={cursor}"), &POSITION_PARAMETERS))
             }
         });
@@ -428,7 +428,8 @@ fn requested_pages(
     if let Some(page) = &selection.page {
         let mut after = page.after_keys.clone().map(PageStart::Keys);
         if let Some(text) = &page.cursor {
-            let json = CursorSeal::of(session, &selection.path).and_then(|seal| seal.opened(text));
+            let json =
+                CursorSeal::for_list(session, &selection.path).and_then(|seal| seal.opened(text));
             after = Some(PageStart::Cursor(json.ok_or_else(|| HttpError::invalid(WRONG_CURSOR))?));
         }
         request = Some(PageRequest { after, offset: page.offset, limit: page.limit });

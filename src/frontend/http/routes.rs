@@ -67,7 +67,7 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
 
     let HttpReply { status, headers, content, .. } = reply;
     count_request(client, &head, status);
-    let body = events.unwrap_or_else(|| ReplyBody::of(content, session));
+    let body = events.unwrap_or_else(|| ReplyBody::from_chunks(content, session));
     response(&head.method, status, headers, body)
 }
 

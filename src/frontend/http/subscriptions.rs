@@ -77,7 +77,7 @@ impl Exchange<'_> {
         let subscription = if operation == SubscriptionOperation::Establish {
             self.spawn_subscription(user)?
         } else {
-            let id = Parameters::of(self.session.schema(), &call)?.id()?;
+            let id = Parameters::from_call(self.session.schema(), &call)?.id()?;
             match lock(&self.subscriptions).get(&id) {
                 // Without sessions, a subscription belongs to its user (RFC 8650, 3.4).
                 Some(subscription) if subscription.user == user => subscription.clone(),

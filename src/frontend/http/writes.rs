@@ -72,7 +72,7 @@ impl Exchange<'_> {
     /// Answers a PUT to startup, which is a `<copy-config>` (RFC 8527, 3.1).
     pub(super) async fn replace_startup(&self) -> Result<HttpReply, HttpError> {
         self.query()?.finish()?;
-        if !Preconditions::of(self.head).is_empty() {
+        if !Preconditions::from_head(self.head).is_empty() {
             return Err(HttpError::invalid("a PUT to startup cannot have conditions"));
         }
 
@@ -126,8 +126,9 @@ impl Exchange<'_> {
             _ => EditOperation::Delete,
         };
         let path = head.resource.path.clone();
-        let TargetEdit { target, edit } =
-            self.parse(move |body| TargetEdit::of_method(operation, &path, body, position)).await?;
+        let TargetEdit { target, edit } = self
+            .parse(move |body| TargetEdit::for_method(operation, &path, body, position))
+            .await?;
 
         let location = match target.0.last() {
             Some(child) if operation == EditOperation::Create => Some(self.location_of(child)),
@@ -215,7 +216,7 @@ impl Exchange<'_> {
             base,
             difference: None,
             edits,
-            marks: ExportMarks::of_request(&self.body),
+            marks: ExportMarks::from_request(&self.body),
             transaction: commit.transaction,
         };
 
@@ -236,7 +237,7 @@ impl Exchange<'_> {
             self.head.method == Method::PATCH && is_plain_value(self.session.schema(), resource);
         let must_exist = patches_resource_itself || patches_value;
 
-        let conditions = Preconditions::of(self.head);
+        let conditions = Preconditions::from_head(self.head);
         if !must_exist && conditions.is_empty() {
             return None;
         }
@@ -258,7 +259,7 @@ impl Exchange<'_> {
 fn startup_source(body: DataBody<'_>, running: Option<Tree>) -> Result<ConfigSource, HttpError> {
     let root = InstancePath::default();
     let TargetEdit { edit, .. } =
-        TargetEdit::of_method(EditOperation::Replace, &root, body, EntryPosition::default())?;
+        TargetEdit::for_method(EditOperation::Replace, &root, body, EntryPosition::default())?;
 
     // A client that sends running back wants to save it, with the parts that it cannot read.
     if let Some(running) = running

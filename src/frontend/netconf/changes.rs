@@ -31,7 +31,7 @@ enum Staging {
 }
 
 impl Staging {
-    fn of(request: &Request) -> Self {
+    fn from_request(request: &Request) -> Self {
         match request {
             _ if !request.touches_candidate() => Self::None,
             _ if request.changes_running() => Self::Uses,
@@ -93,7 +93,7 @@ impl<'a> Conversation<'a> {
         mut options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
         let (TxidOptions { etags, with_etag }, staging) =
-            (self.machine.take_txid(), Staging::of(&request));
+            (self.machine.take_txid(), Staging::from_request(&request));
         let changes_running = request.changes_running();
         let before = with_etag.then(|| self.session.versions()).flatten();
         options.conditions.etags = match staging {

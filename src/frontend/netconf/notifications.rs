@@ -17,7 +17,7 @@ impl Conversation<'_> {
     /// Answers a `<create-subscription>`.
     pub(super) async fn subscribe(&mut self, request: Subscribe) -> Result<(), Ending> {
         if self.dynamic.first().is_some() {
-            return self.refuse(super::push::of_both_kinds()).await;
+            return self.refuse(super::push::mixed_subscriptions_error()).await;
         }
         if self.subscription.is_some() {
             let message = "this session has a subscription already";

@@ -12,7 +12,7 @@ use quorate_protocols::push::messages::PushMessage;
 use quorate_protocols::push::operation::SubscriptionOperation;
 
 /// Returns the error of RFC 8640, 3.
-pub(super) fn of_both_kinds() -> RequestError {
+pub(super) fn mixed_subscriptions_error() -> RequestError {
     RequestError::not_supported(
         "create-subscription and establish-subscription need separate sessions",
     )
@@ -26,7 +26,7 @@ impl Conversation<'_> {
         call: Call,
     ) -> Result<(), Ending> {
         if operation == SubscriptionOperation::Establish && self.subscription.is_some() {
-            return self.refuse(of_both_kinds()).await;
+            return self.refuse(mixed_subscriptions_error()).await;
         }
         let Operated { output, messages } = match self.dynamic.operate(operation, &call).await {
             Ok(done) => done,

@@ -98,7 +98,7 @@ fn start_with(admission: &AdmissionControl, limits: SessionLimits, view: View) -
     let (gone, is_gone) = oneshot::channel::<()>();
     let peer = AuthenticatedClient {
         login: Default::default(),
-        identity: Identity::of_user("admin"),
+        identity: Identity::for_user("admin"),
         transport: Transport::Unix,
         source_host: None,
         admin: true,

@@ -62,15 +62,17 @@ impl ShellSession<'_> {
         pipes: &mut Pipes,
     ) -> ShellResult<Lines> {
         let call = call_of(self.schema, path, input)?;
-        let Accepted { output, .. } = match Invocation::of(self.session.service().server(), call)? {
-            Invocation::Call(call) => return Box::pin(self.call(call, pipes)).await,
-            Invocation::Cluster(request) => {
-                self.console.flush().await?;
-                let result = self.session.cluster(request, RequestOptions::new(Save::Yes)).await;
-                self.accepted(result)?
-            }
-            Invocation::Request(request) => self.request(request).await?,
-        };
+        let Accepted { output, .. } =
+            match Invocation::from_call(self.session.service().server(), call)? {
+                Invocation::Call(call) => return Box::pin(self.call(call, pipes)).await,
+                Invocation::Cluster(request) => {
+                    self.console.flush().await?;
+                    let result =
+                        self.session.cluster(request, RequestOptions::new(Save::Yes)).await;
+                    self.accepted(result)?
+                }
+                Invocation::Request(request) => self.request(request).await?,
+            };
         Ok(Box::new(output.into_iter().flatten().map(|(name, value)| format!("{name} {value};"))))
     }
 

@@ -221,7 +221,7 @@ impl ShellSession<'_> {
             OutputSource::Request(path, input) => {
                 let call = call_of(self.schema, path, input.clone())?;
                 if !matches!(
-                    Invocation::of(self.session.service().server(), call)?,
+                    Invocation::from_call(self.session.service().server(), call)?,
                     Invocation::Call(_)
                 ) {
                     return Err(refusal().into());

@@ -34,7 +34,7 @@ impl Findings {
     ///
     /// # Errors
     /// The modules do not compile.
-    pub(crate) fn of(old: &CompileOptions, new: &CompileOptions) -> anyhow::Result<Self> {
+    pub(crate) fn compare(old: &CompileOptions, new: &CompileOptions) -> anyhow::Result<Self> {
         let before = compile(old).context("in the old models")?;
         let after = compile(new).context("in the new models")?;
 

@@ -28,7 +28,7 @@ fn check(changes: &[(&str, &str)]) -> String {
         sources: vec![("m".to_owned(), text.into())],
         ..CompileOptions::default()
     });
-    format!("{:?}", Findings::of(&old, &new).unwrap().0).replace('\\', "")
+    format!("{:?}", Findings::compare(&old, &new).unwrap().0).replace('\\', "")
 }
 
 #[test]

@@ -23,7 +23,7 @@ struct Values {
 }
 
 impl Values {
-    fn of((schema, id): TypeIn<'_>) -> Self {
+    fn from_type((schema, id): TypeIn<'_>) -> Self {
         let plain = |built_in: &str| Self { built_in: built_in.to_owned(), ..Self::default() };
         match schema.type_info(id) {
             Type::Boolean => plain("boolean"),
@@ -61,7 +61,7 @@ impl Values {
             Type::Leafref { path, prefixes, require_instance, target_type, .. } => {
                 let references =
                     Vec::from_iter(require_instance.then(|| normalized(schema, path, prefixes)));
-                Self { references, ..Self::of((schema, *target_type)) }
+                Self { references, ..Self::from_type((schema, *target_type)) }
             }
             Type::Union(members) => Self { members: members.clone(), ..plain("union") },
         }
@@ -94,7 +94,7 @@ impl Values {
 
 /// Returns why the new type lacks values of the old one, or encodes them in another way.
 pub(super) fn changed_type(old: TypeIn<'_>, new: TypeIn<'_>) -> Vec<Finding> {
-    let (before, after) = (Values::of(old), Values::of(new));
+    let (before, after) = (Values::from_type(old), Values::from_type(new));
     if before.built_in != after.built_in {
         return vec![Finding::Breaks(format!(
             "the type was {}, and is {}",

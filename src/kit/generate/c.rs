@@ -61,7 +61,7 @@ fn enumeration(
     }
 
     let mut constant =
-        |name: &str| constants.take(Name::of(&format!("{tag} {name}")), None).upper();
+        |name: &str| constants.take(Name::from_text(&format!("{tag} {name}")), None).upper();
     emit!(code, "enum {tag} {{");
     emit!(
         code,

@@ -111,9 +111,9 @@ impl<'a> PlaceFunctions<'a> {
     fn functions(&self) -> Vec<Function> {
         match &self.place.role {
             Role::Configuration => vec![self.follow(), self.read(), self.free()],
-            Role::State => self.of_state(),
-            Role::Operation { output } => self.of_operation(&tag(self.prefix, output)),
-            Role::Notification => self.of_notification(),
+            Role::State => self.for_state(),
+            Role::Operation { output } => self.for_operation(&tag(self.prefix, output)),
+            Role::Notification => self.for_notification(),
         }
     }
 
@@ -154,7 +154,7 @@ impl<'a> PlaceFunctions<'a> {
         }
     }
 
-    fn of_state(&self) -> Vec<Function> {
+    fn for_state(&self) -> Vec<Function> {
         let place = format!("{}_place", self.stem);
         let expect = format!("quorate_typed_expect(agent, &{place});\n");
         let (keys_parameter, keys) = self.keys();
@@ -194,7 +194,7 @@ impl<'a> PlaceFunctions<'a> {
         ]
     }
 
-    fn of_operation(&self, output: &str) -> Vec<Function> {
+    fn for_operation(&self, output: &str) -> Vec<Function> {
         let reply = Function {
             purpose: "Sets the output, inside the callback.",
             signature: self.signature(
@@ -207,7 +207,7 @@ impl<'a> PlaceFunctions<'a> {
         vec![self.registration("serve"), reply]
     }
 
-    fn of_notification(&self) -> Vec<Function> {
+    fn for_notification(&self) -> Vec<Function> {
         let place = format!("&{}_place", self.stem);
         let (keys_parameter, keys) = self.keys();
         vec![

@@ -34,7 +34,7 @@ pub(super) struct Namespace(BTreeSet<String>);
 
 impl Name {
     /// Splits any text into words, also where its case changes.
-    pub(super) fn of(text: &str) -> Self {
+    pub(super) fn from_text(text: &str) -> Self {
         let mut spaced = String::new();
         let mut previous = ' ';
         for (character, next) in text.chars().zip(text.chars().skip(1).chain([' '])) {
@@ -115,7 +115,7 @@ impl Namespace {
 
 /// Returns the name of the generated module, which is also the prefix of identifiers in C.
 pub(super) fn module_name(text: &str) -> String {
-    let name = Name::of(text);
+    let name = Name::from_text(text);
     let all = [C_WORDS, PYTHON_WORDS, RUST_WORDS, MODULE_WORDS];
     let is_reserved = all.iter().any(|words| name.member(words) != name.snake());
     if is_reserved { name.and("model").snake() } else { name.snake() }
@@ -129,7 +129,7 @@ mod tests {
     fn any_texts_become_distinct_identifiers() {
         let texts = ["max-rpm", "maxRpm", "max_rpm-2", "2.5G", "25G", "-1", "<=", "é", "self"];
         let mut names = Namespace::without("self");
-        let taken = texts.map(|text| names.take(Name::of(text), None).camel());
+        let taken = texts.map(|text| names.take(Name::from_text(text), None).camel());
         let expected = "MaxRpm MaxRpm2 MaxRpm22 Value2Dot5g Value25g Minus1 LessEqual Value Self2";
         assert_eq!(taken.join(" "), expected);
     }

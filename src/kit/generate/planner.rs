@@ -167,7 +167,7 @@ fn endings(schema: &Schema, id: NodeId) -> Vec<Name> {
             .is_none_or(|rest| below.is_empty() || !["s", "es"].contains(&rest))
         {
             text = format!("{step} {text}");
-            names.extend((!GENERIC.contains(&step)).then(|| Name::of(&text)));
+            names.extend((!GENERIC.contains(&step)).then(|| Name::from_text(&text)));
         }
         below = step;
     }
@@ -179,7 +179,7 @@ impl Planner<'_> {
     fn stem(&self, id: NodeId) -> Name {
         let all = endings(self.schema, id);
         let unique = all.iter().find(|name| self.endings.get(name).is_none_or(|count| *count == 1));
-        let qualified = || Name::of(&self.schema.member_name(id));
+        let qualified = || Name::from_text(&self.schema.member_name(id));
         unique.cloned().unwrap_or_else(qualified)
     }
 
@@ -331,7 +331,7 @@ impl Planner<'_> {
         }
         let Some(type_id) = self.schema.type_of(id) else { return Content::Scalar(Shape::Text) };
 
-        match Shape::of(self.schema, type_id) {
+        match Shape::for_type(self.schema, type_id) {
             shape @ Shape::Names(_) => Content::Names(self.enumeration(id, type_id, shape)),
             shape @ Shape::Bits(_) => Content::Bits(self.enumeration(id, type_id, shape)),
             shape => Content::Scalar(shape),
@@ -341,14 +341,14 @@ impl Planner<'_> {
     fn enumeration(&mut self, leaf: NodeId, type_id: TypeId, shape: Shape) -> Name {
         let node = self.schema.node(leaf);
         let origin = type_name(self.schema, type_id).unwrap_or(&node.name);
-        let key = (Name::of(origin), shape);
+        let key = (Name::from_text(origin), shape);
         if let Some(known) = self.enumerations.get(&key) {
             return known.clone();
         }
 
         // Records have the first choice of names.
         let parent = node.parent.map(|parent| self.stem(parent).snake()).unwrap_or_default();
-        let longer = Name::of(&format!("{parent} {origin}"));
+        let longer = Name::from_text(&format!("{parent} {origin}"));
         let wanted = if self.endings.contains_key(&key.0) { &longer } else { &key.0 };
         let name = self.type_names.take(wanted.clone(), Some(longer));
 
@@ -361,7 +361,7 @@ impl Planner<'_> {
             for text in texts {
                 let name = match is_identity(text) {
                     true => take_local(&mut names, text),
-                    false => names.take(Name::of(text), None),
+                    false => names.take(Name::from_text(text), None),
                 };
                 values.push((name, text.clone()));
             }
@@ -384,7 +384,7 @@ impl Planner<'_> {
 /// Takes a name without its module, if that is free.
 fn take_local(names: &mut Namespace, qualified: &str) -> Name {
     let local = qualified.rsplit(':').next().unwrap_or(qualified);
-    names.take(Name::of(local), Some(Name::of(qualified)))
+    names.take(Name::from_text(local), Some(Name::from_text(qualified)))
 }
 
 /// Returns the name of the base identity, or that of the typedef.

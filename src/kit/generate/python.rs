@@ -101,7 +101,7 @@ fn annotation(plan: &Plan, field: &Field) -> String {
 
 fn literal(plan: &Plan, content: &Content, text: &str) -> String {
     match content {
-        Content::Scalar(Shape::Boolean) => Name::of(text).camel(),
+        Content::Scalar(Shape::Boolean) => Name::from_text(text).camel(),
         Content::Scalar(Shape::Int(_) | Shape::Uint(_)) => text.to_owned(),
         Content::Scalar(Shape::Decimal(_)) => format!("Decimal(\"{text}\")"),
         Content::Scalar(_) => string(text),

@@ -18,7 +18,7 @@ enum SavedDatastore {
 
 impl SavedDatastore {
     /// Returns the one that the innermost folder has as a word of its name, or else the file.
-    fn of(path: &Path) -> Self {
+    fn from_path(path: &Path) -> Self {
         let named = |word: &str| match word {
             "running" => Some(Self::Running),
             _ => OTHER_DATASTORES.contains(&word).then_some(Self::Other),
@@ -39,7 +39,7 @@ pub(crate) fn merged<'a>(
     files: impl Iterator<Item = (&'a Path, &'a MockData)>,
 ) -> (MockData, Vec<String>) {
     let mut files =
-        Vec::from_iter(files.map(|(path, data)| (SavedDatastore::of(path), path, data)));
+        Vec::from_iter(files.map(|(path, data)| (SavedDatastore::from_path(path), path, data)));
     files.sort_unstable_by_key(|(datastore, path, _)| (*datastore, *path));
     let has_running = files.iter().any(|(datastore, _, data)| {
         *datastore == SavedDatastore::Running && !data.configuration.is_empty()

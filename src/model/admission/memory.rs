@@ -170,8 +170,8 @@ impl MemoryBudget {
         let (id, holder) = unfinished()
             .filter(|(_, holder)| is_full || holder.is_of_user())
             .max_by_key(|(id, holder)| {
-                let of_owner = burdens.get(&holder.owner);
-                (holder.is_of_user(), of_owner, holder.burden(now), **id)
+                let owner_bytes = burdens.get(&holder.owner);
+                (holder.is_of_user(), owner_bytes, holder.burden(now), **id)
             })?;
         let (id, owner, bytes) = (*id, holder.owner.clone(), holder.counted());
         let was_alone = self.holders.iter().all(|(other, it)| {

@@ -67,7 +67,7 @@ pub struct Source(u128);
 impl Source {
     /// Returns the source of an IPv6 address. An IPv4 address must be in its mapped form,
     /// `::ffff:192.0.2.1`.
-    pub fn of(address: u128) -> Self {
+    pub fn from_address(address: u128) -> Self {
         let is_ipv4 = address >> 32 == 0xffff;
         Self(if is_ipv4 { address } else { address >> 64 << 64 })
     }
@@ -90,7 +90,7 @@ impl Episode {
 
 /// Returns the source of an address. Limits apply to sources, not to single addresses.
 pub fn source_of(address: IpAddr) -> Source {
-    Source::of(match address {
+    Source::from_address(match address {
         IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
         IpAddr::V6(address) => address.to_bits(),
     })
@@ -144,7 +144,11 @@ mod tests {
             (ipv6(1, 1), ipv6(1, u128::from(u64::MAX)), true),
             (ipv6(1, 1), ipv6(2, 1), false),
         ] {
-            assert_eq!(Source::of(one) == Source::of(other), same, "{one:x} {other:x}");
+            assert_eq!(
+                Source::from_address(one) == Source::from_address(other),
+                same,
+                "{one:x} {other:x}"
+            );
         }
     }
 }

@@ -33,14 +33,14 @@ pub struct SessionLimiter {
     max: usize,
     open: usize,
     // Invariant: the counts are not 0, and their sum is `open`.
-    of_user: BTreeMap<String, usize>,
+    count_by_user: BTreeMap<String, usize>,
     episode: Episode,
 }
 
 impl SessionLimiter {
     /// Returns a limiter for at most `max` sessions. No session is open.
     pub fn new(max: usize) -> Self {
-        Self { max, open: 0, of_user: BTreeMap::new(), episode: Episode::default() }
+        Self { max, open: 0, count_by_user: BTreeMap::new(), episode: Episode::default() }
     }
 
     /// Reserves a place for a session. `end` must free it.
@@ -59,21 +59,21 @@ impl SessionLimiter {
         if free == 0 {
             return Err(NoSession::Full(self.open));
         }
-        let open = self.of_user.get(user).copied().unwrap_or_default();
+        let open = self.count_by_user.get(user).copied().unwrap_or_default();
         if priority != Priority::LocalAdministrator && open >= free.saturating_mul(SHARE) {
             return Err(NoSession::Share { user: user.to_owned(), open });
         }
         self.open = self.open.saturating_add(1);
-        self.of_user.insert(user.to_owned(), open.saturating_add(1));
+        self.count_by_user.insert(user.to_owned(), open.saturating_add(1));
         Ok(())
     }
 
     /// Frees a place that `begin` has reserved.
     pub fn end(&mut self, user: &str) {
-        let Some(open) = self.of_user.get_mut(user) else { return };
+        let Some(open) = self.count_by_user.get_mut(user) else { return };
         *open = open.saturating_sub(1);
         if *open == 0 {
-            self.of_user.remove(user);
+            self.count_by_user.remove(user);
         }
         self.open = self.open.saturating_sub(1);
     }
@@ -135,6 +135,6 @@ mod tests {
             sessions.end("one");
             sessions.end("nobody");
         }
-        assert!(sessions.of_user.is_empty());
+        assert!(sessions.count_by_user.is_empty());
     }
 }

@@ -208,7 +208,7 @@ pub fn each_item(
     items_in(
         schema,
         &mut InstancePath::default(),
-        ChangedContent::of(before_after, difference),
+        ChangedContent::from_diff(before_after, difference),
         within,
         visit,
     )

@@ -47,15 +47,15 @@ pub enum Hook {
     /// A change is durable. It may be another change than the prepared one. `bytes` is its size in the
     /// log.
     Commit { revision: Revision, change: Proposed, bytes: u64 },
-    /// The change of the `Prepare` call `of` will not be committed. That call may be unanswered.
+    /// The change of the `Prepare` call `call_id` will not be committed. That call may be unanswered.
     /// An application or a pipeline also gets this for an unanswered `Validate` that is needless now.
-    Abort { of: CallId },
-    /// To an application or a pipeline: the next `Commit` is the change that it has prepared in the call `of`.
-    Decided { of: CallId },
+    Abort { call_id: CallId },
+    /// To an application or a pipeline: the next `Commit` is the change that it has prepared in the call `call_id`.
+    Decided { call_id: CallId },
     /// To an application: it takes part in votes from now on.
     Validating,
-    /// To an application: it has missed the deadline of the call `of`, and is away until it answers.
-    Late { of: CallId },
+    /// To an application: it has missed the deadline of the call `call_id`, and is away until it answers.
+    Late { call_id: CallId },
     /// To an application: its refusal counts. One for a change that was already aborted does not.
     Refused,
     /// To an active-only application (PROTOCOL AO).

@@ -25,7 +25,7 @@ pub const EXTERNAL_MARK: &str = "*external";
 
 impl Identity {
     /// Returns the identity of a user without groups.
-    pub fn of_user(user: impl Into<SmolStr>) -> Self {
+    pub fn for_user(user: impl Into<SmolStr>) -> Self {
         Self { user: user.into(), ..Self::default() }
     }
 }

@@ -130,7 +130,7 @@ pub struct Digest(pub [u8; 32]);
 
 impl Digest {
     /// Returns the SHA-256 of some bytes.
-    pub fn of(bytes: &[u8]) -> Self {
+    pub fn from_content(bytes: &[u8]) -> Self {
         let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
         let mut result = Self::default();
         result.0.copy_from_slice(digest.as_ref());

@@ -21,12 +21,12 @@ pub struct MemoryShares {
 
 impl MemoryShares {
     /// Divides the `usable` bytes of a budget that an operator has set.
-    pub const fn of_setting(usable: u64) -> Self {
+    pub const fn from_setting(usable: u64) -> Self {
         Self { usable, available: None }
     }
 
     /// Divides `usable` bytes among history and queues. Requests can take the `available` bytes.
-    pub const fn of_machine(usable: u64, available: u64) -> Self {
+    pub const fn for_machine(usable: u64, available: u64) -> Self {
         Self { usable, available: Some(available) }
     }
 
@@ -43,7 +43,7 @@ impl MemoryShares {
 
     /// Returns the bytes of running beyond which these copies may not fit, unless the budget is set.
     pub fn safe_configuration(self) -> Option<usize> {
-        self.available.map(|available| Self::of_setting(available).part(7))
+        self.available.map(|available| Self::from_setting(available).part(7))
     }
 
     /// Returns the bytes for earlier revisions. Older ones go to the disk.
@@ -154,7 +154,7 @@ impl MemoryShares {
 /// Limits nothing beyond the fixed limits.
 impl Default for MemoryShares {
     fn default() -> Self {
-        Self::of_setting(u64::MAX)
+        Self::from_setting(u64::MAX)
     }
 }
 
@@ -177,7 +177,10 @@ mod tests {
             limits.map(|bytes| bytes >> 20)
         };
 
-        assert_eq!(mib(MemoryShares::of_setting(48 << 20)), [8, 24, 6, 6, 6, 12, 6]);
-        assert_eq!(mib(MemoryShares::of_machine(48 << 20, 48 << 20)), [36, 16, 36, 36, 36, 36, 36]);
+        assert_eq!(mib(MemoryShares::from_setting(48 << 20)), [8, 24, 6, 6, 6, 12, 6]);
+        assert_eq!(
+            mib(MemoryShares::for_machine(48 << 20, 48 << 20)),
+            [36, 16, 36, 36, 36, 36, 36]
+        );
     }
 }

@@ -85,7 +85,7 @@ impl EventTime {
 
     /// Returns the first time from this one on that is free for an event of one member.
     #[must_use]
-    pub fn of_member(self) -> Self {
+    pub fn next_for_member(self) -> Self {
         if self.0 % 8 < 4 { self } else { Self((self.0 | 7).saturating_add(1)) }
     }
 

@@ -113,8 +113,10 @@ impl EtagRevisions {
 
     pub fn named(&self, schema: &Schema) -> NamedEtagRevisions {
         let path = |node| KeyPath(schema.path_to(node).into_iter().map(|id| (id, None)).collect());
-        let named =
-            self.changed.iter().map(|(node, it)| (NamedPath::of(schema, &path(*node)), *it));
+        let named = self
+            .changed
+            .iter()
+            .map(|(node, it)| (NamedPath::from_key_path(schema, &path(*node)), *it));
         NamedEtagRevisions(self.since, named.collect())
     }
 }

@@ -156,7 +156,7 @@ impl Candidate {
         let difference = diff_within(&self.tree, allowed, steps)?;
         let nothing = Tree::empty(self.tree.seed);
 
-        for root in Footprint::of_diff(schema, &self.tree, &difference).roots() {
+        for root in Footprint::from_diff(schema, &self.tree, &difference).roots() {
             steps.take(STEPS_PER_ROOT)?;
             if !self.explicit.has(&root) {
                 continue;
@@ -289,7 +289,7 @@ impl Candidate {
             return Ok(Ok(self.tree.clone()));
         }
         let difference = diff_within(&self.base, head, steps)?;
-        let theirs = Footprint::of_diff(schema, &self.base, &difference);
+        let theirs = Footprint::from_diff(schema, &self.base, &difference);
         let differs = |path: &KeyPath| {
             steps.take(STEPS_PER_ROOT)?;
             let mut with_ours = head.clone();
@@ -402,7 +402,7 @@ impl Candidate {
     /// Returns what the candidate has changed or set, and what others have changed in `head`.
     fn own_and_other_changes(&self, schema: &Schema, head: &Tree) -> [Footprint; 2] {
         let [mut ours, theirs] = [&self.tree, head]
-            .map(|tree| Footprint::of_diff(schema, &self.base, &diff(&self.base, tree)));
+            .map(|tree| Footprint::from_diff(schema, &self.base, &diff(&self.base, tree)));
 
         for path in self.written_values(schema) {
             ours.add(path.0);

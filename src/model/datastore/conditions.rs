@@ -41,5 +41,5 @@ pub fn digest_at(schema: &Schema, tree: &Tree, path: &KeyPath) -> Digest {
 }
 
 fn alone<V: TreeValue>(all: EntriesRef<'_, V>, key: &Key, seed: Seed) -> Option<Entries<V>> {
-    Entries::of_rows(all.order(), seed, vec![(key.clone(), V::owned(all.get(key)?))]).ok()
+    Entries::from_rows(all.order(), seed, vec![(key.clone(), V::owned(all.get(key)?))]).ok()
 }

@@ -69,7 +69,7 @@ pub struct EditItem {
 
 impl Edit {
     /// Returns the edit that contains these top-level data, without any operation of their own.
-    pub fn of_data(
+    pub fn from_data(
         schema: &Schema,
         root: ContainerRef<'_>,
         default_operation: DefaultOperation,

@@ -58,7 +58,9 @@ impl EntryBlock {
 
             let mut packed = Vec::with_capacity(run.len());
             for node in run {
-                if let Some(row) = PackedRow::of(node, || data_of(node, &mut block.key_counts)) {
+                if let Some(row) =
+                    PackedRow::from_node(node, || data_of(node, &mut block.key_counts))
+                {
                     block.rows.push(row);
                     packed.push(node);
                 }
@@ -120,7 +122,7 @@ impl EntryBlock {
 }
 
 impl PackedRow {
-    fn of(node: &EditNode, data: impl FnOnce() -> Option<Container>) -> Option<Self> {
+    fn from_node(node: &EditNode, data: impl FnOnce() -> Option<Container>) -> Option<Self> {
         let EditValue::Entry(EditEntry(EntryForm::Nodes(nodes))) = &node.value else { return None };
         let steps = node.steps_if_small().filter(|_| nodes.insert.is_none())?;
 

@@ -256,9 +256,9 @@ fn best_path(ours: FootprintRoot<'_>, theirs: FootprintRoot<'_>) -> Vec<KeyStep>
         .unwrap_or_else(|| deeper.to_vec())
 }
 
-/// Returns the nodes of a choice. `of` is one of them, and the others are its siblings.
-fn choice_nodes(schema: &Schema, of: NodeId, choice: ChoiceId) -> Vec<NodeId> {
-    let parent = schema.node_checked(of).and_then(|of| of.parent);
+/// Returns the nodes of a choice. `node` is one of them, and the others are its siblings.
+fn choice_nodes(schema: &Schema, node: NodeId, choice: ChoiceId) -> Vec<NodeId> {
+    let parent = schema.node_checked(node).and_then(|node| node.parent);
     let siblings = match parent.and_then(|parent| schema.node_checked(parent)) {
         Some(parent) => &*parent.children,
         None => &schema.top,

@@ -10,7 +10,7 @@ use crate::yang::tree::{
 
 impl Footprint {
     /// Returns the footprint of `diff`, which was computed from `old`.
-    pub(crate) fn of_diff(schema: &Schema, old: &Tree, diff: &Diff) -> Self {
+    pub(crate) fn from_diff(schema: &Schema, old: &Tree, diff: &Diff) -> Self {
         let mut collector =
             FootprintCollector { schema, path: Vec::new(), footprint: Footprint::default() };
         collector.inner(old.root.as_ref(), diff);

@@ -19,7 +19,7 @@ fn check(before: &str, text: &str, of_edit: &str, of_diff: &str) {
     let edited = apply_edit(&schema, &before, &edit(text)).unwrap();
     let trees = [&edited.tree, &before];
     assert_eq!(show(&edited.footprint, &trees), of_edit, "the edit {text}");
-    let footprint = Footprint::of_diff(&schema, &before, &diff(&before, &edited.tree));
+    let footprint = Footprint::from_diff(&schema, &before, &diff(&before, &edited.tree));
     assert_eq!(show(&footprint, &trees), of_diff, "the diff of {text}");
 }
 

@@ -531,7 +531,7 @@ fn the_footprints_of_edit_and_diff_contain_every_change() {
         let (before, edit) = (random.tree(), random.edit());
         let Ok(edited) = apply_edit(random.schema, &before, &edit) else { return };
         let difference = diff(&before, &edited.tree);
-        let of_diff = Footprint::of_diff(random.schema, &before, &difference);
+        let of_diff = Footprint::from_diff(random.schema, &before, &difference);
         for footprint in [&edited.footprint, &of_diff] {
             let mut grafted = before.clone();
             for root in footprint.roots() {

@@ -74,7 +74,7 @@ impl Layout {
         for (text, class) in paths {
             root.set(&nodes_of(schema, text)?, *class);
         }
-        let layout = Self::of(schema, root);
+        let layout = Self::from_root(schema, root);
         layout.check_boundaries(schema).map_err(|error| error.message)?;
         Ok(layout)
     }
@@ -116,7 +116,7 @@ impl Layout {
             }
         }
         marks.iter().for_each(|path| root.set(path, DataClass::Local));
-        let layout = Self::of(schema, root);
+        let layout = Self::from_root(schema, root);
         layout.check(schema).map_err(|error| error.message)?;
         if layout.paths.len() > LOCAL_PATHS_MAX {
             return Err(format!("a layout can have at most {LOCAL_PATHS_MAX} paths"));
@@ -132,11 +132,11 @@ impl Layout {
             nodes_of(schema, text).into_iter().for_each(|path| root.set(&path, *class));
         }
         marks(schema).iter().for_each(|path| root.set(path, DataClass::Local));
-        let mut layout = Self::of(schema, root);
+        let mut layout = Self::from_root(schema, root);
         while let Err(LayoutError { nearest, .. }) = layout.check(schema) {
             let mut root = layout.root.clone();
             root.set(&nearest, DataClass::Local);
-            let earlier = std::mem::replace(&mut layout, Self::of(schema, root));
+            let earlier = std::mem::replace(&mut layout, Self::from_root(schema, root));
             if earlier.paths == layout.paths {
                 break;
             }
@@ -144,7 +144,7 @@ impl Layout {
         layout
     }
 
-    fn of(schema: &Schema, mut root: LayoutNode) -> Self {
+    fn from_root(schema: &Schema, mut root: LayoutNode) -> Self {
         always_shared(schema).iter().for_each(|path| root.set(path, DataClass::Shared));
         root.prune();
         let boundaries = root.boundaries().into_iter();
@@ -205,7 +205,7 @@ impl Layout {
     pub fn is_crossed_by(&self, schema: &Schema, changed: &[KeyPath]) -> bool {
         let crossing = self.crossing.get_or_init(|| {
             let mut found = BTreeSet::new();
-            for nodes in ValidationRules::of(schema).reads_of_each(schema) {
+            for nodes in ValidationRules::for_schema(schema).reads_of_each(schema) {
                 let paths: Vec<_> =
                     nodes?.into_iter().map(|node| schema.path_to(Some(node))).collect();
                 if paths.iter().any(|path| self.is_local(path)) {
@@ -240,7 +240,7 @@ impl Layout {
             }
             // The node would have to exist in one view, and not in another.
             let is_local = |node: &NodeId| class_of(*node) == Some(DataClass::Local);
-            let read = match ReadSet::of_whens(schema, id)
+            let read = match ReadSet::for_whens(schema, id)
                 .map(|it| it.nodes.into_keys().rfind(is_local))
             {
                 Some(None) => continue,

@@ -28,7 +28,7 @@ pub fn merge(
     theirs: &Tree,
     steps: &Steps<'_>,
 ) -> Result<Option<Tree>, Stopped> {
-    let changed = Footprint::of_diff(schema, base, &diff_within(base, theirs, steps)?);
+    let changed = Footprint::from_diff(schema, base, &diff_within(base, theirs, steps)?);
     if !footprint.conflicts(&changed, 1).is_empty() {
         return Ok(None);
     }

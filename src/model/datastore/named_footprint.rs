@@ -19,7 +19,7 @@ fn name_of(schema: &Schema, node: NodeId) -> NodeName {
 }
 
 impl NamedPath {
-    pub fn of(schema: &Schema, path: &KeyPath) -> Self {
+    pub fn from_key_path(schema: &Schema, path: &KeyPath) -> Self {
         Self(path.0.iter().map(|(node, key)| (name_of(schema, *node), key.clone())).collect())
     }
 
@@ -49,7 +49,7 @@ impl NamedFootprint {
     /// Returns the roots that `later` has and `earlier` lacks.
     pub fn added(schema: &Schema, earlier: &Footprint, later: &Footprint) -> Self {
         let named = later.roots_beyond(earlier).map(|(steps, chosen)| NamedRoot {
-            steps: NamedPath::of(schema, &KeyPath(steps.clone())),
+            steps: NamedPath::from_key_path(schema, &KeyPath(steps.clone())),
             chosen: chosen.map(|node| name_of(schema, node)),
         });
         Self(named.collect())

@@ -18,8 +18,11 @@ pub struct Overlay {
 impl Overlay {
     /// Returns the change from the first tree to the second.
     pub fn new(schema: &Schema, before_after: [Tree; 2]) -> Self {
-        let footprint =
-            Footprint::of_diff(schema, &before_after[0], &diff(&before_after[0], &before_after[1]));
+        let footprint = Footprint::from_diff(
+            schema,
+            &before_after[0],
+            &diff(&before_after[0], &before_after[1]),
+        );
         Self { before_after, footprint }
     }
 

@@ -68,7 +68,7 @@ impl PartialLocks {
     }
 
     /// Returns the locks of one session with their ids.
-    pub fn of(&self, session: SessionKey) -> impl Iterator<Item = (u32, &PartialLock)> {
+    pub fn held_by(&self, session: SessionKey) -> impl Iterator<Item = (u32, &PartialLock)> {
         let ids = self.sessions.range((session, 0)..=(session, u32::MAX));
         ids.filter_map(|(_, id)| Some((*id, self.get(*id)?)))
     }
@@ -159,7 +159,7 @@ impl PartialLocks {
                 diff.roots(FOOTPRINT_ROOTS_MAX).iter().flat_map(|it| self.overlapping(it)).cloned(),
             ),
             Err(_) => touched.extend(
-                self.of(session)
+                self.held_by(session)
                     .flat_map(|(id, it)| it.nodes.iter().map(move |node| (node.clone(), id))),
             ),
         }
@@ -172,8 +172,9 @@ impl PartialLocks {
     }
 
     pub fn named(&self, schema: &Schema) -> NamedLocks {
-        let paths =
-            |lock: &PartialLock| lock.nodes.iter().map(|it| NamedPath::of(schema, it)).collect();
+        let paths = |lock: &PartialLock| {
+            lock.nodes.iter().map(|it| NamedPath::from_key_path(schema, it)).collect()
+        };
         NamedLocks(
             self.last_id,
             self.iter().map(|(id, lock)| (id, lock.grant.clone(), paths(lock))).collect(),

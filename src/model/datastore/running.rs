@@ -88,7 +88,7 @@ impl PartialEq for Running {
 impl Running {
     /// Returns the configuration that consists of these views. The shared data are those of `first`. No
     /// view is known to be valid.
-    pub fn of_views(layout: Layout, first: &Tree, views: &[(SmolStr, Tree)]) -> Self {
+    pub fn from_views(layout: Layout, first: &Tree, views: &[(SmolStr, Tree)]) -> Self {
         if layout.paths().is_empty() {
             return first.clone().into();
         }
@@ -295,7 +295,7 @@ impl Running {
         let names: BTreeSet<&SmolStr> =
             members.iter().map(|(name, _)| name).chain(self.owners()).collect();
         let views: Vec<_> = names.into_iter().map(|name| (name.clone(), self.view(name))).collect();
-        let mut moved = Self::of_views(layout, &self.view(first), &views);
+        let mut moved = Self::from_views(layout, &self.view(first), &views);
         for (name, incarnation) in
             members.iter().filter(|(name, id)| self.is_valid_for(name, Some(*id)))
         {
@@ -398,11 +398,11 @@ impl Running {
 
 impl LocalDifference {
     /// Returns the node-local data of a configuration as a whole.
-    pub fn of(running: &Running, schema: &Schema) -> Self {
+    pub fn from_running(running: &Running, schema: &Schema) -> Self {
         Running::from(Tree::empty(running.shared.seed)).local_difference(running, schema)
     }
 
-    /// Returns the configuration that has `shared`, and the node-local data from `of`.
+    /// Returns the configuration that has `shared`, and the node-local data from `from_running`.
     ///
     /// # Errors
     /// The text says what does not fit these YANG modules.

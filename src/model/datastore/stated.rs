@@ -63,8 +63,11 @@ impl ExplicitData {
             *self = Self::Everything;
         }
         if let Self::Nodes(tree) = self {
-            let collector =
-                ExplicitCollector { schema, rules: ValidationRules::of(schema), seed: tree.seed };
+            let collector = ExplicitCollector {
+                schema,
+                rules: ValidationRules::for_schema(schema),
+                seed: tree.seed,
+            };
             collector.children(&mut tree.root, &edit.nodes, false);
         }
         growth::take(0)

@@ -16,8 +16,9 @@ pub(super) fn read(
 ) -> Result<Container, DocumentError> {
     with_data(text, schema, |text, data| {
         let start = data.as_ptr().addr() - text.as_ptr().addr();
-        JsonParser::file(schema, data, skipped)
-            .map_err(|(offset, error)| DocumentError::of_data(text, start + offset, schema, &error))
+        JsonParser::file(schema, data, skipped).map_err(|(offset, error)| {
+            DocumentError::from_data_error(text, start + offset, schema, &error)
+        })
     })?
 }
 

@@ -47,7 +47,7 @@ impl DocumentError {
         Self(format!("line {}: {reason}", line_at(text, offset)))
     }
 
-    fn of_data(text: &str, offset: usize, schema: &Schema, error: &DataError) -> Self {
+    fn from_data_error(text: &str, offset: usize, schema: &Schema, error: &DataError) -> Self {
         let location = error.path.as_ref().map(|path| path_text::print(schema, path) + ": ");
         Self::at(text, offset, &(location.unwrap_or_default() + &error.message))
     }
@@ -96,7 +96,7 @@ pub fn read_text(
 ) -> Result<Edit, DocumentError> {
     let content = text.trim_start();
     match content.chars().next() {
-        Some('{') => Ok(Edit::of_data(
+        Some('{') => Ok(Edit::from_data(
             schema,
             json::read(text, schema, None)?.as_ref(),
             operations.default_operation(),
@@ -144,7 +144,7 @@ pub fn read_fitting_document(
     // The addresses of the skipped members must lie in this text.
     let text = &*loose::without_last_commas(text);
     let skipped = SkippedMembers::default();
-    let edit = Edit::of_data(
+    let edit = Edit::from_data(
         schema,
         json::read(text, schema, Some(&skipped))?.as_ref(),
         DefaultOperation::Merge,

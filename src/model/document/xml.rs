@@ -33,7 +33,7 @@ pub fn read<T>(
     let data = content(&mut reader, text.as_bytes()).map_err(|error| match error {
         PayloadError::Xml(error) => malformed(error),
         PayloadError::Data(error) => {
-            DocumentError::of_data(&text, reader.position(), schema, &error)
+            DocumentError::from_data_error(&text, reader.position(), schema, &error)
         }
     })?;
     loop {

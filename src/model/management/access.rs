@@ -36,7 +36,7 @@ pub enum Enforcement {
 
 impl Enforcement {
     /// Returns the state under these rules.
-    pub fn of(nacm: Nacm<'_>) -> Self {
+    pub fn from_nacm(nacm: Nacm<'_>) -> Self {
         if nacm.needs_repair() {
             Self::NeedsRepair
         } else if locks_everybody_out(nacm) {

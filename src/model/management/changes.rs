@@ -45,7 +45,7 @@ fn selected_changes(
     let diff = diff_within(old, new, &growth::steps()).map_err(|Stopped| NoMemory)?;
     let parent = InstancePath::default();
     let mut walk = ChangeWalk { schema, parent, is_selected, found: Vec::new() };
-    walk.children(ChangedContent::of([old, new], &diff))?;
+    walk.children(ChangedContent::from_diff([old, new], &diff))?;
     Ok(walk.found)
 }
 

@@ -150,7 +150,7 @@ pub(crate) fn changes_between(
                 continue;
             }
         };
-        let instances = Instances::of(std::iter::once((change.node, data.as_ref())));
+        let instances = Instances::from_children(std::iter::once((change.node, data.as_ref())));
         OneSided { schema, missing_side, kind, found: &mut found }.add(&change.parent, instances);
     }
     Ok(found)
@@ -184,7 +184,7 @@ impl OneSided<'_> {
                 (Child::Container(content), _)
                     if other.is_some() || schema.node(node).is_non_presence_container() =>
                 {
-                    self.add(&path, Instances::of(content.iter()));
+                    self.add(&path, Instances::from_children(content.iter()));
                 }
                 (Child::Leaf(own), Some(Child::Leaf(other))) if own == other => {}
                 (Child::Any(own), Some(Child::Any(other))) if own == other => {}

@@ -99,8 +99,8 @@ impl Draft {
     /// Returns the subtrees of running on which the difference depends.
     pub fn dependencies(&self, schema: &Schema) -> BTreeSet<KeyPath> {
         let base = self.candidate.base();
-        let changed = Footprint::of_diff(schema, base, &diff(base, &self.committed));
-        let rules = ValidationRules::of(schema);
+        let changed = Footprint::from_diff(schema, base, &diff(base, &self.committed));
+        let rules = ValidationRules::for_schema(schema);
 
         let mut subtrees = BTreeSet::from_iter(self.candidate.footprint().roots());
         for root in changed.roots() {

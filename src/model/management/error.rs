@@ -188,7 +188,7 @@ const APPLICATION_TAGS: [ErrorTag; 11] = [
 
 impl ErrorTag {
     /// Returns the tag that an application has named, or `OperationFailed` if it may not use that one.
-    pub fn of_application(name: &str) -> Self {
+    pub fn from_application_tag(name: &str) -> Self {
         APPLICATION_TAGS
             .into_iter()
             .find(|known| known.as_str() == name)

@@ -50,12 +50,12 @@ impl ExportMarks {
     pub const NONE: Self = Self { member: None, partial: None };
 
     /// Returns the marks of a file.
-    pub fn of_text(text: &str) -> Self {
+    pub fn from_text(text: &str) -> Self {
         Self { member: marked_member(text), partial: partial_mark(text.lines().take(HEAD_LINES)) }
     }
 
     /// Returns the marks of the export or the reply in a request.
-    pub fn of_request(message: &[u8]) -> Self {
+    pub fn from_request(message: &[u8]) -> Self {
         let head = message.get(..HEAD_BYTES).unwrap_or(message);
 
         // Few requests have a mark, and each edit comes here.
@@ -183,7 +183,7 @@ mod tests {
                 format!("{{{}, \"m:a\": 1}}", json_mark(name)),
             ];
             for text in texts {
-                assert_eq!(ExportMarks::of_text(&text), marks(name), "{text}");
+                assert_eq!(ExportMarks::from_text(&text), marks(name), "{text}");
             }
             assert_eq!(xml_mark(name).matches("--").count(), 4);
         }

@@ -102,7 +102,7 @@ impl FlipPlan {
     ) -> Option<Vec<(String, DeviceGap)>> {
         let device = |name: &str| {
             let reports = cluster.member_applications.iter().filter(|(member, _)| member == name);
-            let reported = || DeviceBacklog::of_reports(reports.map(|(_, it)| it));
+            let reported = || DeviceBacklog::from_reports(reports.map(|(_, it)| it));
             if name == cluster.node_name { own.clone() } else { reported() }
         };
         let leader = device(cluster.leader.as_ref()?);

@@ -28,7 +28,7 @@ pub struct Instances {
 }
 
 impl Instances {
-    pub fn of<'a>(children: impl Iterator<Item = (NodeId, ChildRef<'a>)>) -> Self {
+    pub fn from_children<'a>(children: impl Iterator<Item = (NodeId, ChildRef<'a>)>) -> Self {
         Self {
             children: children.map(|(node, child)| (node, child.to_owned())).collect(),
             after: None,
@@ -110,7 +110,7 @@ pub fn instance_steps(
     node: NodeId,
     data: Option<Child>,
 ) -> impl Iterator<Item = InstanceStep> {
-    let instances = Instances::of(data.iter().map(|data| (node, data.as_ref())));
+    let instances = Instances::from_children(data.iter().map(|data| (node, data.as_ref())));
     instances.map(|instance| step_of(schema, instance))
 }
 

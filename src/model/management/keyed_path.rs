@@ -22,7 +22,7 @@ pub struct PathKeys(pub KeyValues);
 
 impl KeyedPath {
     /// Returns the path of all instances of a node.
-    pub fn of(schema: &Schema, node: NodeId) -> Self {
+    pub fn for_node(schema: &Schema, node: NodeId) -> Self {
         Self { node, keys: PathKeys::default(), text: schema.path_names(node) }
     }
 
@@ -50,7 +50,7 @@ impl KeyedPath {
             (rest, last) = (behind, Some(node));
         }
         Ok(last.filter(|_| rest.is_empty()).map(|node| match keys.is_empty() {
-            true => Self::of(schema, node),
+            true => Self::for_node(schema, node),
             false => Self { node, keys: PathKeys(keys), text: text.to_owned() },
         }))
     }

@@ -53,7 +53,7 @@ pub struct WrittenPassword {
 pub type Hash<'a> = dyn Fn(&str) -> Result<String, String> + 'a;
 
 impl PasswordLeafs {
-    pub fn of(schema: &Schema) -> Self {
+    pub fn new(schema: &Schema) -> Self {
         let Self(mut kinds) = Self::prefixed(schema);
         kinds.extend(schema.secrets.hashed.iter().map(|leaf| (*leaf, PasswordKind::Unprefixed)));
         kinds.extend(schema.secrets.respelled.iter().map(|leaf| (*leaf, PasswordKind::Respelled)));

@@ -53,7 +53,7 @@ pub struct OtherSide {
 
 impl Side {
     /// Returns the side of the member with this state, which listens at `address`.
-    pub fn of(state: &ClusterState, address: String, now: Timestamp) -> Self {
+    pub fn from_state(state: &ClusterState, address: String, now: Timestamp) -> Self {
         let claim = &state.address_claim;
         let active_since = claim.hardware.and_then(|it| it.active_since);
         let since = claim.held_since.into_iter().chain(active_since).min();

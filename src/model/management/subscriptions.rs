@@ -73,7 +73,7 @@ impl Part {
 
 impl<'s> SubscriptionNodes<'s> {
     /// Returns the nodes, if `/subscriptions` is configuration in these models.
-    pub fn of(schema: &'s Schema) -> Option<Self> {
+    pub fn from_schema(schema: &'s Schema) -> Option<Self> {
         let child = |parent, name| schema.child_in_module(parent, SUBSCRIPTIONS, name).found();
         let top = child(None, "subscriptions").filter(|top| schema.node(*top).config)?;
         let list = child(Some(top), "subscription")?;

@@ -140,7 +140,7 @@ impl DeviceGap {
 
 impl DeviceBacklog {
     /// Returns the lacks in the reports of a member.
-    pub fn of_reports<'a>(reports: impl IntoIterator<Item = &'a ApplicationReport>) -> Self {
+    pub fn from_reports<'a>(reports: impl IntoIterator<Item = &'a ApplicationReport>) -> Self {
         // The paths that only wait change with each commit, and say no more than `is_out`.
         let failed = |it: &'a ApplicationReport| {
             it.unapplied.iter().filter(|it| it.cause == UnappliedCause::Failed)
@@ -155,7 +155,7 @@ impl DeviceBacklog {
     }
 
     /// Returns the lacks of the applications of this node.
-    pub fn of_states(states: &[ApplicationState]) -> Self {
+    pub fn from_states(states: &[ApplicationState]) -> Self {
         let backlog = |it: &ApplicationState| {
             use ApplicationPresence::{Linked, Present, Standby};
             let works = matches!(it.presence, Present | Linked | Standby);

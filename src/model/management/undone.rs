@@ -44,7 +44,7 @@ pub fn edits_alone(
         // The undone commit may be large, and only a move depends on its order.
         let has_moves = later.iter().any(|change| matches!(change.kind, ChangeKind::Moved { .. }));
         let tried = if has_moves { edited.base() } else { running };
-        let undone = UndoneOrder::of(schema, running, tried)?;
+        let undone = UndoneOrder::detect(schema, running, tried)?;
         let kept = later.into_iter().filter_map(|change| undone.independent(change));
         let edit = combined(schema, kept.flat_map(|it| it.edits(schema))).ok()?;
 
@@ -67,7 +67,7 @@ struct UndoneOrder<'a> {
 }
 
 impl<'a> UndoneOrder<'a> {
-    fn of(schema: &'a Schema, running: &'a Tree, tried: &'a Tree) -> Option<Self> {
+    fn detect(schema: &'a Schema, running: &'a Tree, tried: &'a Tree) -> Option<Self> {
         let mut order = Self { schema, running, tried, reordered: Vec::new() };
         for TreeChange { parent, node, kind } in moves(schema, running, tried).ok()? {
             let ChangeKind::Moved { entry, .. } = kind else { continue };
@@ -130,7 +130,7 @@ pub fn with_base(
     let tree = tree.unwrap_or_else(|_| edited.tree().clone());
 
     let mut footprint = edited.footprint().clone();
-    footprint.union(&Footprint::of_diff(schema, running, &diff(running, &tree)));
+    footprint.union(&Footprint::from_diff(schema, running, &diff(running, &tree)));
     Candidate::from_parts(revision, running.clone(), tree, footprint, edited.explicit().clone())
 }
 

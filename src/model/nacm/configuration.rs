@@ -30,7 +30,7 @@ pub fn nacm_node(schema: &Schema) -> Option<NodeId> {
 /// Returns `tree` with the `/nacm` of `other`, or without `/nacm` if `other` has none.
 pub fn with_rules_of(schema: &Schema, tree: &Tree, other: &Tree) -> Tree {
     let mut tree = tree.clone();
-    match Nacm::of(schema, other) {
+    match Nacm::from_tree(schema, other) {
         Some(Nacm { node, content: Some(content), .. }) => {
             tree.root.set(node, Child::Container(content.to_owned()));
         }
@@ -47,18 +47,18 @@ pub fn without_rules(schema: &Schema, tree: &Tree) -> Tree {
 
 /// Returns whether `tree` contains `/nacm`.
 pub fn has_rules(schema: &Schema, tree: &Tree) -> bool {
-    Nacm::of(schema, tree).is_some_and(|nacm| nacm.content.is_some())
+    Nacm::from_tree(schema, tree).is_some_and(|nacm| nacm.content.is_some())
 }
 
 /// Returns `/nacm` of `after`, if it may differ from that of `before`.
 pub fn changed_rules<'a>(schema: &'a Schema, before: &Tree, after: &'a Tree) -> Option<Nacm<'a>> {
-    let after = Nacm::of(schema, after)?;
+    let after = Nacm::from_tree(schema, after)?;
     (!after.is_same(before.root.container(after.node))).then_some(after)
 }
 
 impl<'a> Nacm<'a> {
     /// Returns `/nacm` of a configuration, or `None` if the schema has no access control.
-    pub fn of(schema: &'a Schema, tree: &'a Tree) -> Option<Self> {
+    pub fn from_tree(schema: &'a Schema, tree: &'a Tree) -> Option<Self> {
         let node = nacm_node(schema)?;
         Some(Self { schema, node, content: tree.root.container(node) })
     }
@@ -276,7 +276,7 @@ pub(super) const STEPS_PER_NAME: u64 = 4;
 pub fn with_first_rules(schema: &Schema, tree: &Tree) -> Option<Tree> {
     let rule = [("name", "permit-all"), ("action", "permit")];
     let mut tree = with_rule_list(schema, tree, &[("name", ADMIN), ("group", ADMIN)], &rule)?;
-    let nacm = Nacm::of(schema, &tree)?;
+    let nacm = Nacm::from_tree(schema, &tree)?;
     let (node, mut content) = (nacm.node, nacm.content?.to_owned());
     if let Some(groups) = nacm.container("groups") {
         let with_admin = groups.with_entry("group", tree.seed, &[("name", ADMIN)], |it| {
@@ -291,7 +291,7 @@ pub fn with_first_rules(schema: &Schema, tree: &Tree) -> Option<Tree> {
 /// Returns `tree` without the rules that have a path in `stored`, and none in `tree`. They would match
 /// everything.
 fn without_widened_rules(schema: &Schema, tree: &Tree, stored: Nacm<'_>) -> Option<Tree> {
-    let nacm = Nacm::of(schema, tree)?;
+    let nacm = Nacm::from_tree(schema, tree)?;
     let (node, mut lists) = nacm.list("rule-list").map(|(node, lists)| (node, lists.to_owned()))?;
     let key = |of: Nacm<'_>| {
         stored.schema.list_key(of.node, &[of.leaf("name").unwrap_or_default().into()])
@@ -326,8 +326,8 @@ pub fn without_lost_permits(
     mismatches: usize,
 ) -> Option<Tree> {
     let narrowed = without_widened_rules(schema, tree, stored)?;
-    let before = Nacm::of(schema, tree)?;
-    let after = Nacm::of(schema, &narrowed)?;
+    let before = Nacm::from_tree(schema, tree)?;
+    let after = Nacm::from_tree(schema, &narrowed)?;
 
     let denials = |nacm: Nacm<'_>| {
         let rules = nacm.entries("rule-list").flat_map(|list| list.entries("rule"));
@@ -355,7 +355,7 @@ fn with_rule_list(
     list: &[(&str, &str)],
     rule: &[(&str, &str)],
 ) -> Option<Tree> {
-    let (nacm, seed) = (Nacm::of(schema, tree)?, tree.seed);
+    let (nacm, seed) = (Nacm::from_tree(schema, tree)?, tree.seed);
     let content = nacm.with_entry("rule-list", seed, list, |list| {
         list.with_entry("rule", seed, rule, |rule| rule.content.map(ContainerRef::to_owned))
     })?;

@@ -30,7 +30,7 @@ pub fn is_granted_by_name(
             continue;
         }
 
-        let Some(rule) = AccessRule::of(rule, 0, &identity.user) else { continue };
+        let Some(rule) = AccessRule::for_user(rule, 0, &identity.user) else { continue };
         let names_module = rule.module == Some(node.module);
         let is_named = match rule.operation.as_deref() {
             Some("*") => names_module,

@@ -29,7 +29,7 @@ impl Rights {
             HiddenSearch { schema: &self.schema, cursor: RuleCursor::top(self), steps };
         let diff = diff_within(before_after[0], before_after[1], steps)?;
 
-        search.has_lost(ChangedContent::of(before_after, &diff), false)
+        search.has_lost(ChangedContent::from_diff(before_after, &diff), false)
     }
 }
 

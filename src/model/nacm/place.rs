@@ -166,7 +166,7 @@ impl Rights {
 }
 
 impl Visibility for Rights {
-    fn of_node(&self, node: NodeId) -> Option<bool> {
+    fn for_node(&self, node: NodeId) -> Option<bool> {
         let mut way = [node].into_iter().chain(self.schema.ancestors(node));
         let depends_on_keys = way.any(|node| self.entry_rules.contains_key(&node));
         (!depends_on_keys).then(|| self.is_visible(&[], node, None))

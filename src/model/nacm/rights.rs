@@ -86,7 +86,11 @@ impl UserClass {
     ///
     /// # Errors
     /// `steps` are used up.
-    pub fn of(nacm: Nacm<'_>, identity: &Identity, steps: &Steps<'_>) -> Result<Self, Stopped> {
+    pub fn for_user(
+        nacm: Nacm<'_>,
+        identity: &Identity,
+        steps: &Steps<'_>,
+    ) -> Result<Self, Stopped> {
         let mut class =
             Self { rule_lists: Vec::new(), user: None, is_exempt: nacm.is_open_to(identity) };
         for list in nacm.rule_lists_of(identity, steps)? {
@@ -136,7 +140,7 @@ impl Rights {
         let lists = nacm.rule_lists_of(identity, steps)?;
         for (rank, rule) in (0..).zip(lists.iter().flat_map(|list| list.entries("rule"))) {
             steps.take(STEPS_PER_RULE)?;
-            let Some(rule) = AccessRule::of(rule, rank, &identity.user) else { continue };
+            let Some(rule) = AccessRule::for_user(rule, rank, &identity.user) else { continue };
             let is_last = rule.matches_all();
             if is_last && rank == 0 {
                 return Ok(Self { always: Some(rule.ruling.permits()), ..rights });
@@ -256,7 +260,7 @@ impl Rights {
             let NodeRights { own, uniform, .. } = self.on_node(Access::Read, id);
             let is_readable =
                 uniform.unwrap_or(own.permits() && !self.entry_rules.contains_key(&id));
-            let Some(reads) = ReadSet::of_whens(&self.schema, id).filter(|_| is_readable) else {
+            let Some(reads) = ReadSet::for_whens(&self.schema, id).filter(|_| is_readable) else {
                 return false;
             };
             let node = self.schema.node(id);

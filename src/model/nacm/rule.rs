@@ -85,7 +85,7 @@ pub(super) struct AccessRule {
 
 impl AccessRule {
     /// Reads a rule for a user. Returns `None` if it cannot match with this schema.
-    pub(super) fn of(rule: Nacm<'_>, rank: u32, user: &str) -> Option<Self> {
+    pub(super) fn for_user(rule: Nacm<'_>, rank: u32, user: &str) -> Option<Self> {
         let module = match rule.leaf("module-name") {
             None | Some("*") => None,
             Some(name) => Some(rule.schema.module_by_name(name)?),

@@ -79,12 +79,13 @@ fn rule_list(group: &str, rules: &[&str]) -> String {
 
 /// Returns a user with the group `admin` from the transport.
 fn user(name: &str) -> Identity {
-    Identity { groups: vec!["admin".into()], ..Identity::of_user(name) }
+    Identity { groups: vec!["admin".into()], ..Identity::for_user(name) }
 }
 
 /// Returns the rights of the user `a`.
 pub(super) fn rights(rules: &Tree) -> Rights {
-    Rights::new(&SCHEMA, Nacm::of(&SCHEMA, rules).unwrap(), &user("a"), &any_steps()).unwrap()
+    Rights::new(&SCHEMA, Nacm::from_tree(&SCHEMA, rules).unwrap(), &user("a"), &any_steps())
+        .unwrap()
 }
 
 fn check(rights: &Rights, before: &str, edit: &str) -> String {
@@ -186,7 +187,7 @@ fn rules_that_apply_to_nobody_do_not_prevent_a_lockout() {
         (rule_list("a", &["deny * /", "permit * /"]), true),
         (rule_list("a", &["deny delete /", "deny * /m:c", "permit * /"]), false),
     ] {
-        let found = locks_everybody_out(Nacm::of(&SCHEMA, &nacm(&content)).unwrap());
+        let found = locks_everybody_out(Nacm::from_tree(&SCHEMA, &nacm(&content)).unwrap());
         assert_eq!(found, is_locked, "{content}");
     }
 }
@@ -196,7 +197,7 @@ fn the_search_for_a_lockout_reads_a_limited_number_of_rules() {
     // The rule-list and its group count, too.
     for (count, is_found) in [(LOCKOUT_NAMES_MAX - 2, true), (LOCKOUT_NAMES_MAX - 1, false)] {
         let tree = rules(&vec!["permit * /m:c"; usize::try_from(count).unwrap()]);
-        assert_eq!(locks_everybody_out(Nacm::of(&SCHEMA, &tree).unwrap()), is_found);
+        assert_eq!(locks_everybody_out(Nacm::from_tree(&SCHEMA, &tree).unwrap()), is_found);
     }
 }
 
@@ -228,14 +229,15 @@ fn a_small_change_of_a_long_list_takes_few_steps_and_little_memory() {
 #[test]
 fn classes_are_kept_within_their_limits() {
     let own = rules(&["permit * /m:c/m:l[m:k=$USER]"]);
-    let (nacm, now) = (Nacm::of(&SCHEMA, &own).unwrap(), Timestamp(1));
-    let class = |name: usize| UserClass::of(nacm, &user(&name.to_string()), &any_steps()).unwrap();
+    let (nacm, now) = (Nacm::from_tree(&SCHEMA, &own).unwrap(), Timestamp(1));
+    let class =
+        |name: usize| UserClass::for_user(nacm, &user(&name.to_string()), &any_steps()).unwrap();
     let mut classes = UserClasses::new(crate::base::limits::READABLE_BYTES_MAX);
     for name in 0..=USER_CLASSES_MAX {
         classes.keep_rights(now, class(name), Arc::new(rights(&own)));
     }
     assert!(classes.rights(&class(0), nacm).is_none());
-    assert!(classes.rights(&class(1), Nacm::of(&SCHEMA, &rules(&[])).unwrap()).is_none());
+    assert!(classes.rights(&class(1), Nacm::from_tree(&SCHEMA, &rules(&[])).unwrap()).is_none());
     let [one, two] = [1, 2].map(|name| classes.rights(&class(name), nacm).unwrap());
     let mut large = Readable::new(&one, &own, None, &any_steps()).unwrap();
     large.bytes = READABLE_BYTES_MAX / 2;
@@ -256,7 +258,7 @@ fn the_first_rules_permit_everything_to_administrators_until_a_repair_is_needed(
         check(&rights(&closed_for_repair(&SCHEMA, &first, None).unwrap()), "", "cc=1"),
         "/cc"
     );
-    let is_locked = |tree: &Tree| locks_everybody_out(Nacm::of(&SCHEMA, tree).unwrap());
+    let is_locked = |tree: &Tree| locks_everybody_out(Nacm::from_tree(&SCHEMA, tree).unwrap());
     assert!(!is_locked(&first) && !is_locked(&rules(&["permit update /"])));
     assert!(!is_locked(&tree("")) && is_locked(&rules(&["permit read /", "permit * /m:c"])));
 }

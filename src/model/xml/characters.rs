@@ -12,22 +12,22 @@ pub(super) struct Word(u64);
 
 impl Word {
     #[inline]
-    fn of(bytes: [u8; 8]) -> Self {
+    fn new(bytes: [u8; 8]) -> Self {
         Self(u64::from_ne_bytes(bytes))
     }
 
     /// Returns whether one of the bytes has this value.
     #[inline]
     pub(super) fn has(self, byte: u8) -> bool {
-        Self(self.0 ^ Self::of([byte; 8]).0).has_below(1)
+        Self(self.0 ^ Self::new([byte; 8]).0).has_below(1)
     }
 
     /// Returns whether one of the bytes is less than `limit`, which must be at most 0x80. Such a
     /// byte borrows in the subtraction, and so gets a high bit that it did not have.
     #[inline]
     pub(super) fn has_below(self, limit: u8) -> bool {
-        let difference = self.0.wrapping_sub(Self::of([limit; 8]).0);
-        difference & !self.0 & Self::of([0x80; 8]).0 != 0
+        let difference = self.0.wrapping_sub(Self::new([limit; 8]).0);
+        difference & !self.0 & Self::new([0x80; 8]).0 != 0
     }
 }
 
@@ -38,21 +38,21 @@ impl Word {
 #[inline]
 pub(super) fn any(bytes: &[u8], found: impl Fn(Word) -> bool) -> bool {
     let (words, _) = bytes.as_chunks();
-    words.iter().any(|word| found(Word::of(*word))) || found(last_word(bytes))
+    words.iter().any(|word| found(Word::new(*word))) || found(last_word(bytes))
 }
 
 /// Returns the last eight bytes, or a word with all bytes of a shorter text.
 #[inline]
 fn last_word(bytes: &[u8]) -> Word {
     if let Some(last) = bytes.last_chunk() {
-        return Word::of(*last);
+        return Word::new(*last);
     }
     if let (Some([a, b, c, d]), Some([e, f, g, h])) = (bytes.first_chunk(), bytes.last_chunk()) {
-        return Word::of([*a, *b, *c, *d, *e, *f, *g, *h]);
+        return Word::new([*a, *b, *c, *d, *e, *f, *g, *h]);
     }
 
     let at = |index: usize| bytes.get(index).copied().unwrap_or(b' ');
-    Word::of([at(0), at(1), at(2), b' ', b' ', b' ', b' ', b' '])
+    Word::new([at(0), at(1), at(2), b' ', b' ', b' ', b' ', b' '])
 }
 
 /// Returns whether a document may contain the character, literally or as a reference (2.2).

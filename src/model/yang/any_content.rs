@@ -33,7 +33,7 @@ impl AnyElement {
     }
 
     /// Parses stored content. Also returns the document to which `tags` refer.
-    pub(crate) fn of_stored(schema: &Schema, xml: &str) -> Option<(Self, String)> {
+    pub(crate) fn from_stored(schema: &Schema, xml: &str) -> Option<(Self, String)> {
         let document = format!("<any>{xml}</any>");
         let mut reader = Reader::new(document.as_bytes()).ok()?;
         reader.next().ok()?;

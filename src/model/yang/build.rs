@@ -102,7 +102,7 @@ impl ParsedNode {
         if self.rows.is_empty() {
             return Ok(self.child);
         }
-        match Entries::of_rows(order(schema, node), seed, self.rows) {
+        match Entries::from_rows(order(schema, node), seed, self.rows) {
             Ok(entries) => Ok(Some(Child::List(entries))),
             Err(entry) => Err(repeated(schema, node, schema.selector_of(node, entry.as_ref()))),
         }

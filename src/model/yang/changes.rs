@@ -63,7 +63,7 @@ type Found<'a, T> = Box<dyn Iterator<Item = T> + 'a>;
 
 impl<'a> ChangedContent<'a> {
     /// Returns the roots of two trees with their difference.
-    pub fn of(trees: [&'a Tree; 2], diff: &'a Diff) -> Self {
+    pub fn from_diff(trees: [&'a Tree; 2], diff: &'a Diff) -> Self {
         Self { before_after: trees.map(|tree| Some(tree.root.as_ref())), diff: Some(diff) }
     }
 

@@ -42,11 +42,11 @@ struct WidenedPattern {
 impl PatternMatcher {
     /// Compiles a pattern. Returns `None` if it is not valid in XML Schema, or too large.
     pub(crate) fn new(source: &str) -> Option<Self> {
-        Some(Self::of_valid(source)).filter(|matcher| matcher.compiled().is_some())
+        Some(Self::from_valid(source)).filter(|matcher| matcher.compiled().is_some())
     }
 
     /// Returns the matcher of a pattern that `new` has accepted before.
-    pub(crate) fn of_valid(source: &str) -> Self {
+    pub(crate) fn from_valid(source: &str) -> Self {
         Self { source: source.into(), compiled: OnceLock::new() }
     }
 

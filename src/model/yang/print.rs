@@ -208,11 +208,11 @@ struct NodeWriter<'s> {
 impl NodeWriter<'_> {
     #[inline]
     fn tag(&self, id: NodeId) -> &Tag {
-        self.tags.of(self.schema, id)
+        self.tags.for_node(self.schema, id)
     }
 
     fn defaults_in(&self, owner: NodeId) -> Option<ContainerRef<'_>> {
-        if self.adds_defaults { self.late.of(owner) } else { None }
+        if self.adds_defaults { self.late.for_node(owner) } else { None }
     }
 
     /// Writes the children of a level and then its end tag. Stops early if `out` is long enough, or

@@ -70,7 +70,7 @@ pub struct SecretNodes {
 
 impl SecretNodes {
     /// Examines a schema that is otherwise complete.
-    pub(super) fn of(schema: &Schema, paths: &BTreeSet<String>) -> Self {
+    pub(super) fn from_schema(schema: &Schema, paths: &BTreeSet<String>) -> Self {
         let mut found = Self { paths: paths.clone(), ..Self::default() };
         for path in paths.iter().filter(|path| !path.starts_with(CANCEL)) {
             let named: Vec<_> = node_ids(schema).filter(|id| is_at(schema, *id, path)).collect();

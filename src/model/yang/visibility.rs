@@ -8,7 +8,7 @@ use super::tree::ContainerRef;
 pub trait Visibility: Send + Sync {
     /// Returns `Some(true)` if every instance of this schema node may be read, and `Some(false)` if
     /// none may. With `None`, `is_visible` decides.
-    fn of_node(&self, node: NodeId) -> Option<bool>;
+    fn for_node(&self, node: NodeId) -> Option<bool>;
 
     /// Returns whether an instance of `node` may be read. `entries` are the list entries among its
     /// ancestors, the outermost first. `value` is given for a leaf-list entry.

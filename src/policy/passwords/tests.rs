@@ -43,7 +43,7 @@ fn check(running: &str, edit: &str, expected: Result<&str, &str>) {
         users,
         ..LoginPolicy::default()
     };
-    let leafs = PasswordLeafs::of(&schema);
+    let leafs = PasswordLeafs::new(&schema);
     let rules = PasswordRules { schema: &schema, policy: &policy, leafs: &leafs };
 
     let parse = |xml| read_fragment(xml, &schema).unwrap();

@@ -40,8 +40,8 @@ fn check(rows: &[[&str; 5]]) {
 
     for row @ &[user, exporter, target, export, expected] in rows {
         let target = tree(target);
-        let identity = Identity { groups: vec![user.into()], ..Identity::of_user(user) };
-        let nacm = Nacm::of(&schema, &running).unwrap();
+        let identity = Identity { groups: vec![user.into()], ..Identity::for_user(user) };
+        let nacm = Nacm::from_tree(&schema, &running).unwrap();
         let rights = Rights::new(&schema, nacm, &identity, &steps).unwrap();
         let readable = Readable::new(&rights, &target, None, &steps).unwrap().tree;
 
@@ -54,7 +54,7 @@ fn check(rows: &[[&str; 5]]) {
             cleared: Vec::new(),
             partial: Some(PartialMark { user: (exporter != "?").then(|| exporter.to_owned()) }),
         };
-        let edit = Edit::of_data(&schema, tree(export).root.as_ref(), DefaultOperation::Replace);
+        let edit = Edit::from_data(&schema, tree(export).root.as_ref(), DefaultOperation::Replace);
 
         let narrowed = restore.narrowed(&edit).ok();
         let result = narrowed.map(|edit| apply_as_written(&schema, &target, &edit).unwrap().tree);

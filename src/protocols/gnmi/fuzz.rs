@@ -99,7 +99,7 @@ fn corpus() -> Vec<Vec<u8>> {
 /// Answers the input as a Get and as a Subscribe. Returns whether it is one of them.
 fn try_as_query(schema: &Arc<Schema>, update: &Arc<DataUpdate>, input: &[u8]) -> bool {
     let steps = Steps::only(1 << 20);
-    let mut queries = Query::of_get(schema, input, &steps).unwrap_or_default();
+    let mut queries = Query::from_get(schema, input, &steps).unwrap_or_default();
     if let Ok(subscriptions) = Subscriptions::parse(schema, input, &steps) {
         queries.extend(subscriptions.all.into_iter().map(|(query, _)| query));
     }

@@ -94,7 +94,7 @@ impl Query {
     }
 
     /// Parses a Get.
-    pub fn of_get(
+    pub fn from_get(
         schema: &Schema,
         bytes: &[u8],
         steps: &Steps<'_>,
@@ -151,7 +151,7 @@ impl Subscriptions {
         for (subscription, path) in list.subscription.iter().zip(paths) {
             let path = ResolvedPath { divided: divided.clone(), ..path };
             let streaming = match mode {
-                Mode::Stream => Streaming::of(subscription)?,
+                Mode::Stream => Streaming::from_subscription(subscription)?,
                 Mode::Once | Mode::Poll => Streaming::default(),
             };
             all.push((Query::new(schema, path, style.clone(), DataType::All), streaming));
@@ -171,7 +171,7 @@ impl Subscriptions {
 }
 
 impl Streaming {
-    fn of(subscription: &Subscription) -> Result<Self, Status> {
+    fn from_subscription(subscription: &Subscription) -> Result<Self, Status> {
         let mode: SubscriptionMode = parse_enum("mode", subscription.mode)?;
 
         // Only SAMPLE refuses an interval. The other modes take it as a hint for polled state.

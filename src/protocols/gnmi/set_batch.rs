@@ -112,12 +112,12 @@ impl BatchBuilder<'_> {
         let path_of = |node| InstancePath::default().child(node, Selector::None);
         if operation != Operation::Update {
             let Some(tops) = tops else {
-                let edit = Edit::of_data(schema, root.as_ref(), DefaultOperation::Replace);
+                let edit = Edit::from_data(schema, root.as_ref(), DefaultOperation::Replace);
                 self.steps.push(SetStep::Everything(edit, marks));
                 return Ok(());
             };
             if marks != ExportMarks::NONE {
-                let edit = Edit::of_data(schema, root.as_ref(), DefaultOperation::Merge);
+                let edit = Edit::from_data(schema, root.as_ref(), DefaultOperation::Merge);
                 self.steps.push(SetStep::Origin(tops, edit, marks));
                 return Ok(());
             }

@@ -75,7 +75,7 @@ impl<'a> SetValue<'a> {
 
     /// Returns the marks of the value, which may be an export.
     pub(super) fn marks(&self) -> ExportMarks {
-        ExportMarks::of_request(self.json.as_bytes())
+        ExportMarks::from_request(self.json.as_bytes())
     }
 
     /// Returns the value as the data of a node, or of one entry.

@@ -186,7 +186,7 @@ fn a_notification_has_the_updated_and_the_deleted_paths() {
     let everything = Extent::Everything { duplicates: 2 };
     let steps = Steps::only(u64::MAX);
     let request = GetRequest { path: paths("c"), ..GetRequest::default() }.encode_to_vec();
-    let query = Query::of_get(&schema(), &request, &steps).unwrap().remove(0);
+    let query = Query::from_get(&schema(), &request, &steps).unwrap().remove(0);
 
     for (extent, before, after, updated, deleted) in [
         (changes, "c{x=1 d=1}", "c{x=2 d=1}", "c/x", ""),

@@ -123,7 +123,7 @@ pub(crate) struct RpcAttributes {
 
 impl RpcAttributes {
     /// Returns the attributes of the element at the reader.
-    fn of(reader: &Reader<'_>) -> Self {
+    fn from_reader(reader: &Reader<'_>) -> Self {
         let mut all = Self::default();
         let declared = reader.declarations().filter(|(prefix, _)| !prefix.is_empty());
         all.declarations.extend(declared.map(|(prefix, it)| (prefix.to_owned(), it.to_owned())));
@@ -377,7 +377,7 @@ pub(super) fn parse_sharing_with(
                 attributes.request = request_digest(text.as_bytes(), attributes.member.as_deref());
             }
             if let Operation::Request(_) = &operation {
-                attributes.marks = Some(ExportMarks::of_request(message))
+                attributes.marks = Some(ExportMarks::from_request(message))
                     .filter(|marks| *marks != ExportMarks::NONE);
             }
             if attributes.member.is_some() && operation.needs_member() {
@@ -419,7 +419,7 @@ pub(super) fn attributes_at_start(beginning: &[u8]) -> RpcAttributes {
         && reader.next() == Ok(Event::Start)
         && is_base_element(&reader, "rpc")
     {
-        return RpcAttributes::of(&reader);
+        return RpcAttributes::from_reader(&reader);
     }
     RpcAttributes::default()
 }
@@ -430,7 +430,7 @@ impl RpcInput<'_, '_> {
         if self.reader.next()? != Event::Start || !is_base_element(self.reader, "rpc") {
             return Err(RpcParseError::NotRpc);
         }
-        *attributes = RpcAttributes::of(self.reader);
+        *attributes = RpcAttributes::from_reader(self.reader);
         if self.features.dialect == Dialect::Netopeer2 {
             attributes.prefix = self.reader.prefix().into();
         }

@@ -77,7 +77,7 @@ impl ConfiguredSubscription {
         }
         check_unsupported(schema, entry, &UNSUPPORTED)?;
 
-        let input = Parameters::of_part(schema, entry);
+        let input = Parameters::from_part(schema, entry);
         let encodings = [PushEncoding::Json, PushEncoding::Xml];
         if input.text("encoding").is_some_and(|it| encodings.iter().all(|own| own.identity() != it))
         {

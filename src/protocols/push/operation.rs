@@ -16,7 +16,7 @@ pub enum SubscriptionOperation {
 
 impl SubscriptionOperation {
     /// Returns the operation of a call, or `None` if the call is not about subscriptions of the agent.
-    pub fn of(server: &Server, call: &Call) -> Option<Self> {
+    pub fn from_call(server: &Server, call: &Call) -> Option<Self> {
         let schema = &server.schema;
         let module = &*schema.module_of(call.operation).name;
         let name = &*schema.node(call.operation).name;

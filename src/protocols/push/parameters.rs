@@ -27,7 +27,7 @@ pub struct Parameters {
 
 impl Parameters {
     /// Returns the input of an operation, or its error as the RFCs name it.
-    pub fn of(schema: &Arc<Schema>, call: &Call) -> Result<Self, RequestError> {
+    pub fn from_call(schema: &Arc<Schema>, call: &Call) -> Result<Self, RequestError> {
         let content = call.input.clone().map_err(|error| input_refusal(schema, *error))?;
         Ok(Self { content, ..Self::empty(schema, call.operation) })
     }
@@ -38,7 +38,7 @@ impl Parameters {
     }
 
     /// Returns a part of the configuration of subscriptions.
-    pub(super) fn of_part(schema: &Arc<Schema>, part: &Part) -> Self {
+    pub(super) fn from_part(schema: &Arc<Schema>, part: &Part) -> Self {
         Self { content: part.content.clone(), ..Self::empty(schema, part.node) }
     }
 

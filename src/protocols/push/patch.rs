@@ -148,7 +148,7 @@ impl EditWalk<'_> {
 
     fn add_difference(&mut self, before: &Tree, after: &Tree) -> Result<(), Stopped> {
         let diff = diff_within(before, after, self.steps)?;
-        self.add_content(ChangedContent::of([before, after], &diff))
+        self.add_content(ChangedContent::from_diff([before, after], &diff))
     }
 
     fn add_content(&mut self, content: ChangedContent<'_>) -> Result<(), Stopped> {

@@ -89,7 +89,7 @@ pub fn refusal(reason: Reason, message: impl Into<String>) -> RequestError {
     RequestError::new(ErrorType::Application, reason.error_tag(), message).tagged(reason.identity())
 }
 
-/// Returns a hint for `establish-subscription`. `of_operation` adapts it to other operations.
+/// Returns a hint for `establish-subscription`. `for_operation` adapts it to other operations.
 fn hint(target: TargetKind, leaf: &str, value: impl Display) -> ErrorInfo {
     let (module, container) = match target {
         TargetKind::Stream => (SUBSCRIPTIONS, "establish-subscription-stream-error-info"),
@@ -105,7 +105,7 @@ fn hint(target: TargetKind, leaf: &str, value: impl Display) -> ErrorInfo {
 }
 
 /// Puts the hints of an error into the container of its operation.
-pub fn of_operation(operation: SubscriptionOperation, mut error: RequestError) -> RequestError {
+pub fn for_operation(operation: SubscriptionOperation, mut error: RequestError) -> RequestError {
     for info in &mut error.info {
         if let ErrorInfo::Hint(hint) = info {
             hint.container = match operation {

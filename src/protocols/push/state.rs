@@ -87,7 +87,7 @@ impl ListedSubscription {
     /// Returns a subscription to the operational datastore without further terms, or `None` if
     /// the models lack RFC 8639.
     #[cfg(feature = "gnmi")]
-    pub fn of_operational(schema: &Arc<Schema>, id: u32, receiver: String) -> Option<Self> {
+    pub fn for_operational(schema: &Arc<Schema>, id: u32, receiver: String) -> Option<Self> {
         let container = schema.child_in_module(None, SUBSCRIPTIONS, "subscriptions").found()?;
         let list = schema.child(Some(container), None, "subscription").found()?;
 

@@ -143,7 +143,10 @@ impl SubscriptionOptions {
 
 impl ParsedFilter {
     /// Returns the filter for this kind of target, if the request has one.
-    fn of(input: &Parameters, target: TargetKind) -> Result<Option<Self>, RequestError> {
+    fn from_parameters(
+        input: &Parameters,
+        target: TargetKind,
+    ) -> Result<Option<Self>, RequestError> {
         let (xpath_name, subtree_name) = match target {
             TargetKind::Stream => ("stream-xpath-filter", "stream-subtree-filter"),
             TargetKind::Datastore => ("datastore-xpath-filter", "datastore-subtree-filter"),
@@ -195,7 +198,7 @@ fn named_filter(running: &Container, input: &Parameters) -> Result<Option<Part>,
         FILTER_REFERENCES.into_iter().find_map(|(leaf, kind)| Some((input.text(leaf)?, kind)));
     let Some((name, kind)) = named else { return Ok(None) };
 
-    let nodes = SubscriptionNodes::of(&input.schema);
+    let nodes = SubscriptionNodes::from_schema(&input.schema);
     let filter = nodes.and_then(|nodes| nodes.filter_of(running, &input.to_part()));
     filter.map(Some).ok_or_else(|| bad_filter(kind, format!("/filters has no filter {name}")))
 }
@@ -204,7 +207,7 @@ fn named_filter(running: &Container, input: &Parameters) -> Result<Option<Part>,
 fn with_filter(input: &Parameters, filter: Option<&Part>) -> Parameters {
     let Some(filter) = filter else { return input.clone() };
     let plain = FILTER_REFERENCES.iter().fold(input.clone(), |all, (leaf, _)| all.without(leaf));
-    plain.merged(&Parameters::of_part(&input.schema, filter))
+    plain.merged(&Parameters::from_part(&input.schema, filter))
 }
 
 fn choose_encoding(
@@ -245,7 +248,9 @@ fn parse_trigger(input: &Parameters) -> Result<Option<Trigger>, RequestError> {
 }
 
 fn parse_stream_filter(input: &Parameters) -> Result<Option<EventFilter>, RequestError> {
-    let Some(parsed) = ParsedFilter::of(input, TargetKind::Stream)? else { return Ok(None) };
+    let Some(parsed) = ParsedFilter::from_parameters(input, TargetKind::Stream)? else {
+        return Ok(None);
+    };
 
     if parsed.filter.tops(&input.schema).is_some_and(|tops| tops.is_empty()) {
         return Err(bad_filter(
@@ -258,7 +263,7 @@ fn parse_stream_filter(input: &Parameters) -> Result<Option<EventFilter>, Reques
 
 fn parse_selection(input: &Parameters, source: DataSource) -> Result<Selection, RequestError> {
     let schema = &*input.schema;
-    let selection = match ParsedFilter::of(input, TargetKind::Datastore)? {
+    let selection = match ParsedFilter::from_parameters(input, TargetKind::Datastore)? {
         Some(ParsedFilter { filter, text }) => {
             Selection::new(schema, source, Some(data_filter(schema, filter)?), &text)
         }

@@ -32,7 +32,7 @@ fn show_edits(update: &DataUpdate) -> String {
 
 fn scope(path: &str) -> KeyPath {
     let path = path_text::parse(&schema(), path).unwrap();
-    scope_of(&schema(), &Demand::of_instance(&schema(), &path))
+    scope_of(&schema(), &Demand::for_instance(&schema(), &path))
 }
 
 #[test]

@@ -64,7 +64,7 @@ impl Touched {
 
 impl DefaultConditions {
     /// Analyses the models. That takes time if they are large.
-    pub fn of(schema: &Schema) -> Self {
+    pub fn new(schema: &Schema) -> Self {
         let mut conditions = Self::default();
 
         // A node in a case decides whether the defaults of the other cases are in use.
@@ -74,7 +74,7 @@ impl DefaultConditions {
             }
         }
 
-        let influences = Influences::of(schema, &[]);
+        let influences = Influences::for_path(schema, &[]);
         match influences.anchors() {
             Some(anchors) => {
                 for (node, anchor) in anchors {

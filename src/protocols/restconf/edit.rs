@@ -21,7 +21,7 @@ pub struct TargetEdit {
 
 impl TargetEdit {
     /// Returns the edit of a method for the resource at `path`. `Create` adds a child to it.
-    pub fn of_method(
+    pub fn for_method(
         operation: EditOperation,
         path: &InstancePath,
         body: DataBody<'_>,
@@ -48,7 +48,7 @@ impl TargetEdit {
             let (target, value) = body.instance(path, None)?;
             let creation =
                 PathEdit { parent: path.clone(), target, operation, value, insert: None };
-            Self::of_path_edit(schema, creation, position)?
+            Self::from_path_edit(schema, creation, position)?
         } else {
             Self::at(operation, path, body, position)?
         };
@@ -69,17 +69,17 @@ impl TargetEdit {
     ) -> Result<Self, HttpError> {
         check_instance(body.schema, path)?;
         let Some(mut edit) = PathEdit::at(path.clone(), operation, None) else {
-            return Self::of_datastore(operation, body, &position);
+            return Self::for_datastore(operation, body, &position);
         };
 
         if !removes(operation) {
             let (_, value) = body.instance(&edit.parent, Some(&edit.target))?;
             edit.value = value;
         }
-        Self::of_path_edit(body.schema, edit, position)
+        Self::from_path_edit(body.schema, edit, position)
     }
 
-    fn of_datastore(
+    fn for_datastore(
         operation: EditOperation,
         body: DataBody<'_>,
         position: &EntryPosition,
@@ -92,12 +92,12 @@ impl TargetEdit {
             EditOperation::Replace => DefaultOperation::Replace,
             _ => DefaultOperation::Merge,
         };
-        let edit = Edit::of_data(body.schema, body.datastore()?.as_ref(), default_operation);
+        let edit = Edit::from_data(body.schema, body.datastore()?.as_ref(), default_operation);
         Ok(Self { target: InstancePath::default(), edit: without_unset(edit) })
     }
 
     /// Checks that the target of `edit` can be edited, and gives it its place in a list.
-    pub(super) fn of_path_edit(
+    pub(super) fn from_path_edit(
         schema: &Schema,
         mut edit: PathEdit,
         position: EntryPosition,

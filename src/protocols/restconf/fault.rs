@@ -138,7 +138,7 @@ fn leafs(error: &RequestError) -> Vec<(&str, &str)> {
 
 /// Returns the name and the value of a member of `error-info`.
 fn json_detail(schema: &Schema, info: &ErrorInfo) -> (String, Value) {
-    let ErrorDetail { name, text, .. } = ErrorDetail::of(schema, info);
+    let ErrorDetail { name, text, .. } = ErrorDetail::from_info(schema, info);
     let ErrorInfo::Hint(hint) = info else { return (name.to_owned(), text.into()) };
 
     // JSON has integers of 32 bits without quotes (RFC 7951, 6.1).
@@ -150,7 +150,7 @@ fn json_detail(schema: &Schema, info: &ErrorInfo) -> (String, Value) {
 }
 
 fn write_xml_detail(schema: &Schema, info: &ErrorInfo, writer: &mut Writer<'_>) {
-    let ErrorDetail { name, namespace, text } = ErrorDetail::of(schema, info);
+    let ErrorDetail { name, namespace, text } = ErrorDetail::from_info(schema, info);
     if let ErrorInfo::Hint(hint) = info {
         writer.start(&hint.container).default_namespace(&hint.namespace());
         writer.leaf(name, &text);
@@ -172,7 +172,7 @@ impl<'a> ErrorDetail<'a> {
         Self { name, namespace, text: text.to_string() }
     }
 
-    fn of(schema: &Schema, info: &'a ErrorInfo) -> Self {
+    fn from_info(schema: &Schema, info: &'a ErrorInfo) -> Self {
         const YANG: &str = "urn:ietf:params:xml:ns:yang:1";
         const QUORATE: &str = "urn:quorate:netconf";
 

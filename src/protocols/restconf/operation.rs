@@ -111,7 +111,7 @@ pub fn invocation(
     let input =
         body.input(&path, operation).map_err(|mut error| Box::new(error.errors.swap_remove(0)));
 
-    match Invocation::of(server, Call { instance, operation, input })? {
+    match Invocation::from_call(server, Call { instance, operation, input })? {
         Invocation::Request(Request::Commit(commit)) => {
             commit_request(commit).map(Invocation::Request)
         }

@@ -425,10 +425,10 @@ fn move_edits(
 
     let mut edits = Vec::new();
     if let Some(check) = PathEdit::at(target.clone(), check_operation, None) {
-        edits.push(TargetEdit::of_path_edit(schema, check, EntryPosition::default())?);
+        edits.push(TargetEdit::from_path_edit(schema, check, EntryPosition::default())?);
     }
     if let Some(insertion) = creation(schema, target.clone(), EditOperation::Merge) {
-        edits.push(TargetEdit::of_path_edit(schema, insertion, position)?);
+        edits.push(TargetEdit::from_path_edit(schema, insertion, position)?);
     }
     Ok(edits)
 }

@@ -96,7 +96,7 @@ impl BodyChunks {
     ///
     /// # Errors
     /// XML can have only one (RFC 8040, 4.3).
-    pub fn of_node(
+    pub fn for_node(
         schema: &Arc<Schema>,
         encoding: Encoding,
         node: NodeId,

@@ -131,7 +131,7 @@ impl AlarmTable {
 
         let own_rows = self.rows.len();
         let list = state.pointer("/ietf-alarms:alarms/alarm-list/alarm").and_then(Value::as_array);
-        for alarm in list.into_iter().flatten().filter_map(of_device) {
+        for alarm in list.into_iter().flatten().filter_map(device_alarm) {
             let mut earlier =
                 self.rows.iter_mut().take(if self.has_replicated_state { own_rows } else { 0 });
             match earlier.find(|(_, other)| *other == alarm) {
@@ -190,7 +190,7 @@ impl AlarmTable {
 }
 
 /// Returns an entry of the list `alarm`, unless it is cleared, or an alarm of the agent.
-fn of_device(entry: &Value) -> Option<ShownAlarm> {
+fn device_alarm(entry: &Value) -> Option<ShownAlarm> {
     let text = |leaf: &str| entry.get(leaf).and_then(Value::as_str).unwrap_or_default().to_owned();
     let kind = text("alarm-type-id");
     if kind == OWN_TYPE || entry.get("is-cleared") == Some(&Value::Bool(true)) {

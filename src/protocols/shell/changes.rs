@@ -27,7 +27,7 @@ fn lines_of(change: TreeChange, schema: &Arc<Schema>, format: DataFormat) -> Lin
         }
         ChangeKind::Data { old, new: None } => {
             let (schema, prefix) = (Arc::clone(schema), command("delete"));
-            let instances = Instances::of(old.iter().map(|data| (node, data.as_ref())));
+            let instances = Instances::from_children(old.iter().map(|data| (node, data.as_ref())));
             Box::new(
                 instances
                     .map(move |it| prefix.clone() + &step_text(&schema, &step_of(&schema, it))),

@@ -179,7 +179,7 @@ fn parse_lines(
         return Err(ShellError::new("a } is missing at the end"));
     }
     Ok(if mode == LoadMode::Override {
-        Loaded::Edit(Edit::of_data(
+        Loaded::Edit(Edit::from_data(
             schema,
             reader.apply_to(&whole)?.root.as_ref(),
             DefaultOperation::Replace,

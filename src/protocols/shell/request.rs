@@ -67,7 +67,7 @@ fn check_cases(
     for (node, child) in content.iter() {
         siblings.put(schema, node, child.to_owned()).map_err(|error| error.below(path))?;
     }
-    Instances::of(content.iter()).try_for_each(|child| match &child.data {
+    Instances::from_children(content.iter()).try_for_each(|child| match &child.data {
         Child::Container(inner) => {
             check_cases(schema, &path.child(child.node, Selector::None), inner.as_ref())
         }

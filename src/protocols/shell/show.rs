@@ -65,7 +65,7 @@ pub fn data_lines(
     let mut lines =
         DataLines::new(schema, format, prefix.to_owned(), shown().unwrap_or_default().as_ref());
     if path.0.is_empty() {
-        lines.referred = ReferredValues::of(root);
+        lines.referred = ReferredValues::new(root);
     }
     Box::new(opening.map(str::to_owned).into_iter().chain(lines).chain(closing.map(str::to_owned)))
 }
@@ -158,7 +158,7 @@ impl DataLines {
     /// Makes the children of `content` the next ones. Returns false if there are none to show.
     fn open(&mut self, content: ContainerRef<'_>, prefix: String, closing: Vec<String>) -> bool {
         let shows_keys = matches!(self.format, DataFormat::Json | DataFormat::Xml);
-        let instances = Instances::of(
+        let instances = Instances::from_children(
             content.iter().filter(|(id, _)| shows_keys || !self.schema.node(*id).is_key()),
         );
         let has_content = !instances.children.is_empty();

@@ -90,7 +90,7 @@ impl ReadOnlyDisk {
 
 /// Returns the error for any attempt to change the directory.
 fn refused(operation: &'static str, file: &str) -> DiskError {
-    DiskError::of(operation, file, io::ErrorKind::ReadOnlyFilesystem.into())
+    DiskError::from_io(operation, file, io::ErrorKind::ReadOnlyFilesystem.into())
 }
 
 impl Disk for ReadOnlyDisk {
@@ -101,7 +101,9 @@ impl Disk for ReadOnlyDisk {
     fn list(&self) -> Result<Vec<String>, DiskError> {
         match &self.backup {
             Some((_, contents)) => Ok(contents.keys().cloned().collect()),
-            None => names(&self.directory).map_err(|error| DiskError::of("listing", ".", error)),
+            None => {
+                names(&self.directory).map_err(|error| DiskError::from_io("listing", ".", error))
+            }
         }
     }
 
@@ -110,7 +112,7 @@ impl Disk for ReadOnlyDisk {
             Some(_) => self.find(file).map(|(_, range)| range.end.saturating_sub(range.start)),
             None => std::fs::metadata(self.directory.join(file)).map(|metadata| metadata.len()),
         };
-        length.map_err(|error| DiskError::of("reading the size", file, error))
+        length.map_err(|error| DiskError::from_io("reading the size", file, error))
     }
 
     fn create(&self, file: &str, _size: u64) -> Result<(), DiskError> {
@@ -130,7 +132,7 @@ impl Disk for ReadOnlyDisk {
             progress_line::count(length);
             Ok(bytes)
         };
-        read().map_err(|error| DiskError::of("reading", file, error))
+        read().map_err(|error| DiskError::from_io("reading", file, error))
     }
 
     fn write(&self, file: &str, _offset: u64, _bytes: &[u8]) -> Result<(), DiskError> {

@@ -95,7 +95,7 @@ impl Accounts {
         let admin = known.as_ref().is_some_and(|client| client.admin);
         let identity = match known {
             Some(client) => client.identity,
-            None => Identity::of_user(user),
+            None => Identity::for_user(user),
         };
 
         let epoch = self.login_epoch(user);

@@ -180,7 +180,7 @@ impl Accounts {
     /// Returns the client for a new session of an authenticated user, without its address. Returns
     /// `None` if the user was removed since the login, or is now defined in the other place.
     pub(crate) fn client(&self, user: &str, defined_in: DefinedIn) -> Option<AuthenticatedClient> {
-        let mut identity = Identity::of_user(user);
+        let mut identity = Identity::for_user(user);
         let admin = match (defined_in, self.users().by_name.get(user)) {
             (DefinedIn::File, Some(account)) => {
                 identity.groups.extend(account.groups.iter().map(Into::into));
@@ -246,7 +246,8 @@ impl Accounts {
 
 impl Users {
     pub(crate) fn new(accounts: Vec<Account>) -> Self {
-        let effort = PasswordEffort::of(accounts.iter().flat_map(|account| &account.password));
+        let effort =
+            PasswordEffort::for_hashes(accounts.iter().flat_map(|account| &account.password));
         let by_name = accounts.into_iter().map(|account| (account.name.clone(), account)).collect();
         Self { by_name, effort }
     }

@@ -130,7 +130,7 @@ impl From<UCred> for LocalClient {
 
 impl LocalClient {
     /// Returns an account with the primary group that the machine has for it. This can block.
-    pub(crate) fn of_account(uid: u32) -> io::Result<Self> {
+    pub(crate) fn from_uid(uid: u32) -> io::Result<Self> {
         let gid_in = |passwd: String| {
             passwd.lines().find_map(|line| {
                 let mut numbers = line.split(':').skip(2).map(str::parse::<u32>);
@@ -186,7 +186,7 @@ impl LocalLogin {
         let read = move || {
             let user = name_in(&read_accounts(PASSWD).ok()?, client.uid).unwrap_or_default();
             let groups = groups_in(&read_accounts(GROUP).ok()?, &user, client.gid);
-            Some(Identity { groups, ..Identity::of_user(user) })
+            Some(Identity { groups, ..Identity::for_user(user) })
         };
         self.files.get(Timestamp(0), read).await
     }
@@ -231,7 +231,7 @@ fn query_name_service(uid: u32, gid: u32) -> io::Result<Identity> {
         lines.lines().filter_map(|line| Some(line.split_once(':')?.0.into())).collect();
     groups.sort();
     groups.dedup();
-    Ok(Identity { groups, ..Identity::of_user(name.unwrap_or_else(|| uid.to_string())) })
+    Ok(Identity { groups, ..Identity::for_user(name.unwrap_or_else(|| uid.to_string())) })
 }
 
 /// Runs a program and returns its output. Kills it if it is silent for `read_timeout`.

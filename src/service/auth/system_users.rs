@@ -36,7 +36,7 @@ struct KnownUsers {
 
 impl SystemUsers {
     /// Finds the lists of users in the models of a node.
-    pub(in crate::service) fn of(
+    pub(in crate::service) fn new(
         schema: &Arc<Schema>,
         agent: AgentHandle,
         policy: &LoginPolicy,

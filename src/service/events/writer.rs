@@ -148,7 +148,7 @@ impl EventWriter {
     fn add_own(&mut self, mut event: StreamEvent) {
         let (now, next) = (clock::event_time(), self.log.latest().0.saturating_add(1));
         let is_near = next.saturating_sub(now.0) <= EVENT_AHEAD_MS_MAX * 1000;
-        event.time = if is_near { now.max(EventTime(next)) } else { now }.of_member();
+        event.time = if is_near { now.max(EventTime(next)) } else { now }.next_for_member();
         self.add(vec![event]);
     }
 

@@ -23,8 +23,8 @@ const NO_USER: &str = "";
 /// The groups that follow changes.
 #[derive(Default)]
 pub(super) struct Dispatch {
-    of_running: InboxIndex,
-    of_operational: InboxIndex,
+    for_running: InboxIndex,
+    for_operational: InboxIndex,
     /// Each belongs to a subscription with a place, which limits their number.
     catch_ups: Mutex<Vec<CatchUp>>,
     /// Wakes the dispatcher for a new item in `catch_ups`.
@@ -78,11 +78,11 @@ impl Dispatch {
     }
 
     fn index_for(&self, inbox: &Inbox) -> &InboxIndex {
-        if inbox.selection.read.has_state() { &self.of_operational } else { &self.of_running }
+        if inbox.selection.read.has_state() { &self.for_operational } else { &self.for_running }
     }
 
     fn has_groups(&self) -> bool {
-        [&self.of_running, &self.of_operational].into_iter().any(|index| !lock(index).is_empty())
+        [&self.for_running, &self.for_operational].into_iter().any(|index| !lock(index).is_empty())
     }
 }
 
@@ -93,7 +93,7 @@ pub(super) async fn run(service: &SessionService) {
     dispatch.arrival.notified().await;
 
     let schema = Arc::clone(&service.server.schema);
-    let analyse = move || Arc::new(DefaultConditions::of(&schema));
+    let analyse = move || Arc::new(DefaultConditions::new(&schema));
     let conditions = service.computations.prepare_access(&Arc::from(NO_USER), analyse).await;
 
     loop {
@@ -200,8 +200,8 @@ impl Dispatcher<'_> {
         // Each group gets all of its subtrees at once, so that one commit makes one update.
         let dispatch = &self.service.publisher.dispatch;
         let mut deliveries = BTreeMap::new();
-        self.route(&dispatch.of_running, changed.running, &mut deliveries).await;
-        self.route(&dispatch.of_operational, changed.operational, &mut deliveries).await;
+        self.route(&dispatch.for_running, changed.running, &mut deliveries).await;
+        self.route(&dispatch.for_operational, changed.operational, &mut deliveries).await;
 
         for Delivery { inbox, roots } in deliveries.into_values() {
             inbox.put(SourceChange::new(&self.sources, roots));

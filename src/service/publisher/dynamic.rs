@@ -15,7 +15,7 @@ use quorate_protocols::push::operation::SubscriptionOperation::{
     self, Delete, Establish, Kill, Modify, Resync,
 };
 use quorate_protocols::push::parameters::Parameters;
-use quorate_protocols::push::refusal::{Reason, no_such_subscription, of_operation, refusal};
+use quorate_protocols::push::refusal::{Reason, for_operation, no_such_subscription, refusal};
 use quorate_protocols::push::state::ListedSubscription;
 use quorate_protocols::push::terms::SubscriptionOptions;
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ pub(crate) struct Operated {
 /// Returns the operation of a call, if `DynamicSubscriptions` carries it out.
 pub(crate) fn own_operation(server: &Server, call: &Call) -> Option<SubscriptionOperation> {
     // A kill reaches the subscriptions of all sessions, so it belongs to the publisher.
-    SubscriptionOperation::of(server, call).filter(|operation| *operation != Kill)
+    SubscriptionOperation::from_call(server, call).filter(|operation| *operation != Kill)
 }
 
 impl<'a> DynamicSubscriptions<'a> {
@@ -71,7 +71,7 @@ impl<'a> DynamicSubscriptions<'a> {
 
         let record = session.record(name);
         let result = self.execute(operation, call).await;
-        let result = result.map_err(|error| of_operation(operation, error));
+        let result = result.map_err(|error| for_operation(operation, error));
         record.finish(&result);
         result
     }
@@ -81,7 +81,7 @@ impl<'a> DynamicSubscriptions<'a> {
         operation: SubscriptionOperation,
         call: &Call,
     ) -> Result<Operated, RequestError> {
-        let input = Parameters::of(self.session.schema(), call)?;
+        let input = Parameters::from_call(self.session.schema(), call)?;
         let output = Parameters::empty(self.session.schema(), call.operation);
         if operation == Establish {
             return Box::pin(self.establish(input, output)).await;

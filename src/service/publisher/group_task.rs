@@ -299,7 +299,7 @@ impl Published {
                     bytes,
                     number: self.number,
                     published_at: clock::now(),
-                    update: SharedUpdate::of_group(DataUpdate { before, ..new }),
+                    update: SharedUpdate::for_group(DataUpdate { before, ..new }),
                 });
             }
             Err(error) => self.failure = Some(error),

@@ -151,7 +151,7 @@ impl SubscriptionSlot {
         schema: &Arc<quorate_model::yang::schema::Schema>,
         receiver: String,
     ) {
-        if let Some(listed) = ListedSubscription::of_operational(schema, self.id, receiver) {
+        if let Some(listed) = ListedSubscription::for_operational(schema, self.id, receiver) {
             self.list(listed);
         }
     }

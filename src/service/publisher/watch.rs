@@ -247,7 +247,7 @@ impl SharedUpdate {
     }
 
     /// Returns an update for all subscribers of a group.
-    pub(super) fn of_group(data: DataUpdate) -> Arc<Self> {
+    pub(super) fn for_group(data: DataUpdate) -> Arc<Self> {
         Arc::new(Self { is_of_group: true, ..Self::without_encodings(data) })
     }
 
@@ -263,7 +263,7 @@ impl SharedUpdate {
     /// Returns the sum of the updates from `before` up to this one.
     pub(super) fn since(&self, before: &Tree, churn: &Churn) -> Arc<Self> {
         let make_sum = || {
-            Self::of_group(DataUpdate {
+            Self::for_group(DataUpdate {
                 before: before.clone(),
                 churn: churn.clone(),
                 time: clock::event_time(),

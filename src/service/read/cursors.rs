@@ -22,7 +22,7 @@ pub(crate) struct CursorSeal {
 }
 
 impl CursorSeal {
-    pub(crate) fn of(session: &ClientSession, list: &InstancePath) -> Option<Self> {
+    pub(crate) fn for_list(session: &ClientSession, list: &InstancePath) -> Option<Self> {
         let service = &session.service;
         let path = path_text::print(session.schema(), list);
         let associated_data = format!("{}\0{path}\0", service.cluster().node_name).into_bytes();

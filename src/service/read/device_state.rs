@@ -101,7 +101,7 @@ pub(in crate::service) fn check_providers(
 ) -> Result<(), RequestError> {
     let Some(mut failed) = failed.first().cloned() else { return Ok(()) };
     if hides_data(rights, &failed.path) {
-        failed.path = KeyedPath::of(session.schema(), failed.path.node);
+        failed.path = KeyedPath::for_node(session.schema(), failed.path.node);
         if !failed.is_too_large && !failed.is_wrong_request {
             "`quorate applications` shows the reason".clone_into(&mut failed.reason);
         }

@@ -28,7 +28,7 @@ impl ClientSession {
     ) -> Result<Option<Answer>, RequestError> {
         let save = if self.owes_save(&event) { Save::Yes } else { save };
         let effect = match &event {
-            SessionEvent::Request { request, .. } => StartupEffect::of(request),
+            SessionEvent::Request { request, .. } => StartupEffect::for_request(request),
             SessionEvent::Cluster { request: ClusterRequest::Rollback { .. }, .. } => {
                 StartupEffect::Saves
             }

@@ -83,7 +83,7 @@ impl ClientSession {
             }
 
             match read_text(&text, &schema, operations) {
-                Ok(edit) => Ok(Incoming::new(edit, ExportMarks::of_text(&text))),
+                Ok(edit) => Ok(Incoming::new(edit, ExportMarks::from_text(&text))),
                 Err(error) if sees_all => Err(invalid_file(&file, &error.to_string())),
                 Err(error) => Err(invalid_file(&file, &without_reason(&error))),
             }

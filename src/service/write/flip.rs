@@ -60,7 +60,7 @@ impl SiteFlip<'_> {
         let may_read = self
             .session
             .may_read_all(&self.access, "/quorate-cluster:cluster-state/unapplied/path");
-        let gaps = plan.gaps(cluster, &DeviceBacklog::of_states(&applications))?.into_iter();
+        let gaps = plan.gaps(cluster, &DeviceBacklog::from_states(&applications))?.into_iter();
         let texts = gaps.map(|(member, gap)| {
             if may_read { gap.masked(self.session.schema()) } else { gap.concealed() }.text(&member)
         });

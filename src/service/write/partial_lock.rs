@@ -92,7 +92,7 @@ fn selected_nodes(
 
         // The root has no instance identifier, so it stands for the top-level nodes.
         if nodes.remove(&KeyPath::default()) {
-            for instance in Instances::of(tree.root.iter()).take(search_limit) {
+            for instance in Instances::from_children(tree.root.iter()).take(search_limit) {
                 let step = step_of(schema, instance);
                 nodes.insert(KeyPath(vec![(step.node, key_of(schema, &step))]));
             }

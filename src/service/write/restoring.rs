@@ -148,7 +148,7 @@ impl Replacement<'_> {
 
             // The values that do not change count as written, too.
             let data = tree_of(schema, restore.readable.seed, &export).unwrap_or_default();
-            let values = Edit::of_data(schema, data.root.as_ref(), DefaultOperation::Merge);
+            let values = Edit::from_data(schema, data.root.as_ref(), DefaultOperation::Merge);
             let both = changes.nodes.into_iter().chain(values.nodes);
             Ok(Edit { nodes: in_sequence(schema, both, EditOperation::Merge)?, ..Edit::default() })
         };

@@ -210,7 +210,7 @@ impl ClientSession {
 
     async fn replacing_edit(&self, tree: Tree) -> Edit {
         let schema = Arc::clone(self.schema());
-        self.work(move || Edit::of_data(&schema, tree.root.as_ref(), DefaultOperation::Replace))
+        self.work(move || Edit::from_data(&schema, tree.root.as_ref(), DefaultOperation::Replace))
             .await
     }
 

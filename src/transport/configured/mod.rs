@@ -79,7 +79,7 @@ impl<S: Service> ConfiguredEndpoints<S> {
     async fn follow(&mut self, ctx: TransportContext) {
         let schema = Arc::clone(&self.sessions.server().schema);
         let (leafs, mut plan, mut planned) =
-            (KeyLeafs::of(&schema), Plan::default(), Tree::default());
+            (KeyLeafs::from_schema(&schema), Plan::default(), Tree::default());
         loop {
             let differs = |running: &Tree| {
                 leafs

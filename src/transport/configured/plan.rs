@@ -133,8 +133,14 @@ impl<'a, S: Service> Planner<'a, S> {
         earlier: WatchedEndpoints,
     ) -> Plan {
         let root = ConfigNode { schema, node: None, content: running.root.as_ref() };
-        let mut planner =
-            Self { root, seal: Seal::of(running.seed), ssh, tls, plan: Plan::default(), earlier };
+        let mut planner = Self {
+            root,
+            seal: Seal::from_seed(running.seed),
+            ssh,
+            tls,
+            plan: Plan::default(),
+            earlier,
+        };
         for endpoint in root.entries("netconf-server/listen/endpoints/endpoint") {
             let added = planner
                 .add_listeners(endpoint, root.number("netconf-server/listen/idle-timeout", 180));

@@ -31,7 +31,7 @@ pub(super) struct KeyedConfigs {
 }
 
 impl KeyedConfigs {
-    fn of(mut stored: Vec<PrivateKey>, attempts_max: usize, algorithms: &SshAlgorithms) -> Self {
+    fn new(mut stored: Vec<PrivateKey>, attempts_max: usize, algorithms: &SshAlgorithms) -> Self {
         let derived = derive(&stored).filter(|key| algorithms.permits(key)).inspect(|key| {
             tracing::info!(fingerprint = %key.fingerprint(HashAlg::Sha256), "derived the ECDSA host key");
         });
@@ -59,7 +59,7 @@ impl PresentedKeys {
         let keys = Self {
             attempts_max,
             shared,
-            current: Mutex::new((KeyedConfigs::of(own, attempts_max, &algorithms), None)),
+            current: Mutex::new((KeyedConfigs::new(own, attempts_max, &algorithms), None)),
             algorithms,
         };
         keys.now();
@@ -83,7 +83,7 @@ impl PresentedKeys {
                     if let Err(error) = self.algorithms.check_keys(&stored) {
                         tracing::error!(%error, "no client can connect by SSH");
                     }
-                    *configs = KeyedConfigs::of(stored, self.attempts_max, &self.algorithms);
+                    *configs = KeyedConfigs::new(stored, self.attempts_max, &self.algorithms);
                 }
                 Err(error) => {
                     tracing::error!(%error, "cannot use the host keys of the cluster, keeping the present ones")

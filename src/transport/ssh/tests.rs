@@ -275,7 +275,7 @@ async fn a_session_gets_the_identity_of_the_client_and_ends_with_a_status() {
         let expected = AuthenticatedClient {
             identity: Identity {
                 groups: vec!["admin".into(), "*administrator".into()],
-                ..Identity::of_user("admin")
+                ..Identity::for_user("admin")
             },
             transport: Transport::Ssh,
             admin: true,

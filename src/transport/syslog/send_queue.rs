@@ -16,7 +16,7 @@ pub(super) struct SendQueue {
 
 impl SendQueue {
     /// Returns `None` if the connection has broken, or if the table cannot be read.
-    pub(super) fn of(socket: &TcpStream) -> Option<Self> {
+    pub(super) fn for_socket(socket: &TcpStream) -> Option<Self> {
         let inode = rustix::fs::fstat(socket).ok()?.st_ino.to_string();
         let is_ipv4 = socket.local_addr().ok()?.is_ipv4();
         let path = if is_ipv4 { "/proc/self/net/tcp" } else { "/proc/self/net/tcp6" };

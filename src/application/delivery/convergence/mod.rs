@@ -378,7 +378,7 @@ impl Convergence {
             self.unapplied.begin_attempts(&self.options, |path| has(schema, &after, path));
 
             if matches!(self.options.leftovers, Leftovers::Send | Leftovers::Try) {
-                missed.of_versions = self.missed_versions(&after.tree);
+                missed.earlier_versions = self.missed_versions(&after.tree);
                 missed.skips_entries = self.options.tries_deletions() && self.knows_its_entries();
             }
         }

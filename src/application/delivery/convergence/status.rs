@@ -44,10 +44,10 @@ impl StoredConvergence {
 
 impl Convergence {
     /// Returns the state after a restart.
-    pub(in crate::application::delivery) fn of_stored(stored: StoredConvergence) -> Self {
+    pub(in crate::application::delivery) fn from_stored(stored: StoredConvergence) -> Self {
         let StoredConvergence { instance, versions, failure, unapplied, overdue, discarded } =
             stored;
-        let versions = DeviceVersions::of_stored(versions);
+        let versions = DeviceVersions::from_stored(versions);
         Self { instance, versions, failure, unapplied, overdue, discarded, ..Self::default() }
     }
 
@@ -274,9 +274,9 @@ impl Convergence {
 
     /// Returns the application's own words for its alarm.
     pub(crate) fn reason(&self) -> Option<&str> {
-        let of_deletion = || self.unapplied.failed_deletion().map(|(_, reason)| reason);
-        let of_failure = self.failure.as_ref().map(|it| &*it.reason);
-        self.mismatch_text().or(of_failure).or_else(of_deletion)
+        let deletion_reason = || self.unapplied.failed_deletion().map(|(_, reason)| reason);
+        let failure_reason = self.failure.as_ref().map(|it| &*it.reason);
+        self.mismatch_text().or(failure_reason).or_else(deletion_reason)
     }
 
     fn mismatch_text(&self) -> Option<&str> {

@@ -29,7 +29,7 @@ pub(crate) struct DeliveryOptions {
 
 impl DeliveryOptions {
     /// Returns the terms of an application on the socket.
-    pub(crate) fn of(attach: &Attach) -> Self {
+    pub(crate) fn from_attach(attach: &Attach) -> Self {
         let roots = attach.subscriptions.iter().map(|it| Deletion {
             path: it.text.clone(),
             subscription: it.text.clone(),
@@ -57,7 +57,7 @@ impl DeliveryOptions {
 
     /// Returns the terms of a linked participant with these paths. It has no deletions to miss, because
     /// it starts with the agent.
-    pub(crate) fn of_linked(paths: &[String], deadline_ms: u64, can_repair: bool) -> Self {
+    pub(crate) fn for_linked(paths: &[String], deadline_ms: u64, can_repair: bool) -> Self {
         let root = |path: &str| Deletion { path: path.to_owned(), ..Deletion::default() };
         let roots = paths.iter().map(|path| root(path)).chain(paths.is_empty().then(|| root("/")));
         Self {

@@ -77,7 +77,7 @@ impl StoredVersions {
 }
 
 impl DeviceVersions {
-    pub(super) fn of_stored(stored: StoredVersions) -> Self {
+    pub(super) fn from_stored(stored: StoredVersions) -> Self {
         let StoredVersions { revisions, has_gap, is_inherited, outline, tried_before } = stored;
         Self { stored: revisions, has_gap, is_inherited, outline, tried_before, ..Self::default() }
     }

@@ -172,8 +172,8 @@ impl World {
     fn options(&self) -> DeliveryOptions {
         let paths = Vec::from_iter(self.attach.subscriptions.iter().map(|it| it.text.clone()));
         match self.linked {
-            Some(_) => DeliveryOptions::of_linked(&paths, self.attach.deadline_ms, true),
-            None => DeliveryOptions::of(&self.attach),
+            Some(_) => DeliveryOptions::for_linked(&paths, self.attach.deadline_ms, true),
+            None => DeliveryOptions::from_attach(&self.attach),
         }
     }
 
@@ -224,7 +224,9 @@ impl World {
         self.lost.push(path.clone());
 
         let report = serde_json::from_value(json!({ "paths": [path], "number": self.lost.len() }));
-        self.handle(Event::Lost(Losses::of(&self.schema, &self.attach, &report.unwrap()).unwrap()));
+        self.handle(Event::Lost(
+            Losses::from_report(&self.schema, &self.attach, &report.unwrap()).unwrap(),
+        ));
     }
 
     /// Returns the lost paths whose repair the driver has not answered.
@@ -241,7 +243,7 @@ impl World {
         self.disconnect(true);
 
         let read = stored.map(|stored| serde_json::from_value(json!(stored)).unwrap());
-        self.machine = read.map(Delivery::of_stored).unwrap_or_default();
+        self.machine = read.map(Delivery::from_stored).unwrap_or_default();
         if self.linked.is_some() {
             self.driver.restart();
             return self.connect();

@@ -34,7 +34,7 @@ impl Evaluation {
         let mut candidate = (**unedited).clone();
         let edited = candidate.edit(&self.schema, edit);
         if let Err(error) = edited.and_then(|()| candidate.check_memory(unedited, *bytes_max)) {
-            return Ok(Err(fault::of_data(vec![error])));
+            return Ok(Err(fault::from_data_errors(vec![error])));
         }
         if let Some(rights) = limits
             && let Err(denied) =
@@ -55,7 +55,11 @@ impl Evaluation {
         if *is_tested || !false_whens.is_empty() {
             let explicit = || Ok(candidate.explicit().clone());
             if let Err(errors) = self.settled(running, candidate.tree(), &explicit, steps)? {
-                return Ok(Err(fault::of_data(if *is_tested { errors } else { false_whens })));
+                return Ok(Err(fault::from_data_errors(if *is_tested {
+                    errors
+                } else {
+                    false_whens
+                })));
             }
         }
 

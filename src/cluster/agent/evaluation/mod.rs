@@ -174,7 +174,7 @@ impl Evaluation {
                     edit.count(steps)?;
                     amended = apply_edit(&self.schema, after, edit)
                         .map(|edited| (edited.tree, None))
-                        .map_err(|error| fault::of_data(vec![error]));
+                        .map_err(|error| fault::from_data_errors(vec![error]));
                 }
                 let amended = amended.map(|it| self.with_owners(it, limits));
                 self.validated(&before, amended, steps)?
@@ -258,7 +258,7 @@ impl Evaluation {
 
     /// Returns the validation index for `before`.
     fn index(&self) -> &Index {
-        self.indexes.of(&self.views.member)
+        self.indexes.for_member(&self.views.member)
     }
 
     /// Returns whether the answers of voters to a `<validate>` could reveal hidden data: the changes of
@@ -338,7 +338,7 @@ impl Evaluation {
                     Ok(Edited { tree, footprint, has_preconditions }) => {
                         (tree, (!has_preconditions && !is_initial).then_some(footprint))
                     }
-                    Err(error) => return Ok(Err(fault::of_data(vec![error]))),
+                    Err(error) => return Ok(Err(fault::from_data_errors(vec![error]))),
                 }
             }
             RequestedChange::Replace(tree, _) => (tree.clone(), Some(Footprint::everything())),
@@ -364,7 +364,7 @@ impl Evaluation {
                 };
                 // The models may have changed since then.
                 if let Err(error) = check_values(schema, restored.root.as_ref(), steps)? {
-                    return Ok(Err(fault::of_data(vec![error])));
+                    return Ok(Err(fault::from_data_errors(vec![error])));
                 }
                 (restored, Some(Footprint::everything()))
             }
@@ -395,9 +395,9 @@ impl Evaluation {
                 after: requested,
                 index: self.index().clone(),
                 footprint: None,
-                violations: fault::of_data(violations),
+                violations: fault::from_data_errors(violations),
             }),
-            Err(violations) => Err(fault::of_data(violations)),
+            Err(violations) => Err(fault::from_data_errors(violations)),
         })
     }
 

@@ -20,7 +20,7 @@ pub(in crate::agent) enum Author {
 
 impl Author {
     /// Returns `None` if the owners stay as they are, as they do when the agent loads startup.
-    pub(in crate::agent) fn of(
+    pub(in crate::agent) fn for_request(
         schema: &Schema,
         head: &State,
         request: &LeaderRequest,
@@ -44,7 +44,7 @@ impl Evaluation {
     /// Puts back the owners that a user has left out. That needs no right, so it precedes the check.
     pub(super) fn keep_owners(&self, after: &mut Tree) {
         if let Some(Author::User(_)) = &self.author
-            && let Some(writer) = OwnerWriter::of(&self.schema)
+            && let Some(writer) = OwnerWriter::from_schema(&self.schema)
         {
             writer.keep_owners(&self.before, after);
         }
@@ -57,7 +57,7 @@ impl Evaluation {
         limits: Option<&Rights>,
     ) -> (Tree, Option<Footprint>) {
         let Some(author) = &self.author else { return (after, footprint) };
-        let writer = OwnerWriter::of(&self.schema);
+        let writer = OwnerWriter::from_schema(&self.schema);
         let Some(writer) = writer.filter(|it| it.is_concerned(&self.before, &after)) else {
             return (after, footprint);
         };

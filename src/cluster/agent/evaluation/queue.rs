@@ -164,7 +164,7 @@ impl Core {
 
     /// Returns the input for an evaluation in the view of this member, as far as the log is applied.
     pub(in crate::agent) fn evaluation_here(&self, subject: Subject) -> Evaluation {
-        self.evaluation_on(self.state.revision, Views::of(&self.state, self.own_name()), subject)
+        self.evaluation_on(self.state.revision, Views::new(&self.state, self.own_name()), subject)
     }
 
     /// Updates the validation index to running, or to the head if this node leads.

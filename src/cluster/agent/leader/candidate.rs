@@ -127,7 +127,7 @@ pub(in crate::agent) fn discard_unsaved(ctx: &mut AgentContext) -> bool {
     // Only a decision can empty the candidate without a session at every feature level.
     let change = RequestedChange::Replace(unchanged.after.clone(), ExplicitData::Everything);
     let comment = "discarded the changes in the candidate at the start";
-    let request = LeaderRequest::of_leader(ctx, Task::InitialConfiguration, comment, change);
+    let request = LeaderRequest::for_task(ctx, Task::InitialConfiguration, comment, change);
     let request = LeaderRequest { empties_candidate: true, ..request };
     matches!(decide(ctx, &request, unchanged, None, None), Decided::Proposed)
 }
@@ -237,7 +237,7 @@ impl LeaderRole {
         let request = LeaderRequest {
             empties_candidate: !request.test_only && may_change(head, &request).is_ok(),
             view: head.running.layout().map(|_| member),
-            content: RequestContent::of(change(candidate)),
+            content: RequestContent::from_change(change(candidate)),
             ..request
         };
         self.submit(ctx, request);

@@ -163,7 +163,7 @@ impl LeaderRole {
         queue.edit_start = EditStart {
             member: shared.member.clone(),
             candidate: head.candidate.as_ref().map(Arc::downgrade),
-            pending_commit: head.confirmed.as_ref().map(PendingCommitId::of),
+            pending_commit: head.confirmed.as_ref().map(PendingCommitId::from_pending),
             layout: head.running.layout_paths(),
         };
 
@@ -176,7 +176,7 @@ impl LeaderRole {
             edit,
             is_tested,
         });
-        let views = Views::of(head, &shared.member);
+        let views = Views::new(head, &shared.member);
         let mut evaluation = ctx.evaluation_on(head.revision, views, subject);
         evaluation.requester = ctx.rights.requester(&request.identity);
 

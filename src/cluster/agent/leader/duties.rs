@@ -132,7 +132,7 @@ pub(super) fn roll_back(ctx: &mut AgentContext, cause: RollbackCause) {
         RollbackCause::SessionEnd => "rollback: the session of the confirmed commit ended",
     };
     let change = RequestedChange::Rollback(step.clone());
-    let request = LeaderRequest::of_leader(ctx, Task::Rollback, comment, change);
+    let request = LeaderRequest::for_task(ctx, Task::Rollback, comment, change);
     if let Some(undone) = undone(ctx) {
         // If the entry cannot be proposed now, the leader tries again later.
         decide(ctx, &request, undone, Some(step), None);

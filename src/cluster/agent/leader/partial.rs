@@ -56,7 +56,7 @@ pub(super) fn step_for(
             fault::locked(PART, &partial_holder(head, other)),
         ));
     }
-    if locks.of(session).count() >= PARTIAL_LOCKS_MAX
+    if locks.held_by(session).count() >= PARTIAL_LOCKS_MAX
         || locks.node_count() + nodes.len() > PARTIAL_LOCKED_NODES_MAX
     {
         let message = format!(
@@ -67,7 +67,7 @@ pub(super) fn step_for(
     if nodes.is_empty() {
         return Err(no_matches());
     }
-    Ok(PartialStep::Lock(nodes.iter().map(|node| NamedPath::of(schema, node)).collect()))
+    Ok(PartialStep::Lock(nodes.iter().map(|node| NamedPath::from_key_path(schema, node)).collect()))
 }
 
 /// Returns the error for a lock on all of running, if a session other than `except` has locked a part of it.

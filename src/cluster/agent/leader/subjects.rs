@@ -30,7 +30,7 @@ pub(super) fn undone(ctx: &AgentContext) -> Option<Arc<Evaluated>> {
     let head = to_decide_on(ctx)?;
     let restored = head.confirmed.as_ref().map(|it| it.restored(&head.running, ctx.rules));
     let (views, after) =
-        (Views::of(head, &ctx.parameters.name), restored.unwrap_or_else(|| head.running.clone()));
+        (Views::new(head, &ctx.parameters.name), restored.unwrap_or_else(|| head.running.clone()));
     Some(Arc::new(Evaluated::restored(&ctx.schema, head.revision, views, after)))
 }
 
@@ -76,7 +76,7 @@ pub(super) fn evaluation_on_head(
     subject: Subject,
 ) -> Option<Evaluation> {
     let head = to_decide_on(ctx)?;
-    let views = Views::of(head, member_for(ctx, head, request, Rule::ViewOfOrigin));
+    let views = Views::new(head, member_for(ctx, head, request, Rule::ViewOfOrigin));
     let requester = request.session().and_then(|_| ctx.rights.requester(&request.identity));
     let is_amendable = head
         .members
@@ -86,7 +86,7 @@ pub(super) fn evaluation_on_head(
         || ctx.validator_copies(head).any(|copy| copy.options.amends);
     Some(Evaluation {
         requester,
-        author: Author::of(&ctx.schema, head, request),
+        author: Author::for_request(&ctx.schema, head, request),
         is_amendable,
         ..ctx.evaluation_on(head.revision, views, subject)
     })

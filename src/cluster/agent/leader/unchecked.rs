@@ -73,7 +73,7 @@ pub(super) fn unchecked_validators<'a>(
                 !validated.contains(&it.name)
                     && it.checks.iter().any(|path| touches(schema, path, changed))
             };
-            names.extend(devices.of(*incarnation).filter(is_missed).map(|it| &*it.name));
+            names.extend(devices.for_member(*incarnation).filter(is_missed).map(|it| &*it.name));
         }
 
         // A member that is down has no report, but the log has the validators that it had.

@@ -390,7 +390,8 @@ impl MemberRole {
             if let Some(&of) = it.calls.front() {
                 it.presence = Attendance::Late;
                 let reason = format!("it did not answer within {} ms", it.allowed_ms());
-                let call = HookCall { participant: it.connection, call: Hook::Late { of } };
+                let call =
+                    HookCall { participant: it.connection, call: Hook::Late { call_id: of } };
                 ctx.effects.hooks.push(call);
                 ctx.report_validator(&it.registration.name, false);
                 self.refuse_for(ctx, number, &reason);

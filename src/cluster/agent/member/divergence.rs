@@ -304,8 +304,8 @@ impl MemberRole {
         };
         let agree: BTreeSet<Incarnation> = voters.iter().copied().filter(agrees).collect();
         let silent = voters.iter().any(|it| !agree.contains(it) && !claims.contains_key(it));
-        let of_the_same = |claim: &Claim| claims.values().filter(|other| *other == claim).count();
-        let greatest = claims.values().map(of_the_same).max().unwrap_or(0);
+        let group_size = |claim: &Claim| claims.values().filter(|other| *other == claim).count();
+        let greatest = claims.values().map(group_size).max().unwrap_or(0);
         is_majority(ctx, &agree) || !silent && agree.len() >= greatest
     }
 

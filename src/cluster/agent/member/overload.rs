@@ -32,8 +32,8 @@ pub enum Measured {
 /// The averages that are over their limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::agent) struct Slowness {
-    pub(in crate::agent) of_disk: bool,
-    pub(in crate::agent) of_thread: bool,
+    pub(in crate::agent) is_disk_slow: bool,
+    pub(in crate::agent) is_thread_slow: bool,
 }
 
 /// The maximum value that counts for a single measurement, as a multiple of the limit. So two slow
@@ -146,7 +146,7 @@ impl MemberRole {
     /// Returns which parts of this node are too slow.
     pub(in crate::agent) fn slowness(&self) -> Slowness {
         let Overload { disk, thread, .. } = &self.overload;
-        Slowness { of_disk: disk.is_over, of_thread: thread.is_over }
+        Slowness { is_disk_slow: disk.is_over, is_thread_slow: thread.is_over }
     }
 
     /// Records that the process was asked to end. From now on, this node should not lead.

@@ -134,7 +134,7 @@ impl MemberRole {
         let read = |bytes: Vec<u8>| {
             let tree = decode_tree(&bytes, &ctx.schema, ctx.state.running.shared.seed)?;
             match check_values(&ctx.schema, tree.root.as_ref(), &Steps::only(u64::MAX)) {
-                Ok(Err(error)) => Err(ctx.first_error(&fault::of_data(vec![error]), &[])),
+                Ok(Err(error)) => Err(ctx.first_error(&fault::from_data_errors(vec![error]), &[])),
                 Ok(Ok(())) | Err(Stopped) => Ok(tree),
             }
         };
@@ -233,7 +233,7 @@ impl MemberRole {
         subject: Subject,
         back_to: Option<Revision>,
     ) {
-        let mut views = Views::of(&ctx.state, ctx.own_name());
+        let mut views = Views::new(&ctx.state, ctx.own_name());
         views.running =
             views.running.with_view(&views.member, self.in_force(ctx), ctx.rules.local_owner());
         let evaluation = ctx.evaluation_on(ctx.state.revision, views, subject);
@@ -419,7 +419,8 @@ impl MemberRole {
             parameters,
             confirms: false,
         };
-        let mut order = Order::of_agent(ctx.now, Task::Provisional, RequestContent::of(change));
+        let mut order =
+            Order::for_task(ctx.now, Task::Provisional, RequestContent::from_change(change));
         order.identity.user = user.clone();
         order.comment = Some(match back_to {
             Some(revision) => format!("rollback to revision {revision}, made without a leader"),

@@ -166,8 +166,8 @@ impl Participants {
     pub(super) fn deadline_of(&self, answering: &Answering) -> Option<Timestamp> {
         let due = answering.request.due;
         if answering.progress != ValidationStage::Agreed {
-            let of_call = answering.open_call.and_then(|call| self.deadline_of_call(call));
-            return Some(of_call.map_or(due, |until| until.min(due)));
+            let call_deadline = answering.open_call.and_then(|call| self.deadline_of_call(call));
+            return Some(call_deadline.map_or(due, |until| until.min(due)));
         }
         // The lease lasts at least as long as the leader may wait for other members.
         let lease = answering.until.max(due.plus_ms(PREPARE_TIMEOUT_MS));
@@ -372,7 +372,8 @@ impl MemberRole {
         for it in &released {
             let calls =
                 participants.open_validation(it).into_iter().chain(it.prepared.iter().copied());
-            let abort = |(participant, of)| HookCall { participant, call: Hook::Abort { of } };
+            let abort =
+                |(participant, of)| HookCall { participant, call: Hook::Abort { call_id: of } };
             ctx.effects.hooks.extend(calls.map(abort));
         }
         released
@@ -491,11 +492,14 @@ impl MemberRole {
         }
         for (participant, of) in decided.prepared {
             let is_open = decided.open_call.is_some_and(|call| call.id == of);
-            let call = if is_open { Hook::Abort { of } } else { Hook::Decided { of } };
+            let call =
+                if is_open { Hook::Abort { call_id: of } } else { Hook::Decided { call_id: of } };
             if participant >= ParticipantId::FIRST_CONNECTION {
                 ctx.effects.hooks.push(HookCall { participant, call });
             } else if let Some(linked) = self.participants.with_pipeline(participant) {
-                ctx.effects.hooks.push(HookCall { participant, call: Hook::Decided { of } });
+                ctx.effects
+                    .hooks
+                    .push(HookCall { participant, call: Hook::Decided { call_id: of } });
                 concerned.extend(Some(linked.number()).filter(|it| !concerned.contains(it)));
             }
         }

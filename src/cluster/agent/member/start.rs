@@ -19,7 +19,7 @@ pub const WAY_OUT: &str = "start with the earlier models, change the data that d
 #[derive(Debug, Clone)]
 pub struct Conversion {
     /// The digest of the data before the conversion.
-    pub of: Digest,
+    pub source_digest: Digest,
     /// The converted content of running and the comment for the history, or `None` if the data fit
     /// as they are.
     pub data: Option<(Running, String)>,
@@ -98,12 +98,12 @@ impl MemberRole {
             // may have mandatory nodes.
             _ if state.revision == Revision(0) => Ok(None),
             None if state.previous_schema.is_none() => check_fit(ctx),
-            Some(made) if made.of == state.running.digest(state.models(own)) => {
+            Some(made) if made.source_digest == state.running.digest(state.models(own)) => {
                 Ok(made.data.as_ref().map(|(running, comment)| {
                     let mut tree = Vec::new();
                     let mut keep = |chunk: &[u8]| tree.extend_from_slice(chunk);
                     encode_tree(&running.shared, &**own, &mut keep);
-                    let local = LocalDifference::of(running, own);
+                    let local = LocalDifference::from_running(running, own);
                     Box::new(NewData { at: ctx.now.wall, comment: comment.clone(), tree, local })
                 }))
             }

@@ -119,7 +119,9 @@ impl Peers {
         let reported = self.contacts.values().filter_map(|contact| contact.confirmed);
         let own = core.confirmed_age(now);
         let any = !core.rules.hold(Rule::AgeOfGeneration);
-        let ages = reported.chain(own).filter(|(of, _)| *of == generation || any);
+        let ages = reported
+            .chain(own)
+            .filter(|(reported_generation, _)| *reported_generation == generation || any);
         ages.map(|(_, elapsed)| elapsed).max().unwrap_or(0)
     }
 
@@ -180,6 +182,6 @@ impl Peers {
         generation: LogIndex,
     ) -> bool {
         let reported = self.contacts.get(&member).and_then(|contact| contact.confirmed);
-        reported.is_some_and(|(of, _)| of == generation)
+        reported.is_some_and(|(reported_generation, _)| reported_generation == generation)
     }
 }

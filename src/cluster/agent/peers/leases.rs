@@ -52,7 +52,7 @@ impl Peers {
                 is_short: core.node.lacks_space() || cannot_read,
                 ..core.free_space
             },
-            last_seen: self.leader_clock.filter(|(of, _)| *of == term),
+            last_seen: self.leader_clock.filter(|(in_term, _)| *in_term == term),
         };
         core.effects.sends.push(ToPeer { to, message: PeerMessage::Keepalive(keepalive) });
     }
@@ -95,8 +95,8 @@ impl Peers {
         contact.applied = contact.applied.max(keepalive.applied);
         contact.confirmed = keepalive.confirmed;
         contact.overloaded = keepalive.overloaded;
-        if let Some((of, at)) = keepalive.last_seen
-            && of == term
+        if let Some((in_term, at)) = keepalive.last_seen
+            && in_term == term
         {
             contact.answered = contact.answered.max(Some(at));
         }
@@ -175,8 +175,10 @@ impl Peers {
         }
 
         self.disks_full.clone_from(&ok.disks_full);
-        self.leader_clock =
-            self.leader_clock.filter(|(of, _)| *of == ok.term).max(Some((ok.term, ok.at)));
+        self.leader_clock = self
+            .leader_clock
+            .filter(|(in_term, _)| *in_term == ok.term)
+            .max(Some((ok.term, ok.at)));
         if core.node.lacks_space() {
             if ok.commit > core.node.last_index() {
                 core.view_is_stale |= self.missed.replace(ok.commit).is_none();
@@ -211,7 +213,7 @@ impl Peers {
     pub(super) fn proven(&self, core: &Core) -> Option<Timestamp> {
         let conf = core.node.conf_state();
         let own = core.parameters.incarnation;
-        let of = |voters: &[Incarnation]| {
+        let majority_time = |voters: &[Incarnation]| {
             let mut answered: Vec<Option<Timestamp>> = voters
                 .iter()
                 .map(|voter| {
@@ -224,8 +226,12 @@ impl Peers {
             answered.sort_unstable_by(|a, b| b.cmp(a));
             answered.get(voters.len() / 2).copied().flatten()
         };
-        let current = of(&conf.voters)?;
-        if conf.is_joint() { Some(current.min(of(&conf.voters_outgoing)?)) } else { Some(current) }
+        let current = majority_time(&conf.voters)?;
+        if conf.is_joint() {
+            Some(current.min(majority_time(&conf.voters_outgoing)?))
+        } else {
+            Some(current)
+        }
     }
 
     /// Returns the time until which readers may use the view of this node.

@@ -263,7 +263,7 @@ fn hand_over_if_outdone(core: &mut Core, peers: &mut Peers) {
     if core.now.monotonic.ms_since(since) < BROKEN_LINK_MS {
         peers.links.outdone_since = Some(since);
     } else if core.node.transferring_to().is_none() && core.node.transfer_leader(to).is_ok() {
-        if peers.preferences.of(core.now.monotonic, to) > core.parameters.preference {
+        if peers.preferences.effective(core.now.monotonic, to) > core.parameters.preference {
             return logging::info!(
                 to = to.0,
                 "another voter is preferred: leadership is handed over"
@@ -289,7 +289,7 @@ fn better_connected_voter(core: &Core, peers: &Peers) -> Option<Incarnation> {
         let steady = reached.filter(|other| !broken.contains(&link(*member, **other)));
         let preference = match *member == core.parameters.incarnation {
             true => core.parameters.preference,
-            false => peers.preferences.of(core.now.monotonic, *member),
+            false => peers.preferences.effective(core.now.monotonic, *member),
         };
         let to_voters = steady.clone().filter(|other| voters.contains(other)).count();
         Some((

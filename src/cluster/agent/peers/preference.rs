@@ -29,7 +29,7 @@ impl Preferences {
     }
 
     /// Returns the preference of a member that has been fit for long enough, and otherwise the lowest one.
-    pub(super) fn of(&self, now: Timestamp, member: Incarnation) -> u8 {
+    pub(super) fn effective(&self, now: Timestamp, member: Incarnation) -> u8 {
         self.recent(now, member)
             .filter(|it| now.ms_since(it.since) >= PREFERENCE_FIT_MS)
             .map_or(0, |it| it.preference)
@@ -50,9 +50,9 @@ mod tests {
         let mut counted = Vec::new();
         for ms in (0..10_000).chain(11_000..=41_000).step_by(250) {
             preferences.record(Timestamp(ms), member, 7);
-            counted.extend((preferences.of(Timestamp(ms), member) == 7).then_some(ms));
+            counted.extend((preferences.effective(Timestamp(ms), member) == 7).then_some(ms));
         }
         assert_eq!(counted, [41_000]);
-        assert_eq!(preferences.of(Timestamp(42_000), member), 0);
+        assert_eq!(preferences.effective(Timestamp(42_000), member), 0);
     }
 }

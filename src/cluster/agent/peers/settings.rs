@@ -50,7 +50,7 @@ impl SettingsExchange {
     pub(in crate::agent) fn record_member_info(
         &mut self,
         core: &mut Core,
-        of: Incarnation,
+        sender: Incarnation,
         settings: &CommonSettings,
     ) {
         let state = &core.state;
@@ -58,9 +58,9 @@ impl SettingsExchange {
             state.member(*member).is_some() || member.0 >= state.next_incarnation
         };
         let info = decode_member_info(settings);
-        if self.member_info.get(&of) != Some(&info) || !self.member_info.keys().all(stays) {
+        if self.member_info.get(&sender) != Some(&info) || !self.member_info.keys().all(stays) {
             let all = Arc::make_mut(&mut self.member_info);
-            all.insert(of, info);
+            all.insert(sender, info);
             all.retain(|member, _| stays(member));
             core.view_is_stale = true;
         }
@@ -212,17 +212,17 @@ mod tests {
 
     #[test]
     fn settings_are_told_once_and_compared_as_far_as_both_have_them() {
-        let of = |pairs: &[(&str, &str)]| {
+        let settings = |pairs: &[(&str, &str)]| {
             pairs.iter().map(|(name, it)| ((*name).to_owned(), (*it).to_owned())).collect()
         };
         let (mut exchange, other, mut sends) =
             (SettingsExchange::default(), Incarnation(2), Vec::new());
-        exchange.on_settings(other, of(&[("a", "1"), ("b", "1")]));
+        exchange.on_settings(other, settings(&[("a", "1"), ("b", "1")]));
         for (value, sent, expected) in
             [("1", 1, None), ("1", 1, None), ("2", 2, Some("a (1 there, 2 here)"))]
         {
             exchange.update(
-                of(&[("a", value), ("c", "1")]),
+                settings(&[("a", value), ("c", "1")]),
                 crate::level::NEWEST,
                 &[other].into(),
                 &mut sends,

@@ -39,7 +39,7 @@ struct LeaderFailure {
     earlier: Option<DeviceBacklog>,
     /// The lacks of a successor that has done better. The member may have been repaired, so it counts as
     /// that good until its next try.
-    of_successor: Option<DeviceBacklog>,
+    successor_unapplied: Option<DeviceBacklog>,
 }
 
 impl LeaderFailures {
@@ -103,7 +103,7 @@ impl LeaderFailures {
         let contents = contents(core, leader, &unapplied);
         self.tried.insert(
             leader,
-            LeaderFailure { term, unapplied, contents, earlier, of_successor: None },
+            LeaderFailure { term, unapplied, contents, earlier, successor_unapplied: None },
         );
     }
 
@@ -124,7 +124,7 @@ impl LeaderFailures {
 
 impl LeaderFailure {
     fn expected(&self) -> &DeviceBacklog {
-        self.of_successor.as_ref().unwrap_or(&self.unapplied)
+        self.successor_unapplied.as_ref().unwrap_or(&self.unapplied)
     }
 
     /// Takes the lacks of a leader that has had the time to meet the same trouble.
@@ -137,7 +137,7 @@ impl LeaderFailure {
             .as_ref()
             .is_some_and(|it| !is_less(it, &self.unapplied) && !is_less(&self.unapplied, it));
         if !is_relapse && is_less(leader, self.expected()) {
-            self.of_successor = Some(leader.clone());
+            self.successor_unapplied = Some(leader.clone());
         }
     }
 }

@@ -60,8 +60,8 @@ impl StartRecord {
                 ))
             };
         let conversion = match self.conversion {
-            Some(ConversionRecord { of, data: converted }) => {
-                Some(Conversion { of, data: converted.map(data).transpose()? })
+            Some(ConversionRecord { source_schema: of, data: converted }) => {
+                Some(Conversion { source_digest: of, data: converted.map(data).transpose()? })
             }
             None => None,
         };

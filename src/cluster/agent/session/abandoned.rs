@@ -42,6 +42,6 @@ impl SessionRole {
         let nobody =
             SessionKey { incarnation: txid.incarnation, boot: txid.boot, id: SessionId(0) };
         let content = RequestContent::SessionEnd(nobody);
-        self.order(ctx, Order::of_agent(ctx.now, Task::SessionEnd, content));
+        self.order(ctx, Order::for_task(ctx.now, Task::SessionEnd, content));
     }
 }

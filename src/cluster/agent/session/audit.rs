@@ -197,7 +197,7 @@ fn warn_of_lost_access(ctx: &AgentContext, before: &Running) {
         }
     };
 
-    let has_rule_lists = |tree| Nacm::of(schema, tree).is_some_and(Nacm::has_rule_lists);
+    let has_rule_lists = |tree| Nacm::from_tree(schema, tree).is_some_and(Nacm::has_rule_lists);
     if has_rules(schema, &before) && !has_rules(schema, &after) {
         logging::warn!(
             undo = undo(),

@@ -100,7 +100,7 @@ impl NodeCandidate {
         self.editors.add(Editor { session, user, member, at: ctx.now.wall });
 
         let commit = self.undoing.as_ref().map(|it| it.commit);
-        let commit = commit.or(ctx.state.confirmed.as_ref().map(PendingCommitId::of));
+        let commit = commit.or(ctx.state.confirmed.as_ref().map(PendingCommitId::from_pending));
         self.candidate = edited;
         self.editor = Some(session);
         self.rollback_state.record_edit(&ctx.schema, &self.candidate, session, commit);
@@ -191,7 +191,7 @@ impl SessionRole {
         end: ConfirmedCommitEnd,
     ) {
         let Some(own) = &mut self.candidate else { return };
-        let pending = ctx.state.confirmed.as_ref().map(PendingCommitId::of);
+        let pending = ctx.state.confirmed.as_ref().map(PendingCommitId::from_pending);
         let earlier = std::mem::replace(&mut own.confirmed_commit, pending);
 
         let has_ended =

@@ -172,7 +172,8 @@ impl SessionRole {
                 return Ok(None);
             }
             ClusterRequest::Rollback { revision } => {
-                let content = RequestContent::of(RequestedChange::Restore(Revision(revision)));
+                let content =
+                    RequestContent::from_change(RequestedChange::Restore(Revision(revision)));
                 let comment = Some(format!("rollback to revision {revision}"));
                 self.order(ctx, Order { comment, ..self.order_of(ctx, from, content) });
                 return Ok(None);
@@ -196,7 +197,7 @@ impl SessionRole {
         }
 
         let content = RequestContent::Control(Box::new(Control::Logins(change)));
-        let order = Order::of_agent(ctx.now, Task::SessionEnd, content);
+        let order = Order::for_task(ctx.now, Task::SessionEnd, content);
         self.order(ctx, Order { reply: Some(reply), ..order });
     }
 
@@ -246,7 +247,7 @@ impl SessionRole {
         let applicant = Applicant { token, name, address, schema_id, key, newest_level };
         let body = Control::Join(applicant);
         let mut order =
-            Order::of_agent(ctx.now, Task::Membership, RequestContent::Control(Box::new(body)));
+            Order::for_task(ctx.now, Task::Membership, RequestContent::Control(Box::new(body)));
         order.reply = Some(reply);
         self.order(ctx, order);
     }
@@ -270,7 +271,7 @@ impl SessionRole {
             let body =
                 Control::Invite(self.new_token(ctx.now, secret, JOIN_TOKEN_DEFAULT_S), invitee);
             let order =
-                Order::of_agent(ctx.now, Task::Membership, RequestContent::Control(Box::new(body)));
+                Order::for_task(ctx.now, Task::Membership, RequestContent::Control(Box::new(body)));
             return self.order(ctx, Order { reply: Some(reply), ..order });
         };
         ctx.answer(reply, Answer::Refused(refusal.to_owned()));
@@ -288,8 +289,10 @@ impl SessionRole {
         };
         match &**body {
             Control::Partial(_) => {
-                let mut own =
-                    request.session().into_iter().flat_map(|it| ctx.state.partial_locks.of(it));
+                let mut own = request
+                    .session()
+                    .into_iter()
+                    .flat_map(|it| ctx.state.partial_locks.held_by(it));
                 let granted = own.find(|(_, lock)| lock.grant.txid == request.txid());
                 granted
                     .map_or(Answer::Ok, |(id, _)| Answer::Output(vec![("lock-id", id.to_string())]))
@@ -315,7 +318,7 @@ impl SessionRole {
                             authority: cluster_identity.authority.clone(),
                             members: MemberList {
                                 learners: learners.filter(|it| *it != incarnation).collect(),
-                                ..MemberList::of(&ctx.state, ctx.applied)
+                                ..MemberList::from_state(&ctx.state, ctx.applied)
                             },
                         }))
                     }

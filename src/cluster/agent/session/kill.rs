@@ -57,8 +57,8 @@ impl SessionRole {
             return Ok(());
         }
         let known = ctx.state.session(target).filter(|session| ctx.state.is_alive(*session));
-        let of_another = |session: &SessionKey| session.incarnation != ctx.parameters.incarnation;
-        let session = known.filter(of_another).ok_or_else(|| fault::no_session(target))?;
+        let is_remote = |session: &SessionKey| session.incarnation != ctx.parameters.incarnation;
+        let session = known.filter(is_remote).ok_or_else(|| fault::no_session(target))?;
         let until = ctx.now.monotonic.plus_ms(SESSION_QUERY_MS);
         let kill = Kill { session, by, until };
         let to = session.incarnation;

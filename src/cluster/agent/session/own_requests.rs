@@ -23,7 +23,7 @@ impl SessionRole {
     /// Makes a request about the membership, for which no client waits.
     pub(in crate::agent) fn order_control(&mut self, ctx: &mut AgentContext, body: Control) {
         let content = RequestContent::Control(Box::new(body));
-        self.order(ctx, Order::of_agent(ctx.now, Task::Membership, content));
+        self.order(ctx, Order::for_task(ctx.now, Task::Membership, content));
     }
 
     /// Requests the commit of the initial configuration, if running is empty.
@@ -34,10 +34,10 @@ impl SessionRole {
             return;
         }
 
-        let mut order = Order::of_agent(
+        let mut order = Order::for_task(
             ctx.now,
             Task::InitialConfiguration,
-            RequestContent::of(asked::RequestedChange::Initial(edit.into())),
+            RequestContent::from_change(asked::RequestedChange::Initial(edit.into())),
         );
         order.comment = Some("initial configuration".to_owned());
         self.order(ctx, order);
@@ -61,8 +61,8 @@ impl SessionRole {
                 "it is not known yet whether the cluster has a configuration".to_owned(),
             )
         } else {
-            let content = RequestContent::of(asked::RequestedChange::Initial(edit.into()));
-            let mut order = Order::of_agent(ctx.now, Task::InitialConfiguration, content);
+            let content = RequestContent::from_change(asked::RequestedChange::Initial(edit.into()));
+            let mut order = Order::for_task(ctx.now, Task::InitialConfiguration, content);
             (order.reply, order.identity.user) = (Some(reply), user);
             order.comment = Some("first configuration".to_owned());
             return self.order(ctx, order);
@@ -75,7 +75,7 @@ impl SessionRole {
         let keys = &ctx.parameters.host_keys;
         if ctx.state.cluster_identity.is_none() && !keys.private.is_empty() {
             let content = RequestContent::Control(Box::new(Control::HostKeys(Arc::clone(keys))));
-            self.order(ctx, Order::of_agent(ctx.now, Task::Membership, content));
+            self.order(ctx, Order::for_task(ctx.now, Task::Membership, content));
         }
     }
 
@@ -88,7 +88,7 @@ impl SessionRole {
             && !self.has_pending(is_report)
         {
             let content = RequestContent::Control(Box::new(Control::Switch(Switch::Leads(leads))));
-            self.order(ctx, Order::of_agent(ctx.now, Task::Membership, content));
+            self.order(ctx, Order::for_task(ctx.now, Task::Membership, content));
         }
     }
 

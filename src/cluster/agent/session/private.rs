@@ -30,8 +30,11 @@ impl SessionRole {
         if kind == TransactionKind::Validate {
             let content =
                 ValidatedContent::Tree(candidate.tree().clone(), candidate.explicit().clone());
-            let order =
-                self.order_of(ctx, from, RequestContent::of(RequestedChange::Validate(content)));
+            let order = self.order_of(
+                ctx,
+                from,
+                RequestContent::from_change(RequestedChange::Validate(content)),
+            );
             return self.order(ctx, Order { test_only: true, ..order });
         }
         if let Some(parameters) = commit.map(parameters_of) {
@@ -40,7 +43,7 @@ impl SessionRole {
                 self.knows_name(ctx, from.session) || may_confirm(ctx, from.session, &parameters);
             let change =
                 RequestedChange::Candidate { candidate: Box::new(candidate), parameters, confirms };
-            let order = self.order_of(ctx, from, RequestContent::of(change));
+            let order = self.order_of(ctx, from, RequestContent::from_change(change));
             return self
                 .order(ctx, Order { comment, test_only: kind == TransactionKind::Check, ..order });
         }
@@ -78,7 +81,7 @@ impl SessionRole {
             let parameters = CommitParameters { confirmed, persist_id };
             RequestedChange::Candidate { candidate: Box::new(candidate), parameters, confirms }
         };
-        let order = self.order_of(ctx, from, RequestContent::of(change));
+        let order = self.order_of(ctx, from, RequestContent::from_change(change));
         self.order(ctx, Order { comment, test_only: kind == TransactionKind::Check, ..order });
     }
 
@@ -95,7 +98,7 @@ impl SessionRole {
             (ctx.state.confirmed.as_ref()?, &self.open.get(&session.id)?.client);
         let is_own = pending.holder.as_ref().is_some_and(|(user, _)| *user == client.identity.user);
         let id = pending.persist_id.clone().filter(|id| family_of(id) == Some(family));
-        let nacm = Nacm::of(ctx.state.models(&ctx.schema), &ctx.state.running.shared);
+        let nacm = Nacm::from_tree(ctx.state.models(&ctx.schema), &ctx.state.running.shared);
         let is_admin =
             client.admin || nacm.is_some_and(|nacm| nacm.has_in_admin_group(&client.identity));
         id.filter(|_| is_own || is_admin && !has_edits)

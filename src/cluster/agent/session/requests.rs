@@ -151,7 +151,7 @@ impl SessionRole {
         change: RequestedChange,
         test_only: bool,
     ) {
-        let mut order = self.order_of(ctx, from, RequestContent::of(change));
+        let mut order = self.order_of(ctx, from, RequestContent::from_change(change));
         order.test_only = test_only;
         self.order(ctx, order);
     }
@@ -159,7 +159,7 @@ impl SessionRole {
     /// Requests a change of running that commits the whole candidate. The candidate is busy until
     /// there is an outcome. If the change takes place, the candidate has no changes afterwards.
     fn order_commit(&mut self, ctx: &mut AgentContext, from: Sender, change: RequestedChange) {
-        let mut order = self.order_of(ctx, from, RequestContent::of(change));
+        let mut order = self.order_of(ctx, from, RequestContent::from_change(change));
         order.candidate = true;
         self.set_candidate_busy();
         self.order(ctx, order);

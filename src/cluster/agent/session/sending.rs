@@ -249,7 +249,7 @@ fn encode_in_background(ctx: &mut AgentContext, on_way: OnWay, request: LeaderRe
     }
 
     logging::debug!(%txid, "encoding a change for the leader on a separate thread");
-    let views = Views::of(&ctx.state, request.member(&ctx.state));
+    let views = Views::new(&ctx.state, request.member(&ctx.state));
     let subject = Subject::ToLeader(Box::new(request), on_way);
     let evaluation = ctx.evaluation_on(ctx.state.revision, views, subject);
     ctx.evaluate_in_background(EvaluationPurpose::ToLeader { txid, on_way }, evaluation);

@@ -112,7 +112,7 @@ impl SessionRole {
         for session in left {
             self.order(
                 ctx,
-                Order::of_agent(ctx.now, Task::SessionEnd, RequestContent::SessionEnd(session)),
+                Order::for_task(ctx.now, Task::SessionEnd, RequestContent::SessionEnd(session)),
             );
         }
     }
@@ -138,7 +138,7 @@ impl SessionRole {
             return self.open_before_ready(ctx, reply, client);
         }
         if !client.identity.recovery
-            && Nacm::of(ctx.state.models(&ctx.schema), &ctx.state.running.shared)
+            && Nacm::from_tree(ctx.state.models(&ctx.schema), &ctx.state.running.shared)
                 .is_some_and(Nacm::needs_repair)
         {
             let why = "the access rules need repair: see `quorate cluster status`";

@@ -145,13 +145,13 @@ pub(super) fn check_own_edits(
 ) -> Result<(), Vec<RequestError>> {
     // The leader reports a loss of the logged candidate, and records that it has done so.
     let is_logged = ctx.shares_candidate() && ctx.losses.logged_in(&ctx.state).cause().is_some();
-    let of_session = ctx.losses.by_session.get_mut(&session).and_then(|lost| {
+    let session_cause = ctx.losses.by_session.get_mut(&session).and_then(|lost| {
         lost.notice();
         lost.cause().filter(|_| !is_logged)
     });
 
     ctx.losses.own_edits.notice();
-    match ctx.losses.own_edits.cause().or(of_session) {
+    match ctx.losses.own_edits.cause().or(session_cause) {
         Some(cause) => Err(vec![fault::candidate_discarded(cause)]),
         None => Ok(()),
     }

@@ -95,8 +95,9 @@ mod tests {
     /// Returns the answer to a push of version 5, after members have said which versions they hold.
     fn check(voters: &[u64], outgoing: &[u64], held: &[(u64, u64)]) -> String {
         let (mut bench, mut confirmations) = (Bench::new(), Confirmations::default());
-        let of = |voters: &[u64]| voters.iter().copied().map(Incarnation).collect();
-        (bench.conf.voters, bench.conf.voters_outgoing) = (of(voters), of(outgoing));
+        let incarnations = |voters: &[u64]| voters.iter().copied().map(Incarnation).collect();
+        (bench.conf.voters, bench.conf.voters_outgoing) =
+            (incarnations(voters), incarnations(outgoing));
         let serial = |number| Serial { boot: 1, number };
         confirmations.wait(
             &mut bench.ctx(),

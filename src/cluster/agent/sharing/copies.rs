@@ -54,7 +54,7 @@ pub struct KeptCopy {
 }
 
 impl CopyStore {
-    pub(super) fn of(kept: Vec<KeptCopy>) -> Self {
+    pub(super) fn from_kept(kept: Vec<KeptCopy>) -> Self {
         let mut store = Self::default();
         for KeptCopy { name, serial, kept_at, age_ms, bytes } in kept {
             store.serials.insert(name.clone(), serial);
@@ -286,7 +286,7 @@ mod tests {
     use super::{COPIES_BYTES_MAX, COPIES_MAX, COPY_RETRY_MS, CopyName, CopyStore, Incarnation};
     use super::{ReplyTo, Serial, SharedMessage, StateCopy};
 
-    fn of_n2() -> CopyName {
+    fn n2_copy() -> CopyName {
         (Incarnation(2), "leases".into())
     }
 
@@ -296,19 +296,23 @@ mod tests {
 
     fn arrives(store: &mut CopyStore, bench: &mut Bench, number: u64) {
         let copy = StateCopy::new(vec![7], bench.now, 500);
-        store.on_copy(&mut bench.ctx(), of_n2(), serial(number), copy);
+        store.on_copy(&mut bench.ctx(), n2_copy(), serial(number), copy);
     }
 
     #[test]
     fn a_member_fetches_one_version_at_a_time_and_confirms_it_to_its_writer() {
         let (mut bench, mut store) = (Bench::new(), CopyStore::default());
         for (holder, number) in [(2, 1), (2, 2), (3, 3)] {
-            store.on_holds(&mut bench.ctx(), Incarnation(holder), vec![(of_n2(), serial(number))]);
+            store.on_holds(
+                &mut bench.ctx(),
+                Incarnation(holder),
+                vec![(n2_copy(), serial(number))],
+            );
         }
-        assert_eq!(bench.sent(), [(2, SharedMessage::Wants(of_n2()))]);
-        let holds = |number| (2, SharedMessage::Holds(vec![(of_n2(), serial(number))]));
+        assert_eq!(bench.sent(), [(2, SharedMessage::Wants(n2_copy()))]);
+        let holds = |number| (2, SharedMessage::Holds(vec![(n2_copy(), serial(number))]));
         arrives(&mut store, &mut bench, 2);
-        assert_eq!(bench.sent(), [holds(2), (3, SharedMessage::Wants(of_n2()))]);
+        assert_eq!(bench.sent(), [holds(2), (3, SharedMessage::Wants(n2_copy()))]);
         arrives(&mut store, &mut bench, 3);
         arrives(&mut store, &mut bench, 1);
         assert_eq!(bench.sent(), [holds(3)]);
@@ -318,7 +322,7 @@ mod tests {
     fn a_member_asks_again_if_no_copy_comes() {
         let (mut bench, mut store) = (Bench::new(), CopyStore::default());
         for _ in 0..2 {
-            store.on_holds(&mut bench.ctx(), Incarnation(2), vec![(of_n2(), serial(1))]);
+            store.on_holds(&mut bench.ctx(), Incarnation(2), vec![(n2_copy(), serial(1))]);
             assert_eq!(bench.sent().len(), 1);
             bench.now = bench.now.plus_ms(COPY_RETRY_MS);
             store.look(&mut bench.ctx());
@@ -331,9 +335,9 @@ mod tests {
         bench.connected.remove(&Incarnation(2));
         arrives(&mut store, &mut bench, 1);
         bench.now = bench.now.plus_ms(100);
-        store.on_wants(&mut bench.ctx(), Incarnation(3), of_n2());
+        store.on_wants(&mut bench.ctx(), Incarnation(3), n2_copy());
         let copy =
-            SharedMessage::Copy { name: of_n2(), serial: serial(1), age_ms: 600, bytes: vec![7] };
+            SharedMessage::Copy { name: n2_copy(), serial: serial(1), age_ms: 600, bytes: vec![7] };
         assert_eq!(bench.sent(), [(3, copy)]);
         bench.state.members = bench.state.members.iter().take(1).cloned().collect();
         bench.now = bench.now.plus_ms(super::COPY_ORPHAN_MS);
@@ -353,7 +357,7 @@ mod tests {
         successor.incarnation = Incarnation(9);
         bench.state.members.push(successor);
         store.look(&mut bench.ctx());
-        assert!(store.published().keys().eq([&(Incarnation(9), of_n2().1)]));
+        assert!(store.published().keys().eq([&(Incarnation(9), n2_copy().1)]));
     }
 
     #[test]

@@ -18,7 +18,10 @@ pub(in crate::agent) struct KnownDevices {
 
 impl KnownDevices {
     /// Returns the applications of the other members, each with the name of its member.
-    pub(in crate::agent) fn of_others(&self, state: &State) -> Vec<(String, ApplicationReport)> {
+    pub(in crate::agent) fn remote_reports(
+        &self,
+        state: &State,
+    ) -> Vec<(String, ApplicationReport)> {
         let named = self.others.iter().filter_map(|(it, all)| Some((state.member(*it)?, all)));
         named
             .flat_map(|(member, all)| all.iter().map(|it| (member.name.to_string(), it.clone())))
@@ -41,7 +44,7 @@ impl KnownDevices {
         &self,
         member: Incarnation,
     ) -> impl Iterator<Item = (&str, Revision)> {
-        self.of(member).filter_map(|it| match it.fitness {
+        self.for_member(member).filter_map(|it| match it.fitness {
             Fitness::Stuck(revision) => Some((&*it.name, revision)),
             Fitness::Irrelevant | Fitness::Fit(_) | Fitness::Unfit => None,
         })
@@ -49,7 +52,7 @@ impl KnownDevices {
 
     /// Returns whether a required application of a member has just begun or ceased to have trouble.
     pub(in crate::agent) fn is_unsettled(&self, member: Incarnation) -> bool {
-        self.of(member).any(|it| it.fitness == Fitness::Unfit)
+        self.for_member(member).any(|it| it.fitness == Fitness::Unfit)
     }
 
     pub(in crate::agent) fn has_trouble(&self, member: Incarnation) -> bool {
@@ -57,7 +60,7 @@ impl KnownDevices {
     }
 
     pub(in crate::agent) fn unapplied(&self, member: Incarnation) -> DeviceBacklog {
-        DeviceBacklog::of_reports(self.of(member))
+        DeviceBacklog::from_reports(self.for_member(member))
     }
 
     /// Returns whether a member has applied the revisions that the `other` one is stuck with.
@@ -67,13 +70,13 @@ impl KnownDevices {
         other: Incarnation,
     ) -> bool {
         self.stuck(other).all(|(name, revision)| {
-            let mut alike = self.of(member).filter(|it| it.name == name);
+            let mut alike = self.for_member(member).filter(|it| it.name == name);
             alike.any(|it| matches!(it.fitness, Fitness::Fit(applied) if applied >= Some(revision)))
         })
     }
 
     /// Returns the applications of a member, which may be this one.
-    pub(in crate::agent) fn of(
+    pub(in crate::agent) fn for_member(
         &self,
         member: Incarnation,
     ) -> impl Iterator<Item = &ApplicationReport> {

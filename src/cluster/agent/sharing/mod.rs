@@ -164,7 +164,7 @@ fn outcome_unknown(message: String) -> RequestError {
 impl Sharing {
     /// Returns the mechanisms with the copies of the agent before a switch to new models.
     pub(in crate::agent) fn with_copies(kept: Vec<KeptCopy>) -> Self {
-        Self { copies: CopyStore::of(kept), ..Self::default() }
+        Self { copies: CopyStore::from_kept(kept), ..Self::default() }
     }
 
     /// Returns the copies for the agent after a switch.

@@ -131,7 +131,7 @@ impl Agent {
             vacated: self.ctx.peers.address.vacated_at_end(),
         };
         for to in self.ctx.peers.connected() {
-            if self.ctx.switchover.others.of(*to).is_some() {
+            if self.ctx.switchover.others.get(*to).is_some() {
                 self.ctx
                     .core
                     .effects

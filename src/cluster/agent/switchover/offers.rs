@@ -35,7 +35,7 @@ impl OfferExchange {
         self.received.retain(|member, (boot, _)| boots.get(member) == Some(boot));
     }
 
-    pub(super) fn of(&self, member: Incarnation) -> Option<&ModelOffer> {
+    pub(super) fn get(&self, member: Incarnation) -> Option<&ModelOffer> {
         self.received.get(&member).map(|(_, offer)| offer)
     }
 
@@ -75,8 +75,8 @@ mod tests {
         assert_eq!(sent, [1, 0, 1]);
         assert!(exchange.hear(other, 4, offer.clone()) && !exchange.hear(other, 4, offer.clone()));
         exchange.keep_of(&[(other, 4)].into());
-        assert_eq!(exchange.of(other), Some(&offer));
+        assert_eq!(exchange.get(other), Some(&offer));
         exchange.keep_of(&[(other, 5)].into());
-        assert_eq!(exchange.of(other), None);
+        assert_eq!(exchange.get(other), None);
     }
 }

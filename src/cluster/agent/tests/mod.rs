@@ -365,7 +365,7 @@ pub(super) fn set(schema: &Schema, target: Datastore, leaf: &str, value: Option<
 
 fn client() -> Client {
     Client {
-        identity: Identity::of_user("admin"),
+        identity: Identity::for_user("admin"),
         transport: Transport::Unix,
         source_host: None,
         admin: true,

@@ -105,7 +105,7 @@ impl LocalHead {
             .map(|pending| state.running.local_difference(&pending.base, schema));
         let kept = state.kept.local_ways_back(&state.running, schema);
         Self {
-            running: LocalDifference::of(&state.running, schema),
+            running: LocalDifference::from_running(&state.running, schema),
             confirmed: confirmed.unwrap_or_default(),
             kept: kept.filter(|(_, difference)| !difference.is_empty()).collect(),
         }
@@ -144,9 +144,9 @@ pub(super) fn with_later_parts(
         postcard::to_extend(&roles, &mut head).map_err(error)?;
     }
     if state.level >= SEEDS {
-        let of_learners =
+        let learner_tokens =
             state.tokens.iter().filter(|token| token.is_learner).map(|token| token.digest);
-        postcard::to_extend(&Vec::from_iter(of_learners), &mut head).map_err(error)?;
+        postcard::to_extend(&Vec::from_iter(learner_tokens), &mut head).map_err(error)?;
     }
     if state.level >= ONE_DEVICE {
         postcard::to_extend(&DeviceHead::from_state(state, schema), &mut head).map_err(error)?;

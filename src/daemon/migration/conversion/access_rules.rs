@@ -41,7 +41,7 @@ impl ModelChange<'_> {
 
         let mismatches = fitted.mismatches.iter().filter(|mismatch| is_in_rules(mismatch)).count();
         if mismatches > 0
-            && let Some(stored) = Nacm::of(&from, stored)
+            && let Some(stored) = Nacm::from_tree(&from, stored)
             && let Some(tree) = without_lost_permits(schema, &fitted.tree, stored, mismatches)
         {
             fitted.tree = tree;
@@ -50,7 +50,8 @@ impl ModelChange<'_> {
 
         is_damaged |= self.loses_denial(&from, stored);
         if is_damaged
-            && let Some(closed) = closed_for_repair(schema, &fitted.tree, Nacm::of(&from, stored))
+            && let Some(closed) =
+                closed_for_repair(schema, &fitted.tree, Nacm::from_tree(&from, stored))
         {
             tracing::warn!(
                 "access rules do not fit the new models. With these, only root is served, on the \
@@ -62,6 +63,6 @@ impl ModelChange<'_> {
     }
 
     pub(super) fn loses_denial(&self, from: &Schema, stored: &Tree) -> bool {
-        Nacm::of(from, stored).is_some_and(|nacm| denies_renamed_module(nacm, self.schema))
+        Nacm::from_tree(from, stored).is_some_and(|nacm| denies_renamed_module(nacm, self.schema))
     }
 }

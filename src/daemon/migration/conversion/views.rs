@@ -92,18 +92,19 @@ impl ModelChange<'_> {
         let first = views.first().map_or(&initial.tree, |(_, view)| view);
         let running = match source.layout() {
             Some(layout) => {
-                Running::of_views(Layout::fitted(self.schema, layout.paths()), first, &views)
+                Running::from_views(Layout::fitted(self.schema, layout.paths()), first, &views)
             }
             None => first.clone().into(),
         };
 
         let bytes = self.encoded_bytes(&running.shared)
-            + LocalDifference::of(&running, self.schema).bytes();
+            + LocalDifference::from_running(&running, self.schema).bytes();
         let keeps_layout = source.layout().map(|layout| layout.paths())
             == running.layout().map(|layout| layout.paths());
         let merges_views = !keeps_layout
             && views.iter().any(|(name, view)| !name.is_empty() && running.view(name) != *view);
-        let locks_out = Nacm::of(self.schema, &running.shared).is_some_and(Nacm::needs_repair);
+        let locks_out =
+            Nacm::from_tree(self.schema, &running.shared).is_some_and(Nacm::needs_repair);
         let stored = PreviousData { schema: from, parts: stored };
         Ok(ConvertedViews {
             running,

@@ -31,7 +31,7 @@ enum SetSize {
 }
 
 impl SetSize {
-    fn of(request: &[u8]) -> Self {
+    fn from_request(request: &[u8]) -> Self {
         // With the wildcard `...`, a few bytes can match much of the schema.
         let is_short =
             request.len() <= SHORT_MESSAGE_BYTES && memchr::memmem::find(request, b"...").is_none();
@@ -62,7 +62,7 @@ impl GnmiCall {
     /// Commits a Set, and returns its response.
     pub(super) async fn set(&self, request: Bytes) -> Result<Vec<u8>, Status> {
         let schema = Arc::clone(self.session.schema());
-        let size = SetSize::of(&request);
+        let size = SetSize::from_request(&request);
         let plan = Arc::new(self.parse_set(size, move || SetPlan::parse(&schema, request)).await?);
 
         for target in &plan.long_targets {

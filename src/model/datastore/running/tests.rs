@@ -58,7 +58,7 @@ fn members() -> MemberNames {
 
 /// Returns the configuration after each member has written its whole view, one after the other.
 fn written(classes: &[Option<bool>; PATHS.len()], views: [LeafNumbers; NAMES.len()]) -> Running {
-    let empty = Running::of_views(layout(classes), &Tree::empty(Seed(1)), &[]);
+    let empty = Running::from_views(layout(classes), &Tree::empty(Seed(1)), &[]);
     NAMES
         .iter()
         .zip(views)
@@ -97,7 +97,7 @@ proptest! {
     fn a_new_layout_changes_no_view_and_is_refused_only_if_it_would(old: [Option<bool>; 7], new: [Option<bool>; 7], views in values(2)) {
         let before = written(&old, views);
         let all: Vec<_> = NAMES.map(|name| (name.into(), before.view(name))).into();
-        let is_possible = views_of(&Running::of_views(layout(&new), &all[0].1, &all)) == views_of(&before);
+        let is_possible = views_of(&Running::from_views(layout(&new), &all[0].1, &all)) == views_of(&before);
         let after = before.with_layout(&SCHEMA, layout(&new), &members());
         prop_assert_eq!(after.ok().as_ref().map(views_of), is_possible.then(|| views_of(&before)));
     }

@@ -74,7 +74,7 @@ impl DefaultsCase {
 }
 
 impl Visibility for DefaultsCase {
-    fn of_node(&self, node: NodeId) -> Option<bool> {
+    fn for_node(&self, node: NodeId) -> Option<bool> {
         let has_instances = self.hidden.iter().any(|rule| rule.contains('/'));
         (!has_instances).then(|| !self.hidden.contains(&&*self.schema.node(node).name))
     }
@@ -85,7 +85,7 @@ impl Visibility for DefaultsCase {
         node: NodeId,
         value: Option<&str>,
     ) -> bool {
-        assert_eq!(self.of_node(node), None);
+        assert_eq!(self.for_node(node), None);
         let keys = entries
             .iter()
             .map(|(list, entry)| entry.leaf(*self.schema.keys(*list).first().unwrap()).unwrap());

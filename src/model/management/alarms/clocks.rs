@@ -14,13 +14,13 @@ pub struct ClockOffsets(pub BTreeMap<u64, i64>);
 impl ClockOffsets {
     /// Returns the offset of a clock with which most of the known ones agree. It is 0 if that of this
     /// node is one of them.
-    pub fn of_majority(&self) -> Option<i64> {
+    pub fn majority_offset(&self) -> Option<i64> {
         let all = || std::iter::once(0).chain(self.0.values().copied());
         all().find(|clock| 2 * all().filter(|other| agree(*clock, *other)).count() > all().count())
     }
 
     /// Returns the offset of a member. This node has none if it is alone.
-    pub fn of(&self, cluster: &ClusterState, member: u64) -> Option<i64> {
+    pub fn member_offset(&self, cluster: &ClusterState, member: u64) -> Option<i64> {
         let is_own = member == cluster.incarnation && cluster.members.len() > 1;
         self.0.get(&member).copied().or(is_own.then_some(0))
     }
@@ -28,7 +28,7 @@ impl ClockOffsets {
     /// Returns the alarm of this node about clocks, if it has one.
     pub fn alarm(&self, cluster: &ClusterState) -> Option<NodeAlarm> {
         let own = &cluster.node_name;
-        match self.of_majority() {
+        match self.majority_offset() {
             Some(0) => self.about_event_times(cluster),
             Some(offset) => {
                 let cause =
@@ -114,7 +114,7 @@ mod tests {
         ];
         for (offsets, expected) in cases {
             let all = ClockOffsets((1..).zip(offsets.iter().copied()).collect());
-            assert_eq!(all.of_majority(), expected, "{offsets:?}");
+            assert_eq!(all.majority_offset(), expected, "{offsets:?}");
         }
     }
 

@@ -11,7 +11,7 @@ const NAMED_MAX: usize = 8;
 #[derive(Debug, Clone, Default)]
 pub struct SubscriptionErrors {
     pub invalid: Vec<String>,
-    pub of_receivers: Vec<String>,
+    pub receiver_errors: Vec<String>,
     /// The receivers that got a message which some collectors truncate.
     pub long_messages: Vec<String>,
 }
@@ -38,8 +38,11 @@ impl SubscriptionErrors {
             "For such a collector, divide the data among several subscriptions with narrower filters.",
         );
 
-        let kinds =
-            [(invalid, &self.invalid), (failed, &self.of_receivers), (long, &self.long_messages)];
+        let kinds = [
+            (invalid, &self.invalid),
+            (failed, &self.receiver_errors),
+            (long, &self.long_messages),
+        ];
         kinds.into_iter().filter(|(_, errors)| !errors.is_empty()).map(|(alarm, errors)| {
             let named = Vec::from_iter(errors.iter().take(NAMED_MAX).map(String::as_str));
             NodeAlarm { detail: Some(named.join("; ")), ..alarm }

@@ -32,7 +32,7 @@ fn without_leader(members: Vec<MemberState>) -> ClusterState {
     ClusterState { leader: None, phase: NodePhase::Stale, ..state(members) }
 }
 
-fn of_node() -> Vec<Situation> {
+fn node_situations() -> Vec<Situation> {
     let phase = |phase| changed(|it| it.phase = phase);
     let access = |access| changed(|it| it.access_control = access);
     let secret = || Some("SECRET".to_owned());
@@ -78,7 +78,7 @@ fn of_node() -> Vec<Situation> {
     ]
 }
 
-fn of_members() -> Vec<Situation> {
+fn member_situations() -> Vec<Situation> {
     let with = |second, third| state(vec![own("n1"), second, third]);
     let strict = |state| ClusterState { policy: Policy::FullySynchronous, ..state };
     let witness = |member| MemberState { is_witness: true, ..member };
@@ -135,7 +135,7 @@ fn of_members() -> Vec<Situation> {
     ]
 }
 
-fn of_pairs() -> Vec<Situation> {
+fn pair_situations() -> Vec<Situation> {
     let with = |partner, pair: PairState| ClusterState {
         leader: pair.active.as_deref().map(str::to_owned),
         pair: Some(pair),
@@ -242,7 +242,7 @@ fn validator(is_released: bool) -> ValidatorState {
 }
 
 fn all_situations() -> Vec<(&'static str, Vec<NodeAlarm>)> {
-    let states = of_node().into_iter().chain(of_members()).chain(of_pairs());
+    let states = node_situations().into_iter().chain(member_situations()).chain(pair_situations());
     let of_clock = |state: &ClusterState| super::clocks::ClockOffsets::default().alarm(state);
     let states = states.map(|(name, state)| {
         (name, [alarms(&state, &[]), Vec::from_iter(of_clock(&state))].concat())
@@ -287,7 +287,12 @@ fn the_situations_produce_all_alarms_and_only_details_contain_data() {
     let ahead = ClusterState { events_ahead: Some(WallTime(0)), ..state(three()) };
     all.extend(super::clocks::ClockOffsets([(2, 0)].into()).alarm(&ahead));
     all.extend(
-        super::subscriptions::SubscriptionErrors { invalid, of_receivers, long_messages }.alarms(),
+        super::subscriptions::SubscriptionErrors {
+            invalid,
+            receiver_errors: of_receivers,
+            long_messages,
+        }
+        .alarms(),
     );
     let ids: BTreeSet<&str> = all.iter().map(|alarm| alarm.id).collect();
     assert_eq!(ids, ALARM_IDS.iter().copied().collect());

@@ -46,7 +46,7 @@ impl<'a> AuditWalk<'a> {
     fn trees(&mut self, before: &Tree, after: &Tree) -> Option<()> {
         let start = self.text.len();
         if let Ok(diff) = diff_within(before, after, &Steps::only(AUDIT_DIFF_STEPS_MAX))
-            && self.instances(ChangedContent::of([before, after], &diff)).is_some()
+            && self.instances(ChangedContent::from_diff([before, after], &diff)).is_some()
         {
             return Some(());
         }

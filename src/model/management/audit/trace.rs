@@ -24,7 +24,7 @@ pub struct TraceText<'a> {
 
 impl<'a> TraceText<'a> {
     /// Returns the text that `write` produces.
-    pub fn of(schema: &'a Schema, write: impl FnOnce(&mut Self) -> Option<()>) -> String {
+    pub fn build(schema: &'a Schema, write: impl FnOnce(&mut Self) -> Option<()>) -> String {
         let mut trace = Self { schema, text: String::new() };
         if write(&mut trace).is_none() {
             trace.text.push_str("...");

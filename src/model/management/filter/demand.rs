@@ -36,7 +36,7 @@ impl Demand {
     }
 
     /// Returns the demand for one instance.
-    pub fn of_instance(schema: &Schema, path: &InstancePath) -> Self {
+    pub fn for_instance(schema: &Schema, path: &InstancePath) -> Self {
         let mut demand = Self::default();
         demand.selected.insert(path.0.last().map(|step| step.node));
         for step in &path.0 {

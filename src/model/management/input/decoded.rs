@@ -27,7 +27,7 @@ impl Invocation {
     ///
     /// # Errors
     /// Its input is wrong, or it carries configuration data.
-    pub fn of(server: &Server, call: Call) -> Result<Self, RequestError> {
+    pub fn from_call(server: &Server, call: Call) -> Result<Self, RequestError> {
         let schema = &*server.schema;
         let (module, name) =
             (&*schema.module_of(call.operation).name, &*schema.node(call.operation).name);
@@ -36,7 +36,8 @@ impl Invocation {
         {
             return Ok(Self::Call(call));
         }
-        let at = Parameter::of_tree(schema, Child::Container(call.input.map_err(|error| *error)?));
+        let at =
+            Parameter::from_tree(schema, Child::Container(call.input.map_err(|error| *error)?));
         let mut input = DecodedInput { at, features: server.features };
         let parsed = match module {
             BASE_MODULE => input.control(name)?.map(Self::Request),
@@ -55,7 +56,7 @@ pub fn request_of_json(
     name: &str,
     input: Value,
 ) -> Result<Request, RequestError> {
-    DecodedInput { at: Parameter::of_json(input)?, features }
+    DecodedInput { at: Parameter::from_json(input)?, features }
         .control(name)?
         .ok_or_else(|| unsupported(name))
 }
@@ -65,7 +66,7 @@ pub fn request_of_json(
 /// # Errors
 /// The input is wrong.
 pub fn copy_of_json(features: Features, input: Value) -> Result<Request, RequestError> {
-    DecodedInput { at: Parameter::of_json(input)?, features }
+    DecodedInput { at: Parameter::from_json(input)?, features }
         .copy_config(|_, name| Err(unknown_element(name)))
 }
 
@@ -81,13 +82,13 @@ struct Parameter {
 
 impl Parameter {
     /// The recursion is as deep as the schema.
-    fn of_tree(schema: &Schema, data: Child) -> Self {
+    fn from_tree(schema: &Schema, data: Child) -> Self {
         let mut parameter = Self::default();
         match data {
             Child::Leaf(text) => parameter.text = text.into(),
             Child::Container(content) => {
-                parameter.children.extend(Instances::of(content.iter()).map(|child| {
-                    (schema.node(child.node).name.to_string(), Self::of_tree(schema, child.data))
+                parameter.children.extend(Instances::from_children(content.iter()).map(|child| {
+                    (schema.node(child.node).name.to_string(), Self::from_tree(schema, child.data))
                 }))
             }
             _ => {}
@@ -96,7 +97,7 @@ impl Parameter {
     }
 
     /// The parser of JSON limits the depth.
-    fn of_json(value: Value) -> Result<Self, RequestError> {
+    fn from_json(value: Value) -> Result<Self, RequestError> {
         let is_forbidden =
             |it| it < ' ' && !"\t\n\r".contains(it) || "\u{fffe}\u{ffff}".contains(it);
         let mut parameter = Self::default();
@@ -109,7 +110,7 @@ impl Parameter {
                     {
                         return Err(invalid_value("a name is not allowed"));
                     }
-                    parameter.children.push((name, Self::of_json(value)?));
+                    parameter.children.push((name, Self::from_json(value)?));
                 }
             }
             Value::String(text) if text.contains(is_forbidden) => {

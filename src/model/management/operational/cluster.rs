@@ -61,7 +61,7 @@ pub(crate) fn add_current(
         });
         top.list("member", &cluster.members, |entry, it| {
             member(entry, it);
-            let offset = supplied.clocks.of(cluster, it.incarnation);
+            let offset = supplied.clocks.member_offset(cluster, it.incarnation);
             entry.leaf_if("clock-offset", offset.map(|ms| ms.to_string()));
         });
         let https_addresses = server.https_addresses.get().into_iter().flatten();

@@ -61,7 +61,7 @@ impl Owner {
     }
 
     /// Returns the owner of a subscription, if it has one.
-    pub fn of(schema: &Schema, definition: &Definition) -> Option<Self> {
+    pub fn from_definition(schema: &Schema, definition: &Definition) -> Option<Self> {
         let node = owner_node(schema, definition.entry.node)?;
         let owner = Part::new(node, definition.entry.content.container(node)?);
 
@@ -114,8 +114,8 @@ impl Owner {
 
 impl<'s> OwnerWriter<'s> {
     /// Returns the writer, if the agent serves configured subscriptions with these models.
-    pub fn of(schema: &'s Schema) -> Option<Self> {
-        let nodes = SubscriptionNodes::of(schema)?;
+    pub fn from_schema(schema: &'s Schema) -> Option<Self> {
+        let nodes = SubscriptionNodes::from_schema(schema)?;
         Some(Self { nodes, node: owner_node(schema, nodes.list)? })
     }
 
@@ -150,13 +150,14 @@ impl<'s> OwnerWriter<'s> {
     /// Returns whether the owner in `changed` stays. Otherwise a rollback, an import or the change of a
     /// shared filter would send an administrator's data to an address that somebody else has chosen.
     fn leaves_owner(&self, before: &Tree, changed: &Definition, kind: ChangeKind) -> bool {
-        let Some(owner) = Owner::of(self.nodes.schema, changed) else { return false };
+        let Some(owner) = Owner::from_definition(self.nodes.schema, changed) else { return false };
         match kind {
             ChangeKind::Restricted => false,
             ChangeKind::ReplaceByAdministrator => true,
             ChangeKind::ByAdministrator => {
                 self.nodes.find(&before.root, changed.id).is_none_or(|old| {
-                    old.entry == changed.entry || Owner::of(self.nodes.schema, &old) != Some(owner)
+                    old.entry == changed.entry
+                        || Owner::from_definition(self.nodes.schema, &old) != Some(owner)
                 })
             }
         }

@@ -45,7 +45,7 @@ pub(super) fn original(schema: &Schema, node: NodeId, json: &str) -> Option<Stri
 }
 
 fn object_of(schema: &Schema, node: NodeId, xml: &str) -> Option<Map<String, Value>> {
-    let (content, _) = AnyElement::of_stored(schema, xml)?;
+    let (content, _) = AnyElement::from_stored(schema, xml)?;
     members_of(schema, schema.node(node).module, &content, schema.ancestors(node).count())
 }
 

@@ -33,7 +33,7 @@ pub(super) fn value_of(schema: &Schema, node: NodeId, xml: &str) -> Option<Strin
         return None;
     }
 
-    let (mut content, _) = AnyElement::of_stored(schema, xml)?;
+    let (mut content, _) = AnyElement::from_stored(schema, xml)?;
     let element = content.children.pop()?;
     let is_ours = *element.namespace == *NAMESPACE && *element.name == *ELEMENT;
     let is_json = serde_json::from_str::<IgnoredAny>(&element.text).is_ok();

@@ -50,7 +50,7 @@ impl JsonPrinter<'_> {
             }
             self.out.extend_from_slice(node.name.as_bytes());
             self.out.extend_from_slice(b"\":");
-            self.child(id, child, defaults.and_then(|_| self.late.of(id)))?;
+            self.child(id, child, defaults.and_then(|_| self.late.for_node(id)))?;
         }
         self.out.push(b'}');
         (self.progress)(self.out)
@@ -67,7 +67,8 @@ impl JsonPrinter<'_> {
             ChildRef::Any(xml) => push_string(self.out, xml),
             ChildRef::Container(data) => self.members(Some(id), data, defaults)?,
             ChildRef::List(list) => {
-                let defaults = if self.late.are_for(list) { self.late.of(id) } else { defaults };
+                let defaults =
+                    if self.late.are_for(list) { self.late.for_node(id) } else { defaults };
                 self.out.push(b'[');
                 for (at, (_, entry)) in list.iter().enumerate() {
                     self.out.extend((at > 0).then_some(b','));

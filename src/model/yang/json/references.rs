@@ -17,7 +17,7 @@ pub struct ReferredValues {
 }
 
 impl ReferredValues {
-    pub fn of(root: ContainerRef<'_>) -> Self {
+    pub fn new(root: ContainerRef<'_>) -> Self {
         Self { root: Some(root.to_owned()), by_target: BTreeMap::new() }
     }
 
@@ -145,7 +145,7 @@ mod tests {
         for leaf in ["own", "copy"] {
             let node = schema.children_named(None, leaf)[0];
             let mut out = Vec::new();
-            ReferredValues::of(root.as_ref()).push(&mut out, &schema, node, value);
+            ReferredValues::new(root.as_ref()).push(&mut out, &schema, node, value);
             assert_eq!(String::from_utf8(out).unwrap(), expected, "{leaf}");
         }
     }

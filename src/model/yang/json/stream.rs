@@ -120,7 +120,7 @@ impl JsonStream {
             after.as_ref().map_or_else(|| list.iter(), |key| list.iter_after(key)).enumerate()
         {
             out.extend((at > 0 || after.is_some()).then_some(b','));
-            push_value(out, &self.schema, node, AnnotatedValue::of(value).text);
+            push_value(out, &self.schema, node, AnnotatedValue::new(value).text);
             if out.len() >= until {
                 return self.open.push(JsonLevel::Values {
                     node,
@@ -154,7 +154,7 @@ impl JsonStream {
             object.next = Some(NodeId(node.0 + 1));
             match child {
                 ChildRef::Leaf(value) => {
-                    push_value(out, &self.schema, node, AnnotatedValue::of(value).text)
+                    push_value(out, &self.schema, node, AnnotatedValue::new(value).text)
                 }
                 ChildRef::Any(xml) => push_any(out, &self.schema, node, xml),
                 ChildRef::Container(data) => {
@@ -182,7 +182,7 @@ impl JsonStream {
     fn begin(&self, object: &mut OpenObject, out: &mut Vec<u8>) -> bool {
         out.push(b'{');
         if let Some(defaults) =
-            object.owner.filter(|_| object.adds_defaults).and_then(|it| self.late.of(it))
+            object.owner.filter(|_| object.adds_defaults).and_then(|it| self.late.for_node(it))
         {
             object.data = completed(object.data.clone(), defaults);
         }
@@ -226,7 +226,7 @@ impl JsonStream {
 }
 
 fn metadata(value: &str, inherited: Option<&str>) -> Option<String> {
-    let AnnotatedValue { origin, is_default, .. } = AnnotatedValue::of(value);
+    let AnnotatedValue { origin, is_default, .. } = AnnotatedValue::new(value);
     let origin =
         origin.or(inherited).map(|it| format!("\"ietf-origin:origin\":\"ietf-origin:{it}\""));
     let members = Vec::from_iter(

@@ -42,7 +42,7 @@ impl Schema {
         *self.texts_checksum.get_or_init(|| {
             let mut checksum = TextChecksum::default();
             // The texts have nothing that JSON cannot express, and a checksum takes all bytes.
-            ModelTexts::of(self).write_json(&mut checksum).unwrap_or_default();
+            ModelTexts::from_schema(self).write_json(&mut checksum).unwrap_or_default();
             checksum
         })
     }

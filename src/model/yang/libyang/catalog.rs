@@ -250,7 +250,7 @@ fn list(top: &Path, is_deep: bool, files: &mut ModuleFiles) -> Result<(), Compil
 /// Returns the digest that a catalog would note for an input now, or `None` if it cannot be read.
 pub(super) fn current_digest(input: ModuleInput, path: &Path) -> Option<Digest> {
     match input {
-        ModuleInput::File => read_bytes(path).as_deref().ok().map(Digest::of),
+        ModuleInput::File => read_bytes(path).as_deref().ok().map(Digest::from_content),
         ModuleInput::Listing { is_deep } => {
             let mut files = ModuleFiles::new();
             list(path, is_deep, &mut files).ok().map(|()| names_digest(path, &files))
@@ -266,7 +266,7 @@ fn names_digest(dir: &Path, files: &ModuleFiles) -> Digest {
         );
         names.push(0);
     }
-    Digest::of(&names)
+    Digest::from_content(&names)
 }
 
 /// Returns the content of a file as a text.

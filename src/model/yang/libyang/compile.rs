@@ -37,7 +37,7 @@ pub(super) fn schema(
     sources: &Sources,
     options: &CompileOptions,
 ) -> Result<Schema, CompileError> {
-    let draft = Draft::of(&context, sources, options)?;
+    let draft = Draft::from_context(&context, sources, options)?;
     #[cfg(not(test))]
     drop(context);
 
@@ -104,7 +104,7 @@ pub(super) fn schema(
 }
 
 fn mark_secrets(schema: &mut Schema, options: &CompileOptions) {
-    let mut secrets = SecretNodes::of(schema, &options.secret_paths);
+    let mut secrets = SecretNodes::from_schema(schema, &options.secret_paths);
     secrets.login_users.clone_from(&options.login_users);
     options.login_passwords.iter().for_each(|path| secrets.add_login_password(schema, path));
     secrets.add_references(schema);
@@ -156,7 +156,7 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    fn of(
+    fn from_context(
         context: &Context,
         sources: &Sources,
         options: &CompileOptions,
@@ -170,7 +170,7 @@ impl Draft {
             .iter()
             .map(|view| view.imports().into_iter().filter_map(number).collect())
             .collect();
-        let expansion = Expansion::of(&views, &modules)?;
+        let expansion = Expansion::examine(&views, &modules)?;
         let mut converter = SchemaConverter {
             types: Types::new(&views, &by_address),
             views: &views,

@@ -291,7 +291,7 @@ impl<'c> SchemaConverter<'_, 'c> {
         let order = if view.has(ffi::LYS_ORDBY_USER) { OrderedBy::User } else { OrderedBy::System };
         Ok(match view.kind() {
             StatementKind::Leaf => NodeKind::Leaf(Leaf {
-                type_id: self.types.of_node(view, module)?,
+                type_id: self.types.convert_node_type(view, module)?,
                 default: view.defaults().into_iter().next(),
                 mandatory,
                 key: None,
@@ -299,7 +299,7 @@ impl<'c> SchemaConverter<'_, 'c> {
             StatementKind::LeafList => {
                 let (min, max) = view.leaf_list().map_or((0, 0), |raw| (raw.min, raw.max));
                 NodeKind::LeafList(LeafList {
-                    type_id: self.types.of_node(view, module)?,
+                    type_id: self.types.convert_node_type(view, module)?,
                     defaults: view.defaults(),
                     order,
                     min_elements: min,

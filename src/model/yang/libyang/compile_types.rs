@@ -98,7 +98,7 @@ impl<'a, 'c> Types<'a, 'c> {
     }
 
     /// Returns the type of a leaf or leaf-list in `module`.
-    pub(super) fn of_node(
+    pub(super) fn convert_node_type(
         &mut self,
         node: NodeView<'c>,
         module: ModuleId,
@@ -302,7 +302,7 @@ impl<'a, 'c> Types<'a, 'c> {
     }
 
     fn handle(&mut self, view: TypeView<'c>) -> Result<TypeHandle, CompileError> {
-        let type_ = ForeignType::of(view);
+        let type_ = ForeignType::from_view(view);
         let next = TypeHandle(number(self.handles.len())?);
         let handle = *self.handles.entry(type_.clone()).or_insert(next);
         if handle == next {

@@ -82,9 +82,9 @@ impl Schema {
             return Ok(());
         }
         let mut errors = if parsed {
-            faults::of_validation(self, &tree, &errors)
+            faults::validation_errors(self, &tree, &errors)
         } else {
-            errors.iter().map(|error| faults::of_parsing(self, error)).collect()
+            errors.iter().map(|error| faults::parse_error(self, error)).collect()
         };
         errors.truncate(VALIDATION_ERRORS_MAX);
         Err(if errors.is_empty() { general("libyang reported no reason") } else { errors })

@@ -213,7 +213,7 @@ fn add_matchers(schema: &mut Schema) {
             continue;
         };
         for pattern in patterns {
-            let new = || Arc::new(PatternMatcher::of_valid(&pattern.source));
+            let new = || Arc::new(PatternMatcher::from_valid(&pattern.source));
             pattern.matcher = Arc::clone(matchers.entry(&*pattern.source).or_insert_with(new));
         }
     }

@@ -59,14 +59,14 @@ pub(super) fn adapt(module: &OutlineStatement, found: &mut Adaptation) {
             }
             name if of_confd(keyword) => {
                 found.patches.push((range.clone(), String::new()));
-                found.of_confd.insert(name.to_owned());
+                found.confd_names.insert(name.to_owned());
                 if !name.starts_with("annotate") {
                     continue;
                 }
             }
             "input" | "output" if is_empty() => found.patches.push((range.clone(), String::new())),
             "type" if of_confd(argument) && is_secret(local_name(argument)) => {
-                found.of_confd.insert(local_name(argument).to_owned());
+                found.confd_names.insert(local_name(argument).to_owned());
             }
             _ => {}
         }
@@ -104,8 +104,12 @@ fn is_secret(name: &str) -> bool {
 
 /// Returns the one warning about all that ConfD would do, and the agent does not.
 pub(super) fn warning(sources: &Sources) -> Option<CompileError> {
-    let used: BTreeSet<&str> =
-        sources.served.iter().flat_map(|it| &it.adaptation.of_confd).map(String::as_str).collect();
+    let used: BTreeSet<&str> = sources
+        .served
+        .iter()
+        .flat_map(|it| &it.adaptation.confd_names)
+        .map(String::as_str)
+        .collect();
     let notable = used
         .into_iter()
         .filter(|name| !HONOURED.contains(name) && !COSMETIC.iter().any(|it| name.starts_with(it)));

@@ -71,7 +71,7 @@ impl Context {
     }
 
     /// Returns a compiled context with one module that imports nothing.
-    pub(super) fn of_module(text: &str) -> Option<Self> {
+    pub(super) fn from_module(text: &str) -> Option<Self> {
         let (context, text) = (Self::new()?, c_string(text).ok()?);
         let format = ffi::LYS_INFORMAT::LYS_IN_YANG;
 

@@ -94,7 +94,7 @@ fn deviated_parameters(served: &[ServedText]) -> Vec<(&ServedText, TextPatch)> {
     // Containers and leafs are called `input`, too.
     let mut operations = BTreeSet::new();
     for text in served {
-        let module = OutlineStatement::of(&text.text).unwrap_or_default();
+        let module = OutlineStatement::parse_schema_statements(&text.text).unwrap_or_default();
         let own = module.flattened().filter(|it| matches!(&*it.keyword, "rpc" | "action"));
         operations.extend(own.map(|it| it.argument.clone()));
     }

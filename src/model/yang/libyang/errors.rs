@@ -43,7 +43,7 @@ impl ModelError {
     /// For a syntax error, libyang gives the line in the text that it read last. For a semantic error, it
     /// gives a schema path, which begins with the module. If a module cannot be found, the first error says
     /// only that loading it failed. A later error names the module whose parsing failed because of this.
-    pub(super) fn of(
+    pub(super) fn from_libyang(
         errors: &[LibyangError],
         sources: &Sources,
         requested: Option<&str>,

@@ -72,11 +72,13 @@ struct Expander<'a> {
 
 impl Expansion {
     /// Examines the modules. Both arguments have them in the same order.
-    pub(super) fn of(views: &[ModuleView<'_>], info: &[Module]) -> Result<Self, CompileError> {
+    pub(super) fn examine(views: &[ModuleView<'_>], info: &[Module]) -> Result<Self, CompileError> {
         let mut modules = Vec::new();
         for (view, info) in views.iter().zip(info) {
             let sources = info.submodules.iter().map(|it| &it.source).chain([&info.source]);
-            let texts: Option<_> = sources.map(|text| OutlineStatement::of(&text.text())).collect();
+            let texts: Option<_> = sources
+                .map(|text| OutlineStatement::parse_schema_statements(&text.text()))
+                .collect();
             let reason = || format!("module \"{}\" is malformed or nested too deeply", info.name);
             let texts = texts.ok_or_else(|| CompileError::without_location(&reason()))?;
             modules.push(OutlinedModule { view: *view, info, texts });
@@ -147,7 +149,7 @@ impl<'a> Expander<'a> {
         let around = &*scope.statement.keyword;
         for statement in &scope.statement.children {
             let scope = scope.enter(statement);
-            match self.of_confd(&scope).unwrap_or(&statement.keyword) {
+            match self.confd_keyword(&scope).unwrap_or(&statement.keyword) {
                 "unique-selector" => {
                     let leafs =
                         statement.children.iter().map(|it| it.argument.to_string()).collect();
@@ -314,7 +316,7 @@ impl<'a> Expander<'a> {
     }
 
     /// Returns the keyword of a statement without its prefix, if it is one of `tailf-common`.
-    fn of_confd<'s>(&self, scope: &LexicalScope<'s>) -> Option<&'s str> {
+    fn confd_keyword<'s>(&self, scope: &LexicalScope<'s>) -> Option<&'s str> {
         let (module, name) = self.resolve(scope, &scope.statement.keyword);
         (*module?.info.name == *confd::MODULE).then_some(name)
     }

@@ -34,7 +34,7 @@ use crate::yang::types::ModuleNames;
 use std::collections::BTreeMap;
 
 /// Returns the errors of a validation.
-pub(super) fn of_validation(
+pub(super) fn validation_errors(
     schema: &Schema,
     tree: &DataTree<'_>,
     errors: &[LibyangError],
@@ -44,14 +44,14 @@ pub(super) fn of_validation(
     let one = |error: &LibyangError| match is_too_few(error) {
         // `few` has one error for each violation of `min-elements`, in the same order.
         true => few.next().unwrap_or_else(|| general(error)),
-        false => of_rule(schema, error).unwrap_or_else(|| general(error)),
+        false => rule_error(schema, error).unwrap_or_else(|| general(error)),
     };
     errors.iter().map(one).collect()
 }
 
 /// Returns the error for a text that does not match the schema. The agent creates the text itself
 /// from checked values. So this error means that libyang and our schema disagree.
-pub(super) fn of_parsing(schema: &Schema, error: &LibyangError) -> DataError {
+pub(super) fn parse_error(schema: &Schema, error: &LibyangError) -> DataError {
     let path = error.data_path.as_deref().and_then(|path| data_path(schema, path));
     let kind = match quoted(&error.message) {
         Some(name) if error.message.starts_with("List instance is missing its key") => {
@@ -67,7 +67,7 @@ pub(super) fn of_parsing(schema: &Schema, error: &LibyangError) -> DataError {
 }
 
 /// Returns the error for a constraint in the list above, except `min-elements`.
-fn of_rule(schema: &Schema, error: &LibyangError) -> Option<DataError> {
+fn rule_error(schema: &Schema, error: &LibyangError) -> Option<DataError> {
     let text = error.message.as_str();
     let app_tag = error.app_tag.as_deref();
     let path = error.data_path.as_deref().and_then(|path| data_path(schema, path));

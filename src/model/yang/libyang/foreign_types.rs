@@ -83,7 +83,7 @@ impl ForeignTypes {
 }
 
 impl ForeignType {
-    pub(super) fn of(view: TypeView<'_>) -> Self {
+    pub(super) fn from_view(view: TypeView<'_>) -> Self {
         // All plugins that the agent does not replace are for strings.
         let TypeInfo::String { length, patterns } = view.info() else { return Self::default() };
 
@@ -135,7 +135,7 @@ impl CompiledTypes {
         }
         text.push('}');
 
-        let context = Context::of_module(&text)?;
+        let context = Context::from_module(&text)?;
         let module = context.modules().find(|module| *module.name() == *MODULE)?;
         let leafs = module.data().into_iter().zip(types).map(|(node, described)| {
             let type_ = node.leaf_type()?.as_ptr();

@@ -98,7 +98,7 @@ impl GroupingCopies {
                 };
                 let uses = augments.get(augment).into_iter().flat_map(|it| own_uses(it));
                 patches.extend(uses.filter_map(|it| copy.renaming(it)));
-                patches.extend(groupings.iter().filter_map(|it| copy.of(it)));
+                patches.extend(groupings.iter().filter_map(|it| copy.patch_for(it)));
             }
             text = patched(&text, patches);
         }
@@ -126,7 +126,7 @@ impl CopyFor<'_> {
     }
 
     /// Returns the patch that puts the copy of a grouping behind it, if it has one.
-    fn of(&self, grouping: &OutlineStatement) -> Option<TextPatch> {
+    fn patch_for(&self, grouping: &OutlineStatement) -> Option<TextPatch> {
         self.renaming(grouping)?;
 
         let (start, end) = (grouping.range.start, grouping.range.end);

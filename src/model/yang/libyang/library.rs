@@ -39,7 +39,10 @@ pub fn library_in(text: &str) -> Result<Vec<ListedModule>, (usize, String)> {
 /// Does the same for one document. An error has the line and the reason.
 pub(crate) fn parse_library(text: &str) -> Result<Vec<ListedModule>, (usize, String)> {
     let root = if text.trim_start().starts_with('{') {
-        of_json("", &serde_json::from_str(text).map_err(|error| (error.line(), error.to_string()))?)
+        element_from_json(
+            "",
+            &serde_json::from_str(text).map_err(|error| (error.line(), error.to_string()))?,
+        )
     } else {
         // There can be several elements at the top.
         let content = text
@@ -67,8 +70,10 @@ pub(crate) fn parse_library(text: &str) -> Result<Vec<ListedModule>, (usize, Str
         })
     });
     let hello = highest(&root, "capabilities").filter(|_| highest(&root, "hello").is_some());
-    let announced =
-        hello.iter().flat_map(|all| all.all("capability")).flat_map(|it| of_capability(&it.text));
+    let announced = hello
+        .iter()
+        .flat_map(|all| all.all("capability"))
+        .flat_map(|it| modules_in_capability(&it.text));
     [Vec::from_iter(listed), Vec::from_iter(announced)]
         .into_iter()
         .find(|it| !it.is_empty())
@@ -76,7 +81,7 @@ pub(crate) fn parse_library(text: &str) -> Result<Vec<ListedModule>, (usize, Str
 }
 
 /// Returns the module in a capability of a `<hello>`, after those that deviate it (RFC 6020, 5.6.4).
-fn of_capability(uri: &str) -> Vec<ListedModule> {
+fn modules_in_capability(uri: &str) -> Vec<ListedModule> {
     let values = |name: &str| {
         let list = uri
             .trim()
@@ -102,14 +107,14 @@ fn highest<'e>(root: &'e XmlElement, name: &str) -> Option<&'e XmlElement> {
 }
 
 /// The parser of JSON limits the depth.
-fn of_json(name: &str, value: &Value) -> XmlElement {
+fn element_from_json(name: &str, value: &Value) -> XmlElement {
     let members = value.as_object().into_iter().flatten();
     let children = members.flat_map(|(name, value)| {
         value
             .as_array()
             .map_or(std::slice::from_ref(value), Vec::as_slice)
             .iter()
-            .map(|it| of_json(name, it))
+            .map(|it| element_from_json(name, it))
     });
     XmlElement {
         name: local_name(name).to_owned(),

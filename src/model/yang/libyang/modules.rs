@@ -44,7 +44,7 @@ pub(super) fn attempt(
         if !crashes::avoid(sources) {
             let Err(errors) = context.compile(sources) else { return Ok(context) };
             if !errors.first().is_some_and(|it| grouping_copies::plan(sources, &it.message)) {
-                return Err(ModelError::of(&errors, sources, None));
+                return Err(ModelError::from_libyang(&errors, sources, None));
             }
         }
         sources.start_again();
@@ -58,7 +58,11 @@ fn parse(options: &CompileOptions, sources: &mut Sources) -> Result<Context, Box
     for (name, revision) in modules_to_implement(options) {
         let loaded = context.load(sources, name, revision, &features_of(options, name));
         if loaded.is_err() || sources.unreadable().is_some() {
-            return Err(ModelError::of(&loaded.err().unwrap_or_default(), sources, Some(name)));
+            return Err(ModelError::from_libyang(
+                &loaded.err().unwrap_or_default(),
+                sources,
+                Some(name),
+            ));
         }
         sources.drop_rewritten();
     }

@@ -35,7 +35,7 @@ fn is_kept(keyword: &str) -> bool {
 
 impl OutlineStatement {
     /// Returns the statements that define the schema tree, unless the text is malformed or too deep.
-    pub(super) fn of(text: &str) -> Option<Self> {
+    pub(super) fn parse_schema_statements(text: &str) -> Option<Self> {
         Self::read(text, &|keyword, _| is_kept(keyword))
     }
 

@@ -41,7 +41,7 @@ pub(super) type FreeFunction =
     unsafe extern "C" fn(context: *const ffi::ly_ctx, value: *mut ffi::lyd_value);
 
 /// Returns the plugin of a type.
-pub(super) fn of(type_: &ffi::lysc_type) -> Option<&TypePlugin> {
+pub(super) fn for_type(type_: &ffi::lysc_type) -> Option<&TypePlugin> {
     // SAFETY: this function is called only for types of a compiled context. Their `plugin` points
     // to a static table with the layout of `TypePlugin`.
     unsafe { type_.plugin.cast::<TypePlugin>().as_ref() }

@@ -361,7 +361,7 @@ fn quoted(text: &str) -> String {
 #[cfg(test)]
 pub(crate) fn rewritten(text: &str) -> Option<String> {
     // The fuzz target covers all readers of modules.
-    drop(super::outline::OutlineStatement::of(text));
+    drop(super::outline::OutlineStatement::parse_schema_statements(text));
     drop(super::outline::newest_revision(text));
     drop(super::outline::patched(text, super::sources::adaptation("m", text).patches));
     ModuleText::read(text).map(|module| module.write(&[]))

@@ -55,7 +55,7 @@ impl ReadingLog {
         let is_new =
             |bytes| self.recorded().hashed.insert((path.to_owned(), crc32fast::hash(bytes)));
         if bytes.is_none_or(is_new) {
-            self.record(ModuleInput::File, path, bytes.map(Digest::of));
+            self.record(ModuleInput::File, path, bytes.map(Digest::from_content));
         }
     }
 

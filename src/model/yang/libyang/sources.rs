@@ -51,7 +51,7 @@ pub(super) struct Adaptation {
     /// True if libyang must parse this text of YANG version 1 as version 1.1.
     pub(super) is_raised: bool,
     /// The names of `tailf-common` in the text.
-    pub(super) of_confd: BTreeSet<String>,
+    pub(super) confd_names: BTreeSet<String>,
 }
 
 /// Returns the changes for the text of the module or submodule `name`.

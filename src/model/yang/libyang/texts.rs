@@ -16,7 +16,7 @@ pub struct ModelTexts {
 
 impl ModelTexts {
     /// Returns the texts of the modules of `schema`.
-    pub fn of(schema: &Schema) -> Self {
+    pub fn from_schema(schema: &Schema) -> Self {
         let implemented = schema.modules.iter().filter(|module| module.implemented);
         let named = |module: &Module| {
             let revision = (!module.revision.is_empty()).then(|| module.revision.to_string());
@@ -59,7 +59,7 @@ impl ModelTexts {
     /// Replaces the texts of the modules with these names by those in `current`, together with any
     /// imports that are missing. The modules must have no influence on the configuration.
     pub fn refresh(&mut self, names: &[&str], current: &Schema) {
-        let current = Self::of(current).options;
+        let current = Self::from_schema(current).options;
         let is_named = |name: &String| names.contains(&name.as_str());
         let CompileOptions { modules, sources, features, .. } = &mut self.options;
         modules.retain(|it| !is_named(&it.0));
@@ -89,10 +89,12 @@ impl ModelTexts {
         let sources = std::mem::take(&mut options.sources);
         let of_device = sources.iter().filter(|(name, _)| !is_of_program(name));
         let texts: BTreeSet<Digest> =
-            of_device.map(|(_, text)| Digest::of(text.as_bytes())).collect();
+            of_device.map(|(_, text)| Digest::from_content(text.as_bytes())).collect();
 
         // These types have nothing that JSON cannot express.
-        Digest::of(&serde_json::to_vec(&(self.schema_id, options, texts)).unwrap_or_default())
+        Digest::from_content(
+            &serde_json::to_vec(&(self.schema_id, options, texts)).unwrap_or_default(),
+        )
     }
 
     /// Returns the length of all texts.

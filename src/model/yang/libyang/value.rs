@@ -30,7 +30,7 @@ impl ForeignTypes {
             return refused("a NUL character is not allowed".to_owned(), None);
         };
         // SAFETY: the pointer leads into the compiled context that `self` owns.
-        let plugin = plugin::of(unsafe { &*type_ });
+        let plugin = plugin::for_type(unsafe { &*type_ });
         let Some((store, free)) = plugin.and_then(|plugin| Some((plugin.store?, plugin.free?)))
         else {
             return refused("libyang has no plugin for the type".to_owned(), None);

@@ -101,7 +101,7 @@ impl<'c> TypeView<'c> {
 
     /// Returns the name of the type's plugin, such as `string` or `ipv4-address`.
     pub(super) fn plugin(self) -> Box<str> {
-        let Some(plugin) = super::plugin::of(self.header()) else { return Box::default() };
+        let Some(plugin) = super::plugin::for_type(self.header()) else { return Box::default() };
         // The plugin identifies itself as "libyang 2 - NAME, version 1".
         let id = text(self.context, plugin.id);
         let name = id.split(" - ").nth(1).and_then(|rest| rest.split(',').next());

@@ -48,7 +48,7 @@ pub(in crate::yang) struct AnnotatedValue<'a> {
 }
 
 impl<'a> AnnotatedValue<'a> {
-    pub(in crate::yang) fn of(value: &'a str) -> Self {
+    pub(in crate::yang) fn new(value: &'a str) -> Self {
         let (origin, rest) =
             split_origin(value).map_or((None, value), |(origin, rest)| (Some(origin), rest));
         let text = rest.strip_prefix(DEFAULT_MARK);
@@ -139,7 +139,7 @@ impl NodeWriter<'_> {
             return;
         };
         let mut declarations = Declarations::default();
-        self.schema.tags().of(self.schema, id).start.push(out);
+        self.schema.tags().for_node(self.schema, id).start.push(out);
         out.pop();
         write_origin(&mut Writer::new(out), &mut declarations, origin);
         declarations.write(out);

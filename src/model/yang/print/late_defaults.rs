@@ -47,14 +47,14 @@ impl LateDefaults {
         steps.take(1)?;
         let mut filled = data.to_owned();
         for (node, child) in data.iter() {
-            let inner = defaults.and_then(|_| self.of(node));
+            let inner = defaults.and_then(|_| self.for_node(node));
             match child {
                 _ if defaults.is_some() && inner.is_none() => {}
                 ChildRef::Container(data) => {
                     filled.set(node, Child::Container(self.fill(data, inner, seed, steps)?))
                 }
                 ChildRef::List(list) => {
-                    let inner = if self.are_for(list) { self.of(node) } else { inner };
+                    let inner = if self.are_for(list) { self.for_node(node) } else { inner };
                     let mut entries = EntriesBuilder::new(list.order(), seed);
                     for (key, entry) in list.iter() {
                         entries.push(key.clone(), self.fill(entry, inner, seed, steps)?);
@@ -81,7 +81,7 @@ impl LateDefaults {
         list.as_unpacked().is_some_and(|list| self.lists.contains(&list.address()))
     }
 
-    pub(in crate::yang) fn of(&self, node: NodeId) -> Option<ContainerRef<'_>> {
+    pub(in crate::yang) fn for_node(&self, node: NodeId) -> Option<ContainerRef<'_>> {
         self.content.get(&node).map(Container::as_ref)
     }
 }

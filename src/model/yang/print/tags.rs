@@ -95,7 +95,7 @@ impl Tags {
     }
 
     #[inline]
-    pub(super) fn of(&self, schema: &Schema, id: NodeId) -> &Tag {
+    pub(super) fn for_node(&self, schema: &Schema, id: NodeId) -> &Tag {
         let at = usize::try_from(id.0).unwrap_or(usize::MAX);
         let group = self.groups.get(at / GROUP_LEN);
         let tags = group.map(|group| group.get_or_init(|| self.group(schema, at / GROUP_LEN)));

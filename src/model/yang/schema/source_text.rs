@@ -26,12 +26,12 @@ enum TextForm {
 
 impl SourceText {
     pub(crate) fn new(text: Arc<str>) -> Self {
-        Self { digest: Digest::of(text.as_bytes()), form: TextForm::Plain(text) }
+        Self { digest: Digest::from_content(text.as_bytes()), form: TextForm::Plain(text) }
     }
 
     /// Returns whether it equals this text.
     pub fn is(&self, text: &str) -> bool {
-        self.digest == Digest::of(text.as_bytes())
+        self.digest == Digest::from_content(text.as_bytes())
     }
 
     /// Returns the text. This can take a millisecond for each 200 kB.

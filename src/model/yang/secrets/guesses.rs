@@ -132,7 +132,7 @@ mod tests {
         let schema = compile_for_test(&[(module, &model)]);
         let paths = paths.iter().map(|path| (*path).to_owned()).collect();
 
-        let mut secrets = SecretNodes::of(&schema, &paths);
+        let mut secrets = SecretNodes::from_schema(&schema, &paths);
         secrets.add_references(&schema);
         let hidden = secrets.all.iter().map(|id| schema.path_names(*id));
         let hidden = Vec::from_iter(hidden).join(" ").replace(&format!("/{module}:"), "");

@@ -76,24 +76,24 @@ impl fmt::Debug for Container {
 }
 
 impl Container {
-    pub(super) fn of_body(body: Body) -> Self {
+    pub(super) fn from_body(body: Body) -> Self {
         Self(ContainerRepr::Mixed(triomphe::Arc::new(Mixed { body, digest: OnceLock::new() })))
     }
 
     /// Copies a container out of a packed entry.
-    pub(super) fn of_part(part: PackedPart<'_>) -> Self {
-        let (leafs, inner) = ContainerRef::of_part(part).split();
+    pub(super) fn from_part(part: PackedPart<'_>) -> Self {
+        let (leafs, inner) = ContainerRef::from_part(part).split();
         if inner.is_empty() {
             Self(ContainerRepr::Leafs(Packed::from(leafs)))
         } else {
-            Self::of_body(Body::Packed(part.to_tree()))
+            Self::from_body(Body::Packed(part.to_tree()))
         }
     }
 
     /// Returns the same content in the packed form, if it is small.
     pub(crate) fn into_packed(self, seed: Seed) -> Self {
-        let packed = self.open_body().and_then(|_| PackedTree::of(self.as_ref(), seed));
-        packed.map_or(self, |tree| Self::of_body(Body::Packed(tree)))
+        let packed = self.open_body().and_then(|_| PackedTree::pack(self.as_ref(), seed));
+        packed.map_or(self, |tree| Self::from_body(Body::Packed(tree)))
     }
 
     /// Returns whether all its values are in one text.
@@ -105,7 +105,7 @@ impl Container {
     pub(crate) fn packed_for(&self, seed: Seed) -> Self {
         match self.mixed().map(|mixed| &mixed.body) {
             Some(Body::Packed(tree)) if !tree.keys.is_empty() && tree.root().seed() != seed => {
-                Self::of_body(Body::Packed(PackedTree {
+                Self::from_body(Body::Packed(PackedTree {
                     seed: seed.0.to_le_bytes(),
                     ..tree.clone()
                 }))
@@ -236,11 +236,11 @@ impl Container {
     fn edit(&mut self) -> &mut OpenBody {
         if let ContainerRepr::Leafs(leafs) = &self.0 {
             let open = OpenBody { leafs: Packed::clone(leafs), inner: Vec::with_capacity(1) };
-            *self = Self::of_body(Body::Open(open));
+            *self = Self::from_body(Body::Open(open));
         } else if self.open_body().is_none() {
             let (leafs, inner) = self.as_ref().split();
             let inner = inner.map(|(node, child)| (node, child.to_owned())).collect();
-            *self = Self::of_body(Body::Open(OpenBody { leafs: Packed::from(leafs), inner }));
+            *self = Self::from_body(Body::Open(OpenBody { leafs: Packed::from(leafs), inner }));
         }
 
         if let ContainerRepr::Mixed(mixed) = &mut self.0
@@ -381,7 +381,7 @@ impl ContainerBuilder {
         if self.inner.is_empty() {
             Container(ContainerRepr::Leafs(leafs))
         } else {
-            Container::of_body(Body::Open(OpenBody { leafs, inner: self.inner }))
+            Container::from_body(Body::Open(OpenBody { leafs, inner: self.inner }))
         }
     }
 }

@@ -26,7 +26,7 @@ impl Container {
 }
 
 impl<'a> ContainerRef<'a> {
-    pub(super) fn of_part(part: PackedPart<'a>) -> Self {
+    pub(super) fn from_part(part: PackedPart<'a>) -> Self {
         Self(ContainerStorage::Part(part))
     }
 
@@ -34,7 +34,7 @@ impl<'a> ContainerRef<'a> {
     pub fn to_owned(self) -> Container {
         match self.0 {
             ContainerStorage::Unpacked(container) => container.clone(),
-            ContainerStorage::Part(part) => Container::of_part(part),
+            ContainerStorage::Part(part) => Container::from_part(part),
         }
     }
 

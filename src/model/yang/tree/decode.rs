@@ -45,7 +45,7 @@ pub enum DecodeError {
 /// Decodes a diff that was encoded by `encode_diff`. The result does not contain the content of
 /// removed containers and entries.
 pub fn decode_diff(bytes: &[u8], names: &dyn NodeNames, seed: Seed) -> Result<Diff, DecodeError> {
-    let mut decoder = RecordDecoder::of_diff(names, seed);
+    let mut decoder = RecordDecoder::for_diff(names, seed);
     let mut input = RecordInput(bytes);
     decoder.run(&mut input)?;
     match decoder.finished {
@@ -135,7 +135,7 @@ impl<'n> RecordDecoder<'n> {
         Self { names, seed, nodes: Vec::new(), frames, depth: 0, begun: false, finished: None }
     }
 
-    fn of_diff(names: &'n dyn NodeNames, seed: Seed) -> Self {
+    fn for_diff(names: &'n dyn NodeNames, seed: Seed) -> Self {
         let outermost =
             DecodeFrame::Changes { parent: None, diff: Diff::default(), slot: DecodeSlot::Top };
         Self::new(names, seed, outermost)

@@ -79,7 +79,11 @@ impl<V> Entries<V> {
     ///
     /// # Errors
     /// The value is that of an entry whose key is repeated.
-    pub(crate) fn of_rows(order: OrderedBy, seed: Seed, mut rows: Vec<(Key, V)>) -> Result<Self, V>
+    pub(crate) fn from_rows(
+        order: OrderedBy,
+        seed: Seed,
+        mut rows: Vec<(Key, V)>,
+    ) -> Result<Self, V>
     where
         V: EntryValue,
     {

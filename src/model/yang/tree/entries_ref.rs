@@ -28,7 +28,7 @@ impl<V> Entries<V> {
 }
 
 impl<'a, V: TreeValue> EntriesRef<'a, V> {
-    pub(super) fn of_part(part: PackedPart<'a>) -> Self {
+    pub(super) fn from_part(part: PackedPart<'a>) -> Self {
         Self(EntriesStorage::Part(part))
     }
 
@@ -246,7 +246,9 @@ impl<'a, V: TreeValue> Iterator for EntryRefs<'a, V> {
     fn next(&mut self) -> Option<Self::Item> {
         match self {
             Self::Paged(rows) => rows.next().map(|(key, value)| (key, value.borrowed())),
-            Self::Packed(part) => part.take_entry().map(|(key, value)| (key, V::of_packed(value))),
+            Self::Packed(part) => {
+                part.take_entry().map(|(key, value)| (key, V::from_packed(value)))
+            }
         }
     }
 }
@@ -261,7 +263,7 @@ pub trait TreeValue: EntryValue + 'static {
     fn owned(value: Self::Ref<'_>) -> Self;
 
     /// Returns the entry that a part of a packed entry contains.
-    fn of_packed(part: PackedPart<'_>) -> Self::Ref<'_>;
+    fn from_packed(part: PackedPart<'_>) -> Self::Ref<'_>;
 }
 
 impl TreeValue for Container {
@@ -275,8 +277,8 @@ impl TreeValue for Container {
         value.to_owned()
     }
 
-    fn of_packed(part: PackedPart<'_>) -> ContainerRef<'_> {
-        ContainerRef::of_part(part)
+    fn from_packed(part: PackedPart<'_>) -> ContainerRef<'_> {
+        ContainerRef::from_part(part)
     }
 }
 
@@ -291,7 +293,7 @@ impl TreeValue for Text {
         Self::new(value)
     }
 
-    fn of_packed(part: PackedPart<'_>) -> &str {
+    fn from_packed(part: PackedPart<'_>) -> &str {
         part.text()
     }
 }

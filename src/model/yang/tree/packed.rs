@@ -33,7 +33,7 @@ const BY_USER: char = 'u';
 
 impl PackedTree {
     /// Returns `None` if the content is too large, or has something that cannot be packed.
-    pub(super) fn of(content: ContainerRef<'_>, seed: Seed) -> Option<Self> {
+    pub(super) fn pack(content: ContainerRef<'_>, seed: Seed) -> Option<Self> {
         let mut packer = TreePacker::new(seed);
         packer.container(content)?;
         packer.finish()
@@ -95,9 +95,9 @@ impl<'a> PackedPart<'a> {
         let part = self.take_part()?;
 
         let child = match label % KINDS {
-            CONTAINER => ChildRef::Container(ContainerRef::of_part(part)),
-            LIST => ChildRef::List(EntriesRef::of_part(part)),
-            _ => ChildRef::LeafList(EntriesRef::of_part(part)),
+            CONTAINER => ChildRef::Container(ContainerRef::from_part(part)),
+            LIST => ChildRef::List(EntriesRef::from_part(part)),
+            _ => ChildRef::LeafList(EntriesRef::from_part(part)),
         };
         Some((NodeId(u32::try_from(label / KINDS).ok()?), child))
     }

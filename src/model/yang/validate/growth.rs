@@ -59,7 +59,7 @@ fn flagged_constraints<'a>(
     schema: &'a Schema,
     why: &dyn Fn(NodeId, Option<&Trails>) -> Option<String>,
 ) -> Vec<FlaggedConstraint<'a>> {
-    let ValidationRules { whens, constraints, .. } = ValidationRules::of(schema);
+    let ValidationRules { whens, constraints, .. } = ValidationRules::for_schema(schema);
     let rules = whens.iter().chain([constraints]).flat_map(|set| {
         set.numbered().map(|(id, rule)| (rule, set.unbounded.binary_search(&id).is_err()))
     });

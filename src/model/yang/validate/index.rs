@@ -28,7 +28,7 @@ const STEPS_PER_ENTRY: u64 = 16;
 /// The index of a tree.
 #[derive(Debug, Clone)]
 pub struct Index {
-    of: Tree,
+    indexed_tree: Tree,
     rows: Entries<()>,
     /// The number of rows of each leaf.
     counts: imbl::OrdMap<NodeId, i64>,
@@ -38,7 +38,7 @@ impl Index {
     /// Returns the index of an empty tree.
     pub fn empty(seed: Seed) -> Self {
         Self {
-            of: Tree::empty(seed),
+            indexed_tree: Tree::empty(seed),
             rows: Entries::new(OrderedBy::System, seed),
             counts: imbl::OrdMap::new(),
         }
@@ -46,7 +46,7 @@ impl Index {
 
     /// Returns this index for another tree with the same content.
     pub fn for_equal(self, tree: &Tree) -> Self {
-        Self { of: tree.clone(), ..self }
+        Self { indexed_tree: tree.clone(), ..self }
     }
 
     /// Returns the index of another tree. The cost depends on the size of the difference.
@@ -66,14 +66,16 @@ impl Index {
         tree: &Tree,
         steps: &Steps<'_>,
     ) -> Result<Self, Stopped> {
-        if tree.seed != self.of.seed {
+        if tree.seed != self.indexed_tree.seed {
             return Self::empty(tree.seed).at_within(schema, tree, steps);
         }
-        let plan = &ValidationRules::of(schema).plan;
-        if plan.is_empty() || !plan.may_differ([self.of.root.as_ref(), tree.root.as_ref()]) {
+        let plan = &ValidationRules::for_schema(schema).plan;
+        if plan.is_empty()
+            || !plan.may_differ([self.indexed_tree.root.as_ref(), tree.root.as_ref()])
+        {
             return Ok(self.clone().for_equal(tree));
         }
-        let diff = diff_within(&self.of, tree, steps)?;
+        let diff = diff_within(&self.indexed_tree, tree, steps)?;
         self.updated_to(schema, tree, &diff, steps)
     }
 
@@ -88,7 +90,7 @@ impl Index {
         diff: &Diff,
         steps: &Steps<'_>,
     ) -> Result<Self, Stopped> {
-        let plan = &ValidationRules::of(schema).plan;
+        let plan = &ValidationRules::for_schema(schema).plan;
         let mut update = IndexUpdate {
             plan,
             seed: tree.seed,
@@ -100,14 +102,14 @@ impl Index {
             steps,
             stopped: Ok(()),
         };
-        update.container(diff, self.of.root.as_ref(), tree.root.as_ref());
+        update.container(diff, self.indexed_tree.root.as_ref(), tree.root.as_ref());
         update.stopped?;
         let rows = changed_rows(&self.rows, tree.seed, update.removed, update.added);
         let mut counts = self.counts.clone();
         for (leaf, more) in update.counts.into_iter().filter(|(_, more)| *more != 0) {
             *counts.entry(leaf).or_default() += more;
         }
-        Ok(Self { of: tree.clone(), rows, counts })
+        Ok(Self { indexed_tree: tree.clone(), rows, counts })
     }
 
     #[cfg(test)]
@@ -116,7 +118,11 @@ impl Index {
     }
 
     pub(super) fn rows<'a>(&'a self, schema: &'a Schema) -> Rows<'a> {
-        Rows { all: &self.rows, seed: self.of.seed, leafs: &ValidationRules::of(schema).plan.leafs }
+        Rows {
+            all: &self.rows,
+            seed: self.indexed_tree.seed,
+            leafs: &ValidationRules::for_schema(schema).plan.leafs,
+        }
     }
 
     /// Returns whether an indexed leaf has a stored instance.
@@ -134,7 +140,8 @@ impl Index {
                 hashes.push(hash);
             }
         }
-        let mut repeated = RepeatedHashes { seed: self.of.seed, bits: vec![0; hashes.len() + 1] };
+        let mut repeated =
+            RepeatedHashes { seed: self.indexed_tree.seed, bits: vec![0; hashes.len() + 1] };
         for hash in hashes {
             let (word, bits) = repeated.bit_position(hash);
             repeated.bits.get_mut(word).into_iter().for_each(|word| *word |= bits);
@@ -150,7 +157,8 @@ impl Index {
         parent: &KeyPath,
         values: &[Text],
     ) -> Vec<Key> {
-        let hashes = vec![unique_hash(self.of.seed, list, rule, values.iter().map(Text::as_str))];
+        let hashes =
+            vec![unique_hash(self.indexed_tree.seed, list, rule, values.iter().map(Text::as_str))];
         let (scope, demand) =
             (keys_of(parent), RowDemand { lists: lists_to(schema, Some(list)), hashes });
         self.rows(schema)

@@ -106,7 +106,7 @@ pub fn preview(
 ) -> Result<Tree, Stopped> {
     let known = KnownTree { tree: &DiffBase::new(before), known: Before::Valid, index: None };
     let (mut settled, mut decided) = (after.clone(), BTreeMap::new());
-    for set in &ValidationRules::of(schema).whens {
+    for set in &ValidationRules::for_schema(schema).whens {
         let data = IndexedTree { tree: &settled, index: None };
         for (location, _) in
             violations(schema, set, known, data, &Limit::new(steps, 1))?.under_false_when
@@ -135,7 +135,7 @@ pub(crate) fn false_whens(
     let data = IndexedTree { tree: after, index: None };
 
     let mut found = Vec::new();
-    for set in &ValidationRules::of(schema).whens {
+    for set in &ValidationRules::for_schema(schema).whens {
         let nodes = violations(schema, set, known, data, &Limit::new(steps, 1))?.under_false_when;
         let errors =
             nodes.into_iter().map(|(location, path)| (location, false_when_error(schema, path)));
@@ -162,7 +162,8 @@ fn settle_within(
     let index = changed.unwrap_or(index);
     let data = IndexedTree { tree: &tree, index: Some(&index) };
     let errors =
-        violations(schema, &ValidationRules::of(schema).constraints, before, data, limit)?.errors;
+        violations(schema, &ValidationRules::for_schema(schema).constraints, before, data, limit)?
+            .errors;
     Ok(if errors.is_empty() { Ok((tree, index)) } else { Err(errors) })
 }
 
@@ -179,7 +180,8 @@ pub fn check_whens(
     is_explicit: &IsExplicit<'_>,
     steps: &Steps<'_>,
 ) -> Result<(CheckedWhens, Option<Index>), Stopped> {
-    let needs_index = ValidationRules::of(schema).whens.iter().any(|set| !set.indexed.is_empty());
+    let needs_index =
+        ValidationRules::for_schema(schema).whens.iter().any(|set| !set.indexed.is_empty());
     let [earlier, index] =
         if needs_index { before.indexes(schema, after, steps)?.map(Some) } else { [None, None] };
     let (before, data) =
@@ -211,7 +213,7 @@ impl<'a> TreeBefore<'a> {
         steps: &Steps<'_>,
     ) -> Result<[Index; 2], Stopped> {
         let earlier = self.index.at_within(schema, self.tree, steps)?;
-        let index = match ValidationRules::of(schema)
+        let index = match ValidationRules::for_schema(schema)
             .plan
             .may_differ([self.tree.root.as_ref(), after.root.as_ref()])
         {
@@ -241,7 +243,7 @@ fn without_false_whens(
     let (mut settled, mut changed, mut errors) = (after.tree.clone(), None, Vec::new());
     // Nodes that were reported as errors. The nodes inside of them are not reported.
     let mut refused: BTreeSet<Vec<NodeStep>> = BTreeSet::new();
-    for set in &ValidationRules::of(schema).whens {
+    for set in &ValidationRules::for_schema(schema).whens {
         let index = changed.as_ref().or(after.index);
         let violations =
             violations(schema, set, before, IndexedTree { tree: &settled, index }, limit)?;
@@ -310,7 +312,7 @@ fn violations(
     let mut touched =
         set.touched(schema, &*before.tree.diff_to(after.tree, limit.steps)?, follower)?;
     if before.known == Before::MayBeIncomplete {
-        touched.rules.extend(set.of_permanent_nodes(schema));
+        touched.rules.extend(set.on_permanent_nodes(schema));
     }
     check(set, schema, after, &touched, limit)
 }

@@ -79,7 +79,7 @@ pub fn parameter_reads(schema: &Schema, operation: NodeId) -> BTreeSet<Option<No
     let mut pending = [&[operation], schema.output(operation)].concat();
     while let Some(id) = pending.pop() {
         pending.extend(schema.children(Some(id)));
-        let mut sets = vec![crate::yang::xpath::ReadSet::of_whens(schema, id)];
+        let mut sets = vec![crate::yang::xpath::ReadSet::for_whens(schema, id)];
         sets.extend(expressions.musts(id).iter().map(|must| must.reads(schema, Some(id))));
         let mut types: Vec<TypeId> = schema.type_of(id).into_iter().collect();
         while let Some(type_id) = types.pop() {

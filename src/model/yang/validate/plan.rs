@@ -25,7 +25,7 @@ pub(super) struct UniqueIndex {
 }
 
 impl IndexPlan {
-    pub(super) fn of(schema: &Schema, whens: &[RuleSet], constraints: &RuleSet) -> Self {
+    pub(super) fn new(schema: &Schema, whens: &[RuleSet], constraints: &RuleSet) -> Self {
         let leafs: BTreeSet<NodeId> =
             whens.iter().chain([constraints]).flat_map(|set| &set.indexed).copied().collect();
         let (mut indexed, mut unique_indexes) = (leafs.clone(), BTreeMap::<_, Vec<_>>::new());

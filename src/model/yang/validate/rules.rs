@@ -108,7 +108,7 @@ pub(super) enum AffectedBy {
 
 impl ValidationRules {
     /// Returns the constraints of `schema`. They are computed at the first call.
-    pub fn of(schema: &Schema) -> &ValidationRules {
+    pub fn for_schema(schema: &Schema) -> &ValidationRules {
         schema.rules.get_or_init(|| ValidationRules::new(schema))
     }
 
@@ -126,7 +126,7 @@ impl ValidationRules {
             RuleSet::new(schema, nodes.into_iter().map(rule).collect())
         });
         let (whens, constraints) = (whens.collect::<Vec<_>>(), RuleSet::new(schema, constraints));
-        let plan = IndexPlan::of(schema, &whens, &constraints);
+        let plan = IndexPlan::new(schema, &whens, &constraints);
         Self { whens, constraints, plan }
     }
 
@@ -272,7 +272,7 @@ fn rank(schema: &Schema, first: NodeId, ranks: &mut BTreeMap<NodeId, Option<usiz
 /// Returns the nodes with a `when` that must be evaluated before that of `id`.
 fn dependencies(schema: &Schema, id: NodeId) -> impl Iterator<Item = NodeId> {
     // If it is unknown which nodes the `when` reads, it may read all nodes.
-    let reads: Vec<NodeId> = match ReadSet::of_whens(schema, id) {
+    let reads: Vec<NodeId> = match ReadSet::for_whens(schema, id) {
         Some(reads) => reads.nodes.into_keys().collect(),
         None => numbered(schema).map(|(id, _)| id).collect(),
     };
@@ -467,7 +467,7 @@ impl RuleSet {
 
     /// Returns the rules on nodes that every configuration has, for example because of a default, or
     /// can have once at most.
-    pub(super) fn of_permanent_nodes(&self, schema: &Schema) -> impl Iterator<Item = RuleId> {
+    pub(super) fn on_permanent_nodes(&self, schema: &Schema) -> impl Iterator<Item = RuleId> {
         let is_permanent = |id: NodeId| {
             let kind = &schema.node(id).kind;
             matches!(kind, NodeKind::Container { presence: false } | NodeKind::Leaf(_))

@@ -291,7 +291,7 @@ fn an_expression_beyond_the_step_limit_is_an_error_and_ends_the_check() {
     let entries: String = (0..300).map(|k| format!("<e xmlns='urn:s'><k>{k}</k></e>")).collect();
     let edit = crate::document::read_fragment(&entries, &schema).unwrap();
     let tree = crate::datastore::apply::tree_of(&schema, Seed(1), &edit).unwrap();
-    let set = &ValidationRules::of(&schema).constraints;
+    let set = &ValidationRules::for_schema(&schema).constraints;
     let index = Index::empty(Seed(1));
     let check = |left, steps| {
         let (steps, left) = (&Steps::only(steps), Cell::new(left));

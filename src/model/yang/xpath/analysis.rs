@@ -71,7 +71,7 @@ impl CompiledExpression {
 impl ReadSet {
     /// Returns the nodes that determine whether instances of `nodes` exist, including those that
     /// exist by default. Each element of `nodes` is a node with its anchor.
-    pub(crate) fn of_presence(
+    pub(crate) fn for_presence(
         schema: &Schema,
         nodes: impl IntoIterator<Item = (NodeId, Option<NodeId>)>,
     ) -> Option<Self> {
@@ -81,7 +81,7 @@ impl ReadSet {
     }
 
     /// Returns the node and all nodes that its `when` expressions read.
-    pub(crate) fn of_whens(schema: &Schema, id: NodeId) -> Option<Self> {
+    pub(crate) fn for_whens(schema: &Schema, id: NodeId) -> Option<Self> {
         let mut analysis = Analysis::new(schema);
         add(&mut analysis.reads, id, Some(id));
         analysis.whens(id, Some(id))?;

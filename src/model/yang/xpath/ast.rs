@@ -286,7 +286,9 @@ impl Expr {
 
     pub(super) fn context_use(&self) -> ContextUse {
         match self {
-            Self::Or(parts) | Self::And(parts) | Self::Union(parts) => ContextUse::of_all(parts),
+            Self::Or(parts) | Self::And(parts) | Self::Union(parts) => {
+                ContextUse::from_parts(parts)
+            }
             Self::Compare(_, operands) | Self::Arithmetic(_, operands) => {
                 operands.left.context_use().and(operands.right.context_use())
             }
@@ -302,7 +304,7 @@ impl Expr {
                 ContextUse { position: true, ..ContextUse::default() }
             }
             Self::Call(Function::Last, _) => ContextUse { size: true, ..ContextUse::default() },
-            Self::Call(_, arguments) => ContextUse::of_all(arguments),
+            Self::Call(_, arguments) => ContextUse::from_parts(arguments),
         }
     }
 }
@@ -316,7 +318,7 @@ impl ContextUse {
         }
     }
 
-    fn of_all(parts: &[Expr]) -> Self {
+    fn from_parts(parts: &[Expr]) -> Self {
         parts.iter().fold(Self::default(), |all, part| all.and(part.context_use()))
     }
 }

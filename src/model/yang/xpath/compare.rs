@@ -16,7 +16,7 @@ impl ComparisonOperator {
         matches!(self, Self::Equal | Self::NotEqual)
     }
 
-    fn of_numbers(self, left: f64, right: f64) -> bool {
+    fn compare_numbers(self, left: f64, right: f64) -> bool {
         match self {
             Self::Equal => left == right,
             Self::NotEqual => left != right,
@@ -28,7 +28,7 @@ impl ComparisonOperator {
     }
 
     /// Returns the result of `=` or `!=`, given whether the operands are equal.
-    fn of_equality(self, equal: bool) -> bool {
+    fn result_if_equal(self, equal: bool) -> bool {
         equal == (self == Self::Equal)
     }
 
@@ -98,12 +98,12 @@ impl<'a> Evaluator<'a> {
         let (leaf, text) = short(&operands.left)?;
         Some(match (&operands.right, how.is_equality()) {
             (Expr::Literal(literal), true) => {
-                how.of_equality(self.is_literal(frame, Some(leaf), text, literal))
+                how.result_if_equal(self.is_literal(frame, Some(leaf), text, literal))
             }
-            (Expr::Number(number), _) => how.of_numbers(numbers::from_text(text), *number),
-            (right, true) => how.of_equality(text == short(right)?.1),
+            (Expr::Number(number), _) => how.compare_numbers(numbers::from_text(text), *number),
+            (right, true) => how.result_if_equal(text == short(right)?.1),
             (right, false) => {
-                how.of_numbers(numbers::from_text(text), numbers::from_text(short(right)?.1))
+                how.compare_numbers(numbers::from_text(text), numbers::from_text(short(right)?.1))
             }
         })
     }
@@ -123,7 +123,7 @@ impl<'a> Evaluator<'a> {
             let text = self.node_text(frame, *node)?;
             let holds = match (&value, expr) {
                 (XpathValue::Text(_), Expr::Literal(literal)) if how.is_equality() => how
-                    .of_equality(self.is_literal(
+                    .result_if_equal(self.is_literal(
                         frame,
                         self.arena.get(*node).schema,
                         &text,
@@ -131,9 +131,9 @@ impl<'a> Evaluator<'a> {
                     )),
                 (XpathValue::Text(other), _) if how.is_equality() => {
                     let identity = self.identity_text(frame, *node, &text);
-                    how.of_equality(identity.as_deref().unwrap_or(&text) == other)
+                    how.result_if_equal(identity.as_deref().unwrap_or(&text) == other)
                 }
-                (other, _) => how.of_numbers(numbers::from_text(&text), value_number(other)),
+                (other, _) => how.compare_numbers(numbers::from_text(&text), value_number(other)),
             };
             if holds {
                 return Ok(true);
@@ -200,7 +200,7 @@ impl<'a> Evaluator<'a> {
             | ComparisonOperator::Equal
             | ComparisonOperator::NotEqual => (most, other_least),
         };
-        Ok(how.of_numbers(left, right))
+        Ok(how.compare_numbers(left, right))
     }
 
     fn node_texts(
@@ -234,15 +234,15 @@ fn compare_values(how: ComparisonOperator, left: &XpathValue<'_>, right: &XpathV
     if how.is_equality() {
         match (left, right) {
             (XpathValue::Boolean(_), _) | (_, XpathValue::Boolean(_)) => {
-                return how.of_equality(value_boolean(left) == value_boolean(right));
+                return how.result_if_equal(value_boolean(left) == value_boolean(right));
             }
             (XpathValue::Text(left), XpathValue::Text(right)) => {
-                return how.of_equality(left == right);
+                return how.result_if_equal(left == right);
             }
             (XpathValue::Nodes(_) | XpathValue::Number(_) | XpathValue::Text(_), _) => {}
         }
     }
-    how.of_numbers(value_number(left), value_number(right))
+    how.compare_numbers(value_number(left), value_number(right))
 }
 
 /// Converts a value that is not a node-set to a number.

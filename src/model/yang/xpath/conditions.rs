@@ -41,7 +41,7 @@ pub(super) fn conditions<'e>(
 }
 
 /// Returns the condition for each key of a list or leaf-list, if there is one for each.
-pub(super) fn of_keys<'c, 'e>(
+pub(super) fn key_conditions<'c, 'e>(
     schema: &Schema,
     list: NodeId,
     all: &'c [ValueCondition<'e>],

@@ -182,7 +182,7 @@ impl<'a> Evaluator<'a> {
     }
 
     fn may_read(&self, visibility: &dyn Visibility, id: NodeId, node: XpathNode) -> bool {
-        visibility.of_node(id).unwrap_or_else(|| {
+        visibility.for_node(id).unwrap_or_else(|| {
             let entry =
                 |at| self.key(at).and(self.arena.get(at).schema).zip(Some(self.content(at)));
             let mut entries: Vec<_> =

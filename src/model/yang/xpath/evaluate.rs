@@ -376,7 +376,7 @@ impl<'a> Evaluator<'a> {
                     *position
                 });
                 if let Expr::Number(wanted) = predicate.expr {
-                    stop |= numbers::of_count(position) >= wanted;
+                    stop |= numbers::from_count(position) >= wanted;
                 }
                 let context = EvaluationContext { node, position, size: 0 };
                 if !this.holds(frame, predicate, context)? {
@@ -419,7 +419,7 @@ impl<'a> Evaluator<'a> {
         let holds = match predicate.expr.value_type() {
             ValueType::Number => {
                 let number = self.number(frame, &predicate.expr, context)?;
-                number == numbers::of_count(context.position)
+                number == numbers::from_count(context.position)
             }
             ValueType::Nodes | ValueType::Boolean | ValueType::Text => {
                 self.boolean(frame, &predicate.expr, context)?

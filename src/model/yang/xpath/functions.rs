@@ -14,21 +14,21 @@ pub(super) struct Signature {
     /// True if the first argument must be a node-set. All other arguments are converted.
     pub(super) takes_nodes: bool,
     /// True if the function uses the context node when it has no argument.
-    pub(super) of_context: bool,
+    pub(super) uses_context: bool,
     pub(super) result: ValueType,
 }
 
 const fn plain(name: &'static str, least: usize, most: usize, result: ValueType) -> Signature {
-    Signature { name, least, most, takes_nodes: false, of_context: false, result }
+    Signature { name, least, most, takes_nodes: false, uses_context: false, result }
 }
 
 const fn nodes(name: &'static str, count: usize, result: ValueType) -> Signature {
-    Signature { name, least: count, most: count, takes_nodes: true, of_context: false, result }
+    Signature { name, least: count, most: count, takes_nodes: true, uses_context: false, result }
 }
 
 /// Describes a function with one optional argument.
 const fn context(name: &'static str, takes_nodes: bool, result: ValueType) -> Signature {
-    Signature { name, least: 0, most: 1, takes_nodes, of_context: true, result }
+    Signature { name, least: 0, most: 1, takes_nodes, uses_context: true, result }
 }
 
 /// No limit on the number of arguments. The length of an expression limits it anyway.

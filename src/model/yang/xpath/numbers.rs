@@ -42,6 +42,6 @@ pub(super) fn round(number: f64) -> f64 {
 }
 
 /// Converts a count to a number.
-pub(super) fn of_count(count: usize) -> f64 {
+pub(super) fn from_count(count: usize) -> f64 {
     u32::try_from(count).map_or(f64::MAX, f64::from)
 }

@@ -72,7 +72,7 @@ enum Operator {
 
 impl Operator {
     /// Returns the operator and its precedence.
-    fn of(token: XpathToken<'_>) -> Option<(Self, u8)> {
+    fn from_token(token: XpathToken<'_>) -> Option<(Self, u8)> {
         let XpathToken::Symbol(symbol) = token else { return None };
         Some(match symbol {
             "or" => (Self::Or, 1),
@@ -104,7 +104,7 @@ impl<'a> XpathParser<'a> {
         self.nesting += 1;
         self.check_depth(self.nesting)?;
         let mut left = self.operand()?;
-        while let Some((operator, binding)) = Operator::of(self.token)
+        while let Some((operator, binding)) = Operator::from_token(self.token)
             && binding >= least
         {
             let position = self.position;
@@ -408,7 +408,7 @@ impl<'a> XpathParser<'a> {
                 format!("{name}() does not take {} arguments", arguments.len()),
             ));
         }
-        if signature.of_context && arguments.is_empty() {
+        if signature.uses_context && arguments.is_empty() {
             let step = self.new_step(Axis::Itself, NodeTest::Node);
             arguments.push(Expr::Path(LocationPath { start: Start::Context, steps: vec![step] }));
         }

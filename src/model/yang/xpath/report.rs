@@ -249,7 +249,7 @@ impl<'a> ReportedTree<'a> {
         entry: XpathNode,
         list: NodeId,
     ) -> Result<(Container, Option<Container>), EvaluationError> {
-        match self.late.of(list) {
+        match self.late.for_node(list) {
             Some(defaults) => Ok((self.stored(entry).to_owned(), Some(defaults.to_owned()))),
             None => Ok((self.content(entry)?, None)),
         }
@@ -332,7 +332,7 @@ impl<'a> ReportedTree<'a> {
             is_same = is_same
                 && (node.config || self.mode == RetrievalMode::ReportAll)
                 && (!is_implied || node.cases.is_empty() && node.whens.is_empty())
-                && visibility.is_none_or(|visibility| visibility.of_node(*child).is_some())
+                && visibility.is_none_or(|visibility| visibility.for_node(*child).is_some())
                 && (has_values || self.prints_defaults(empty, *child)?);
         }
         if is_same {

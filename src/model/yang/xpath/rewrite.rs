@@ -4,7 +4,7 @@
 use super::ast::{
     Axis, ComparisonOperator, ContextUse, Expr, Function, LocationPath, Predicate, Start, ValueType,
 };
-use super::conditions::{conditions, of_keys};
+use super::conditions::{conditions, key_conditions};
 use super::plain::only_child;
 use super::stored::Expressions;
 use crate::yang::schema::{NodeId, Schema};
@@ -111,8 +111,12 @@ impl Rewriter<'_> {
                     self.part(&mut predicate.expr, node);
                 }
                 is_wide |= schema.node(child).elements().is_some()
-                    && of_keys(schema, child, &conditions(schema, child, &step.predicates, &[]))
-                        .is_none();
+                    && key_conditions(
+                        schema,
+                        child,
+                        &conditions(schema, child, &step.predicates, &[]),
+                    )
+                    .is_none();
             }
         }
         Some(PathEnd { node, is_wide })

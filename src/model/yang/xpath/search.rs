@@ -2,7 +2,7 @@
 
 use super::ast::{Axis, Expr, LocationPath, LocationStep};
 use super::axes::{NodeVisitor, PathStep};
-use super::conditions::{RequiredValue, ValueCondition, ValueTest, conditions, of_keys};
+use super::conditions::{RequiredValue, ValueCondition, ValueTest, conditions, key_conditions};
 use super::evaluate::{
     EvaluationContext, EvaluationError, EvaluationFrame, Evaluator, VisitOutcome,
 };
@@ -75,7 +75,7 @@ impl<'a> Evaluator<'a> {
         list: NodeId,
         conditions: &[ValueCondition<'a>],
     ) -> Result<Option<BTreeSet<Key>>, EvaluationError> {
-        let Some(of_keys) = of_keys(self.schema, list, conditions) else { return Ok(None) };
+        let Some(of_keys) = key_conditions(self.schema, list, conditions) else { return Ok(None) };
         let mut keys = vec![Vec::new()];
         for tests in of_keys {
             let mut longer = Vec::new();

@@ -57,7 +57,7 @@ impl Expressions {
         self.plain_leafrefs.contains(&type_id)
     }
 
-    fn of(schema: &Schema) -> Self {
+    fn new(schema: &Schema) -> Self {
         let mut all = Self::default();
         for (id, info) in (0..).map(TypeId).zip(&schema.types) {
             if let Type::Leafref { path, module, prefixes, .. } = info
@@ -168,7 +168,7 @@ impl Expressions {
 impl Schema {
     /// Returns the expressions of the models. They are parsed at the first call.
     pub(crate) fn expressions(&self) -> &Expressions {
-        self.expressions.get_or_init(|| Expressions::of(self))
+        self.expressions.get_or_init(|| Expressions::new(self))
     }
 }
 

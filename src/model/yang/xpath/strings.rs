@@ -130,7 +130,7 @@ impl<'a> Evaluator<'a> {
             Function::Contains => XpathValue::Boolean(call.text(0)?.contains(&*call.text(1)?)),
             Function::Count => {
                 let nodes = call.argument(0);
-                XpathValue::Number(numbers::of_count(self.count(frame, nodes, context)?))
+                XpathValue::Number(numbers::from_count(self.count(frame, nodes, context)?))
             }
             Function::Current => XpathValue::Nodes(vec![call.frame.current]),
             Function::Deref => XpathValue::Nodes(call.deref()?),
@@ -142,7 +142,7 @@ impl<'a> Evaluator<'a> {
             // Our documents contain neither ids nor languages.
             Function::Id => call.text(0).map(|_| XpathValue::Nodes(Vec::new()))?,
             Function::Lang => call.text(0).map(|_| XpathValue::Boolean(false))?,
-            Function::Last => XpathValue::Number(numbers::of_count(context.size)),
+            Function::Last => XpathValue::Number(numbers::from_count(context.size)),
             Function::LocalName => XpathValue::Text(Cow::Borrowed(call.names()?.0)),
             Function::NamespaceUri => XpathValue::Text(Cow::Borrowed(call.names()?.1)),
             Function::NormalizeSpace => {
@@ -152,7 +152,7 @@ impl<'a> Evaluator<'a> {
             }
             Function::Not => XpathValue::Boolean(!call.boolean(0)?),
             Function::Number => XpathValue::Number(call.number(0)?),
-            Function::Position => XpathValue::Number(numbers::of_count(context.position)),
+            Function::Position => XpathValue::Number(numbers::from_count(context.position)),
             Function::ReMatch => XpathValue::Boolean(call.re_match()?),
             Function::Round => XpathValue::Number(numbers::round(call.number(0)?)),
             Function::SharedBoolean | Function::SharedNumber => {
@@ -162,7 +162,7 @@ impl<'a> Evaluator<'a> {
             Function::StartsWith => XpathValue::Boolean(call.text(0)?.starts_with(&*call.text(1)?)),
             Function::String => XpathValue::Text(call.text(0)?),
             Function::StringLength => {
-                XpathValue::Number(numbers::of_count(call.text(0)?.chars().count()))
+                XpathValue::Number(numbers::from_count(call.text(0)?.chars().count()))
             }
             Function::Substring => XpathValue::Text(call.substring()?),
             Function::SubstringAfter => XpathValue::Text(call.split_at()?.1),
@@ -246,7 +246,7 @@ impl<'a> FunctionCall<'_, 'a> {
             _ => f64::INFINITY,
         };
         let taken = text.chars().enumerate().filter(|(at, _)| {
-            let position = numbers::of_count(at + 1);
+            let position = numbers::from_count(at + 1);
             position >= first && position < end
         });
         Ok(Cow::Owned(taken.map(|(_, c)| c).collect()))

@@ -6,7 +6,7 @@ use super::ast::{
     Start,
 };
 use super::conditions::identity_named;
-use super::conditions::{RequiredValue, ValueCondition, ValueTest, conditions, of_keys};
+use super::conditions::{RequiredValue, ValueCondition, ValueTest, conditions, key_conditions};
 use super::shared::SharedPart;
 use crate::base::limits::{XPATH_ANALYSIS_NODES_MAX, XPATH_DEPTH_MAX};
 use crate::yang::rows::lists_to;
@@ -460,7 +460,7 @@ impl<'a> Tracer<'a> {
         let tests = || conditions.iter().flatten();
         if conditions.is_empty() {
             self.found.scanned.insert(list);
-        } else if of_keys(self.schema, list, conditions).is_none() {
+        } else if key_conditions(self.schema, list, conditions).is_none() {
             self.found.indexed.extend(tests().map(|it| it.leaf));
         }
         if !tests().all(ValueTest::is_constant)

@@ -30,7 +30,7 @@ enum Proposed<'a> {
 }
 
 impl<'a> Proposed<'a> {
-    fn of(request: &'a Request, view: &'a View) -> Option<Self> {
+    fn from_request(request: &'a Request, view: &'a View) -> Option<Self> {
         let source = match request {
             Request::EditConfig { target: Datastore::Running, edit, .. }
             | Request::EditData { target: Datastore::Running, edit } => {
@@ -72,9 +72,10 @@ impl ClientSession {
         access: &Authorized,
         request: &Request,
     ) -> Result<(), RequestError> {
-        let Some(nodes) = SubscriptionNodes::of(self.schema()) else { return Ok(()) };
+        let Some(nodes) = SubscriptionNodes::from_schema(self.schema()) else { return Ok(()) };
         let view = self.with_own_candidate(self.service.agent.view());
-        let is_concerned = Proposed::of(request, &view).is_some_and(|it| it.concerns(nodes));
+        let is_concerned =
+            Proposed::from_request(request, &view).is_some_and(|it| it.concerns(nodes));
 
         // Another member may just have edited the candidate of the cluster.
         let may_be_behind = view.shares_candidate && matches!(request, Request::Commit(_));
@@ -100,7 +101,7 @@ impl ClientSession {
         view: &View,
         request: &Request,
     ) -> Result<(), RequestError> {
-        let (before, after) = match Proposed::of(request, view) {
+        let (before, after) = match Proposed::from_request(request, view) {
             Some(Proposed::Trees(before, after)) => (before, after.clone()),
             Some(Proposed::Edit(edit)) => {
                 let tops = edit.nodes.iter().filter(|top| nodes.is_defining(top.node));
@@ -174,7 +175,7 @@ impl ClientSession {
 /// Checks that the agent serves configured subscriptions, or that an application follows them.
 pub(super) fn check_served_at_all(service: &SessionService) -> Result<(), RequestError> {
     let schema = &*service.server.schema;
-    let Some(nodes) = SubscriptionNodes::of(schema) else { return Ok(()) };
+    let Some(nodes) = SubscriptionNodes::from_schema(schema) else { return Ok(()) };
 
     let is_follower = |node: &Option<_>| node.is_none_or(|node| is_inside(schema, node, nodes.top));
     if schema.has_configured_subscriptions()

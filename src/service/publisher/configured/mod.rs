@@ -69,7 +69,7 @@ struct Followed {
 
 impl Followed {
     /// Keeps only the needed top-level nodes, because the others would hold an old revision.
-    fn of(view: &View, nodes: SubscriptionNodes<'_>) -> Self {
+    fn from_view(view: &View, nodes: SubscriptionNodes<'_>) -> Self {
         let mut tops = Container::default();
         for (node, child) in view.running.root.iter().filter(|(node, _)| nodes.is_defining(*node)) {
             tops.set(node, child.to_owned());
@@ -110,7 +110,7 @@ pub(super) async fn run(service: &SessionService) {
 
 /// Follows the configuration. This never ends.
 async fn follow_running(service: &SessionService, tasks: &mut JoinSet<()>) {
-    let Some(nodes) = SubscriptionNodes::of(&service.server.schema) else {
+    let Some(nodes) = SubscriptionNodes::from_schema(&service.server.schema) else {
         return std::future::pending().await;
     };
     let table = &service.publisher.configured;
@@ -118,7 +118,7 @@ async fn follow_running(service: &SessionService, tasks: &mut JoinSet<()>) {
     // Before that, running may be older than startup or than the cluster's.
     service.agent.seen(Duration::MAX, |view| view.is_open.then_some(())).await;
     loop {
-        let followed = Followed::of(&service.agent.view(), nodes);
+        let followed = Followed::from_view(&service.agent.view(), nodes);
         let definitions = nodes.definitions(&followed.tops);
         if service.server.schema.has_configured_subscriptions() {
             table.follow(service, &followed, &definitions, tasks);
@@ -191,7 +191,7 @@ impl ConfiguredTable {
         let parsed = ConfiguredSubscription::parse(&service.server, &followed.tops, definition);
         let ConfiguredSubscription { mut options, replays, receivers } =
             parsed.map_err(|error| error.message)?;
-        let owner = Owner::of(&service.server.schema, definition).ok_or(NO_OWNER)?;
+        let owner = Owner::from_definition(&service.server.schema, definition).ok_or(NO_OWNER)?;
 
         if let Target::Stream(request) = &mut options.target {
             // Each stream looks up the beginning of the event log.
@@ -275,7 +275,7 @@ impl ConfiguredTable {
                 receivers.into_iter().filter(|it| it.1.phase != ReceiverPhase::Active)
             {
                 let failure = |error| format!("subscription {id}, receiver {name}: {error}");
-                errors.of_receivers.extend(state.error.map(failure));
+                errors.receiver_errors.extend(state.error.map(failure));
             }
         }
         errors

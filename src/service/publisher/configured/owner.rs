@@ -36,7 +36,7 @@ impl LoginCheck for OwnerLogin {
 /// Returns the identity that an owner has now, unless its access has ended.
 fn identity_of(accounts: &Accounts, owner: &Owner) -> Option<Identity> {
     let user = &owner.user;
-    let plain = Identity::of_user(user.clone());
+    let plain = Identity::for_user(user.clone());
     match &owner.kind {
         OwnerKind::Recovery => Some(Identity { recovery: true, ..plain }),
         _ if accounts.login_epoch(user) > owner.login_epoch => None,
@@ -121,7 +121,7 @@ impl ClientSession {
         before: &Tree,
         mut after: Tree,
     ) -> Tree {
-        if let Some(writer) = OwnerWriter::of(self.schema()) {
+        if let Some(writer) = OwnerWriter::from_schema(self.schema()) {
             let identity = self.service.identity_for_changes(&self.client);
             let author = Owner::new(&identity, self.service.accounts.login_epoch(&self.user));
             let kind = match access.rights().is_none_or(|rights| rights.are_unlimited()) {

@@ -47,7 +47,7 @@ impl PrivateCandidate<'_> {
             let text = decode(&bytes).map_err(|error| ShellError::new(error.to_string()))?;
             let (text, warnings) = confd::adapted(&text, &schema);
             let loaded = load::parse(&schema, &similar, &level, mode, &text)?;
-            Ok((Incoming::new(loaded, ExportMarks::of_text(&text)), warnings))
+            Ok((Incoming::new(loaded, ExportMarks::from_text(&text)), warnings))
         };
         let (incoming, warnings) = self.session.work(parse).await.map_err(LoadError::Text)?;
 

@@ -247,8 +247,10 @@ impl Validations {
         let Some(slot) = slot.filter(|_| leads) else { return false };
         let expected = match (&mut slot.stage, kind) {
             (SlotStage::Rewrite { waits_for, .. }, PrepareKind::Rewrite { participant }) => {
-                let is_it = |of: &Validator| (of.member, of.participant) == (member, participant);
-                waits_for.take_if(|(of, _)| is_it(of)).is_some()
+                let is_it = |awaited: &Validator| {
+                    (awaited.member, awaited.participant) == (member, participant)
+                };
+                waits_for.take_if(|(awaited, _)| is_it(awaited)).is_some()
             }
             // A member can withdraw its agreement.
             (SlotStage::Verdicts { missing, .. }, PrepareKind::Validate | PrepareKind::Prepare) => {
@@ -295,7 +297,7 @@ impl Validations {
                 if let Some(Slot { stage: SlotStage::Refused(error), .. }) =
                     self.open.get_mut(&number)
                 {
-                    error.tag = ErrorTag::of_application(&tag);
+                    error.tag = ErrorTag::from_application_tag(&tag);
                 }
             }
         }
@@ -370,7 +372,7 @@ impl Validations {
     ) {
         let waiting = self.numbers(|slot| match &slot.stage {
             SlotStage::Rewrite { waits_for, .. } => {
-                waits_for.is_some_and(|(of, _)| of.member == member)
+                waits_for.is_some_and(|(awaited, _)| awaited.member == member)
             }
             SlotStage::Verdicts { missing, .. } => missing.contains(&member),
             SlotStage::Refused(_) => false,

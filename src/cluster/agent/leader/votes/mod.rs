@@ -161,7 +161,7 @@ impl Validations {
         let validators = self.open.get(&number).map(|slot| &slot.validators);
         let later = self.open.range(number.saturating_add(1)..);
         let above = later
-            .filter(move |(_, it)| validators.is_some_and(|of| Arc::ptr_eq(of, &it.validators)));
+            .filter(move |(_, it)| validators.is_some_and(|own| Arc::ptr_eq(own, &it.validators)));
         above.map(|(number, _)| *number)
     }
 

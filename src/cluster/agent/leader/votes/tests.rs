@@ -113,8 +113,9 @@ fn evaluate(ctx: &mut AgentContext, leaf: &str) -> (LeaderRequest, Arc<Evaluated
         ctx.core.request_head(Author::Agent(Task::Provisional), "".into(), ctx.core.now.wall);
     let value = head.txid.seq.to_string();
     let mut request = set(&ctx.schema, Datastore::Running, leaf, Some(&value));
-    let content =
-        RequestContent::of(RequestedChange::Edit(request.edit_mut().unwrap().clone().into()));
+    let content = RequestContent::from_change(RequestedChange::Edit(
+        request.edit_mut().unwrap().clone().into(),
+    ));
     let leader_request = LeaderRequest {
         head,
         content,

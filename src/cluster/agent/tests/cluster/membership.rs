@@ -9,12 +9,12 @@ use quorate_model::base::time::LogTime;
 
 impl Cluster {
     /// Creates a cluster of one that others can join. Returns it with a session.
-    pub(super) fn of_one() -> (Self, At) {
-        Self::of_one_with(Vec::new())
+    pub(super) fn single_member() -> (Self, At) {
+        Self::single_member_with(Vec::new())
     }
 
-    /// Creates the same cluster as `of_one`, with participants.
-    pub(super) fn of_one_with(participants: Vec<LocalParticipant>) -> (Self, At) {
+    /// Creates the same cluster as `single_member`, with participants.
+    pub(super) fn single_member_with(participants: Vec<LocalParticipant>) -> (Self, At) {
         let mut cluster = Self::with(1, |_| participants.clone());
         cluster.nodes.get_mut(&1).unwrap().agent.ctx.parameters.listens = true;
         let at = cluster.open(1);
@@ -28,7 +28,7 @@ impl Cluster {
 
 #[test]
 fn a_cluster_grows_by_joining_and_shrinks_by_leaving() {
-    let (mut cluster, at) = Cluster::of_one();
+    let (mut cluster, at) = Cluster::single_member();
     let edit = cluster.set(Datastore::Running, "a", Some("x"));
     cluster.ok(at, edit);
     for id in 2..=3 {
@@ -221,7 +221,7 @@ fn the_reason_of_a_refusal_names_members() {
 /// this entry.
 #[test]
 fn a_node_becomes_ready_if_its_first_snapshot_contains_its_boot() {
-    let (mut cluster, at) = Cluster::of_one();
+    let (mut cluster, at) = Cluster::single_member();
     cluster.admit(2, at);
     let up = Body::NodeUp {
         newest_level: level::NEWEST,
@@ -317,7 +317,7 @@ fn followers_do_not_log_an_entry_that_cannot_be_decoded() {
 
 #[test]
 fn a_cluster_has_a_limited_number_of_members() {
-    let (mut cluster, at) = Cluster::of_one();
+    let (mut cluster, at) = Cluster::single_member();
     for id in 2..=u64::try_from(MEMBERS_MAX).unwrap() {
         cluster.admit(id, at);
     }
@@ -339,7 +339,7 @@ fn a_cluster_has_a_limited_number_of_members() {
 /// The disk of the removed node may contain the digest of the token.
 #[test]
 fn the_token_of_a_node_that_was_removed_before_its_start_is_invalid() {
-    let (mut cluster, at) = Cluster::of_one();
+    let (mut cluster, at) = Cluster::single_member();
     cluster.admit(2, at);
     assert_eq!(cluster.nodes[&at.0].agent.ctx.state.tokens.len(), 1);
     let member = Some("node-2".to_owned());

@@ -192,7 +192,7 @@ fn a_member_with_an_accepted_boot_is_not_quarantined_by_another_one() {
 /// The disk is from before the others joined, so this node has accepted its boot alone.
 #[test]
 fn a_member_that_accepted_its_boot_alone_is_quarantined() {
-    let (mut cluster, _) = Cluster::of_one();
+    let (mut cluster, _) = Cluster::single_member();
     let now = cluster.now();
     let agent = &mut cluster.nodes.get_mut(&1).unwrap().agent;
     agent.peer(now, Incarnation(2), PeerMessage::Restored);

@@ -15,7 +15,7 @@ impl Cluster {
 
     /// Sends a request in a new recovery session, and returns its answer.
     pub(super) fn at_console(&mut self, id: u64, request: ClusterRequest) -> Answer {
-        let identity = Identity { recovery: true, ..Identity::of_user("root") };
+        let identity = Identity { recovery: true, ..Identity::for_user("root") };
         let reply = self.send(id, SessionEvent::Open(Client { identity, ..client() }));
         let Some(Answer::Opened(session)) = self.answer(id, reply) else { panic!("no session") };
         let reply = self.cluster((id, session), request);

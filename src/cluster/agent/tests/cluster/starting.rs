@@ -9,7 +9,7 @@ impl Cluster {
     /// Creates a cluster of two members. The participant of the second one does not report yet that
     /// it has started. The first member has these `participants`.
     fn with_slow_participant(participants: Vec<LocalParticipant>) -> (Self, At) {
-        let (mut cluster, at) = Self::of_one_with(participants);
+        let (mut cluster, at) = Self::single_member_with(participants);
         cluster.admit(2, at);
         cluster.add(2, &[], vec![registration(0, 1)]);
         cluster.nodes.get_mut(&2).unwrap().slow_start = true;

@@ -38,8 +38,8 @@ impl Cluster {
     }
 
     /// Creates a cluster of `count` voters. Returns it with a session on the leader.
-    fn of_voters(count: u64) -> (Self, At) {
-        let (mut cluster, at) = Self::of_one();
+    fn with_voters(count: u64) -> (Self, At) {
+        let (mut cluster, at) = Self::single_member();
         for id in 2..=count {
             cluster.add_learners([id], at);
             cluster.connect_all();
@@ -90,7 +90,7 @@ impl Cluster {
 #[test]
 #[ignore = "slow"]
 fn two_nodes_that_join_a_cluster_of_one_get_their_votes_together() {
-    let (mut cluster, at) = Cluster::of_one();
+    let (mut cluster, at) = Cluster::single_member();
     cluster.add_learners([2, 3], at);
     cluster.connect_all();
     cluster.wait_until_joint();
@@ -120,7 +120,7 @@ fn two_nodes_that_join_a_cluster_of_one_get_their_votes_together() {
 /// configuration.
 #[test]
 fn a_joint_configuration_is_left_although_a_new_voter_dies() {
-    let (mut cluster, at) = Cluster::of_one();
+    let (mut cluster, at) = Cluster::single_member();
     cluster.add_learners([2, 3], at);
     cluster.connect_all();
     cluster.wait_until_joint();
@@ -136,7 +136,7 @@ fn a_joint_configuration_is_left_although_a_new_voter_dies() {
 #[test]
 #[ignore = "slow"]
 fn a_joint_configuration_without_a_majority_is_left_when_a_voter_is_back() {
-    let (mut cluster, at) = Cluster::of_one();
+    let (mut cluster, at) = Cluster::single_member();
     cluster.add_learners([2, 3], at);
     cluster.connect_all();
     cluster.wait_until_joint();
@@ -160,7 +160,7 @@ fn a_joint_configuration_without_a_majority_is_left_when_a_voter_is_back() {
 #[test]
 #[ignore = "slow"]
 fn the_next_leader_leaves_a_joint_configuration() {
-    let (mut cluster, at) = Cluster::of_voters(3);
+    let (mut cluster, at) = Cluster::with_voters(3);
     cluster.add_learners([4, 5], at);
     cluster.connect_all();
     cluster.wait_until_joint();
@@ -187,7 +187,7 @@ fn the_next_leader_leaves_a_joint_configuration() {
 #[ignore = "slow"]
 fn a_joint_configuration_is_left_only_once_if_the_leader_dies() {
     for delivered in 0..40 {
-        let (mut cluster, at) = Cluster::of_voters(3);
+        let (mut cluster, at) = Cluster::with_voters(3);
         cluster.add_learners([4, 5], at);
         cluster.connect_all();
         cluster.wait_until_joint();
@@ -217,7 +217,7 @@ fn a_joint_configuration_is_left_only_once_if_the_leader_dies() {
 #[test]
 #[ignore = "slow"]
 fn other_changes_of_members_wait_until_a_joint_configuration_is_left() {
-    let (mut cluster, at) = Cluster::of_one();
+    let (mut cluster, at) = Cluster::single_member();
     cluster.add_learners([2, 3], at);
     cluster.connect_all();
     cluster.wait_until_joint();
@@ -247,7 +247,7 @@ fn other_changes_of_members_wait_until_a_joint_configuration_is_left() {
 /// first one gets its vote without waiting for the second one.
 #[test]
 fn with_an_even_number_of_voters_one_learner_gets_its_vote_alone() {
-    let (mut cluster, at) = Cluster::of_voters(2);
+    let (mut cluster, at) = Cluster::with_voters(2);
     cluster.add_learners([3, 4], at);
     cluster.connect_all();
     cluster.wait(SECOND_LEARNER_WAIT_MS / 2);
@@ -258,7 +258,7 @@ fn with_an_even_number_of_voters_one_learner_gets_its_vote_alone() {
 
 #[test]
 fn when_three_nodes_join_a_cluster_of_one_two_get_their_votes_first() {
-    let (mut cluster, at) = Cluster::of_one();
+    let (mut cluster, at) = Cluster::single_member();
     cluster.add_learners([2, 3, 4], at);
     cluster.connect_all();
     cluster.wait(1000 + SECOND_LEARNER_WAIT_MS);
@@ -271,7 +271,7 @@ fn when_three_nodes_join_a_cluster_of_one_two_get_their_votes_first() {
 /// The second learner was admitted, but does not start.
 #[test]
 fn a_learner_waits_a_limited_time_for_a_second_one() {
-    let (mut cluster, at) = Cluster::of_one();
+    let (mut cluster, at) = Cluster::single_member();
     cluster.add_learners([2], at);
     cluster.admit(3, at);
     cluster.connect_all();
@@ -287,7 +287,7 @@ fn a_learner_waits_a_limited_time_for_a_second_one() {
 #[test]
 #[ignore = "slow"]
 fn a_learner_without_contact_gets_no_vote() {
-    let (mut cluster, at) = Cluster::of_one();
+    let (mut cluster, at) = Cluster::single_member();
     cluster.add_learners([2], at);
     cluster.admit(3, at);
     cluster.connect_all();

@@ -15,7 +15,7 @@ impl GnmiCall {
         // A message begins with its length, so all paths are read before anything is sent.
         let mut fields = Vec::new();
         let mut total_bytes = 0;
-        for query in self.parse(request, Query::of_get).await? {
+        for query in self.parse(request, Query::from_get).await? {
             self.check_quotes(query.quoted_keys(self.session.schema())).await?;
             let sample = self.sample_to_send(&query).await?;
             let notification = self.encoded(&query, &sample, Extent::Get).await?;

@@ -21,7 +21,7 @@ pub(super) fn select(
     steps: &Steps<'_>,
 ) -> Result<Option<String>, Stopped> {
     steps.take_count(xml.len() / BYTES_PER_STEP)?;
-    let Some((data, document)) = AnyElement::of_stored(schema, xml) else { return Ok(None) };
+    let Some((data, document)) = AnyElement::from_stored(schema, xml) else { return Ok(None) };
     let mut parts = Vec::new();
     if select_in(&data, filters, &mut parts, steps)? {
         return Ok(Some(xml.to_owned()));

@@ -20,7 +20,7 @@ pub(super) struct ModuleLinks {
 }
 
 impl ModuleLinks {
-    pub(super) fn of(options: &CompileOptions) -> Self {
+    pub(super) fn from_options(options: &CompileOptions) -> Self {
         let catalog = Catalog::new(options);
         let mut links = Self::default();
         let mut open =

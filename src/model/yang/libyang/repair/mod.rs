@@ -63,7 +63,7 @@ pub fn repair(
     let mut repairer = Repairer { options, sources, links, left_out, repairs, reasons, progress };
     let schema = repairer.run()?;
     if !repairer.repairs.is_empty() {
-        repairer.apply(rules::of_missing_includes(&repairer.sources));
+        repairer.apply(rules::repair_missing_includes(&repairer.sources));
     }
 
     let Repairer { options, sources, left_out, repairs, .. } = repairer;
@@ -101,7 +101,7 @@ impl Repairer<'_> {
     }
 
     fn repair_in_bulk(&mut self) -> Result<(), CompileError> {
-        self.links = ModuleLinks::of(&self.options);
+        self.links = ModuleLinks::from_options(&self.options);
         self.sources.rewrite_with(|origin, text| {
             [references::as_marks(origin, text), dialect::patches(origin, text)].concat()
         });

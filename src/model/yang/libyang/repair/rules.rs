@@ -51,7 +51,12 @@ pub(super) fn repairs(error: &ModelError, sources: &Sources) -> Vec<ExplainedRep
                 if sources.missing(name).is_some() || message.contains("already implemented") =>
             {
                 let name = name.split('@').next().unwrap_or(name);
-                repairs.extend(of_imports(&index, name, sources.missing(name).is_some(), message));
+                repairs.extend(repair_imports(
+                    &index,
+                    name,
+                    sources.missing(name).is_some(),
+                    message,
+                ));
             }
             [name] if message.contains("without any (or all disabled) valid values") => {
                 let leaf = index.nearest(name, path);
@@ -74,7 +79,7 @@ pub(super) fn repairs(error: &ModelError, sources: &Sources) -> Vec<ExplainedRep
 }
 
 /// Takes out the includes of missing submodules that libyang has not complained about.
-pub(super) fn of_missing_includes(sources: &Sources) -> Vec<ExplainedRepair> {
+pub(super) fn repair_missing_includes(sources: &Sources) -> Vec<ExplainedRepair> {
     let mut repairs = Vec::new();
     for source in sources.served.iter().filter(|source| source.text.contains("belongs-to")) {
         let header =
@@ -93,7 +98,7 @@ pub(super) fn of_missing_includes(sources: &Sources) -> Vec<ExplainedRepair> {
 }
 
 /// Lets the imports of a module take any revision. If there is none, they go, with all their uses.
-fn of_imports(
+fn repair_imports(
     index: &StatementIndex<'_>,
     name: &str,
     is_missing: bool,

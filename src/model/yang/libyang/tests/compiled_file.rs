@@ -36,8 +36,8 @@ fn check(mut compiled: Schema) -> Schema {
     let derived = |schema: &Schema| {
         let names = &schema.names;
         let index = (&names.by_parent, &names.rpcs, &names.notifications, &names.namespaces);
-        let (expressions, rules) = (schema.expressions(), ValidationRules::of(schema));
-        let texts = ModelTexts::of(schema);
+        let (expressions, rules) = (schema.expressions(), ValidationRules::for_schema(schema));
+        let texts = ModelTexts::from_schema(schema);
         format!("{index:?} {expressions:?} {rules:?} {:?} {texts:?}", schema.secrets)
     };
     assert!(derived(&read) == derived(&compiled));

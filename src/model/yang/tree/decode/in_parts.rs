@@ -73,7 +73,7 @@ pub(in crate::yang::tree) fn check_in_parts(
     part_bytes: usize,
     names: &dyn NodeNames,
 ) -> Result<(), DecodeError> {
-    let mut decoder = RecordDecoder::of_diff(names, Seed::default());
+    let mut decoder = RecordDecoder::for_diff(names, Seed::default());
     let mut input = RecordInput(bytes);
 
     while decoder.finished.is_none() {
@@ -92,7 +92,7 @@ fn parts(
     names: &dyn NodeNames,
     seed: Seed,
 ) -> impl Iterator<Item = Result<Diff, DecodeError>> {
-    let mut decoder = RecordDecoder::of_diff(names, seed);
+    let mut decoder = RecordDecoder::for_diff(names, seed);
     let mut input = RecordInput(bytes);
 
     std::iter::from_fn(move || {

@@ -93,7 +93,7 @@ impl<'s> RandomData<'s> {
         let mut decisive = BTreeSet::new();
         for (number, node) in (0..).zip(&schema.nodes) {
             if node.config && !node.whens.is_empty() {
-                let reads = ReadSet::of_whens(schema, NodeId(number));
+                let reads = ReadSet::for_whens(schema, NodeId(number));
                 decisive.extend(reads.into_iter().flat_map(|reads| reads.nodes.into_keys()));
             }
         }

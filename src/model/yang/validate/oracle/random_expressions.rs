@@ -95,7 +95,7 @@ impl RandomModel {
         let (path, kind) = self.path(data_path, end);
         let value = match kind {
             SpecKind::Number | SpecKind::Numbers => self.random.below(5).to_string(),
-            _ if kind.values().is_empty() => return self.of_nodes(data_path, &path, end),
+            _ if kind.values().is_empty() => return self.node_expression(data_path, &path, end),
             _ => format!("'{}'", self.random.one_of(kind.values())),
         };
         match self.random.below(6) {
@@ -105,15 +105,15 @@ impl RandomModel {
             3 if matches!(kind, SpecKind::Number | SpecKind::Numbers) => {
                 format!("not({path} > {value})")
             }
-            3 => Self::of_type(&path, kind),
+            3 => Self::type_expression(&path, kind),
             4 => format!("not({path} = {value})"),
-            _ => self.of_nodes(data_path, &path, end),
+            _ => self.node_expression(data_path, &path, end),
         }
     }
 
     /// Returns an expression that is specific to the type. It tests each node separately, because
     /// an implementation may choose the order of entries that are ordered by the system.
-    fn of_type(path: &str, kind: SpecKind) -> String {
+    fn type_expression(path: &str, kind: SpecKind) -> String {
         match kind {
             SpecKind::Rich(0) | SpecKind::RichList(0) => {
                 format!("derived-from-or-self({path}, 'm:one')")
@@ -126,7 +126,7 @@ impl RandomModel {
         }
     }
 
-    fn of_nodes(&mut self, data_path: &[String], path: &str, end: usize) -> String {
+    fn node_expression(&mut self, data_path: &[String], path: &str, end: usize) -> String {
         match self.random.below(6) {
             0 => path.to_owned(),
             1 => format!("not({path})"),

@@ -282,7 +282,7 @@ impl RandomModel {
                     let name = self.name();
                     let count = 1 + self.random.below(2);
                     let of_case = (0..count).map(|_| self.spec(depth + 1)).collect();
-                    let case = self.of(name, SpecKind::Case, of_case);
+                    let case = self.spec_with(name, SpecKind::Case, of_case);
                     children.push(case);
                 }
             }
@@ -291,10 +291,10 @@ impl RandomModel {
             }
             _ => {}
         }
-        self.of(name, kind, children)
+        self.spec_with(name, kind, children)
     }
 
-    fn of(&mut self, name: String, kind: SpecKind, children: Vec<Spec>) -> Spec {
+    fn spec_with(&mut self, name: String, kind: SpecKind, children: Vec<Spec>) -> Spec {
         let keys = [
             KeyKind::Number,
             KeyKind::Number,

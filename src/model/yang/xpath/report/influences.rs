@@ -25,7 +25,7 @@ pub struct Influences {
 
 impl Influences {
     /// Analyses the nodes at and below `path`. That takes time with large models.
-    pub fn of(schema: &Schema, path: &[NodeId]) -> Self {
+    pub fn for_path(schema: &Schema, path: &[NodeId]) -> Self {
         let last = path.last().copied();
         let mut pending = last.map_or_else(|| schema.children(None).to_vec(), |last| vec![last]);
         let (mut found, mut read) = (Self::default(), BTreeSet::new());
@@ -40,7 +40,7 @@ impl Influences {
                 continue;
             }
             found.ways.extend(schema.path_to(Some(id)));
-            let Some(reads) = ReadSet::of_presence(schema, [(id, Some(id))]) else {
+            let Some(reads) = ReadSet::for_presence(schema, [(id, Some(id))]) else {
                 found.reads_anything = true;
                 continue;
             };

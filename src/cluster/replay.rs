@@ -5,8 +5,8 @@ use crate::agent::Agent;
 use crate::agent::effects::{Effects, StartedEvaluation};
 use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::input::SnapshotContent;
-use crate::agent::recording::read::{Records, state_of};
-use crate::agent::recording::{Outline, Record};
+use crate::agent::recording::read::{Records, decode_state};
+use crate::agent::recording::{EffectsSummary, Record};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::Timestamp;
 use quorate_model::yang::schema::Schema;
@@ -38,14 +38,14 @@ pub fn replay(recording: &[u8], sink: Option<ReplayTrace>) -> Result<Replayed, S
     let Some(Ok(Record::Start(start))) = records.next() else {
         return Err("the recording has no beginning".to_owned());
     };
-    let start = start.start().map_err(|error| error.to_string())?;
+    let start = start.into_start().map_err(|error| error.to_string())?;
     let schema = Arc::clone(&start.schema);
     let agent = Agent::new(start).map_err(|error| error.to_string())?;
     let mut player = Player {
         agent,
         schema,
         evaluations: BTreeMap::new(),
-        taken: Outline::default(),
+        taken: EffectsSummary::default(),
         times: None,
         ended: None,
         sink,
@@ -71,7 +71,7 @@ struct Player {
     /// The evaluations that have not ended yet.
     evaluations: BTreeMap<EvaluationId, StartedEvaluation>,
     /// The outline of the last effects.
-    taken: Outline,
+    taken: EffectsSummary,
     /// The times of the first and of the last input.
     times: Option<(Timestamp, Timestamp)>,
     ended: Option<String>,
@@ -86,7 +86,7 @@ impl Player {
                 self.say(now.monotonic, &input);
                 let mut input = input.into_owned();
                 candidate.map_or(Ok(()), |it| it.restore(&mut input, &self.schema))?;
-                self.agent.take_in(now, input);
+                self.agent.handle_input(now, input);
             }
             Record::Evaluated { now, id, was_stopped } => {
                 self.say(now.monotonic, &id);
@@ -94,16 +94,17 @@ impl Player {
                 let steps = Steps::only(u64::MAX);
                 let outcome =
                     if was_stopped { Err(Stopped) } else { started.evaluation.run(&steps) };
-                self.agent.evaluated(now, id, outcome);
+                self.agent.on_evaluation_done(now, id, outcome);
             }
             Record::SnapshotArrived { now, from, meta, state, frame } => {
                 self.say(now.monotonic, &meta);
-                let state = state_of(&state, &self.schema).map_err(|error| error.to_string())?;
-                self.agent.snapshot_arrived(now, from, SnapshotContent { meta, state }, &frame);
+                let state =
+                    decode_state(&state, &self.schema).map_err(|error| error.to_string())?;
+                self.agent.on_snapshot_received(now, from, SnapshotContent { meta, state }, &frame);
             }
             Record::TakeEffects(now) => {
                 let effects = self.agent.take_effects(now);
-                self.taken = Outline::from_effects(&effects);
+                self.taken = EffectsSummary::from_effects(&effects);
                 self.handle_effects(now.monotonic, effects);
             }
             Record::Effects(recorded) if recorded != self.taken => {

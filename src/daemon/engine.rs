@@ -36,7 +36,7 @@ use crate::runtime::clock;
 use crate::runtime::handle::{AgentHandle, AgentRequest, Pulse, ReadLease, ReplySender};
 use crate::service::events::EventStream;
 use quorate_cluster::agent::effects::ToPeer;
-use quorate_cluster::agent::event::{End, ReplyTo, SessionEvent};
+use quorate_cluster::agent::event::{ReplyTo, SessionClose, SessionEvent};
 use quorate_cluster::agent::input::Input;
 use quorate_cluster::agent::input::SnapshotContent;
 use quorate_cluster::agent::member::overload::Measured;
@@ -141,7 +141,7 @@ struct Engine {
     flush_times: Arc<Durations>,
     changes: broadcast::Sender<Arc<View>>,
     pulse: Arc<Pulse>,
-    ends: broadcast::Sender<End>,
+    ends: broadcast::Sender<SessionClose>,
     unfounded: Option<oneshot::Sender<()>>,
     ready: Option<oneshot::Sender<()>>,
     schedule: Schedule,
@@ -345,7 +345,7 @@ impl Engine {
             for (id, outcome) in batch.evaluated {
                 self.agent.evaluated(now, id, outcome);
             }
-            if !(is_idle && has_only_messages && self.agent.awaits_beat(now)) {
+            if !(is_idle && has_only_messages && self.agent.awaits_heartbeat(now)) {
                 self.agent.take_in(now, Input::Tick);
             }
             // During a long write, Raft writes nothing else, so the node receives few long entries.
@@ -369,7 +369,7 @@ impl Engine {
                 self.agent.take_in(now, Input::PeerConnected { peer, version })
             }
             PeerEvent::Lost(peer) => self.agent.take_in(now, Input::PeerLost(peer)),
-            PeerEvent::Stranger(peer) => self.agent.take_in(now, Input::Stranger(peer)),
+            PeerEvent::Stranger(peer) => self.agent.take_in(now, Input::UnknownPeer(peer)),
             PeerEvent::ForeignMember(at, side) => {
                 self.agent.take_in(now, Input::ForeignMember(at, side))
             }
@@ -399,7 +399,10 @@ impl Engine {
                 self.agent.take_in(now, Input::PeerRefused { peer, why });
             }
             PeerEvent::SnapshotProgress { arrived, total: of } => {
-                self.agent.take_in(now, Input::SnapshotProgress { arrived, total_bytes: of });
+                self.agent.take_in(
+                    now,
+                    Input::SnapshotProgress { received_bytes: arrived, total_bytes: of },
+                );
             }
         }
         Ok(())
@@ -466,8 +469,7 @@ impl Engine {
     /// Carries out the agent's effects until there are no more.
     fn carry_out(&mut self) -> Result<(), EngineError> {
         loop {
-            while logging::together(|| self.agent.take_effects(now(&self.peers))).carry_out(self)? {
-            }
+            while logging::together(|| self.agent.take_effects(now(&self.peers))).execute(self)? {}
             if !self.flushes.is_due() {
                 break;
             }

@@ -114,7 +114,7 @@ fn run_within_memory(evaluation: &Evaluation, is_stopped: &AtomicBool) -> Result
         let outcome = run();
         match growth::take(outcome.as_ref().map_or(0, |it| evaluation.bytes_to_commit(it))) {
             Ok(()) => outcome,
-            Err(NoMemory) => Ok(evaluation.refusal()),
+            Err(NoMemory) => Ok(evaluation.out_of_memory_outcome()),
         }
     };
     if evaluation.restores() {

@@ -9,7 +9,7 @@ use quorate_cluster::agent::evaluation::Outcome;
 use quorate_cluster::agent::evaluation::queue::EvaluationId;
 use quorate_cluster::agent::input::SnapshotContent;
 use quorate_cluster::agent::input::{AgentStart, Input};
-use quorate_cluster::agent::recording::{self, Outline, Record, RecordingError};
+use quorate_cluster::agent::recording::{self, EffectsSummary, Record, RecordingError};
 use quorate_cluster::raft::LogPosition;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::steps::Stopped;
@@ -51,7 +51,7 @@ impl RecordedAgent {
 
     pub(super) fn take_in(&mut self, now: Now, input: Input) {
         self.record(|schema| Ok(Record::from_input(now, &input, schema)));
-        self.agent.take_in(now, input);
+        self.agent.handle_input(now, input);
     }
 
     pub(super) fn evaluated(
@@ -61,7 +61,7 @@ impl RecordedAgent {
         outcome: Result<Outcome, Stopped>,
     ) {
         self.record(|_| Ok(Record::Evaluated { now, id, was_stopped: outcome.is_err() }));
-        self.agent.evaluated(now, id, outcome);
+        self.agent.on_evaluation_done(now, id, outcome);
     }
 
     pub(super) fn snapshot_arrived(
@@ -73,10 +73,10 @@ impl RecordedAgent {
     ) {
         self.record(|schema| {
             let (meta, frame) = (meta.clone(), frame.to_vec());
-            let state = recording::bytes_of(&state, schema)?;
+            let state = recording::encode_state(&state, schema)?;
             Ok(Record::SnapshotArrived { now, from, meta, state, frame })
         });
-        self.agent.snapshot_arrived(now, from, SnapshotContent { meta, state }, frame);
+        self.agent.on_snapshot_received(now, from, SnapshotContent { meta, state }, frame);
     }
 
     pub(super) fn take_effects(&mut self, now: Now) -> Effects {
@@ -85,7 +85,7 @@ impl RecordedAgent {
             recorder.flush();
         }
         let effects = self.agent.take_effects(now);
-        self.record(|_| Ok(Record::Effects(Outline::from_effects(&effects))));
+        self.record(|_| Ok(Record::Effects(EffectsSummary::from_effects(&effects))));
         effects
     }
 
@@ -135,7 +135,7 @@ impl Recorder {
         let space = rustix::fs::fstatvfs(&file)?;
         let quarter = usize::try_from(space.f_bavail.saturating_mul(space.f_frsize) / 4)?;
         let mut recorder = Self { file: BufWriter::new(file), left: bytes_max.min(quarter) };
-        if let Err(error) = recorder.write(&recording::begin(start)?) {
+        if let Err(error) = recorder.write(&recording::encode_start(start)?) {
             tracing::warn!(
                 file = %path.display(),
                 "not recording: the data of this node do not fit into a quarter of the free space, \

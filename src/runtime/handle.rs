@@ -12,7 +12,7 @@ use super::shutdown::Shutdown;
 use crate::limits::{HANG_MS, PUSH_QUEUE_MAX};
 use portable_atomic::{AtomicBool, AtomicU64, Ordering};
 use quorate_cluster::agent::effects::Lease;
-use quorate_cluster::agent::event::{Answer, End, EndCause, SessionEvent};
+use quorate_cluster::agent::event::{Answer, EndCause, SessionClose, SessionEvent};
 use quorate_cluster::limits::{LEASE_MS, READ_WAIT_MS};
 use quorate_model::base::ids::SessionId;
 use quorate_model::base::time::Timestamp;
@@ -46,7 +46,7 @@ pub(crate) struct AgentHandle {
     views: watch::Receiver<Arc<View>>,
     /// Each view with other data than the one before, after it was published.
     changes: broadcast::Sender<Arc<View>>,
-    ends: broadcast::Sender<End>,
+    ends: broadcast::Sender<SessionClose>,
     lease: Arc<ReadLease>,
     /// The times that durable writes to the log took.
     flushes: Arc<Durations>,
@@ -85,7 +85,7 @@ pub(crate) struct MaybeStale;
 
 /// Reports which sessions the agent ends. A session that has missed a report must end too, because
 /// that report may have been about this session.
-pub(crate) struct SessionEndEvents(broadcast::Receiver<End>);
+pub(crate) struct SessionEndEvents(broadcast::Receiver<SessionClose>);
 
 impl AgentHandle {
     /// Creates a handle. The thread of the agent has the other ends of the channels. There is no
@@ -93,7 +93,7 @@ impl AgentHandle {
     pub(crate) fn new(
         requests: mpsc::Sender<AgentRequest>,
         views: watch::Receiver<Arc<View>>,
-        ends: broadcast::Sender<End>,
+        ends: broadcast::Sender<SessionClose>,
     ) -> Self {
         let (lease, flushes, pulse) = (Arc::default(), Arc::default(), Arc::default());
         Self {

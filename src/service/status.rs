@@ -100,7 +100,7 @@ impl SessionService {
         report: Option<HelperReport>,
     ) -> Option<(u64, Option<FenceOrder>)> {
         match self.agent.request(SessionEvent::VipReport(report)).await? {
-            Answer::Permit(permit_ms, fence) => Some((permit_ms, fence)),
+            Answer::VipPermit(permit_ms, fence) => Some((permit_ms, fence)),
             _ => None,
         }
     }

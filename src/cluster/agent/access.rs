@@ -30,7 +30,7 @@ const ACCESS_MODULES: [&str; 6] = [
 ];
 
 /// Returns whether a top-level node has such data, or the users of `logins.users`.
-pub(super) fn is_for_access(schema: &Schema, top: NodeId) -> bool {
+pub(super) fn is_access_data(schema: &Schema, top: NodeId) -> bool {
     ACCESS_MODULES.contains(&&*schema.module_of(top).name)
         || schema.secrets.of_logins.iter().any(|leaf| schema.ancestors(*leaf).last() == Some(top))
 }
@@ -40,7 +40,7 @@ pub(super) fn is_for_access(schema: &Schema, top: NodeId) -> bool {
 pub(super) struct Requester {
     identity: Identity,
     /// The rights at the last change of this user. The rules may have changed since.
-    known: Option<Arc<Rights>>,
+    cached_rights: Option<Arc<Rights>>,
 }
 
 impl Requester {
@@ -52,7 +52,7 @@ impl Requester {
         steps: &Steps<'_>,
     ) -> Result<Option<Arc<Rights>>, Stopped> {
         let Some(nacm) = Nacm::from_tree(schema, running) else { return Ok(None) };
-        Ok(Some(match self.known.as_ref().filter(|known| known.follow_from(nacm)) {
+        Ok(Some(match self.cached_rights.as_ref().filter(|known| known.follow_from(nacm)) {
             Some(known) => Arc::clone(known),
             None => Arc::new(Rights::new(schema, nacm, &self.identity, steps)?),
         }))
@@ -62,19 +62,22 @@ impl Requester {
 /// The rights of the users who have changed something lately. The agent does not share them with the
 /// sessions, because then the steps of an evaluation would depend on other threads.
 #[derive(Debug, Default)]
-pub(super) struct KnownRights(VecDeque<(Identity, Arc<Rights>)>);
+pub(super) struct RightsCache(VecDeque<(Identity, Arc<Rights>)>);
 
-impl KnownRights {
+impl RightsCache {
     /// Returns the user of a session for an evaluation, or `None` if nothing is checked.
     pub(super) fn requester(&self, identity: &Identity) -> Option<Requester> {
         (!identity.recovery).then(|| {
             let known = self.0.iter().find(|(known, _)| known == identity);
-            Requester { identity: identity.clone(), known: known.map(|(_, it)| Arc::clone(it)) }
+            Requester {
+                identity: identity.clone(),
+                cached_rights: known.map(|(_, rights)| Arc::clone(rights)),
+            }
         })
     }
 
     /// Keeps the rights that an evaluation has used.
-    pub(super) fn keep(
+    pub(super) fn insert(
         &mut self,
         identity: &Identity,
         rights: Option<&Arc<Rights>>,
@@ -96,7 +99,7 @@ impl KnownRights {
 
 /// Checks the protocol operation of a change once more, because its origin may have had older rules.
 /// The error has no path: the origin adds it.
-pub(super) fn check_operation_of(
+pub(super) fn check_change_operation(
     schema: &Schema,
     rights: &Rights,
     change: &RequestedChange,
@@ -148,7 +151,7 @@ pub(super) fn enforcement(state: &State, own: &Schema) -> Enforcement {
 
 #[cfg(test)]
 mod tests {
-    use super::{Arc, Identity, KnownRights, Nacm, Rights, Steps, Tree, USER_CLASSES_MAX};
+    use super::{Arc, Identity, Nacm, Rights, RightsCache, Steps, Tree, USER_CLASSES_MAX};
     use quorate_model::base::limits::KNOWN_RIGHTS_BYTES_MAX;
     use quorate_model::yang::libyang::compile_for_test;
     use quorate_model::yang::tree::Seed;
@@ -160,12 +163,13 @@ mod tests {
         let empty = Tree::empty(Seed(1));
         let nacm = Nacm::from_tree(&schema, &empty).unwrap();
         for (bytes, kept) in [(1, USER_CLASSES_MAX), (KNOWN_RIGHTS_BYTES_MAX / 3, 3)] {
-            let mut known = KnownRights::default();
-            let users: Vec<_> = (0..=kept).map(|it| Identity::for_user(it.to_string())).collect();
+            let mut known = RightsCache::default();
+            let users: Vec<_> =
+                (0..=kept).map(|number| Identity::for_user(number.to_string())).collect();
             for user in &users {
                 let mut rights = Rights::new(&schema, nacm, user, &Steps::only(u64::MAX)).unwrap();
                 rights.bytes = bytes;
-                known.keep(user, Some(&Arc::new(rights)), KNOWN_RIGHTS_BYTES_MAX);
+                known.insert(user, Some(&Arc::new(rights)), KNOWN_RIGHTS_BYTES_MAX);
             }
             assert!(known.0.iter().map(|(user, _)| user).eq(users.iter().skip(1).rev()));
         }

@@ -2,7 +2,7 @@
 
 use crate::agent::Agent;
 use crate::agent::context::Phase;
-use crate::agent::evaluated::ReadEntry;
+use crate::agent::evaluated::DecodedEntry;
 use crate::agent::member::applied::AppliedEntry;
 use crate::agent::peers::Peers;
 use crate::agent::peers::claims::Claim;
@@ -18,7 +18,7 @@ use quorate_model::base::ids::{Incarnation, Revision};
 
 impl Agent {
     /// Applies committed and durable entries.
-    pub(super) fn apply_all(&mut self, committed: &[EntryToApply]) {
+    pub(super) fn apply_entries(&mut self, committed: &[EntryToApply]) {
         let revision = self.ctx.state.revision;
         for entry in committed {
             self.apply_committed(entry);
@@ -26,15 +26,15 @@ impl Agent {
 
         // Followers keep the validation index current, so that a new leader can validate at once.
         // The index of a leader belongs to its head, which is newer than this revision.
-        let follows = self.ctx.phase == Phase::Ready && self.ctx.head.state().is_none();
-        if follows && self.ctx.state.revision != revision {
-            self.ctx.follow_with_index();
+        let is_follower = self.ctx.phase == Phase::Ready && self.ctx.head.state().is_none();
+        if is_follower && self.ctx.state.revision != revision {
+            self.ctx.update_validation_index();
         }
     }
 
     /// Applies a committed and durable entry, unless an earlier entry could not be applied.
     pub(super) fn apply_committed(&mut self, committed: &EntryToApply) {
-        if !self.ctx.takes_part()
+        if !self.ctx.is_operating()
             || self.member.holds_back(committed)
             || self.member.stays_for_others(&self.ctx, committed)
         {
@@ -44,8 +44,8 @@ impl Agent {
         let position = Position { index: committed.index, term: committed.term };
         match &committed.entry {
             CommittedEntry::Data(bytes) => {
-                let read = self.member.take_read_entry(bytes);
-                self.apply_entry(position, bytes, read);
+                let decoded = self.member.take_read_entry(bytes);
+                self.apply_entry(position, bytes, decoded);
             }
             CommittedEntry::Membership(change) => {
                 apply_role_changes(&mut self.ctx, change);
@@ -56,7 +56,7 @@ impl Agent {
             CommittedEntry::Empty => self.ctx.view_is_stale = true,
         }
 
-        if !self.ctx.takes_part() || self.member.holds_back(committed) {
+        if !self.ctx.is_operating() || self.member.holds_back(committed) {
             return;
         }
 
@@ -70,41 +70,41 @@ impl Agent {
             self.check_leader_change();
             let is_witness = self.ctx.is_witness(self.ctx.parameters.incarnation);
             if !is_witness || !self.ctx.rules.hold(Rule::WitnessDecidesNothing) {
-                self.begin_to_lead();
+                self.become_leader();
             }
         }
 
         self.member.end_prepared_before(&mut self.ctx, committed.term);
         self.session.finish_unchanged(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
 
         self.session.finish_reads(&mut self.ctx);
-        self.leader.release_barriers(&mut self.ctx);
-        self.pass_on();
+        self.leader.release_conclusions(&mut self.ctx);
+        self.route_events();
     }
 
     /// Replaces the state with a snapshot. If the snapshot shows that requests of this node are
     /// committed, answers them.
-    pub(super) fn install(&mut self, meta: &SnapshotMeta) {
+    pub(super) fn install_snapshot(&mut self, meta: &SnapshotMeta) {
         // The entries that it replaces may have taken the vote of this card for a while.
         self.ctx.pair.disarm();
 
         let was_diverged = self.ctx.is_diverged;
         let Some(previous) = self.member.replace_state(&mut self.ctx, meta) else {
-            return self.ctx.give_up("installed a snapshot that was not received".to_owned());
+            return self.ctx.halt("installed a snapshot that was not received".to_owned());
         };
-        watch_confirmed(&mut self.ctx);
+        start_confirm_timer(&mut self.ctx);
         self.session.finish_decided(&mut self.ctx, previous);
-        self.pass_on();
+        self.route_events();
 
         let has_other_data = was_diverged || previous != self.ctx.state.revision;
         self.member.participants_follow_snapshot(&mut self.ctx, has_other_data);
-        self.pass_on();
+        self.route_events();
 
-        self.look_after_own_record();
+        self.sync_own_member_record();
         self.member.prepare_early(&mut self.ctx);
         self.session.finish_unchanged(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
 
         self.session.finish_reads(&mut self.ctx);
         self.ctx.view_is_stale = true;
@@ -112,32 +112,32 @@ impl Agent {
 
     /// Does for this node what the entries that the snapshot replaces would have done: closes ended
     /// sessions, takes session-ids, and continues the start.
-    fn look_after_own_record(&mut self) {
+    fn sync_own_member_record(&mut self) {
         let own = self.ctx.parameters.incarnation;
         let record = self.ctx.state.member(own).cloned();
         let Some(record) = record.filter(|record| record.boot == self.ctx.parameters.boot) else {
             return;
         };
         self.session.close_ended_sessions(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
 
         self.session.has_session_ids(&mut self.ctx);
         if record.up {
-            self.is_up();
-            self.ready_when_started();
+            self.on_node_up();
+            self.try_become_ready();
         } else {
-            self.announce();
+            self.request_node_up();
         }
     }
 
-    /// Applies an entry. `read` is the decoded entry, if it was decoded when it arrived.
-    fn apply_entry(&mut self, position: Position, bytes: &[u8], read: Option<ReadEntry>) {
-        let applied = self.member.apply_to_state(&mut self.ctx, position, bytes, read);
-        self.pass_on();
+    /// Applies an entry. `decoded` is the decoded entry, if it was decoded when it arrived.
+    fn apply_entry(&mut self, position: Position, bytes: &[u8], decoded: Option<DecodedEntry>) {
+        let applied = self.member.apply_to_state(&mut self.ctx, position, bytes, decoded);
+        self.route_events();
 
         match applied {
             Some(AppliedEntry { entry, effect: Some(effect) }) => {
-                self.took_effect(position, &entry, effect)
+                self.on_entry_applied(position, &entry, effect)
             }
             Some(AppliedEntry { entry, effect: None }) => {
                 logging::debug!(index = position.index.0, "log entry had no effect");
@@ -151,7 +151,7 @@ impl Agent {
     }
 
     /// Lets each role handle an entry that has changed the state.
-    fn took_effect(&mut self, position: Position, entry: &Entry, effect: Effect) {
+    fn on_entry_applied(&mut self, position: Position, entry: &Entry, effect: Effect) {
         let txid = entry.body.request().map(|request| request.txid);
         let committed_candidate = txid.is_some_and(|txid| self.session.commits_candidate(txid));
         let changed_data = effect.revision.is_some();
@@ -166,9 +166,9 @@ impl Agent {
         }
 
         if let Some((revision, before)) = effect.revision {
-            if undoes(&entry.body) {
-                self.leader.overtake_slots(&mut self.ctx, revision);
-                self.pass_on();
+            if skips_validation(&entry.body) {
+                self.leader.restart_slots_before(&mut self.ctx, revision);
+                self.route_events();
             }
             self.session.audit(&mut self.ctx, position.index, &before, &entry.body);
             self.session.candidate_follows(&self.ctx, committed_candidate);
@@ -184,43 +184,43 @@ impl Agent {
         }
 
         if let Some(why) = self.ctx.state.level.too_new_for(self.ctx.parameters.newest_level) {
-            return self.ctx.give_up(why);
+            return self.ctx.halt(why);
         }
 
         self.ctx.view_is_stale = true;
-        watch_confirmed(&mut self.ctx);
+        start_confirm_timer(&mut self.ctx);
         if let Some(txid) = txid {
             if let Body::Init { .. } = entry.body {
-                self.is_founded(txid);
+                self.on_cluster_founded(txid);
             }
             self.leader.forget_request(txid);
             if changed_data {
-                self.leader.anticipate_wait(&mut self.ctx, txid, position.index);
+                self.leader.await_ack_early(&mut self.ctx, txid, position.index);
             }
             self.session.committed(&mut self.ctx, txid, position.index, changed_data);
-            self.pass_on();
+            self.route_events();
         }
 
-        self.look_after_sessions(&entry.body);
+        self.handle_session_entry(&entry.body);
         self.handle_membership_entry(&entry.body);
-        self.pass_on();
+        self.route_events();
 
         if let Body::Validators { .. }
         | Body::Level { .. }
         | Body::NodeUp { .. }
         | Body::Membership { .. } = entry.body
         {
-            self.validators_changed();
+            self.on_validators_changed();
         }
 
         self.member.prepare_early(&mut self.ctx);
-        self.leader.next_work(&mut self.ctx);
-        self.pass_on();
-        self.progress(&entry.body);
+        self.leader.process_queue(&mut self.ctx);
+        self.route_events();
+        self.advance_start(&entry.body);
     }
 
     /// Handles ended sessions of this node, and starts and losses of members.
-    fn look_after_sessions(&mut self, body: &Body) {
+    fn handle_session_entry(&mut self, body: &Body) {
         let own = self.ctx.parameters.incarnation;
         match body {
             Body::SessionEnd { session, request } if session.incarnation == own => {
@@ -230,19 +230,19 @@ impl Agent {
                         *session,
                         request.session().map(|by| by.id),
                     );
-                    self.pass_on();
+                    self.route_events();
                 }
             }
             Body::NodeDown { incarnation, boot, .. }
                 if *incarnation == own && *boot == self.ctx.parameters.boot.counter =>
             {
                 self.session.close_ended_sessions(&mut self.ctx);
-                self.pass_on();
+                self.route_events();
                 logging::warn!(
                     "the cluster had lost contact with this node, so it has released the locks of \
                      this node's sessions, and undone their unconfirmed commits"
                 );
-                self.announce();
+                self.request_node_up();
             }
             Body::NodeUp { incarnation, .. } => {
                 self.ctx.peers.begin_contact(&self.ctx.core, *incarnation)
@@ -309,14 +309,14 @@ impl Agent {
         }
 
         self.member.record_divergence_report(&mut self.ctx, from, claim);
-        self.look_after_divergence();
+        self.check_divergence();
         self.member.answer_claim(&mut self.ctx, from, claim);
     }
 
     /// Checks whether a majority has found the same data, and reports a divergence of this member.
     /// Call it when a report arrives or time has passed.
-    pub(super) fn look_after_divergence(&mut self) {
-        if !self.ctx.takes_part() {
+    pub(super) fn check_divergence(&mut self) {
+        if !self.ctx.is_operating() {
             return;
         }
 
@@ -326,7 +326,7 @@ impl Agent {
             }
             self.member.held_entries_applied(&mut self.ctx);
         }
-        self.pass_on();
+        self.route_events();
     }
 }
 
@@ -344,7 +344,7 @@ fn apply_role_changes(ctx: &mut AgentContext, change: &MembershipChange) {
 
 /// Starts the timer of a new confirmed commit. Each member counts from the time at which it has
 /// applied the commit.
-fn watch_confirmed(ctx: &mut AgentContext) {
+fn start_confirm_timer(ctx: &mut AgentContext) {
     let generation = ctx.state.confirmed.as_ref().map(|pending| pending.generation);
     if ctx.confirmed_since.map(|(watched, _)| watched) != generation {
         ctx.confirmed_since = generation.map(|generation| (generation, ctx.now.monotonic));
@@ -352,7 +352,7 @@ fn watch_confirmed(ctx: &mut AgentContext) {
 }
 
 /// Returns whether an entry that makes a revision does so without a vote.
-fn undoes(body: &Body) -> bool {
+fn skips_validation(body: &Body) -> bool {
     let Body::Decision(decision) = body else { return true };
     matches!(
         decision.confirmed,

@@ -1,6 +1,6 @@
 //! The requests that an origin sends to the leader, and their form in messages.
 
-use crate::agent::capacity::check_forwarded;
+use crate::agent::capacity::check_forwarded_size;
 use crate::agent::context::Core;
 use crate::agent::fault;
 use crate::agent::head::Head;
@@ -36,11 +36,11 @@ use std::sync::Arc;
 /// A request in the form in which the leader evaluates it.
 #[derive(Debug, Clone)]
 pub(super) struct LeaderRequest {
-    pub(super) head: RequestHead,
+    pub(super) header: RequestHead,
     /// The client that made the request.
     pub(super) identity: Identity,
     /// The locks that the session holds according to its origin (PROTOCOL O3).
-    pub(super) held: Vec<(LockTarget, LogIndex)>,
+    pub(super) held_locks: Vec<(LockTarget, LogIndex)>,
     /// The age of the request, by the clock of this member.
     pub(super) age: Age,
     /// True if the request is evaluated but not committed.
@@ -64,7 +64,7 @@ pub enum RequestContent {
     Unlock(LockTarget),
     SessionEnd(SessionKey),
     /// A request on the candidate of the cluster.
-    Shared(SharedRequest),
+    SharedCandidate(SharedRequest),
     /// A request that is decided independently of the data.
     Control(Box<Control>),
     /// Replaces the content when the entry is in the log of a cluster of one, because the request
@@ -74,7 +74,7 @@ pub enum RequestContent {
 
 impl RequestContent {
     /// Returns whether this is the request for the `NodeUp` of this boot.
-    pub(super) fn announces_boot(&self) -> bool {
+    pub(super) fn is_node_up(&self) -> bool {
         matches!(self, Self::Control(body) if matches!(**body, Control::NodeUp { .. }))
     }
 
@@ -92,7 +92,7 @@ impl RequestContent {
     }
 
     /// Returns whether this is a request for a lock on running or startup, or for a part of running.
-    pub(super) fn locks(&self) -> bool {
+    pub(super) fn is_lock(&self) -> bool {
         matches!(self, Self::Lock(_))
             || matches!(self, Self::Control(body) if matches!(**body, Control::Partial(_)))
     }
@@ -119,7 +119,7 @@ impl RequestContent {
             Self::Lock(_)
             | Self::Unlock(_)
             | Self::SessionEnd(_)
-            | Self::Shared(_)
+            | Self::SharedCandidate(_)
             | Self::Control(_)
             | Self::Logged => None,
         }
@@ -128,7 +128,7 @@ impl RequestContent {
     /// For the commit of a candidate, returns whether it confirms another one.
     pub(super) fn confirms(&self) -> Option<bool> {
         match (self, self.change()) {
-            (Self::Shared(SharedRequest::Commit { confirms, .. }), _)
+            (Self::SharedCandidate(SharedRequest::Commit { confirms, .. }), _)
             | (_, Some(RequestedChange::Candidate { confirms, .. })) => Some(*confirms),
             _ => None,
         }
@@ -213,7 +213,7 @@ impl ValidatedContent {
 impl RequestedChange {
     /// Returns whether the change undoes a confirmed commit. Participants cannot refuse such a
     /// change (PROTOCOL F18).
-    pub(super) fn undoes(&self) -> bool {
+    pub(super) fn is_rollback(&self) -> bool {
         matches!(self, Self::Cancel { .. } | Self::Rollback(_))
     }
 }
@@ -227,9 +227,13 @@ impl LeaderRequest {
         change: RequestedChange,
     ) -> Self {
         Self {
-            head: core.request_head(Author::Agent(task), SmolStr::default(), core.now.wall),
+            header: core.next_request_header(
+                Author::Agent(task),
+                SmolStr::default(),
+                core.now.wall,
+            ),
             identity: Identity::default(),
-            held: Vec::new(),
+            held_locks: Vec::new(),
             age: Age::default(),
             test_only: false,
             comment: Some(comment.to_owned()),
@@ -241,15 +245,15 @@ impl LeaderRequest {
     }
 
     pub(super) fn txid(&self) -> TxId {
-        self.head.txid
+        self.header.txid
     }
 
     pub(super) fn session(&self) -> Option<SessionKey> {
-        self.head.session()
+        self.header.session()
     }
 
     /// Returns the name of the member whose view the request is for.
-    pub(super) fn member<'a>(&'a self, state: &'a State) -> &'a str {
+    pub(super) fn view_owner<'a>(&'a self, state: &'a State) -> &'a str {
         self.view.as_deref().unwrap_or_else(|| state.name_of(self.txid().incarnation))
     }
 
@@ -258,10 +262,10 @@ impl LeaderRequest {
     pub(super) fn needs_disk_space(&self) -> bool {
         let is_needed = match &self.content {
             RequestContent::Change(change) => {
-                !change.undoes() && !matches!(**change, RequestedChange::Initial(_))
+                !change.is_rollback() && !matches!(**change, RequestedChange::Initial(_))
             }
             RequestContent::Lock(_) => true,
-            RequestContent::Shared(request) => {
+            RequestContent::SharedCandidate(request) => {
                 !matches!(request, SharedRequest::Discard | SharedRequest::Unlock)
             }
             // Every user can sign out, so that must not use up the reserve of the disk.
@@ -272,20 +276,20 @@ impl LeaderRequest {
                 false
             }
         };
-        is_needed && !self.test_only && self.head.transaction.is_none()
+        is_needed && !self.test_only && self.header.transaction.is_none()
     }
 
     /// Returns whether a client has asked for a change of the cluster.
     pub(super) fn is_command(&self) -> bool {
         matches!(self.content, RequestContent::Control(_))
-            && !self.content.locks()
+            && !self.content.is_lock()
             && self.session().is_some()
     }
 
     /// Returns whether the request may be so long that frequent copies would keep both members
     /// busy.
     pub(super) fn may_be_long(&self) -> bool {
-        if let RequestContent::Shared(SharedRequest::Edit { edit, .. }) = &self.content {
+        if let RequestContent::SharedCandidate(SharedRequest::Edit { edit, .. }) = &self.content {
             return edit.count(&Steps::only(EVALUATION_STEPS_AT_ONCE)).is_err();
         }
         match self.content.change() {
@@ -306,51 +310,51 @@ impl LeaderRequest {
         }
     }
 
-    /// Returns the request as a message. `on_way` says for whom it is, and `here` is running on this
+    /// Returns the request as a message. `forwarding` says for whom it is, and `local` is running on this
     /// node.
     ///
     /// # Errors
     /// `steps` are used up.
     pub(super) fn to_wire(
         &self,
-        on_way: OnWay,
+        forwarding: Forwarding,
         schema: &Schema,
-        here: LocalRunning<'_>,
+        local: LocalRunning<'_>,
         steps: &Steps<'_>,
-    ) -> Result<ForLeader, Stopped> {
+    ) -> Result<WireRequest, Stopped> {
         let body = match &self.content {
             RequestContent::Change(change) => {
-                match change_to_wire(change, schema, here, on_way, steps)? {
+                match change_to_wire(change, schema, local, forwarding, steps)? {
                     Ok(Some(body)) => body,
-                    Ok(None) => return Ok(ForLeader::Nothing),
-                    Err(errors) => return Ok(ForLeader::Errors(errors)),
+                    Ok(None) => return Ok(WireRequest::Nothing),
+                    Err(errors) => return Ok(WireRequest::Errors(errors)),
                 }
             }
             RequestContent::Lock(target) => RequestBody::Lock(*target),
             RequestContent::Unlock(target) => RequestBody::Unlock(*target),
             RequestContent::SessionEnd(session) => RequestBody::SessionEnd(*session),
             RequestContent::Control(control) => RequestBody::Control(control.clone()),
-            RequestContent::Shared(request) => {
+            RequestContent::SharedCandidate(request) => {
                 if let SharedRequest::Edit { edit, .. } = request {
                     edit.count(steps)?;
                 }
                 RequestBody::Shared(request.clone())
             }
-            RequestContent::Logged => return Ok(ForLeader::Nothing),
+            RequestContent::Logged => return Ok(WireRequest::Nothing),
         };
         // An earlier copy of a request may still be committed.
-        if on_way.is_new
-            && let Err(error) = check_forwarded(&body, on_way.capacity)
+        if forwarding.is_first_send
+            && let Err(error) = check_forwarded_size(&body, forwarding.leader_capacity)
         {
-            return Ok(ForLeader::Errors(vec![error]));
+            return Ok(WireRequest::Errors(vec![error]));
         }
 
-        Ok(ForLeader::Request(Box::new(TxRequest {
-            to_term: on_way.to_term,
-            head: self.head.clone(),
+        Ok(WireRequest::Request(Box::new(TxRequest {
+            to_term: forwarding.to_term,
+            head: self.header.clone(),
             identity: self.identity.clone(),
-            held: self.held.clone(),
-            age: on_way.age,
+            held: self.held_locks.clone(),
+            age: forwarding.age,
             test_only: self.test_only,
             comment: self.comment.clone(),
             body,
@@ -365,14 +369,14 @@ impl LeaderRequest {
         request: TxRequest,
         view: Option<SmolStr>,
     ) -> (Self, RequestBody) {
-        let age = head.age_from_member(now, request.age);
+        let age = head.age_on_arrival(now, request.age);
         let TxRequest { head, identity, held, test_only, comment, body, conditions, .. } = request;
         let content = RequestContent::Logged;
         (
             Self {
-                head,
+                header: head,
                 identity,
-                held,
+                held_locks: held,
                 age,
                 test_only,
                 comment,
@@ -394,14 +398,14 @@ impl LeaderRequest {
 
 /// A request on its way to the leader.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct OnWay {
+pub(super) struct Forwarding {
     pub(super) to: Incarnation,
     pub(super) to_term: Term,
     pub(super) age: Age,
     /// True if the request was never sent before.
-    pub(super) is_new: bool,
+    pub(super) is_first_send: bool,
     /// The memory that the leader has for running, if it is known.
-    pub(super) capacity: Option<usize>,
+    pub(super) leader_capacity: Option<usize>,
 }
 
 /// Running on the origin of a request.
@@ -416,12 +420,12 @@ pub(super) struct LocalRunning<'a> {
 pub(super) struct ForwardedRequest {
     pub(super) request: LeaderRequest,
     /// True for a candidate that conflicts with a newer revision that the member has.
-    pub(super) conflicts: bool,
+    pub(super) has_conflicts: bool,
 }
 
 /// A request in the form for the leader.
 #[derive(Debug)]
-pub enum ForLeader {
+pub enum WireRequest {
     Request(Box<TxRequest>),
     /// The request is not sent: its candidate conflicts with newer changes of running, or the content
     /// of a `<validate>` is not a tree.
@@ -437,7 +441,7 @@ pub enum ForLeader {
 /// # Errors
 /// Fails if the content cannot be read or does not fit the data here. In the second case, one of the
 /// two members has diverged from the log.
-pub(super) fn read_body(
+pub(super) fn decode_body(
     body: RequestBody,
     base: Option<Tree>,
     schema: &Schema,
@@ -489,7 +493,7 @@ pub(super) fn read_body(
         RequestBody::Lock(target) => RequestContent::Lock(target),
         RequestBody::Unlock(target) => RequestContent::Unlock(target),
         RequestBody::SessionEnd(session) => RequestContent::SessionEnd(session),
-        RequestBody::Shared(request) => RequestContent::Shared(request),
+        RequestBody::Shared(request) => RequestContent::SharedCandidate(request),
         RequestBody::Control(control) => RequestContent::Control(control),
     }))
 }
@@ -501,7 +505,7 @@ fn change_to_wire(
     change: &RequestedChange,
     schema: &Schema,
     LocalRunning { revision, tree: running }: LocalRunning<'_>,
-    OnWay { is_new, .. }: OnWay,
+    Forwarding { is_first_send: is_new, .. }: Forwarding,
     steps: &Steps<'_>,
 ) -> Result<ChangeToWire, Stopped> {
     Ok(Ok(Some(match change {
@@ -592,9 +596,9 @@ pub(crate) enum Conclusion {
 
 /// A commit that waits until the members have applied it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::agent) struct Ack {
+pub(in crate::agent) struct PendingAck {
     pub(in crate::agent) index: LogIndex,
     pub(in crate::agent) txid: TxId,
     /// The time at which the leader tells the origin which members have not applied the entry yet.
-    pub(in crate::agent) until: Timestamp,
+    pub(in crate::agent) deadline: Timestamp,
 }

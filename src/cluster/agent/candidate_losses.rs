@@ -32,16 +32,16 @@ impl CandidateLosses {
     }
 
     /// Returns the edits that the logged candidate of this state has lost.
-    pub(super) fn logged_in(&self, state: &State) -> LostEdits {
+    pub(super) fn logged_losses(&self, state: &State) -> LostEdits {
         if state.level >= ONE_CANDIDATE { state.lost_edits } else { self.logged_edits }
     }
 }
 
 impl Core {
     /// Handles an entry that has changed the state from `before`.
-    pub(super) fn follow_candidate(&mut self, before: &State, body: &Body) {
-        self.follow_raise(before);
-        self.losses.logged_edits.follow(before, body);
+    pub(super) fn track_candidate_losses(&mut self, before: &State, body: &Body) {
+        self.track_level_raise(before);
+        self.candidate_losses.logged_edits.follow(before, body);
 
         if let (Some(shared), None) = (&before.candidate, &self.state.candidate)
             && let LostEdits::Unnoticed(cause) = self.state.lost_edits
@@ -51,7 +51,7 @@ impl Core {
 
         // A client that knows of the loss may send its edits again through any member.
         let own = self.parameters.incarnation;
-        let is_followed = match self.losses.own_edits {
+        let is_followed = match self.candidate_losses.own_edits {
             LostEdits::None => false,
             LostEdits::Noticed(_) => true,
             LostEdits::Unnoticed(_) => {
@@ -59,7 +59,7 @@ impl Core {
             }
         };
         if is_followed && self.shares_candidate() {
-            self.losses.own_edits.follow(before, body);
+            self.candidate_losses.own_edits.follow(before, body);
         }
     }
 
@@ -68,15 +68,15 @@ impl Core {
         let (own, boot) = (self.parameters.incarnation, self.parameters.boot.counter);
         for session in editors.sessions() {
             if session.is_of(own, boot) && self.origin.is_open(session.id) {
-                self.losses.by_session.insert(session, LostEdits::Unnoticed(cause));
+                self.candidate_losses.by_session.insert(session, LostEdits::Unnoticed(cause));
             }
         }
     }
 
     /// Records what the logged candidate has lost, if the level `ONE_CANDIDATE` has come since `before`.
-    pub(super) fn follow_raise(&mut self, before: &State) {
+    pub(super) fn track_level_raise(&mut self, before: &State) {
         // A replay of the log must not report the same loss again.
-        if before.level >= ONE_CANDIDATE || self.state.level < ONE_CANDIDATE || !self.is_open {
+        if before.level >= ONE_CANDIDATE || self.state.level < ONE_CANDIDATE || !self.is_serving {
             return;
         }
 
@@ -86,16 +86,17 @@ impl Core {
             && lock.session.is_of(own, boot)
             && self.origin.is_open(lock.session.id)
         {
-            self.losses.ended_locks.insert(lock.session);
+            self.candidate_losses.ended_locks.insert(lock.session);
         }
 
         let had_edits = before
             .candidate
             .as_ref()
             .is_some_and(|candidate| candidate.visible_to(None).is_modified());
-        let cause = had_edits.then_some(LossCause::Replaced).or(self.losses.logged_edits.cause());
+        let cause =
+            had_edits.then_some(LossCause::Replaced).or(self.candidate_losses.logged_edits.cause());
         if let Some(cause) = cause.filter(|_| !self.shares_candidate()) {
-            self.losses.own_edits = LostEdits::Unnoticed(cause);
+            self.candidate_losses.own_edits = LostEdits::Unnoticed(cause);
         }
     }
 }

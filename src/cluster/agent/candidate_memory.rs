@@ -16,7 +16,7 @@ const UNCONFIRMED_BASE_DIVISOR: usize = 8;
 /// Watches the data that only the base of a candidate still has. It measures them only when the changes
 /// of running since the last measurement could have reached the limit.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct OldBaseWatch {
+pub(super) struct OldBaseMonitor {
     /// The revision of the watched base, and that of running at the last look.
     revisions: Option<(Revision, Revision)>,
     /// At least the bytes at that time.
@@ -25,19 +25,19 @@ pub(super) struct OldBaseWatch {
 
 /// A candidate, with the member in whose view it is.
 #[derive(Clone, Copy)]
-pub(super) struct WatchedCandidate<'a> {
+pub(super) struct MonitoredCandidate<'a> {
     pub(super) member: &'a str,
     pub(super) candidate: &'a Candidate,
     pub(super) rollback_state: &'a RollbackState,
 }
 
-impl OldBaseWatch {
+impl OldBaseMonitor {
     /// Returns whether the candidate keeps too much that running in `state` no longer has.
     pub(super) fn is_exceeded(
         &mut self,
         ctx: &AgentContext,
         state: &State,
-        WatchedCandidate { member, candidate, rollback_state }: WatchedCandidate<'_>,
+        MonitoredCandidate { member, candidate, rollback_state }: MonitoredCandidate<'_>,
     ) -> bool {
         let base = candidate.base_revision();
         if base == state.revision {
@@ -51,7 +51,7 @@ impl OldBaseWatch {
         };
         self.bytes = self.bytes.saturating_add(growth);
 
-        let bytes_max = budget(ctx, state) / OLD_BASE_DIVISOR;
+        let bytes_max = memory_budget(ctx, state) / OLD_BASE_DIVISOR;
         if self.bytes > bytes_max {
             let running = state.running.view(member);
             let remaining =
@@ -70,12 +70,12 @@ pub(super) fn limit_on_unconfirmed_base(
     candidate: &Candidate,
 ) -> Option<usize> {
     let pending = state.confirmed.as_ref().map(PendingCommitId::from_pending)?;
-    pending.underlies(candidate).then(|| budget(ctx, state) / UNCONFIRMED_BASE_DIVISOR)
+    pending.underlies(candidate).then(|| memory_budget(ctx, state) / UNCONFIRMED_BASE_DIVISOR)
 }
 
 /// Returns the memory for running of the smallest member. Without `memory-mib`, running may take so much
 /// that only a part of it is safe.
-fn budget(ctx: &AgentContext, state: &State) -> usize {
+fn memory_budget(ctx: &AgentContext, state: &State) -> usize {
     let (smallest, _) = smallest_capacity(ctx, state);
     smallest.min(ctx.parameters.memory.safe_configuration().unwrap_or(usize::MAX))
 }

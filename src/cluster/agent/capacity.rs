@@ -1,7 +1,7 @@
 //! The memory that all members have for replicated data (PROTOCOL M10).
 
 use crate::agent::fault;
-use crate::agent::head::NotProposed;
+use crate::agent::head::ProposalError;
 use crate::agent::surroundings::AgentContext;
 use crate::replication::candidate::SharedRequest;
 use crate::replication::message::RequestBody;
@@ -26,12 +26,12 @@ pub(super) struct Headroom {
 
 impl Headroom {
     /// Records the change that has led to this state.
-    pub(super) fn follow(&mut self, state: &State) {
+    pub(super) fn record_change(&mut self, state: &State) {
         let bytes = state.kept.newest().map_or(u64::MAX, |change| change.weight());
         self.slack_bytes = self.slack_bytes.saturating_sub(bytes);
     }
 
-    pub(super) fn count_when_due(&mut self, state: &State, memory: MemoryShares) {
+    pub(super) fn measure_if_due(&mut self, state: &State, memory: MemoryShares) {
         let Some(safe) = memory.safe_configuration().filter(|safe| state.memory_bound > *safe)
         else {
             *self = Self::default();
@@ -75,7 +75,7 @@ pub(super) fn forwarded_bytes(body: &RequestBody) -> usize {
 }
 
 /// Refuses a request that the leader could not even read. `capacity` is its memory for running.
-pub(super) fn check_forwarded(
+pub(super) fn check_forwarded_size(
     body: &RequestBody,
     capacity: Option<usize>,
 ) -> Result<(), RequestError> {
@@ -88,17 +88,17 @@ pub(super) fn check_forwarded(
 
 /// Refuses a change of so many encoded bytes, if another member could not receive it. That member cannot
 /// refuse it, and has it in memory several times until it is applied.
-pub(super) fn check_replicated(
+pub(super) fn check_replicated_size(
     ctx: &AgentContext,
     state: &State,
     bytes: usize,
-) -> Result<(), NotProposed> {
+) -> Result<(), ProposalError> {
     let Some((capacity, member)) = other_capacities(ctx, state).min() else { return Ok(()) };
     let bytes_max = capacity / 8 * 5;
     if bytes <= bytes_max {
         return Ok(());
     }
-    Err(NotProposed::TooBigFor { member: state.name_of(member).to_owned(), bytes_max })
+    Err(ProposalError::TooBigFor { member: state.name_of(member).to_owned(), bytes_max })
 }
 
 fn other_capacities(

@@ -2,9 +2,9 @@
 
 use crate::agent::asked::RequestContent;
 use crate::agent::context::Phase;
-use crate::agent::event::{Answer, ReplyTo, Sender, SessionEvent};
+use crate::agent::event::{Answer, ReplyTo, RequestSender, SessionEvent};
 use crate::agent::fault::QUARANTINED;
-use crate::agent::origin::Order;
+use crate::agent::origin::NewRequest;
 use crate::agent::sharing::ShareEvent;
 use crate::agent::{Agent, fault};
 use crate::logging;
@@ -17,10 +17,10 @@ use quorate_model::management::request::ClusterRequest;
 
 impl Agent {
     /// Handles an event of a session. The answer is among the effects of this step or a later one.
-    pub(crate) fn step(&mut self, now: Now, reply: ReplyTo, event: SessionEvent) {
+    pub(crate) fn on_session_event(&mut self, now: Now, reply: ReplyTo, event: SessionEvent) {
         self.ctx.now = now;
         if self.ctx.phase == Phase::Quarantined {
-            return self.step_quarantined(reply, event);
+            return self.on_event_in_quarantine(reply, event);
         }
 
         match event {
@@ -36,20 +36,24 @@ impl Agent {
                 logging::debug!(session = session.id.0, message_id, "request");
                 self.session.set_request_info(session, request.name(), message_id, transaction);
                 self.session.set_request_scope(session, scope, conditions);
-                self.session.request(&mut self.ctx, Sender { reply, session }, request);
+                self.session.accept_request(
+                    &mut self.ctx,
+                    RequestSender { reply, session },
+                    request,
+                );
             }
-            SessionEvent::Cluster { session, message_id, request, transaction, scope, fresh } => {
+            SessionEvent::Cluster { session, message_id, request, transaction, scope, entropy } => {
                 logging::debug!(session = session.id.0, message_id, "request");
                 self.session.set_request_info(session, request.name(), message_id, transaction);
                 self.session.set_request_scope(session, scope, Default::default());
                 self.session.cluster_request(
                     &mut self.ctx,
-                    Sender { reply, session },
+                    RequestSender { reply, session },
                     request,
-                    fresh,
+                    entropy,
                 );
             }
-            SessionEvent::Read { wait_ms } => self.read(reply, wait_ms),
+            SessionEvent::Read { wait_ms } => self.linearizable_read(reply, wait_ms),
             SessionEvent::Join(join) => self.session.join_request(&mut self.ctx, reply, join),
             SessionEvent::Invite(secret, mut invitee, site) => {
                 invitee.is_seed = self.counts_as_seed(invitee.is_seed, site.as_deref());
@@ -62,19 +66,19 @@ impl Agent {
                 self.ctx.peers.on_vip_report(&mut self.ctx.core, &mut self.ctx.pair, reply, report)
             }
             SessionEvent::Setting { name, value } => {
-                self.ctx.parameters.common.insert(name, value);
+                self.ctx.parameters.compared_settings.insert(name, value);
                 self.ctx.answer(reply, Answer::Ok);
             }
             SessionEvent::Validator(name, options) => {
                 self.ctx.set_validator(name, options);
-                self.validators_changed();
+                self.on_validators_changed();
                 self.ctx.answer(reply, Answer::Ok);
             }
             SessionEvent::Share(request) => self.share(ShareEvent::Request(reply, request)),
             SessionEvent::Logins(change) => {
                 self.session.change_logins(&mut self.ctx, reply, change)
             }
-            SessionEvent::Earlier(name) => {
+            SessionEvent::EarlierRevision(name) => {
                 self.session.answer_earlier_revision(&mut self.ctx, reply, name)
             }
             SessionEvent::Ended(session) => {
@@ -82,12 +86,12 @@ impl Agent {
                 self.session.free_early_id(session.id);
             }
         }
-        self.pass_on();
+        self.route_events();
         self.check_leader_change();
     }
 
     /// Handles an event of a session while this member is quarantined. Only `rejoin` is accepted.
-    fn step_quarantined(&mut self, reply: ReplyTo, event: SessionEvent) {
+    fn on_event_in_quarantine(&mut self, reply: ReplyTo, event: SessionEvent) {
         let answer = match event {
             SessionEvent::Open(client) => {
                 return self.session.open_session(&mut self.ctx, reply, client);
@@ -112,7 +116,7 @@ impl Agent {
             }
             SessionEvent::Request { .. }
             | SessionEvent::Cluster { .. }
-            | SessionEvent::Earlier(_)
+            | SessionEvent::EarlierRevision(_)
             | SessionEvent::Logins(_)
             | SessionEvent::Initial { .. } => Answer::Errors(vec![fault::not_ready()]),
             SessionEvent::Read { .. }
@@ -132,16 +136,17 @@ impl Agent {
             return is_seed;
         };
 
-        let voters: u64 = state.members.iter().map(|it| u64::from(!it.role.stays_learner)).sum();
+        let voters: u64 =
+            state.members.iter().map(|member| u64::from(!member.role.stays_learner)).sum();
         site == Some(&voting.name) && (is_seed || voters < self.ctx.parameters.seeds.count)
     }
 
     /// Handles a linearizable read. It is answered with ok as soon as the published view contains
     /// everything that was acknowledged before.
-    fn read(&mut self, reply: ReplyTo, wait_ms: u64) {
+    fn linearizable_read(&mut self, reply: ReplyTo, wait_ms: u64) {
         // Such a read only asks for a new view, with the present state of the connections.
         self.ctx.view_is_stale |= wait_ms == 0;
-        if !self.ctx.is_open || !self.member.may_answer_reads() {
+        if !self.ctx.is_serving || !self.member.may_answer_reads() {
             let why = "this node does not answer reads now".to_owned();
             return self.ctx.answer(reply, Answer::Refused(why));
         }
@@ -157,21 +162,22 @@ impl Agent {
         };
         if self.ctx.leading_term().is_some() {
             self.leader.drop_undecided(&mut self.ctx, session);
-            self.pass_on();
+            self.route_events();
         }
 
         self.ctx.core.evaluations.stop_candidate_edit(&mut self.ctx.core.effects, session);
 
-        let holds = self.ctx.state.holders().any(|holder| holder == session);
-        let needs_entry = holds || self.session.has_open_request(session);
+        let holds_locks = self.ctx.state.holders().any(|holder| holder == session);
+        let needs_entry = holds_locks || self.session.has_open_request(session);
         if needs_entry {
-            let order = Order::for_task(
+            let request = NewRequest::for_task(
                 self.ctx.now,
                 Task::SessionEnd,
                 RequestContent::SessionEnd(session),
             );
-            self.session.order(&mut self.ctx, Order { identity, reply: Some(reply), ..order });
-            self.pass_on();
+            self.session
+                .order(&mut self.ctx, NewRequest { identity, reply: Some(reply), ..request });
+            self.route_events();
         }
 
         self.session.release_candidate(&mut self.ctx, session);
@@ -207,10 +213,10 @@ impl Agent {
     }
 
     /// Handles the answer of a participant to a call.
-    pub(crate) fn hook_answered(&mut self, now: Now, call: CallId, answer: HookAnswer) {
+    pub(crate) fn on_hook_answer(&mut self, now: Now, call: CallId, answer: HookAnswer) {
         self.ctx.now = now;
         self.member.participant_started(&mut self.ctx, call);
-        self.pass_on();
+        self.route_events();
         self.member.participant_answered(&mut self.ctx, call, answer);
     }
 }

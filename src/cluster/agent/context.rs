@@ -1,7 +1,7 @@
 //! The state of this node that all parts of the agent use.
 
 use crate::agent::Parameters;
-use crate::agent::access::KnownRights;
+use crate::agent::access::RightsCache;
 use crate::agent::candidate_losses::CandidateLosses;
 use crate::agent::effects::Effects;
 use crate::agent::evaluation::queue::Evaluations;
@@ -9,7 +9,7 @@ use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::head::Head;
 use crate::agent::input::AgentStart;
 use crate::agent::member::previews::Previews;
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::origin::Origin;
 use crate::agent::question::ValidationId;
 use crate::agent::status::StatusInfo;
@@ -52,7 +52,7 @@ pub(super) struct Core {
     pub(super) applied_term: Term,
     pub(super) phase: Phase,
     /// True if clients of NETCONF are served.
-    pub(super) is_open: bool,
+    pub(super) is_serving: bool,
     pub(super) leaderless_since: Option<Timestamp>,
     /// The free space on the disk of this node.
     pub(super) free_space: FreeSpace,
@@ -61,7 +61,7 @@ pub(super) struct Core {
     /// The events of roles that are not passed on yet.
     ///
     /// Invariant: empty between two inputs of the agent.
-    pub(super) notices: Vec<Notice>,
+    pub(super) role_events: Vec<RoleEvent>,
     /// The validation indexes of running. On the leader, they belong to the head.
     pub(super) indexes: Indexes,
     pub(super) evaluations: Evaluations,
@@ -76,8 +76,8 @@ pub(super) struct Core {
     /// True while the member role applies no entries, because its data differ from the log.
     pub(super) is_diverged: bool,
     pub(super) switchover: Switchover,
-    pub(super) losses: CandidateLosses,
-    pub(super) rights: KnownRights,
+    pub(super) candidate_losses: CandidateLosses,
+    pub(super) rights_cache: RightsCache,
     /// True if readers must get a new view with the next effects.
     pub(super) view_is_stale: bool,
     pub(super) info: StatusInfo,
@@ -145,7 +145,7 @@ impl Core {
 
         Ok(Self {
             now: Now { monotonic: Timestamp(0), wall: WallTime(0) },
-            losses: CandidateLosses::new(parameters.models.kept.had_edits),
+            candidate_losses: CandidateLosses::new(parameters.models.kept.had_edits),
             switchover: Switchover::new(
                 parameters.incarnation,
                 schema.schema_id,
@@ -160,12 +160,12 @@ impl Core {
             applied: applied.index,
             applied_term: applied.term,
             phase: Phase::Recovering,
-            is_open: false,
+            is_serving: false,
             leaderless_since: None,
             free_space,
             head: Head::default(),
             previews: Previews::default(),
-            notices: Vec::new(),
+            role_events: Vec::new(),
             indexes: Indexes { own: Index::empty(seed), others: BTreeMap::new() },
             evaluations: Evaluations::default(),
             origin: Origin::new(),
@@ -173,7 +173,7 @@ impl Core {
             own_validator_statuses: Vec::new(),
             confirmed_since: None,
             is_diverged: false,
-            rights: KnownRights::default(),
+            rights_cache: RightsCache::default(),
             view_is_stale: true,
             info: StatusInfo { snapshot_index: applied.index, ..StatusInfo::default() },
             effects: Effects::default(),
@@ -181,7 +181,7 @@ impl Core {
     }
 
     /// Returns whether this member takes part in the cluster.
-    pub(super) fn takes_part(&self) -> bool {
+    pub(super) fn is_operating(&self) -> bool {
         !matches!(self.phase, Phase::Stopped | Phase::Quarantined)
     }
 
@@ -212,14 +212,14 @@ impl Core {
 
     /// Stops the agent: it applies and decides nothing any more. The process ends with the reason
     /// `why`.
-    pub(super) fn give_up(&mut self, why: String) {
+    pub(super) fn halt(&mut self, why: String) {
         self.phase = Phase::Stopped;
         self.effects.fatal.get_or_insert(why);
     }
 
     /// Returns the first of these errors as a text for people, with its path. The text of a veto loses
     /// the secrets of running, and those in the `changed` data.
-    pub(super) fn first_error(&self, errors: &[RequestError], changed: &[&Tree]) -> String {
+    pub(super) fn first_error_text(&self, errors: &[RequestError], changed: &[&Tree]) -> String {
         let Some(first) = errors.first() else { return String::new() };
 
         let mut message = first.message.clone();

@@ -61,7 +61,7 @@ impl Agent {
     }
 
     /// Offers a durable snapshot to members that are behind, and shortens the log in memory.
-    pub(crate) fn snapshot_written(&mut self, snapshot: SnapshotMeta) {
+    pub(crate) fn on_snapshot_written(&mut self, snapshot: SnapshotMeta) {
         let index = snapshot.position.index;
         self.ctx.info.snapshot_index = index;
         self.ctx.node.offer_snapshot(snapshot);

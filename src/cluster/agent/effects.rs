@@ -6,7 +6,7 @@
 
 use crate::agent::evaluation::Evaluation;
 use crate::agent::evaluation::queue::EvaluationId;
-use crate::agent::event::{Answer, End, ReplyTo};
+use crate::agent::event::{Answer, ReplyTo, SessionClose};
 use crate::level::FeatureLevel;
 use crate::notification::feed::FeedItem;
 use crate::raft::{LogPosition, LogWrite, ReadyNumber, WaitForSync};
@@ -105,7 +105,7 @@ impl MemberList {
     }
 }
 
-/// The effects of all events since the last call of `Agent::take_effects`. `carry_out` carries them
+/// The effects of all events since the last call of `Agent::take_effects`. `execute` carries them
 /// out in their order.
 ///
 /// Invariant: an answer depends only on data that were durable before these effects. The answers
@@ -115,7 +115,7 @@ impl MemberList {
 pub struct Effects {
     /// Messages that may be sent before `persist` is durable, such as the entries of a leader. The
     /// followers can then write the entries at the same time as the leader.
-    pub(crate) early: Vec<ToPeer>,
+    pub(crate) early_sends: Vec<ToPeer>,
     /// Writes to the log. Only the last one can be long.
     pub persist: Vec<Persist>,
     /// How the writes become durable that are not long. `None` if there is nothing new to wait for.
@@ -131,7 +131,7 @@ pub struct Effects {
     pub(crate) lease: Option<Lease>,
     /// Calls to participants. Each participant gets its calls in this order.
     pub(crate) hooks: Vec<HookCall>,
-    /// Evaluations to run on threads of their own. `Agent::evaluated` gets each result.
+    /// Evaluations to run on threads of their own. `Agent::on_evaluation_done` gets each result.
     pub(crate) evaluations: Vec<StartedEvaluation>,
     /// Evaluations that nobody needs any more. They must end soon.
     pub(crate) stopped_evaluations: Vec<EvaluationId>,
@@ -139,7 +139,7 @@ pub struct Effects {
     pub(crate) dry_run: Option<Box<State>>,
     /// Messages that may be sent only when `view` and `lease` are published, and after `Flush::First`.
     pub(crate) sends: Vec<ToPeer>,
-    /// Snapshots to send in the background. `Agent::snapshot_sent` gets each result.
+    /// Snapshots to send in the background. `Agent::on_snapshot_sent` gets each result.
     pub(crate) snapshots: Vec<SendSnapshot>,
     /// True if a new snapshot must be taken, for example because a member needs a newer one.
     pub(crate) snapshot_wanted: bool,
@@ -148,13 +148,13 @@ pub struct Effects {
     /// The members with their addresses and keys, if they have changed.
     pub(crate) peers: Option<MemberList>,
     /// The members whose links need no signs of life, if they have changed (PROTOCOL G4).
-    pub(crate) resting: Option<BTreeSet<Incarnation>>,
+    pub(crate) idle_peers: Option<BTreeSet<Incarnation>>,
     /// The authority of the cluster, when this node learns it. It signs the certificate of this
     /// node, if the node has none.
     pub(crate) authority: Option<Authority>,
     pub(crate) answers: Vec<(ReplyTo, Answer)>,
     /// Sessions to close.
-    pub(crate) ends: Vec<End>,
+    pub(crate) session_ends: Vec<SessionClose>,
     /// True if this node waits for `cluster-init`. Until then, only the local socket is open.
     pub(crate) unfounded: bool,
     /// True if NETCONF can be opened.
@@ -189,12 +189,12 @@ pub enum NextStart {
     /// Join through the seeds, because this member was removed.
     JoinAgain(Incarnation),
     /// Try to join through the seeds, as an operator has asked. If nobody admits the node, go on as before.
-    Rejoin(RejoinOrder),
+    Rejoin(RejoinRequest),
 }
 
 /// The decision of an operator that a member gives up its data (PROTOCOL T11).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RejoinOrder {
+pub struct RejoinRequest {
     pub lineage: Lineage,
     pub incarnation: Incarnation,
     /// The address of a member of the other side.
@@ -253,7 +253,7 @@ pub enum Lease {
 /// How the writes up to this number become durable. Then `Agent::persisted` gets the number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Flush {
-    /// Before all other effects except `early`, because these can depend on the writes.
+    /// Before all other effects except `early_sends`, because these can depend on the writes.
     First(ReadyNumber),
     /// While the agent goes on.
     Background(ReadyNumber),
@@ -273,7 +273,7 @@ pub struct Persist {
 /// The environment that carries out the effects: the daemon, or a node of the simulator.
 ///
 /// Invariant: when a method returns, its effect has taken place, so that the next one can follow.
-/// If an implementation cannot wait inside a method, it waits between two calls of `Course::step`.
+/// If an implementation cannot wait inside a method, it waits between two calls of `EffectRunner::step`.
 /// The simulator does this, because its disk takes virtual time.
 pub trait Environment {
     /// The reason why the node ends. The remaining effects are not carried out.
@@ -296,13 +296,13 @@ pub trait Environment {
     /// Writes the position of a committed entry beside the log, in the background.
     fn store_commit_index(&mut self, committed: LogPosition) -> Result<(), Self::End>;
     /// Stores durably how this node joins the cluster again.
-    fn remember(&mut self, rejoin: Rejoin) -> Result<(), Self::End>;
+    fn store_rejoin(&mut self, rejoin: Rejoin) -> Result<(), Self::End>;
     /// Stores the provisional change durably, for `Parameters::provisional` of the next boot.
-    fn keep_provisional(&mut self, record: Vec<u8>) -> Result<(), Self::End>;
+    fn store_provisional(&mut self, record: Vec<u8>) -> Result<(), Self::End>;
     /// Stores the task of the next start durably.
-    fn plan_start(&mut self, next: NextStart) -> Result<(), Self::End>;
+    fn store_next_start(&mut self, next: NextStart) -> Result<(), Self::End>;
     /// Stores the models for the next start durably, for `ModelParameters::switch_record`.
-    fn plan_models(&mut self, record: ModelSwitchRecord) -> Result<(), Self::End>;
+    fn store_next_models(&mut self, record: ModelSwitchRecord) -> Result<(), Self::End>;
     /// Publishes a new state for readers.
     fn publish(&mut self, view: Arc<View>) -> Result<(), Self::End>;
     /// Passes items of the feed on, without waiting.
@@ -310,10 +310,10 @@ pub trait Environment {
     /// Sets the time until which readers may use the published state.
     fn set_lease(&mut self, lease: Lease) -> Result<(), Self::End>;
     /// Saves the diverged data of this member for analysis.
-    fn keep(&mut self, data: DivergedData) -> Result<(), Self::End>;
+    fn save_diverged(&mut self, data: DivergedData) -> Result<(), Self::End>;
     /// Calls a participant.
-    fn call(&mut self, call: HookCall) -> Result<(), Self::End>;
-    /// Runs an evaluation on a thread of its own. `Agent::evaluated` gets the result.
+    fn call_hook(&mut self, call: HookCall) -> Result<(), Self::End>;
+    /// Runs an evaluation on a thread of its own. `Agent::on_evaluation_done` gets the result.
     fn evaluate(&mut self, started: StartedEvaluation) -> Result<(), Self::End>;
     /// Makes an evaluation end soon, because nobody needs its result.
     fn stop_evaluation(&mut self, id: EvaluationId) -> Result<(), Self::End>;
@@ -324,27 +324,27 @@ pub trait Environment {
     /// Connects to these members and closes all other connections.
     fn set_peers(&mut self, members: MemberList) -> Result<(), Self::End>;
     /// Neither sends nor expects signs of life on the links to these members.
-    fn set_resting(&mut self, members: BTreeSet<Incarnation>);
-    /// Sends a snapshot in the background. `Agent::snapshot_sent` gets the result.
+    fn set_idle_peers(&mut self, members: BTreeSet<Incarnation>);
+    /// Sends a snapshot in the background. `Agent::on_snapshot_sent` gets the result.
     fn send_snapshot(&mut self, snapshot: SendSnapshot) -> Result<(), Self::End>;
     /// Takes a snapshot as soon as possible.
-    fn want_snapshot(&mut self, purpose: SnapshotPurpose) -> Result<(), Self::End>;
+    fn request_snapshot(&mut self, purpose: SnapshotPurpose) -> Result<(), Self::End>;
     /// Sends an answer to the session or node that asked.
     fn answer(&mut self, reply: ReplyTo, answer: Answer) -> Result<(), Self::End>;
     /// Closes a session.
-    fn end_session(&mut self, end: End) -> Result<(), Self::End>;
+    fn end_session(&mut self, end: SessionClose) -> Result<(), Self::End>;
     /// Ends the node with the reason `why`. `removed` states whether it was removed from the
     /// cluster.
-    fn end(&mut self, why: String, removed: bool) -> Self::End;
+    fn terminate(&mut self, why: String, removed: bool) -> Self::End;
     /// Accepts `cluster-init`, but keeps NETCONF closed.
     fn wait_for_cluster(&mut self) -> Result<(), Self::End>;
     /// Opens NETCONF.
-    fn open(&mut self) -> Result<(), Self::End>;
+    fn open_netconf(&mut self) -> Result<(), Self::End>;
 }
 
 /// A kind of effect. `ORDER` gives each kind its place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum EffectKind {
     EarlyMessages,
     Append,
     Flush,
@@ -368,32 +368,32 @@ enum Kind {
 }
 
 /// The order in which effects are carried out.
-const ORDER: [Kind; 20] = [
-    Kind::EarlyMessages,
-    Kind::Append,
-    Kind::Flush,
+const ORDER: [EffectKind; 20] = [
+    EffectKind::EarlyMessages,
+    EffectKind::Append,
+    EffectKind::Flush,
     // After `Flush::First`, the writes are durable, so all later effects may depend on them.
-    Kind::Persisted,
-    Kind::LongWrite,
-    Kind::CommitIndex,
-    Kind::OwnFiles,
+    EffectKind::Persisted,
+    EffectKind::LongWrite,
+    EffectKind::CommitIndex,
+    EffectKind::OwnFiles,
     // Readers must see a change before a message or an answer says that it is applied. They must
     // see a view before the lease that allows them to use it.
-    Kind::View,
-    Kind::Lease,
-    Kind::Diverged,
-    Kind::Hooks,
-    Kind::Authority,
-    Kind::Messages,
+    EffectKind::View,
+    EffectKind::Lease,
+    EffectKind::Diverged,
+    EffectKind::Hooks,
+    EffectKind::Authority,
+    EffectKind::Messages,
     // A removed member must get its last messages before its connection is closed.
-    Kind::Peers,
-    Kind::Snapshots,
-    Kind::Answers,
-    Kind::SessionEnds,
+    EffectKind::Peers,
+    EffectKind::Snapshots,
+    EffectKind::Answers,
+    EffectKind::SessionEnds,
     // This comes late, because a fast disk is flushed at once.
-    Kind::BackgroundFlush,
-    Kind::Fatal,
-    Kind::Ready,
+    EffectKind::BackgroundFlush,
+    EffectKind::Fatal,
+    EffectKind::Ready,
 ];
 
 /// The number of kinds of effects.
@@ -401,21 +401,21 @@ const ORDER: [Kind; 20] = [
 pub(crate) const KINDS: usize = ORDER.len();
 
 /// Returns `ORDER`, but breaks the rules that the simulator has disabled.
-fn order(rules: Rules) -> [Kind; ORDER.len()] {
+fn order(rules: Rules) -> [EffectKind; ORDER.len()] {
     let mut order = ORDER;
     if !rules.hold(Rule::DurableBeforePersisted) {
-        put_before(&mut order, Kind::Flush, Kind::Fatal);
+        move_before(&mut order, EffectKind::Flush, EffectKind::Fatal);
     }
     if !rules.hold(Rule::DurableBeforeSends) {
-        put_before(&mut order, Kind::Messages, Kind::Flush);
+        move_before(&mut order, EffectKind::Messages, EffectKind::Flush);
     }
     if !rules.hold(Rule::ViewBeforeSends) {
-        put_before(&mut order, Kind::View, Kind::Fatal);
+        move_before(&mut order, EffectKind::View, EffectKind::Fatal);
     }
     order
 }
 
-fn put_before(order: &mut [Kind], moved: Kind, next: Kind) {
+fn move_before(order: &mut [EffectKind], moved: EffectKind, next: EffectKind) {
     let position = |kind| order.iter().position(|other| *other == kind).unwrap_or_default();
     let (from, to) = (position(moved), position(next));
     if from < to {
@@ -426,40 +426,40 @@ fn put_before(order: &mut [Kind], moved: Kind, next: Kind) {
 }
 
 /// Effects that are being carried out, one kind after the other.
-pub(crate) struct Course {
+pub(crate) struct EffectRunner {
     effects: Effects,
     long_write: Option<Persist>,
-    left: std::array::IntoIter<Kind, { ORDER.len() }>,
+    remaining: std::array::IntoIter<EffectKind, { ORDER.len() }>,
     wrote: bool,
 }
 
 impl Effects {
     /// Carries out the effects in their order. Returns whether more effects can follow, because
     /// something was written.
-    pub fn carry_out<W: Environment>(mut self, world: &mut W) -> Result<bool, W::End> {
+    pub fn execute<W: Environment>(mut self, env: &mut W) -> Result<bool, W::End> {
         // A killed session must have the news before its killer can get the ok, on any member. Its
         // task acts on the news later, so the simulator has it at its place in `ORDER`.
-        each(&mut self.ends, |end| world.end_session(end))?;
+        run_each(&mut self.session_ends, |end| env.end_session(end))?;
 
-        let mut course = self.begin(Rules::default());
-        while course.left() > 0 {
-            course.step(world)?;
+        let mut runner = self.into_runner(Rules::default());
+        while runner.remaining() > 0 {
+            runner.step(env)?;
         }
-        Ok(course.wrote())
+        Ok(runner.wrote())
     }
 
-    /// Returns a `Course` that carries out the effects one kind at a time.
-    pub(crate) fn begin(mut self, rules: Rules) -> Course {
+    /// Returns a `EffectRunner` that carries out the effects one kind at a time.
+    pub(crate) fn into_runner(mut self, rules: Rules) -> EffectRunner {
         let long_write = self.persist.pop_if(|last| last.is_long);
         let wrote = !self.persist.is_empty() || self.flush.is_some();
-        Course { effects: self, long_write, left: order(rules).into_iter(), wrote }
+        EffectRunner { effects: self, long_write, remaining: order(rules).into_iter(), wrote }
     }
 }
 
-impl Course {
+impl EffectRunner {
     /// Returns the number of kinds that are not carried out yet.
-    pub(crate) fn left(&self) -> usize {
-        self.left.len()
+    pub(crate) fn remaining(&self) -> usize {
+        self.remaining.len()
     }
 
     /// Returns whether the effects contain a write to the disk that can be complete at the end. Then
@@ -469,77 +469,92 @@ impl Course {
     }
 
     /// Carries out the effects of the next kind.
-    pub(crate) fn step<W: Environment>(&mut self, world: &mut W) -> Result<(), W::End> {
-        let Some(kind) = self.left.next() else { return Ok(()) };
+    pub(crate) fn step<W: Environment>(&mut self, env: &mut W) -> Result<(), W::End> {
+        let Some(kind) = self.remaining.next() else { return Ok(()) };
         let effects = &mut self.effects;
         match kind {
-            Kind::EarlyMessages => world.send(std::mem::take(&mut effects.early)),
-            Kind::Append if effects.persist.is_empty() => Ok(()),
-            Kind::Append => world.append(&effects.persist),
-            Kind::Flush | Kind::Persisted | Kind::BackgroundFlush => match (kind, effects.flush) {
-                (Kind::Flush, Some(Flush::First(_))) => world.flush(),
-                (Kind::Persisted, Some(Flush::First(last))) => world.persisted(last),
-                (Kind::BackgroundFlush, Some(Flush::Background(last))) => {
-                    world.flush_in_background(last)
+            EffectKind::EarlyMessages => env.send(std::mem::take(&mut effects.early_sends)),
+            EffectKind::Append if effects.persist.is_empty() => Ok(()),
+            EffectKind::Append => env.append(&effects.persist),
+            EffectKind::Flush | EffectKind::Persisted | EffectKind::BackgroundFlush => {
+                match (kind, effects.flush) {
+                    (EffectKind::Flush, Some(Flush::First(_))) => env.flush(),
+                    (EffectKind::Persisted, Some(Flush::First(last))) => env.persisted(last),
+                    (EffectKind::BackgroundFlush, Some(Flush::Background(last))) => {
+                        env.flush_in_background(last)
+                    }
+                    _ => Ok(()),
                 }
-                _ => Ok(()),
-            },
-            Kind::LongWrite => once(&mut self.long_write, |write| world.write_in_background(write)),
-            Kind::CommitIndex => once(&mut effects.committed, |one| world.store_commit_index(one)),
-            Kind::OwnFiles => {
-                once(&mut effects.rejoin, |rejoin| world.remember(rejoin))?;
-                once(&mut effects.next_start, |next| world.plan_start(next))?;
-                once(&mut effects.models, |record| world.plan_models(record))?;
-                once(&mut effects.provisional, |record| world.keep_provisional(record))
             }
-            Kind::View => once(&mut effects.view, |view| world.publish(view)),
-            Kind::Lease => once(&mut effects.lease, |lease| world.set_lease(lease)),
-            Kind::Diverged => once(&mut effects.diverged, |data| world.keep(data)),
-            Kind::Hooks => {
+            EffectKind::LongWrite => {
+                run_optional(&mut self.long_write, |write| env.write_in_background(write))
+            }
+            EffectKind::CommitIndex => {
+                run_optional(&mut effects.committed, |one| env.store_commit_index(one))
+            }
+            EffectKind::OwnFiles => {
+                run_optional(&mut effects.rejoin, |rejoin| env.store_rejoin(rejoin))?;
+                run_optional(&mut effects.next_start, |next| env.store_next_start(next))?;
+                run_optional(&mut effects.models, |record| env.store_next_models(record))?;
+                run_optional(&mut effects.provisional, |record| env.store_provisional(record))
+            }
+            EffectKind::View => run_optional(&mut effects.view, |view| env.publish(view)),
+            EffectKind::Lease => run_optional(&mut effects.lease, |lease| env.set_lease(lease)),
+            EffectKind::Diverged => {
+                run_optional(&mut effects.diverged, |data| env.save_diverged(data))
+            }
+            EffectKind::Hooks => {
                 // Like participants, subscribers hear of a change only when readers see it.
                 if !effects.feed.is_empty() {
-                    world.feed(std::mem::take(&mut effects.feed))?;
+                    env.feed(std::mem::take(&mut effects.feed))?;
                 }
-                each(&mut effects.hooks, |call| world.call(call))?;
-                each(&mut effects.evaluations, |started| world.evaluate(started))?;
-                once(&mut effects.dry_run, |state| world.dry_run(state))?;
-                each(&mut effects.stopped_evaluations, |id| world.stop_evaluation(id))
+                run_each(&mut effects.hooks, |call| env.call_hook(call))?;
+                run_each(&mut effects.evaluations, |started| env.evaluate(started))?;
+                run_optional(&mut effects.dry_run, |state| env.dry_run(state))?;
+                run_each(&mut effects.stopped_evaluations, |id| env.stop_evaluation(id))
             }
-            Kind::Authority => once(&mut effects.authority, |one| world.set_authority(one)),
-            Kind::Messages => world.send(std::mem::take(&mut effects.sends)),
-            Kind::Peers => {
-                effects.resting.take().into_iter().for_each(|it| world.set_resting(it));
-                once(&mut effects.peers, |peers| world.set_peers(peers))
+            EffectKind::Authority => {
+                run_optional(&mut effects.authority, |one| env.set_authority(one))
             }
-            Kind::Snapshots => {
-                each(&mut effects.snapshots, |snapshot| world.send_snapshot(snapshot))?;
+            EffectKind::Messages => env.send(std::mem::take(&mut effects.sends)),
+            EffectKind::Peers => {
+                effects.idle_peers.take().into_iter().for_each(|peers| env.set_idle_peers(peers));
+                run_optional(&mut effects.peers, |peers| env.set_peers(peers))
+            }
+            EffectKind::Snapshots => {
+                run_each(&mut effects.snapshots, |snapshot| env.send_snapshot(snapshot))?;
                 if effects.backup_wanted {
-                    world.want_snapshot(SnapshotPurpose::Backup)?;
+                    env.request_snapshot(SnapshotPurpose::Backup)?;
                 }
                 if effects.snapshot_wanted {
-                    world.want_snapshot(SnapshotPurpose::Member)?;
+                    env.request_snapshot(SnapshotPurpose::Member)?;
                 }
                 Ok(())
             }
-            Kind::Answers => {
-                each(&mut effects.answers, |(reply, answer)| world.answer(reply, answer))
+            EffectKind::Answers => {
+                run_each(&mut effects.answers, |(reply, answer)| env.answer(reply, answer))
             }
-            Kind::SessionEnds => each(&mut effects.ends, |end| world.end_session(end)),
-            Kind::Fatal => match effects.fatal.take() {
-                Some(why) => Err(world.end(why, effects.removed)),
+            EffectKind::SessionEnds => {
+                run_each(&mut effects.session_ends, |end| env.end_session(end))
+            }
+            EffectKind::Fatal => match effects.fatal.take() {
+                Some(why) => Err(env.terminate(why, effects.removed)),
                 None => Ok(()),
             },
-            Kind::Ready if effects.unfounded => world.wait_for_cluster(),
-            Kind::Ready if effects.ready => world.open(),
-            Kind::Ready => Ok(()),
+            EffectKind::Ready if effects.unfounded => env.wait_for_cluster(),
+            EffectKind::Ready if effects.ready => env.open_netconf(),
+            EffectKind::Ready => Ok(()),
         }
     }
 }
 
-fn once<T, E>(effect: &mut Option<T>, carry_out: impl FnOnce(T) -> Result<(), E>) -> Result<(), E> {
-    effect.take().map_or(Ok(()), carry_out)
+fn run_optional<T, E>(
+    effect: &mut Option<T>,
+    execute: impl FnOnce(T) -> Result<(), E>,
+) -> Result<(), E> {
+    effect.take().map_or(Ok(()), execute)
 }
 
-fn each<T, E>(effects: &mut Vec<T>, carry_out: impl FnMut(T) -> Result<(), E>) -> Result<(), E> {
-    std::mem::take(effects).into_iter().try_for_each(carry_out)
+fn run_each<T, E>(effects: &mut Vec<T>, execute: impl FnMut(T) -> Result<(), E>) -> Result<(), E> {
+    std::mem::take(effects).into_iter().try_for_each(execute)
 }

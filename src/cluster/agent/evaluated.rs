@@ -1,7 +1,7 @@
 //! The results of evaluations that lead to a new content of running.
 
 use super::evaluation::Evaluation;
-use super::views::{ChangedPaths, Views};
+use super::views::{ChangeView, ChangedPaths};
 use crate::raft::EntryPayload;
 use crate::replication::entry::Entry;
 use quorate_model::base::ids::{Digest, Revision};
@@ -19,10 +19,10 @@ use std::sync::Arc;
 
 /// A change of running. It is valid unless it has `violations`.
 #[derive(Debug, Clone)]
-pub struct Evaluated {
+pub struct EvaluatedChange {
     /// The revision on which the change was evaluated, and its content.
     pub(super) base: Revision,
-    pub(super) views: Views,
+    pub(super) views: ChangeView,
     pub(super) result: Running,
     /// The view in which the change is made.
     pub(super) before: Tree,
@@ -33,18 +33,18 @@ pub struct Evaluated {
     /// The data that the change touched. `None` if the result also depends on other data, which may
     /// have changed since the revision `base`.
     pub(super) footprint: Option<Footprint>,
-    pub(super) difference: Difference,
+    pub(super) difference: EncodedChange,
     /// The rights that permitted the change, if it was checked.
     pub(super) rights: Option<Arc<Rights>>,
     /// True if the user only validates a change that it may not be able to make.
-    pub(super) is_unchecked: bool,
+    pub(super) skips_validators: bool,
     /// The violated constraints. Only applications that amend see such a change (PROTOCOL L5).
     pub(super) violations: Vec<RequestError>,
 }
 
 /// A change in the form in which the log contains it and participants receive it.
 #[derive(Debug, Clone)]
-pub(super) struct Difference {
+pub(super) struct EncodedChange {
     pub(super) paths: ChangedPaths,
     /// The encoded diff.
     pub(super) bytes: Vec<u8>,
@@ -56,7 +56,7 @@ pub(super) struct Difference {
 
 /// Long log entries that have arrived at a follower.
 #[derive(Debug, Clone)]
-pub(super) struct Arrival {
+pub(super) struct ReceivedEntries {
     pub(super) payloads: Vec<EntryPayload>,
     /// The revision before running, to which an entry may return.
     pub(super) previous: Option<Running>,
@@ -64,14 +64,14 @@ pub(super) struct Arrival {
 
 /// A long log entry that was read when it arrived.
 #[derive(Debug)]
-pub struct ReadEntry {
+pub struct DecodedEntry {
     pub(super) entry: Entry,
-    pub(super) successor: Option<Successor>,
+    pub(super) precomputed: Option<PrecomputedResult>,
 }
 
 /// Running after a log entry that is not committed yet.
 #[derive(Debug)]
-pub(crate) struct Successor {
+pub(crate) struct PrecomputedResult {
     /// The digest of running before the entry.
     pub(super) before: Digest,
     /// The view that the entry changes.
@@ -80,11 +80,16 @@ pub(crate) struct Successor {
     pub(super) index: Index,
 }
 
-impl Evaluated {
+impl EvaluatedChange {
     /// Returns a change that restores `result`. The replicated state already contains these data, so
     /// the log entry does not have to.
-    pub(super) fn restored(schema: &Schema, base: Revision, views: Views, result: Running) -> Self {
-        let difference = Difference {
+    pub(super) fn restored(
+        schema: &Schema,
+        base: Revision,
+        views: ChangeView,
+        result: Running,
+    ) -> Self {
+        let difference = EncodedChange {
             paths: ChangedPaths::Everywhere(Vec::new()),
             bytes: Vec::new(),
             only_removes: false,
@@ -92,7 +97,7 @@ impl Evaluated {
             result_digest: result.digest(schema),
         };
         let (before, after) = (views.view(), result.view(&views.member));
-        let (index, other_indexes, footprint, rights, is_unchecked) = Default::default();
+        let (index, other_indexes, footprint, rights, skips_validators) = Default::default();
         Self {
             base,
             views,
@@ -104,13 +109,13 @@ impl Evaluated {
             footprint,
             difference,
             rights,
-            is_unchecked,
+            skips_validators,
             violations: Vec::new(),
         }
     }
 }
 
-impl Difference {
+impl EncodedChange {
     pub(super) fn is_empty(&self) -> bool {
         self.paths.is_empty()
     }
@@ -118,11 +123,11 @@ impl Difference {
 
 impl Evaluation {
     /// Reads log entries, and returns the last one. Applies it, if it was made on these data.
-    pub(super) fn read(
+    pub(super) fn decode_entries(
         &self,
-        Arrival { payloads, previous }: &Arrival,
+        ReceivedEntries { payloads, previous }: &ReceivedEntries,
         steps: &Steps<'_>,
-    ) -> Result<ReadEntry, String> {
+    ) -> Result<DecodedEntry, String> {
         let (schema, running) = (&self.schema, &self.views.running);
         let decode = |payload: &EntryPayload| {
             Entry::decode_shared(payload).map_err(|error| error.to_string())
@@ -133,7 +138,7 @@ impl Evaluation {
         }
 
         let entry = decode(last)?;
-        let mut successor = None;
+        let mut precomputed = None;
         if let Some(decision) = entry.decision_with_diff(schema)
             && running.digest(schema) == decision.base_digest
             && let Ok(result) = decision.applied_to(running, previous.as_ref(), schema, self.rules)
@@ -146,10 +151,10 @@ impl Evaluation {
             let index = index.unwrap_or_else(|Stopped| Index::empty(running.shared.seed));
 
             let after = result.view(decision.member());
-            successor = Some(Successor { before: decision.base_digest, after, index });
+            precomputed = Some(PrecomputedResult { before: decision.base_digest, after, index });
         } else {
             entry.check(schema)?;
         }
-        Ok(ReadEntry { entry, successor })
+        Ok(DecodedEntry { entry, precomputed })
     }
 }

@@ -46,7 +46,7 @@ pub struct Client {
 /// Random bytes and keys for one operation on the cluster. The agent cannot create them, because it
 /// is deterministic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Fresh {
+pub struct Entropy {
     pub random: [u8; 16],
     /// A new certificate authority, for `cluster-init`.
     pub authority: Option<Authority>,
@@ -145,9 +145,9 @@ pub enum Answer {
     Admitted(Box<Admission>),
     /// The answer to `SessionEvent::VipReport`: the milliseconds in which the addresses may be set,
     /// and the run of the fence for which the agent waits.
-    Permit(u64, Option<FenceOrder>),
-    /// The answer to `SessionEvent::Earlier`: running at this revision.
-    Earlier(Revision, RevisionHandle),
+    VipPermit(u64, Option<FenceOrder>),
+    /// The answer to `SessionEvent::EarlierRevision`: running at this revision.
+    EarlierRevision(Revision, RevisionHandle),
     /// An answer to `SessionEvent::Share`.
     Shared(ShareAnswer),
     /// At least one error, in the order for the reply. Nothing was changed, unless the error is
@@ -187,7 +187,7 @@ pub enum SessionEvent {
         transaction: Option<ClientName>,
         scope: ViewScope,
         /// New random bytes and keys for this operation.
-        fresh: Fresh,
+        entropy: Entropy,
     },
     /// A linearizable read. The answer is `Ok` when the published view is new enough, and `Refused`
     /// if this cannot be proven within `wait_ms`.
@@ -208,8 +208,8 @@ pub enum SessionEvent {
     Ended(SessionKey),
     /// A report of `quorate attend`, or `None` if its connection is lost.
     VipReport(Option<HelperReport>),
-    /// A question for an earlier content of running. The answer is `Earlier` or `Errors`.
-    Earlier(RevisionName),
+    /// A question for an earlier content of running. The answer is `EarlierRevision` or `Errors`.
+    EarlierRevision(RevisionName),
     /// A node at this site has proved the secret of the cluster. The answer is `Output` with a token of these random bytes,
     /// `Refused` or `Errors`.
     Invite([u8; 16], Invitee, Option<String>),
@@ -228,14 +228,14 @@ pub enum SessionEvent {
 
 /// A session that the agent ends. Its connection must be closed without another reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct End {
+pub struct SessionClose {
     pub session: SessionId,
     pub cause: EndCause,
 }
 
 /// The sender of a request.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::agent) struct Sender {
+pub(in crate::agent) struct RequestSender {
     pub(in crate::agent) reply: ReplyTo,
     pub(in crate::agent) session: SessionKey,
 }

@@ -1,6 +1,6 @@
 //! Errors that the agent returns to clients (RFC 6241, 7 and appendix A).
 
-use crate::agent::head::NotProposed;
+use crate::agent::head::ProposalError;
 use crate::replication::confirmed::NotYours;
 use crate::replication::lost_edits::LossCause;
 use crate::replication::state::State;
@@ -17,15 +17,15 @@ use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::NodeId;
 
 /// The reason for a refusal in the name of a required application.
-pub(super) const AWAY: &str = "this application is required for these data, but it is not running or does \
+pub(super) const APPLICATION_AWAY: &str = "this application is required for these data, but it is not running or does \
                     not answer";
 
-fn protocol(tag: ErrorTag, message: impl Into<String>) -> RequestError {
+fn protocol_error(tag: ErrorTag, message: impl Into<String>) -> RequestError {
     RequestError::new(ErrorType::Protocol, tag, message)
 }
 
 pub(super) fn invalid_value(message: impl Into<String>) -> RequestError {
-    protocol(ErrorTag::InvalidValue, message)
+    protocol_error(ErrorTag::InvalidValue, message)
 }
 
 /// Returns the error for the request to kill a session that does not exist (RFC 6241, 7.9).
@@ -34,25 +34,28 @@ pub(super) fn no_session(session: SessionId) -> RequestError {
 }
 
 pub(super) fn not_supported(message: impl Into<String>) -> RequestError {
-    protocol(ErrorTag::OperationNotSupported, message)
+    protocol_error(ErrorTag::OperationNotSupported, message)
 }
 
 pub(super) fn in_use(message: impl Into<String>) -> RequestError {
-    protocol(ErrorTag::InUse, message)
+    protocol_error(ErrorTag::InUse, message)
 }
 
 pub(super) fn locked_by(what: &str, holder: &Blocker) -> RequestError {
-    in_use(locked(what, holder))
+    in_use(lock_message(what, holder))
 }
 
 /// Says who holds a lock, and how others get it.
-pub(super) fn locked(what: &str, holder: &Blocker) -> String {
+pub(super) fn lock_message(what: &str, holder: &Blocker) -> String {
     format!("{what} is locked by {holder}. <kill-session> ends this session and releases the lock")
 }
 
 /// Says who has a confirmed commit pending, and how `requester` can end it.
-pub(super) fn pending_commit(pending: &PendingCommit, requester: Option<SessionKey>) -> String {
-    let way = if pending.is_persistent {
+pub(super) fn pending_commit_message(
+    pending: &PendingCommit,
+    requester: Option<SessionKey>,
+) -> String {
+    let advice = if pending.is_persistent {
         "<commit> and <cancel-commit> with its persist-id end it, and root on the local socket \
          learns the persist-id from the reply to <cancel-commit/>"
     } else if requester.is_some_and(|requester| requester.id == pending.owner.session) {
@@ -60,13 +63,13 @@ pub(super) fn pending_commit(pending: &PendingCommit, requester: Option<SessionK
     } else {
         "<kill-session> ends this session and undoes the commit"
     };
-    format!("a confirmed commit of {} is pending. {way}", pending.owner)
+    format!("a confirmed commit of {} is pending. {advice}", pending.owner)
 }
 
 /// Returns a `lock-denied` error. `session` holds the lock. It is 0 if the holder is not a NETCONF
 /// session (RFC 6241, 7.5).
 pub(super) fn lock_denied(session: u32, message: impl Into<String>) -> RequestError {
-    protocol(ErrorTag::LockDenied, message).with(ErrorInfo::SessionId(session))
+    protocol_error(ErrorTag::LockDenied, message).with(ErrorInfo::SessionId(session))
 }
 
 pub(super) fn candidate_has_changes(changes: &CandidateChanges) -> RequestError {
@@ -113,11 +116,11 @@ pub(super) fn too_many_unconfirmed_edits(bytes_max: usize) -> RequestError {
 }
 
 pub(super) fn operation_failed(message: impl Into<String>) -> RequestError {
-    protocol(ErrorTag::OperationFailed, message)
+    protocol_error(ErrorTag::OperationFailed, message)
 }
 
 pub(super) fn resource_denied(app_tag: &str, message: impl Into<String>) -> RequestError {
-    protocol(ErrorTag::ResourceDenied, message).tagged(app_tag)
+    protocol_error(ErrorTag::ResourceDenied, message).tagged(app_tag)
 }
 
 pub(super) fn queue_full() -> RequestError {
@@ -155,12 +158,12 @@ pub(super) fn outcome_unknown(txid: TxId) -> RequestError {
 }
 
 /// Returns the error for a name that the same user has already given to another request.
-pub(super) fn name_used(name: &str) -> RequestError {
+pub(super) fn idempotency_key_reused(name: &str) -> RequestError {
     let message = format!(
         "the transaction-id {name:?} was already used for another request. This request was not \
          carried out: send it with a new transaction-id"
     );
-    protocol(ErrorTag::BadAttribute, message)
+    protocol_error(ErrorTag::BadAttribute, message)
         .tagged("quorate:transaction-id-used")
         .with(ErrorInfo::BadAttribute("transaction-id".to_owned()))
         .with(ErrorInfo::BadElement("rpc".to_owned()))
@@ -196,7 +199,7 @@ pub(super) fn expired(txid: TxId) -> RequestError {
 /// Returns the error for a session that has lost a lock which it held when it sent the request
 /// (PROTOCOL F24).
 pub(super) fn lock_lost() -> RequestError {
-    protocol(ErrorTag::LockDenied, "this session has lost a lock since it sent the request")
+    protocol_error(ErrorTag::LockDenied, "this session has lost a lock since it sent the request")
         .tagged("quorate:lock-lost")
         .with(ErrorInfo::SessionId(0))
 }
@@ -223,7 +226,7 @@ pub(super) fn too_many_ended_logins() -> RequestError {
     )
 }
 
-pub(super) fn needs_console(rpc: Option<NodeId>) -> RequestError {
+pub(super) fn needs_local_root(rpc: Option<NodeId>) -> RequestError {
     operation_denied(rpc, "only root and the account of the agent may do this, on the local socket")
 }
 
@@ -267,7 +270,7 @@ pub(super) fn conflicts(paths: Vec<InstancePath>) -> Vec<RequestError> {
 
 /// Returns the error for such conflicts if the leader cannot find their paths, because it does not
 /// keep the base of the candidate any more.
-pub(super) fn conflict_with_forgotten() -> RequestError {
+pub(super) fn conflict_without_paths() -> RequestError {
     let message = "running was changed in the same places as the candidate: commit again to see \
                    the paths, or send <discard-changes>, and edit the candidate again";
     operation_failed(message).tagged("quorate:conflict")
@@ -290,21 +293,21 @@ pub(super) fn decode(bytes: &[u8]) -> Vec<RequestError> {
 }
 
 /// Returns the error for an entry that was not proposed. Nothing was changed.
-pub(super) fn not_proposed(error: &NotProposed) -> RequestError {
+pub(super) fn not_proposed(error: &ProposalError) -> RequestError {
     match error {
-        NotProposed::NoLeader => resource_denied("quorate:no-leader", error.to_string()),
-        NotProposed::Refused(_) => resource_denied("quorate:queue-full", error.to_string()),
-        NotProposed::NoMemory { .. } | NotProposed::TooBigFor { .. } => {
+        ProposalError::NoLeader => resource_denied("quorate:no-leader", error.to_string()),
+        ProposalError::Refused(_) => resource_denied("quorate:queue-full", error.to_string()),
+        ProposalError::NoMemory { .. } | ProposalError::TooBigFor { .. } => {
             resource_denied("quorate:memory-full", error.to_string())
         }
-        NotProposed::TooBig => protocol(ErrorTag::TooBig, error.to_string()),
-        NotProposed::Void => operation_failed(error.to_string()),
+        ProposalError::TooBig => protocol_error(ErrorTag::TooBig, error.to_string()),
+        ProposalError::NoEffect => operation_failed(error.to_string()),
     }
 }
 
 /// Returns the error for a request that the pending confirmed commit, if there is one, does not
 /// allow.
-pub(super) fn not_yours(
+pub(super) fn blocked_by_pending_commit(
     error: &NotYours,
     pending: Option<&PendingCommit>,
     requester: Option<SessionKey>,
@@ -314,8 +317,10 @@ pub(super) fn not_yours(
             invalid_value(UNKNOWN_PERSIST_ID).tagged(AppTag::UnknownPersistId)
         }
         NotYours::Pending => {
-            let message = pending
-                .map_or_else(|| error.to_string(), |pending| pending_commit(pending, requester));
+            let message = pending.map_or_else(
+                || error.to_string(),
+                |pending| pending_commit_message(pending, requester),
+            );
             in_use(message).tagged("quorate:confirmed-commit-pending")
         }
         NotYours::NonePending => operation_failed(error.to_string()),
@@ -410,10 +415,10 @@ pub(super) fn release_of_required(rpc: Option<NodeId>) -> RequestError {
 }
 
 /// Returns whether an error says nothing about the change itself, so that it may succeed later.
-pub(super) fn is_passing(error: &RequestError) -> bool {
+pub(super) fn is_transient(error: &RequestError) -> bool {
     let nobody_decided = |info: &ErrorInfo| {
         let ErrorInfo::Quorate { element, text } = info else { return false };
-        matches!((&**element, &**text), ("participant", "") | ("reason", AWAY))
+        matches!((&**element, &**text), ("participant", "") | ("reason", APPLICATION_AWAY))
     };
     matches!(error.tag, ErrorTag::InUse | ErrorTag::ResourceDenied)
         || error.is(AppTag::OutcomeUnknown)
@@ -434,6 +439,6 @@ mod tests {
     fn the_reason_for_an_absent_application_stays() {
         let released =
             "this application is required for these data, but it is not running or does not answer";
-        assert_eq!(super::AWAY, released);
+        assert_eq!(super::APPLICATION_AWAY, released);
     }
 }

@@ -20,9 +20,9 @@ pub(in crate::agent) struct Head {
     state: Option<State>,
     in_flight: VecDeque<InFlight>,
     /// The log time of the last decision before this term.
-    began: LogTime,
+    start_log_time: LogTime,
     /// The time at which this node was elected.
-    since: Timestamp,
+    elected_at: Timestamp,
 }
 
 /// A proposed entry that is not applied yet.
@@ -42,7 +42,7 @@ impl Head {
 
     /// Returns the state for a step that only a deciding leader can reach.
     #[track_caller]
-    pub(super) fn deciding(&self) -> &State {
+    pub(super) fn expect_state(&self) -> &State {
         let Some(state) = &self.state else { unreachable!("only a leader decides") };
         state
     }
@@ -62,7 +62,7 @@ impl Head {
 
     /// Starts the head, because this leader has applied everything before its term.
     pub(in crate::agent) fn begin(&mut self, state: State) {
-        self.began = state.time;
+        self.start_log_time = state.time;
         self.state = Some(state);
         self.in_flight.clear();
     }
@@ -76,13 +76,13 @@ impl Head {
 
     /// Returns the result of the entry at `position`, if this node computed it when it proposed the
     /// entry.
-    pub(in crate::agent) fn take(&mut self, position: Position) -> Option<InFlight> {
+    pub(in crate::agent) fn take_in_flight(&mut self, position: Position) -> Option<InFlight> {
         let is_next = self.in_flight.front().is_some_and(|entry| entry.position == position);
         if is_next { self.in_flight.pop_front() } else { None }
     }
 
     /// Returns whether a proposed entry is not applied yet.
-    pub(super) fn has_proposed(&self) -> bool {
+    pub(super) fn has_in_flight(&self) -> bool {
         self.last_index().is_some()
     }
 
@@ -96,31 +96,31 @@ impl Head {
 
     /// Returns whether the session has ended according to the head. Returns true if this node does
     /// not lead.
-    pub(in crate::agent) fn is_over(&self, session: SessionKey) -> bool {
+    pub(in crate::agent) fn is_session_over(&self, session: SessionKey) -> bool {
         self.state().is_none_or(|head| !head.is_alive(session))
     }
 
     /// Returns the current log time, which this leader writes into the log entries of its
     /// decisions. Log time is the number of milliseconds for which the cluster has had a leader.
     pub(super) fn log_time(&self, now: Now) -> LogTime {
-        self.began.plus_ms(now.monotonic.ms_since(self.since))
+        self.start_log_time.plus_ms(now.monotonic.ms_since(self.elected_at))
     }
 
     /// Returns the age of a request that arrives at the leader, by the leader's clock. A request to
     /// the leader of this term cannot have been sent before the leader was elected.
-    pub(in crate::agent) fn age_from_member(&self, now: Now, age: Age) -> Age {
-        let on_way_ms = now.monotonic.ms_since(age.at.max(self.since));
-        Age { ms: age.ms, on_way_ms, at: now.monotonic }
+    pub(in crate::agent) fn age_on_arrival(&self, now: Now, age: Age) -> Age {
+        let transit_ms = now.monotonic.ms_since(age.at.max(self.elected_at));
+        Age { ms: age.ms, on_way_ms: transit_ms, at: now.monotonic }
     }
 
     /// Records that this node was elected.
-    pub(super) fn elected(&mut self, now: Timestamp) {
-        self.since = now;
+    pub(super) fn set_elected_at(&mut self, now: Timestamp) {
+        self.elected_at = now;
     }
 
     /// Returns the time at which this node was elected.
-    pub(super) fn since(&self) -> Timestamp {
-        self.since
+    pub(super) fn elected_at(&self) -> Timestamp {
+        self.elected_at
     }
 
     /// Moves the head on to the result of a proposed entry.
@@ -132,7 +132,7 @@ impl Head {
 
 /// The reason why an entry was not proposed. The head is unchanged.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::agent) enum NotProposed {
+pub(in crate::agent) enum ProposalError {
     #[error("this node is not the leader")]
     NoLeader,
     #[error("the log accepts no entries now: {0}")]
@@ -148,7 +148,7 @@ pub(in crate::agent) enum NotProposed {
     #[error("{member} has memory for changes of {} KiB: make this one in parts, or raise memory-mib there", bytes_max >> 10)]
     TooBigFor { member: String, bytes_max: usize },
     #[error("a condition for this request does not hold any more")]
-    Void,
+    NoEffect,
 }
 
 #[cfg(test)]
@@ -163,11 +163,11 @@ mod tests {
     #[test]
     fn a_request_cannot_have_been_sent_to_a_leader_before_its_election() {
         let mut head = Head::default();
-        head.elected(Timestamp(10_000));
+        head.set_elected_at(Timestamp(10_000));
 
         let sent = |ms| Age { ms: 7, on_way_ms: 0, at: Timestamp(ms) };
-        let arrived = |on_way_ms| Age { ms: 7, on_way_ms, at: Timestamp(10_300) };
-        assert_eq!(head.age_from_member(at(10_300), sent(2_000)), arrived(300));
-        assert_eq!(head.age_from_member(at(10_300), sent(10_200)), arrived(100));
+        let arrived = |transit_ms| Age { ms: 7, on_way_ms: transit_ms, at: Timestamp(10_300) };
+        assert_eq!(head.age_on_arrival(at(10_300), sent(2_000)), arrived(300));
+        assert_eq!(head.age_on_arrival(at(10_300), sent(10_200)), arrived(100));
     }
 }

@@ -64,14 +64,14 @@ pub enum Input {
         peer: Incarnation,
         why: String,
     },
-    Stranger(Incarnation),
+    UnknownPeer(Incarnation),
     SnapshotSent(Incarnation, Delivery),
     SnapshotProgress {
-        arrived: u64,
+        received_bytes: u64,
         total_bytes: u64,
     },
     SnapshotWritten(SnapshotMeta),
-    Participant(CallId, HookAnswer),
+    HookAnswer(CallId, HookAnswer),
     Persisted(ReadyNumber),
     Measured(Measured),
     FreeSpace(FreeSpace),
@@ -79,7 +79,7 @@ pub enum Input {
     SetAside(Vec<String>),
     Tick,
     /// The process is about to stop.
-    PrepareToEnd,
+    PrepareShutdown,
     Application(ParticipantId, ValidatorEvent),
     /// This member has begun a new lineage without this node.
     TakenOver {
@@ -99,34 +99,34 @@ pub enum Input {
 
 impl Agent {
     /// Passes an input to the method for it.
-    pub fn take_in(&mut self, now: Now, input: Input) {
+    pub fn handle_input(&mut self, now: Now, input: Input) {
         self.ctx.now = now;
         match input {
             Input::Start => self.start(now),
-            Input::Session(reply, event) => self.step(now, reply, event),
-            Input::Peer(from, message) => self.peer(now, from, message),
+            Input::Session(reply, event) => self.on_session_event(now, reply, event),
+            Input::Peer(from, message) => self.on_peer_message(now, from, message),
             Input::PeerConnected { peer, version } => {
                 self.ctx.info.versions.insert(peer, version);
-                self.peer_connected(now, peer);
+                self.on_peer_connected(now, peer);
             }
             Input::PeerLost(peer) => {
                 self.ctx.info.versions.remove(&peer);
-                self.peer_lost(now, peer);
+                self.on_peer_lost(now, peer);
             }
             Input::PeerRefused { peer, why } => Peers::peer_refused(&mut self.ctx.core, peer, why),
-            Input::TakenOver { by, fork, side } => self.was_taken_over(by, fork, side),
+            Input::TakenOver { by, fork, side } => self.on_taken_over(by, fork, side),
             Input::OtherModels(models) => self
                 .serve_other_models(ModelSwitchRecord { models, ..ModelSwitchRecord::default() }),
-            Input::DryRun(result) => self.ctx.switchover.dry_run_ended(now.monotonic, result),
-            Input::ForeignMember(address, side) => self.met_foreign_member(address, side),
+            Input::DryRun(result) => self.ctx.switchover.on_dry_run_done(now.monotonic, result),
+            Input::ForeignMember(address, side) => self.on_foreign_member(address, side),
             Input::SessionlessRead => self.ctx.peers.record_sessionless_read(&self.ctx.core),
-            Input::Stranger(peer) => self.ctx.peers.stranger_came(&mut self.ctx.core, peer),
-            Input::SnapshotSent(to, delivery) => self.snapshot_sent(now, to, delivery),
-            Input::SnapshotProgress { arrived, total_bytes } => {
-                self.ctx.snapshot_progress(arrived, total_bytes)
+            Input::UnknownPeer(peer) => self.ctx.peers.stranger_came(&mut self.ctx.core, peer),
+            Input::SnapshotSent(to, delivery) => self.on_snapshot_sent(now, to, delivery),
+            Input::SnapshotProgress { received_bytes, total_bytes } => {
+                self.ctx.set_snapshot_progress(received_bytes, total_bytes)
             }
-            Input::SnapshotWritten(meta) => self.snapshot_written(meta),
-            Input::Participant(call, answer) => self.hook_answered(now, call, answer),
+            Input::SnapshotWritten(meta) => self.on_snapshot_written(meta),
+            Input::HookAnswer(call, answer) => self.on_hook_answer(now, call, answer),
             Input::Application(connection, event) => {
                 self.on_application_event(now, connection, event)
             }
@@ -135,12 +135,12 @@ impl Agent {
             Input::FreeSpace(free_space) => self.set_free_space(free_space),
             Input::SetAside(files) => self.ctx.set_aside(files),
             Input::Tick => self.tick(now),
-            Input::PrepareToEnd => {
+            Input::PrepareShutdown => {
                 self.member.prepare_to_end();
                 self.ctx.pair.prepare_to_end();
             }
         }
-        self.pass_on();
+        self.route_events();
     }
 }
 
@@ -163,15 +163,15 @@ impl AgentStart {
                 address: format!("192.0.2.{id}:4000"),
                 cluster: ClusterId(1),
                 lineage: Lineage(1),
-                listens: false,
-                leads: true,
-                is_attended: false,
+                has_peer_listener: false,
+                may_lead: true,
+                needs_vip_helper: false,
                 data_directory: String::new(),
                 key: Digest([8; 32]),
                 rejoin_secret: [9; 16],
                 was_quarantined: false,
                 keeps_data: false,
-                common: Default::default(),
+                compared_settings: Default::default(),
                 seeds: Default::default(),
                 models: Default::default(),
                 datastores: datastores.unwrap(),
@@ -185,11 +185,11 @@ impl AgentStart {
                 startup: None,
                 awaits_configuration: false,
                 provisional: Vec::new(),
-                fed_line: 0,
+                last_logged_line: 0,
                 participants: Vec::new(),
                 required: Vec::new(),
                 validators: Arc::default(),
-                steps_at_once: quorate_model::base::limits::EVALUATION_STEPS_AT_ONCE,
+                inline_steps_max: quorate_model::base::limits::EVALUATION_STEPS_AT_ONCE,
             },
             raft: RaftConfig {
                 id: Incarnation(id),

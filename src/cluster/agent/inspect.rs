@@ -1,7 +1,7 @@
 //! Shows the simulator the state of an agent.
 
 use crate::agent::Agent;
-use crate::agent::leader::duties::rollback_due;
+use crate::agent::leader::duties::rollback_deadline;
 use crate::logging;
 use crate::raft::{ConfState, EntryPayload, LogPosition};
 use crate::replication::state::State;
@@ -17,11 +17,11 @@ pub(crate) struct Inspection<'a> {
     pub(crate) last: LogPosition,
     pub(crate) term: Term,
     /// The term in which this node is the leader, if it is.
-    pub(crate) leads: Option<Term>,
+    pub(crate) leader_term: Option<Term>,
     /// The voters and learners after the applied entries.
     pub(crate) conf_state: ConfState,
     /// True if this node is the leader and has applied everything before its term.
-    pub(crate) decides: bool,
+    pub(crate) has_head: bool,
     /// True if this card of a pair may fence its partner.
     pub(crate) is_armed: bool,
     /// The term of the question that the participants of this node answer, or for which they have
@@ -35,12 +35,12 @@ pub(crate) struct Inspection<'a> {
 
 impl Agent {
     /// Returns the times at which the agent's thread must wake up, with their reasons.
-    pub(crate) fn why_awake(&self, now: Now) -> String {
+    pub(crate) fn describe_deadlines(&self, now: Now) -> String {
         format!(
             "now {:?}, tick {:?}, rollback {:?}, slot {:?}, participant {:?}, pending {:?}, ack {:?}",
             now.monotonic,
             self.ctx.peers.tick_due(&self.ctx.core),
-            rollback_due(&self.ctx, now),
+            rollback_deadline(&self.ctx, now),
             self.leader.validation_deadline(),
             self.member.participants_deadline(),
             self.session.pending_due(&self.ctx,),
@@ -66,7 +66,7 @@ impl Agent {
 
     /// Handles a proposal of an earlier leader as if the `raft` crate had forwarded it
     /// (`Rule::ProposalsStay`).
-    pub(crate) fn forwarded(&mut self, entry: Vec<u8>) {
+    pub(crate) fn propose_forwarded(&mut self, entry: Vec<u8>) {
         if let Err(error) = self.ctx.core.node.propose(self.ctx.core.node.term(), entry) {
             logging::debug!(%error, "the forwarded proposal was dropped");
         }
@@ -84,9 +84,9 @@ impl Agent {
             state: &self.ctx.state,
             last: self.ctx.node.last_position(),
             term: self.ctx.node.term(),
-            leads: self.ctx.node.is_leader().then(|| self.ctx.node.term()),
+            leader_term: self.ctx.node.is_leader().then(|| self.ctx.node.term()),
             conf_state: self.ctx.node.conf_state(),
-            decides: self.ctx.head.state().is_some(),
+            has_head: self.ctx.head.state().is_some(),
             is_armed: self.ctx.pair.is_armed(&self.ctx.core),
             validation_term: self.member.asked_in(),
             pending: self.session.pending_ids().len(),

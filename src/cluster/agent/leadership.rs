@@ -1,10 +1,10 @@
 //! The order in which the roles handle a change of the leader (PROTOCOL L1).
 
 use crate::agent::Agent;
-use crate::agent::leader::duties::roll_back_when_due;
+use crate::agent::leader::duties::roll_back_if_due;
 use crate::agent::leader::level_raise::raise_stored_level;
 use crate::agent::leader::pair::release_partner;
-use crate::agent::leader::proposals::propose_own;
+use crate::agent::leader::proposals::propose_or_halt;
 use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::rules::Rule;
@@ -15,11 +15,11 @@ impl Agent {
     /// all open requests of this node to a new leader.
     pub(super) fn check_leader_change(&mut self) {
         let seen = (self.ctx.node.term(), self.ctx.node.leader());
-        if seen == self.watched {
+        if seen == self.last_seen_leader {
             return;
         }
 
-        let previous = std::mem::replace(&mut self.watched, seen);
+        let previous = std::mem::replace(&mut self.last_seen_leader, seen);
         let own = Some(self.ctx.parameters.incarnation);
         if previous.1 == own {
             self.stop_leading();
@@ -27,8 +27,8 @@ impl Agent {
         }
 
         if seen.1 == own {
-            self.ctx.core.head.elected(self.ctx.core.now.monotonic);
-            self.leader.elected();
+            self.ctx.core.head.set_elected_at(self.ctx.core.now.monotonic);
+            self.leader.on_elected();
         }
 
         if let Some(leader) = seen.1
@@ -36,7 +36,7 @@ impl Agent {
         {
             // The first leader that a node hears of may have been elected long ago.
             let is_new = self.ctx.info.last_leader.is_some() || seen.1 == own;
-            self.ctx.info.predecessor = self.ctx.info.last_leader.replace((seen.0, leader));
+            self.ctx.info.previous_leader = self.ctx.info.last_leader.replace((seen.0, leader));
             if !self.ctx.peers.alone {
                 let name = self.ctx.state.member(leader).map(|member| &*member.name);
                 logging::info!(leader = name, term = seen.0.0, "a leader was elected");
@@ -56,25 +56,25 @@ impl Agent {
         self.ctx.peers.end_contacts(&self.ctx.core);
         if seen.1.is_some() && seen.1 != own {
             self.session.give_all(&mut self.ctx);
-            self.pass_on();
+            self.route_events();
         }
 
         if seen.1 == own && !self.ctx.rules.hold(Rule::NoOpFirst) {
-            self.begin_to_lead();
+            self.become_leader();
         }
     }
 
     /// Begins to decide requests, because this node leads and has applied everything before its
     /// term (PROTOCOL L1).
-    pub(super) fn begin_to_lead(&mut self) {
+    pub(super) fn become_leader(&mut self) {
         self.ctx.core.head.begin(self.ctx.core.state.clone());
         self.ctx.peers.begin_contacts(&self.ctx.core);
         if self.ctx.state.schema_id != self.ctx.schema.schema_id {
             let Some(body) = self.member.entry_for_own_models(&mut self.ctx) else { return };
-            propose_own(&mut self.ctx, body, self.member.converted_tree());
+            propose_or_halt(&mut self.ctx, body, self.member.converted_tree());
         }
 
-        self.ctx.follow_with_index();
+        self.ctx.update_validation_index();
         raise_stored_level(&mut self.ctx);
         release_partner(&mut self.ctx);
         // A learner without data needs a snapshot. The leader that added the learner may have
@@ -85,21 +85,21 @@ impl Agent {
             .conf_state()
             .learners
             .iter()
-            .any(|it| !self.ctx.state.role_of(*it).stays_learner)
+            .any(|learner| !self.ctx.state.role_of(*learner).stays_learner)
         {
             self.ctx.effects.snapshot_wanted = true;
         }
 
         if self.ctx.rules.hold(Rule::AgeBeforeRequests) {
-            roll_back_when_due(&mut self.ctx);
+            roll_back_if_due(&mut self.ctx);
         }
 
         self.session.give_all(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
 
-        self.leader.take_early_requests(&mut self.ctx);
-        self.pass_on();
-        self.duties();
+        self.leader.process_early_requests(&mut self.ctx);
+        self.route_events();
+        self.run_housekeeping();
     }
 
     /// Discards everything that this node keeps as the leader of this term (PROTOCOL L1).
@@ -108,7 +108,7 @@ impl Agent {
             return;
         }
 
-        self.ctx.stop_deciding();
+        self.ctx.discard_head();
         self.leader.end_term(&mut self.ctx);
         self.ctx.own_verdicts.clear();
         self.ctx.switchover.stop_leading();
@@ -117,7 +117,7 @@ impl Agent {
 
     /// Returns whether the process can end without a transfer of leadership: this node does not
     /// lead, or no other voter can take over.
-    pub fn may_end(&self) -> bool {
+    pub fn may_shut_down(&self) -> bool {
         self.member.may_end(&self.ctx)
             && !self.ctx.pair.must_yield_before_stop(&self.ctx.core, &self.ctx.peers)
     }
@@ -136,17 +136,17 @@ impl Agent {
 impl AgentContext {
     /// Elects this node if it is the only member, or the only voter of a pair. An entry that was just
     /// applied may have made it so.
-    pub(super) fn lead_alone(&mut self) {
+    pub(super) fn campaign_if_alone(&mut self) {
         let is_alone = self.peers.alone
             || self.pair.partner_in_pair(self).is_some() && self.node.is_only_voter();
-        let may_lead = self.takes_part() && !self.pair.awaits_partner();
+        let may_lead = self.is_operating() && !self.pair.awaits_partner();
         if is_alone && self.node.leader().is_none() && may_lead {
             self.node.campaign();
         }
     }
 
     /// Stops deciding. Entries that were proposed may still be committed.
-    pub(super) fn stop_deciding(&mut self) {
+    pub(super) fn discard_head(&mut self) {
         self.head.end();
         self.indexes.others.clear();
     }

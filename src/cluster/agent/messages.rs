@@ -1,6 +1,6 @@
 //! Passes the messages and the connections of other members to the roles.
 
-use crate::agent::asked::{Ack, Conclusion};
+use crate::agent::asked::{Conclusion, PendingAck};
 use crate::agent::context::Core;
 use crate::agent::context::Phase;
 use crate::agent::input::SnapshotContent;
@@ -22,11 +22,12 @@ use quorate_model::base::time::Now;
 use quorate_model::datastore::conditions::ChangeConditions;
 use quorate_model::management::view::JoinProgress;
 
-const RESTORED: &str = "the log contains a later boot of this member, so its disk is an older copy";
+const DISK_RESTORED: &str =
+    "the log contains a later boot of this member, so its disk is an older copy";
 
 impl Agent {
     /// Handles a message. The connection has authenticated `from` as its sender.
-    pub(crate) fn peer(&mut self, now: Now, from: Incarnation, message: PeerMessage) {
+    pub(crate) fn on_peer_message(&mut self, now: Now, from: Incarnation, message: PeerMessage) {
         self.ctx.now = now;
         if self.ctx.parameters.was_quarantined {
             self.quarantine("this node was quarantined before and has not joined again yet");
@@ -38,7 +39,7 @@ impl Agent {
 
         let follows =
             self.ctx.phase == Phase::Quarantined && matches!(message, PeerMessage::Follow(_));
-        if !self.ctx.takes_part() && !follows {
+        if !self.ctx.is_operating() && !follows {
             return;
         }
 
@@ -56,14 +57,14 @@ impl Agent {
         let own = self.member.condition(&self.ctx);
         self.ctx.peers.wake_up(&mut self.ctx.core, own, from);
         self.ctx.peers.track_receipt_use(from, &message);
-        self.dispatch_peer(from, message);
+        self.dispatch_peer_message(from, message);
         self.ctx.peers.watch_rival(&self.ctx.core, &self.ctx.pair);
-        self.pass_on();
+        self.route_events();
         self.check_leader_change();
     }
 
     #[expect(clippy::too_many_lines, reason = "one short arm for each message")]
-    fn dispatch_peer(&mut self, from: Incarnation, message: PeerMessage) {
+    fn dispatch_peer_message(&mut self, from: Incarnation, message: PeerMessage) {
         let ctx = &mut self.ctx;
         match message {
             PeerMessage::Consensus { frame, lane, large } => {
@@ -84,31 +85,38 @@ impl Agent {
             }
             PeerMessage::Applied { index } => {
                 if ctx.peers.on_applied(&ctx.core, from, index) {
-                    self.leader.look_after_acks(ctx);
+                    self.leader.send_complete_acks(ctx);
                 }
             }
             PeerMessage::Received(last) => {
                 if ctx.peers.on_receipt(&ctx.core, from, last) {
-                    self.leader.look_after_acks(ctx);
+                    self.leader.send_complete_acks(ctx);
                 }
             }
             PeerMessage::Stored(durable) if ctx.node.leader() == Some(from) => {
                 ctx.node.handle_stored(durable)
             }
             PeerMessage::Stored(_) => {}
-            PeerMessage::Request(request) => self.leader.take_request(ctx, from, *request, None),
+            PeerMessage::Request(request) => {
+                self.leader.on_forwarded_request(ctx, from, *request, None)
+            }
             PeerMessage::RequestFor(member, request) => {
-                self.leader.take_request(ctx, from, *request, Some(member))
+                self.leader.on_forwarded_request(ctx, from, *request, Some(member))
             }
             PeerMessage::RequestIf((etags, contents), view, request) => {
                 let conditions = ChangeConditions { etags, contents, exemption: None };
-                self.leader.take_request(ctx, from, TxRequest { conditions, ..*request }, view)
+                self.leader.on_forwarded_request(
+                    ctx,
+                    from,
+                    TxRequest { conditions, ..*request },
+                    view,
+                )
             }
             PeerMessage::ExemptRequest(conditions, view, request) => {
                 let request = TxRequest { conditions: *conditions, ..*request };
-                self.leader.take_request(ctx, from, request, view)
+                self.leader.on_forwarded_request(ctx, from, request, view)
             }
-            PeerMessage::Validator(status) => self.leader.hear_of_validator(ctx, status),
+            PeerMessage::Validator(status) => self.leader.on_validator_status(ctx, status),
             PeerMessage::Abort { txid, term, errors } => {
                 let conclusion = Conclusion::Abort(fault::decode(&errors));
                 self.session.concluded(ctx, txid, term, conclusion);
@@ -122,7 +130,7 @@ impl Agent {
             PeerMessage::AwaitAck { txid, index, within_ms } => {
                 if ctx.node.is_leader() && txid.incarnation == from {
                     let until = ctx.now.monotonic.plus_ms(within_ms.min(ACK_TIMEOUT_MS));
-                    self.leader.wait_for_members(ctx, Ack { txid, index, until });
+                    self.leader.await_ack(ctx, PendingAck { txid, index, deadline: until });
                 }
             }
             PeerMessage::RetiredPrepare | PeerMessage::RetiredOffer => {}
@@ -150,7 +158,7 @@ impl Agent {
                 self.on_divergence_report(from, Claim { index, found });
             }
             PeerMessage::Rebuild { index } => self.member.may_rebuild(ctx, from, index),
-            PeerMessage::Restored => Peers::accused(&mut ctx.core, RESTORED),
+            PeerMessage::Restored => Peers::accused(&mut ctx.core, DISK_RESTORED),
             PeerMessage::Quarantined { token } => self.session.replace_member(ctx, from, token),
             PeerMessage::Vacated { term } => ctx.peers.record_vacated(term),
             PeerMessage::ExpiryQuery { term } => {
@@ -165,9 +173,9 @@ impl Agent {
             }
             PeerMessage::TriedOffer { boot, mut offer, prospect } => {
                 offer.prospect = Some(prospect);
-                ctx.view_is_stale |= ctx.switchover.hear(from, boot, *offer)
+                ctx.view_is_stale |= ctx.switchover.record_offer(from, boot, *offer)
             }
-            PeerMessage::DryRun(order) => ctx.switchover.order_dry_run(order),
+            PeerMessage::DryRun(order) => ctx.switchover.record_dry_run_order(order),
             PeerMessage::Prefers(preference) => {
                 ctx.peers.preferences.record(ctx.now.monotonic, from, preference)
             }
@@ -177,14 +185,14 @@ impl Agent {
             }
             PeerMessage::Follow(secret) => self.follow_survivor(from, secret),
             PeerMessage::SwitchModels(order) => {
-                ctx.core.switchover.obey(ctx.core.now.monotonic, order)
+                ctx.core.switchover.record_order(ctx.core.now.monotonic, order)
             }
             PeerMessage::Reaches(members) => ctx.peers.links.record_report(ctx.now, from, members),
         }
     }
 
     /// Handles a new connection to a member. Both of its lanes (`Lane`) are open.
-    pub(crate) fn peer_connected(&mut self, now: Now, peer: Incarnation) {
+    pub(crate) fn on_peer_connected(&mut self, now: Now, peer: Incarnation) {
         self.ctx.now = now;
         // Tell a removed member again. The first `Removed` message is lost if the removal closes
         // the connection too early.
@@ -196,23 +204,23 @@ impl Agent {
 
         self.ctx.peers.greet(&mut self.ctx.core, &mut self.ctx.pair, peer);
         if let Some(member) = self.ctx.core.state.member(peer) {
-            self.ctx.core.info.foreign.forget(&member.address);
+            self.ctx.core.info.foreign_members.forget(&member.address);
         }
 
         // Send again what may have been lost.
         self.share(ShareEvent::LinkChanged(peer));
         self.leader.restart_validations_for(&mut self.ctx, peer);
-        self.pass_on();
+        self.route_events();
 
         if self.ctx.node.leader() == Some(peer) {
             self.session.give_all(&mut self.ctx);
-            self.pass_on();
+            self.route_events();
         }
         self.check_leader_change();
     }
 
     /// Handles the loss of a connection: it was closed, or no message arrived in time.
-    pub(crate) fn peer_lost(&mut self, now: Now, peer: Incarnation) {
+    pub(crate) fn on_peer_lost(&mut self, now: Now, peer: Incarnation) {
         self.ctx.now = now;
         // A new leader does not wait for its predecessor, because that would delay every failover.
         // Nor does it wait for a card that has said that it leaves.
@@ -226,10 +234,10 @@ impl Agent {
         self.session.audit_for(&mut self.ctx, peer, 0);
 
         self.leader.restart_validations_for(&mut self.ctx, peer);
-        self.pass_on();
+        self.route_events();
 
         self.session.kill_without(&mut self.ctx, peer);
-        self.pass_on();
+        self.route_events();
 
         self.share(ShareEvent::LinkChanged(peer));
         self.check_leader_change();
@@ -250,12 +258,12 @@ impl Agent {
             .leader
             .delays_ack(self.ctx.now, self.ctx.peers.visible_index(&self.ctx.core, from));
         self.ctx.peers.answer_keepalive(&mut self.ctx.core, from, keepalive, delays_commits);
-        self.leader.look_after_acks(&mut self.ctx);
+        self.leader.send_complete_acks(&mut self.ctx);
     }
 
     /// Handles a snapshot from `from` that is durable here, with its state and the Raft frame that
     /// was sent after it.
-    pub fn snapshot_arrived(
+    pub fn on_snapshot_received(
         &mut self,
         now: Now,
         from: Incarnation,
@@ -270,7 +278,7 @@ impl Agent {
         }
 
         self.member.consensus_came(&mut self.ctx, from, frame, Vec::new());
-        self.pass_on();
+        self.route_events();
 
         // Keep the state only if Raft will install this snapshot. It may prefer one of an earlier
         // leader, which can be newer.
@@ -281,7 +289,7 @@ impl Agent {
     }
 
     /// Handles the end of the transfer of a snapshot to a member.
-    pub(crate) fn snapshot_sent(&mut self, now: Now, to: Incarnation, delivery: Delivery) {
+    pub(crate) fn on_snapshot_sent(&mut self, now: Now, to: Incarnation, delivery: Delivery) {
         self.ctx.now = now;
         if delivery == Delivery::Arrived {
             self.ctx.info.refused.remove(&to);
@@ -294,12 +302,12 @@ impl Agent {
     /// Quarantines this member, because its disk is an older copy. If there are no other members,
     /// the node ends.
     pub(super) fn quarantine(&mut self, why: &str) {
-        if !self.ctx.takes_part() || !prepare_rejoin(&mut self.ctx, why) {
+        if !self.ctx.is_operating() || !prepare_rejoin(&mut self.ctx, why) {
             return;
         }
 
         self.member.abort_prepared(&mut self.ctx);
-        self.ctx.stop_deciding();
+        self.ctx.discard_head();
         self.ctx.pair.disarm();
         self.ctx.phase = Phase::Quarantined;
         self.ctx.view_is_stale = true;
@@ -314,9 +322,8 @@ impl Agent {
 
 impl Core {
     /// Notes how many bytes of a snapshot have arrived, for the status.
-    pub(super) fn snapshot_progress(&mut self, arrived: u64, total_bytes: u64) {
-        self.info.join_progress =
-            Some(JoinProgress { received_bytes: arrived, size_bytes: total_bytes });
+    pub(super) fn set_snapshot_progress(&mut self, received_bytes: u64, total_bytes: u64) {
+        self.info.join_progress = Some(JoinProgress { received_bytes, size_bytes: total_bytes });
         self.view_is_stale = true;
     }
 }

@@ -64,7 +64,7 @@ use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::input::AgentStart;
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::duties::rollback_due;
+use crate::agent::leader::duties::rollback_deadline;
 use crate::agent::member::MemberRole;
 use crate::agent::member::participants::Participants;
 use crate::agent::member::writes::is_long_write;
@@ -82,7 +82,7 @@ use std::sync::Arc;
 pub use validators::OwnValidators;
 
 /// The agent. It passes each input to the roles that it concerns, in a fixed order. After a step of a
-/// role that can leave a notice, it calls `pass_on`.
+/// role that can leave a notice, it calls `route_events`.
 pub struct Agent {
     ctx: AgentContext,
     session: SessionRole,
@@ -90,11 +90,11 @@ pub struct Agent {
     member: MemberRole,
     sharing: Sharing,
     /// The term and the leader that `check_leader_change` has seen last.
-    watched: (Term, Option<Incarnation>),
+    last_seen_leader: (Term, Option<Incarnation>),
     /// True if the last effects have applied stored entries, before any leader was known.
     has_replayed: bool,
     /// A member that has taken over, and the secret of its token for this one (PROTOCOL T9).
-    invitation: Option<(Incarnation, [u8; 16])>,
+    takeover_invitation: Option<(Incarnation, [u8; 16])>,
 }
 
 impl Agent {
@@ -120,9 +120,9 @@ impl Agent {
             leader: LeaderRole::default(),
             member: MemberRole::new(participants, conversion),
             sharing: Sharing::with_copies(copies),
-            watched: (Term(0), None),
+            last_seen_leader: (Term(0), None),
             has_replayed: false,
-            invitation: None,
+            takeover_invitation: None,
             ctx,
         })
     }
@@ -130,39 +130,39 @@ impl Agent {
     /// Handles the passage of time. Call it at the time that `wake_at` returns, or later.
     pub(crate) fn tick(&mut self, now: Now) {
         self.ctx.now = now;
-        if !self.ctx.takes_part() {
+        if !self.ctx.is_operating() {
             self.ctx.peers.ticked_to(now);
             return self.member.say_quarantined(&mut self.ctx);
         }
 
         self.session.report_setting(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
 
-        self.ctx.look_after_witnesses();
+        self.ctx.poll_witness_role();
         let own = self.member.condition(&self.ctx);
         if self.ctx.pair.awaits_partner() {
             self.ctx.peers.ticked_to(now);
         }
         self.ctx.peers.pass_time(&mut self.ctx.core, own);
-        self.leader.slot_deadline(&mut self.ctx);
-        self.pass_on();
+        self.leader.check_validation_timeouts(&mut self.ctx);
+        self.route_events();
 
         self.member.participant_deadline(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
 
         self.check_leader_change();
         self.session.look_after_pending(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
 
-        self.leader.look_after_acks(&mut self.ctx);
-        self.leader.look_after_late_acks(&mut self.ctx);
-        self.pass_on();
+        self.leader.send_complete_acks(&mut self.ctx);
+        self.leader.send_overdue_acks(&mut self.ctx);
+        self.route_events();
 
         self.session.look_after_kills(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
 
         self.session.look_after_reads(&mut self.ctx);
-        self.look_after_divergence();
+        self.check_divergence();
         self.member.look_after_shortage(&mut self.ctx);
         let own = self.member.condition(&self.ctx);
         if let Some(silent) = self.ctx.peers.poll_links(&mut self.ctx.core, own) {
@@ -173,18 +173,18 @@ impl Agent {
         self.probe_slow_disk();
         self.register_validators();
         self.share(ShareEvent::Tick);
-        self.duties();
+        self.run_housekeeping();
     }
 
     /// Returns the time at which `tick` has something to do.
     pub fn wake_at(&self, now: Now) -> Option<Timestamp> {
-        if !self.ctx.takes_part() {
+        if !self.ctx.is_operating() {
             return Some(self.member.say_quarantined_at());
         }
 
         let due = [
             self.ctx.peers.tick_due(&self.ctx.core),
-            rollback_due(&self.ctx, now),
+            rollback_deadline(&self.ctx, now),
             self.leader.validation_deadline(),
             self.member.participants_deadline(),
             self.member.release_due(&self.ctx, now.monotonic),
@@ -194,7 +194,7 @@ impl Agent {
             self.session.kill_due(),
             self.session.reads_due(),
             self.member.opening_due(&self.ctx),
-            self.ctx.switchover.due(now.monotonic).filter(|_| self.ctx.peers.alone),
+            self.ctx.switchover.next_deadline(now.monotonic).filter(|_| self.ctx.peers.alone),
             self.member.own_data_due(&self.ctx),
             self.member.commit_index_due(),
             self.member.active_only_due(&self.ctx, now.monotonic),
@@ -214,7 +214,7 @@ impl Agent {
     }
 
     /// Returns whether this is an idle leader whose next `tick` is not due yet.
-    pub fn awaits_beat(&self, now: Now) -> bool {
+    pub fn awaits_heartbeat(&self, now: Now) -> bool {
         let is_early = || self.wake_at(now).is_some_and(|due| now.monotonic < due);
         self.is_idle() && self.ctx.node.is_leader() && is_early()
     }
@@ -222,39 +222,39 @@ impl Agent {
     /// Returns the effects of all events since the last call.
     pub fn take_effects(&mut self, now: Now) -> Effects {
         self.ctx.now = now;
-        debug_assert!(self.ctx.notices.is_empty(), "each input passes its notices on");
-        self.wait_for_leader_after_replay();
+        debug_assert!(self.ctx.role_events.is_empty(), "each input passes its notices on");
+        self.reset_leaderless_timer();
         if self.ctx.parameters.seeds.is_pair() {
             let own = self.member.condition(&self.ctx);
             self.ctx.pair.poll(&mut self.ctx.core, &mut self.ctx.peers, own);
-            self.start_alone_when_due();
+            self.start_alone_if_due();
             self.check_leader_change();
         }
-        self.go_on_after_events();
-        self.ready_after_startup();
-        while self.ctx.takes_part()
+        self.run_deferred_work();
+        self.resume_after_startup_load();
+        while self.ctx.is_operating()
             && !self.member.writes_long()
             && let Some(ready) = self.ctx.node.ready()
         {
-            self.take_ready(ready);
+            self.handle_ready(ready);
             self.check_leader_change();
-            self.ctx.lead_alone();
-            self.duties();
-            self.ready_when_started();
-            self.go_on_after_events();
+            self.ctx.campaign_if_alone();
+            self.run_housekeeping();
+            self.try_become_ready();
+            self.run_deferred_work();
         }
 
         // A switch ends this agent, so it comes after all entries that Raft has ready.
-        if self.ctx.takes_part()
+        if self.ctx.is_operating()
             && !self.member.writes_long()
             && self.ctx.effects.persist.is_empty()
         {
-            self.look_after_models();
-            self.pass_on();
+            self.poll_model_switch();
+            self.route_events();
         }
 
         self.member.look_after_active_only(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
 
         if self.ctx.node.take_snapshot_wanted() {
             self.ctx.effects.snapshot_wanted = true;
@@ -277,21 +277,21 @@ impl Agent {
 
     /// Does the work that waits for the end of an event. A vote can free the candidate, and a commit
     /// of the candidate can begin a vote.
-    fn go_on_after_events(&mut self) {
+    fn run_deferred_work(&mut self) {
         loop {
             self.session.look_after_candidate(&mut self.ctx);
             while self.session.begin_waiting_request(&mut self.ctx) {
-                self.pass_on();
+                self.route_events();
             }
-            self.leader.go_on_with_shared(&mut self.ctx);
-            self.pass_on();
+            self.leader.process_candidate_queue(&mut self.ctx);
+            self.route_events();
             if self.ctx.own_verdicts.is_empty() && self.ctx.own_validator_statuses.is_empty() {
                 break;
             }
 
             for status in std::mem::take(&mut self.ctx.own_validator_statuses) {
-                self.leader.hear_of_validator(&mut self.ctx, status);
-                self.pass_on();
+                self.leader.on_validator_status(&mut self.ctx, status);
+                self.route_events();
             }
 
             // The answers of this member have waited until now, so that the end of one vote never runs
@@ -299,7 +299,7 @@ impl Agent {
             while let Some((request_id, verdict)) = self.ctx.own_verdicts.pop_front() {
                 let own = self.ctx.parameters.incarnation;
                 self.leader.on_verdict(&mut self.ctx, own, request_id, verdict);
-                self.pass_on();
+                self.route_events();
             }
         }
 
@@ -307,7 +307,7 @@ impl Agent {
         self.leader.request_leadership_proof(&mut self.ctx);
     }
 
-    fn take_ready(&mut self, ready: Ready) {
+    fn handle_ready(&mut self, ready: Ready) {
         let Ready { number, sync, persist, messages, persisted_messages, .. } = ready;
         for message in messages {
             self.ctx.peers.consensus(&mut self.ctx.core, message, true);
@@ -317,25 +317,25 @@ impl Agent {
             Persist { number, sync, is_long: is_long_write(&self.ctx, &persist), write: persist };
         self.member.write(&mut self.ctx, persist, persisted_messages);
         if let Some(meta) = ready.snapshot {
-            self.install(&meta);
+            self.install_snapshot(&meta);
         }
 
-        self.apply_all(&ready.committed);
+        self.apply_entries(&ready.committed);
         self.has_replayed |= !ready.committed.is_empty() && self.ctx.info.last_leader.is_none();
         for read in &ready.read_states {
             self.session.read_index_came(&mut self.ctx, &read.context, read.index);
-            self.leader.leadership_proven(&self.ctx, &read.context);
+            self.leader.on_read_index(&self.ctx, &read.context);
         }
 
-        self.leader.release_barriers(&mut self.ctx);
-        self.leader.look_after_acks(&mut self.ctx);
-        self.pass_on();
+        self.leader.release_conclusions(&mut self.ctx);
+        self.leader.send_complete_acks(&mut self.ctx);
+        self.route_events();
     }
 
     /// Carries out the duties that nobody requests (PROTOCOL N2, L8). It is called after each event,
     /// so it must be fast when there is nothing to do.
-    fn duties(&mut self) {
-        if !self.ctx.takes_part() {
+    fn run_housekeeping(&mut self) {
+        if !self.ctx.is_operating() {
             return;
         }
 
@@ -344,15 +344,15 @@ impl Agent {
         }
 
         self.session.end_leftovers(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
 
         self.member.write_commit_index(&mut self.ctx);
         self.member.resync(&mut self.ctx);
         self.member.open_netconf_when_due(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
 
         self.member.look_after_own_data(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
 
         if self.ctx.leading_term().is_none() {
             return;
@@ -362,12 +362,17 @@ impl Agent {
             self.check_leader_change();
         }
 
-        self.leader.duties(&mut self.ctx);
-        self.pass_on();
+        self.leader.run_housekeeping(&mut self.ctx);
+        self.route_events();
     }
 
     /// Handles the end of an evaluation. Call this once for each evaluation that was started.
-    pub fn evaluated(&mut self, now: Now, id: EvaluationId, outcome: Result<Outcome, Stopped>) {
+    pub fn on_evaluation_done(
+        &mut self,
+        now: Now,
+        id: EvaluationId,
+        outcome: Result<Outcome, Stopped>,
+    ) {
         self.ctx.now = now;
         // If there is no outcome, the evaluation has failed, or its session has ended and needs no
         // answer.
@@ -377,12 +382,12 @@ impl Agent {
 
         match self.ctx.core.evaluations.end(&mut self.ctx.core.effects, id) {
             Some(EvaluationPurpose::Leader(purpose)) => {
-                self.leader.evaluation_ended(&mut self.ctx, id, purpose, outcome)
+                self.leader.on_evaluation_done(&mut self.ctx, id, purpose, outcome)
             }
-            Some(purpose) => self.use_outcome(purpose, outcome),
+            Some(purpose) => self.deliver_outcome(purpose, outcome),
             None => {}
         }
-        self.pass_on();
+        self.route_events();
         self.check_leader_change();
     }
 }

@@ -3,10 +3,10 @@
 //! A role calls no other role. It leaves a notice and finishes its step. Then the agent passes the
 //! notice on. So no role is entered again while it is in the middle of a change.
 
-use crate::agent::asked::{Ack, Conclusion};
+use crate::agent::asked::{Conclusion, PendingAck};
 use crate::agent::evaluation::purpose::EvaluationPurpose;
-use crate::agent::event::{ReplyTo, Sender};
-use crate::agent::origin::Order;
+use crate::agent::event::{ReplyTo, RequestSender};
+use crate::agent::origin::NewRequest;
 use crate::agent::question::ReceivedValidation;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term, TxId};
 use quorate_model::datastore::edit::Edit;
@@ -14,18 +14,18 @@ use quorate_model::management::error::RequestError;
 use smol_str::SmolStr;
 
 /// An event in one role of this node on which another role must act.
-pub(super) enum Notice {
+pub(super) enum RoleEvent {
     // From the session role.
     /// A pending request is for the leader on this node.
-    Requested(TxId),
+    RequestForLeader(TxId),
     /// A commit waits until the members have applied it, and this node leads.
-    AwaitsMembers(Ack),
+    AwaitAck(PendingAck),
     /// A client closes or kills a session of this node.
-    SessionEnds(SessionKey, ReplyTo),
+    EndSession(SessionKey, ReplyTo),
     /// A recovery session edits node-local data while there is no leader.
-    ProvisionalEditRequested(Sender, Box<Edit>),
+    ProvisionalEditRequested(RequestSender, Box<Edit>),
     /// An operator wants this member to use an earlier revision without the log.
-    FallBackRequested(Sender, Revision),
+    FallBackRequested(RequestSender, Revision),
     /// An operator wants to go on without the `lost` members. Without `operator`, it is a test.
     TakeoverRequested {
         reply: ReplyTo,
@@ -47,7 +47,7 @@ pub(super) enum Notice {
     Proposed(TxId),
     /// A request of this node has ended without a log entry.
     Concluded { txid: TxId, term: Term, conclusion: Conclusion },
-    /// The wait of `AwaitsMembers` is over. `missing` have not applied the commit.
+    /// The wait of `AwaitAck` is over. `missing` have not applied the commit.
     Acknowledged { txid: TxId, missing: Vec<Incarnation> },
     /// A vote needs the participants of this node.
     ValidationRequested(Box<ReceivedValidation>),
@@ -62,13 +62,13 @@ pub(super) enum Notice {
     /// A linked participant answers in time again.
     LinkedRecovered,
     /// There is a leader again, which must decide on the provisional change.
-    ProvisionalDue(Box<Order>),
+    ProvisionalDue(Box<NewRequest>),
     /// This member cannot apply the entry at this index, nor the later ones.
     Diverged(LogIndex),
     /// The disk of this member is an older copy, for this reason.
-    DiskIsOlder(String),
+    DiskRestored(String),
     /// The same, or that of another member is. This one may have changes that the others lack.
-    LogContradicts(String),
+    LogConflict(String),
 
     /// Too many evaluations wait, so this one does not run.
     EvaluationRefused(EvaluationPurpose),

@@ -45,7 +45,7 @@ impl Origin {
 
 impl Core {
     /// Returns the head for the next request of this boot.
-    pub(super) fn request_head(
+    pub(super) fn next_request_header(
         &mut self,
         author: Author,
         user: SmolStr,
@@ -65,18 +65,18 @@ impl Core {
 }
 
 /// A new request of this node.
-pub(in crate::agent) struct Order {
+pub(in crate::agent) struct NewRequest {
     pub(in crate::agent) reply: Option<ReplyTo>,
     pub(in crate::agent) author: Author,
     pub(in crate::agent) identity: Identity,
     pub(in crate::agent) at: WallTime,
-    pub(in crate::agent) candidate: bool,
+    pub(in crate::agent) commits_candidate: bool,
     pub(in crate::agent) test_only: bool,
     pub(in crate::agent) comment: Option<String>,
     pub(in crate::agent) content: RequestContent,
 }
 
-impl Order {
+impl NewRequest {
     /// Returns a request of the agent itself.
     pub(in crate::agent) fn for_task(now: Now, task: Task, content: RequestContent) -> Self {
         Self {
@@ -84,7 +84,7 @@ impl Order {
             author: Author::Agent(task),
             identity: Identity::default(),
             at: now.wall,
-            candidate: false,
+            commits_candidate: false,
             test_only: false,
             comment: None,
             content,

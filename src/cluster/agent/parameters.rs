@@ -30,11 +30,11 @@ pub struct Parameters {
     /// The newest feature level that this program supports.
     pub newest_level: FeatureLevel,
     /// True if the configuration contains a listener for members. A cluster needs one.
-    pub listens: bool,
+    pub has_peer_listener: bool,
     /// False for a witness, which leads only if no other voter can (PROTOCOL W5).
-    pub leads: bool,
+    pub may_lead: bool,
     /// True if this member should lead only while `quorate attend` reports no problem (PROTOCOL VA5).
-    pub is_attended: bool,
+    pub needs_vip_helper: bool,
     /// The absolute path of the data directory, for backups.
     pub data_directory: String,
     /// `host:port` at which the other members reach this one. Empty if they know it already.
@@ -69,7 +69,7 @@ pub struct Parameters {
     /// The provisional change of an earlier boot, as `Effects::provisional` contained it.
     pub provisional: Vec<u8>,
     /// The last line of the commit history that earlier boots have stored in the event log.
-    pub fed_line: u64,
+    pub last_logged_line: u64,
     /// The participants on this node, by number.
     pub participants: Vec<LocalParticipant>,
     /// The applications without which some data must not change.
@@ -77,9 +77,9 @@ pub struct Parameters {
     pub validators: Arc<super::OwnValidators>,
     /// The number of computation steps that an evaluation may take on the agent's thread. A longer
     /// evaluation runs on a thread of its own.
-    pub steps_at_once: u64,
+    pub inline_steps_max: u64,
     /// The settings that are compared with those of the other members.
-    pub common: CommonSettings,
+    pub compared_settings: CommonSettings,
     pub seeds: SeedParameters,
     pub models: ModelParameters,
 }
@@ -115,7 +115,7 @@ pub struct SeedParameters {
     /// The silence after which a leader removes a learner.
     pub learner_timeout_ms: Option<u64>,
     /// The cluster that this node founds, unless its log has one.
-    pub founds: Option<ClusterIdentity>,
+    pub cluster_to_found: Option<ClusterIdentity>,
     /// Exists with the setting `pair`: the silence after which the active card runs the fence.
     pub fence_after_ms: Option<u64>,
     /// The time for which this card waits for its partner before it leads alone (PROTOCOL P10).
@@ -130,11 +130,11 @@ impl SeedParameters {
     }
 
     /// Returns whether the founder is still the only voter, so that the loss of its disk would take an ok back (PROTOCOL G1).
-    pub(super) fn are_awaited(&self, state: &State, conf: &ConfState) -> bool {
-        let is_on_way = conf.learners.iter().any(|it| !state.role_of(*it).stays_learner);
+    pub(super) fn awaits_other_seeds(&self, state: &State, conf: &ConfState) -> bool {
+        let is_joining = conf.learners.iter().any(|learner| !state.role_of(*learner).stays_learner);
         self.count > 1
             && !self.is_pair()
             && conf.voters.len() == 1
-            && (state.next_incarnation <= self.count || is_on_way)
+            && (state.next_incarnation <= self.count || is_joining)
     }
 }

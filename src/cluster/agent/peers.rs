@@ -309,7 +309,7 @@ impl Peers {
             self.receipts.entries_go_to(to);
         }
 
-        let queue = if early { &mut core.effects.early } else { &mut core.effects.sends };
+        let queue = if early { &mut core.effects.early_sends } else { &mut core.effects.sends };
         queue.push(ToPeer { to, message });
     }
 
@@ -326,7 +326,9 @@ impl Peers {
         core.view_is_stale = true;
         Self::say_hello(core, peer);
         let has_majority = core.node.conf_state().is_majority(|voter| self.reaches(core, voter));
-        if core.switchover.is_eager(&core.state, core.node.leader().is_some()) && has_majority {
+        if core.switchover.should_campaign_now(&core.state, core.node.leader().is_some())
+            && has_majority
+        {
             core.node.hurry();
         }
         if core.node.leader() == Some(peer) {

@@ -31,7 +31,7 @@ pub(super) struct ValidationRequest {
     pub(super) kind: PrepareKind,
     pub(super) scope: ValidationScope,
     /// The time by which the member must answer, so that the leader does not go on without it.
-    pub(super) due: Timestamp,
+    pub(super) deadline: Timestamp,
 }
 
 /// A question as the leader has sent it.
@@ -40,7 +40,7 @@ pub(super) struct ReceivedValidation {
     pub(super) leader: Incarnation,
     pub(super) prepare: Box<Prepare>,
     pub(super) scope: ValidationScope,
-    pub(super) due: Timestamp,
+    pub(super) deadline: Timestamp,
     /// The result of the change, in place of the diff, if this member is the leader.
     pub(super) result: Option<Running>,
     /// The member whose view the diff changes. Empty if everything is shared.
@@ -61,7 +61,7 @@ impl ValidationRequest {
     }
 
     /// Returns the term and the number of the slot on which the change is stacked.
-    pub(super) fn below(&self) -> Option<(Term, u64)> {
+    pub(super) fn parent_slot(&self) -> Option<(Term, u64)> {
         Some((self.term, self.scope.below?))
     }
 }
@@ -75,7 +75,7 @@ impl ReceivedValidation {
         scope: ValidationScope,
     ) -> Self {
         let due = now.monotonic.plus_ms(scope.within_ms);
-        Self { leader, prepare, scope, due, result: None, member: SmolStr::default() }
+        Self { leader, prepare, scope, deadline: due, result: None, member: SmolStr::default() }
     }
 
     pub(super) fn id(&self) -> ValidationId {
@@ -93,7 +93,7 @@ impl ReceivedValidation {
     }
 
     /// Returns the term and the number of the slot on which the change is stacked.
-    pub(super) fn below(&self) -> Option<(Term, u64)> {
+    pub(super) fn parent_slot(&self) -> Option<(Term, u64)> {
         Some((self.prepare.term, self.scope.below?))
     }
 }
@@ -106,7 +106,7 @@ pub(super) fn changed_paths(before: &Tree, after: &Tree) -> Vec<KeyPath> {
 
 /// Returns whether a participant that is registered for `paths` is concerned by changes at
 /// `changed`. Without paths, every change concerns it.
-pub(super) fn concerns(paths: &[Vec<NodeId>], changed: &[KeyPath]) -> bool {
+pub(super) fn paths_overlap(paths: &[Vec<NodeId>], changed: &[KeyPath]) -> bool {
     let touches = |path: &Vec<NodeId>| {
         changed.iter().any(|root| root.0.iter().zip(path).all(|((a, _), b)| a == b))
     };
@@ -124,12 +124,12 @@ pub(super) struct RequiredData {
 impl RequiredData {
     pub(super) fn new(schema: &Schema, paths: &[Vec<NodeId>]) -> Self {
         let own: Vec<_> =
-            paths.iter().map(|it| (it.clone(), Influences::for_path(schema, it))).collect();
+            paths.iter().map(|path| (path.clone(), Influences::for_path(schema, path))).collect();
         let outside = own.iter().flat_map(|(_, influences)| influences.outside());
         Self { watched: registered_paths(paths.iter().chain(outside)), own }
     }
 
-    /// Returns whether a change may alter these data, or their defaults. Unlike `concerns`, this
+    /// Returns whether a change may alter these data, or their defaults. Unlike `paths_overlap`, this
     /// leaves out nodes above them that appear or disappear with other data only.
     ///
     /// This runs on the agent's thread. So if `REQUIRED_SEARCH_ENTRIES_MAX` entries or
@@ -146,7 +146,7 @@ impl RequiredData {
                 root.0.iter().zip(within).all(|((a, _), b)| a == b)
                     && before_after
                         .iter()
-                        .any(|tree| may_hold(tree.root.as_ref(), within, &root.0, &entries))
+                        .any(|tree| may_contain(tree.root.as_ref(), within, &root.0, &entries))
             };
             let switches = |(before_after, difference): &([&Tree; 2], Diff)| {
                 let before_after = *before_after;
@@ -168,15 +168,16 @@ impl RequiredData {
 
 /// Returns whether `parent` may have stored data at `path` within the changed node at `root`. `entries`
 /// are the list entries that the search may still visit without knowing their keys.
-fn may_hold(
+fn may_contain(
     parent: ContainerRef<'_>,
     path: &[NodeId],
     root: &[(NodeId, Option<Key>)],
     entries: &Steps<'_>,
 ) -> bool {
     let Some((&node, rest)) = path.split_first() else { return true };
-    let holds =
-        |child: ContainerRef<'_>| may_hold(child, rest, root.get(1..).unwrap_or_default(), entries);
+    let holds = |child: ContainerRef<'_>| {
+        may_contain(child, rest, root.get(1..).unwrap_or_default(), entries)
+    };
     match (parent.get(node), root.first().and_then(|(_, key)| key.as_ref())) {
         (None, _) => false,
         (Some(ChildRef::Container(child)), _) => holds(child),

@@ -20,14 +20,20 @@ pub(super) struct ReadIndex<T> {
     /// The time of the last question. `None` if the current leader does not know it.
     last_sent_at: Option<Timestamp>,
     /// The number of the last question that was answered.
-    answered: u64,
+    last_answered: u64,
     /// The number of the last question that `reserve_query` has promised.
-    ahead: u64,
+    last_reserved: u64,
 }
 
 impl<T> Default for ReadIndex<T> {
     fn default() -> Self {
-        Self { waiting: VecDeque::new(), last_sent: 0, last_sent_at: None, answered: 0, ahead: 0 }
+        Self {
+            waiting: VecDeque::new(),
+            last_sent: 0,
+            last_sent_at: None,
+            last_answered: 0,
+            last_reserved: 0,
+        }
     }
 }
 
@@ -39,8 +45,8 @@ impl<T> ReadIndex<T> {
 
     /// Makes a question due for a request that has arrived, but is added later. Returns its number.
     pub(super) fn reserve_query(&mut self) -> u64 {
-        self.ahead = self.last_sent.saturating_add(1);
-        self.ahead
+        self.last_reserved = self.last_sent.saturating_add(1);
+        self.last_reserved
     }
 
     /// Adds a request with its question from `reserve_query`. It overtakes no other request.
@@ -52,11 +58,11 @@ impl<T> ReadIndex<T> {
     /// Returns the number of the question to ask now, if one is due: for new requests, or because
     /// no answer came to the last one.
     pub(super) fn due_query(&self, now: Timestamp) -> Option<u64> {
-        let ahead = (self.ahead > self.last_sent).then_some(self.ahead);
-        let last = ahead.or(self.waiting.back().map(|(query, _)| *query))?;
-        let unanswered = self.last_sent.saturating_sub(self.answered);
+        let reserved = (self.last_reserved > self.last_sent).then_some(self.last_reserved);
+        let last = reserved.or(self.waiting.back().map(|(query, _)| *query))?;
+        let unanswered = self.last_sent.saturating_sub(self.last_answered);
         let is_new = last > self.last_sent && unanswered < READ_INDEX_REQUESTS_MAX;
-        let is_late = unanswered > 0 && self.again_at().is_none_or(|at| at <= now);
+        let is_late = unanswered > 0 && self.retry_at().is_none_or(|at| at <= now);
         (is_new || is_late).then_some(self.last_sent.saturating_add(1))
     }
 
@@ -72,28 +78,28 @@ impl<T> ReadIndex<T> {
     }
 
     /// Handles the answer to a question. Answers may arrive late, twice or never.
-    pub(super) fn received(&mut self, query: u64) {
-        self.answered = self.answered.max(query.min(self.last_sent));
+    pub(super) fn record_answer(&mut self, query: u64) {
+        self.last_answered = self.last_answered.max(query.min(self.last_sent));
     }
 
     /// Marks all waiting requests as served, without an answer from a leader. Call this only if
     /// there is no other member, so that no other member can have become the leader.
-    pub(super) fn received_all(&mut self) {
+    pub(super) fn serve_all(&mut self) {
         self.last_sent = self.last_sent.saturating_add(1);
-        self.answered = self.last_sent;
+        self.last_answered = self.last_sent;
     }
 
     /// Removes and returns the first request, if it is served and `is_done` returns true for it.
-    pub(super) fn advance(&mut self, is_done: impl FnOnce(&T) -> bool) -> Option<T> {
+    pub(super) fn pop_served(&mut self, is_done: impl FnOnce(&T) -> bool) -> Option<T> {
         let (query, request) = self.waiting.front()?;
-        if *query > self.answered || !is_done(request) {
+        if *query > self.last_answered || !is_done(request) {
             return None;
         }
         self.waiting.pop_front().map(|(_, request)| request)
     }
 
     /// Removes and returns the requests for which `is_over` returns true.
-    pub(super) fn give_up(&mut self, mut is_over: impl FnMut(&T) -> bool) -> Vec<T> {
+    pub(super) fn remove_if(&mut self, mut is_over: impl FnMut(&T) -> bool) -> Vec<T> {
         if !self.waiting.iter().any(|(_, request)| is_over(request)) {
             return Vec::new();
         }
@@ -109,12 +115,12 @@ impl<T> ReadIndex<T> {
     }
 
     /// Returns when the question must be asked again. Returns `None` while there is no leader.
-    pub(super) fn due(&self) -> Option<Timestamp> {
-        let waits = !self.waiting.is_empty() && self.last_sent > self.answered;
-        self.again_at().filter(|_| waits)
+    pub(super) fn retry_deadline(&self) -> Option<Timestamp> {
+        let waits = !self.waiting.is_empty() && self.last_sent > self.last_answered;
+        self.retry_at().filter(|_| waits)
     }
 
-    fn again_at(&self) -> Option<Timestamp> {
+    fn retry_at(&self) -> Option<Timestamp> {
         self.last_sent_at.map(|at| at.plus_ms(READ_INDEX_AGAIN_MS))
     }
 }
@@ -131,20 +137,24 @@ pub(super) enum ReadIndexPurpose {
 impl Core {
     /// Asks the leader for a read index. Returns false if there is no leader.
     pub(super) fn request_read_index(&mut self, purpose: ReadIndexPurpose, query: u64) -> bool {
-        let context = context_of(self, purpose, query);
-        self.node.read_index(context).is_ok()
+        let query_context = encode_query_context(self, purpose, query);
+        self.node.read_index(query_context).is_ok()
     }
 
     /// Returns the number of the question with this context, if it was asked for this purpose.
-    pub(super) fn query_number(&self, purpose: ReadIndexPurpose, context: &[u8]) -> Option<u64> {
-        let (_, query) = context.split_last_chunk()?;
+    pub(super) fn query_number(
+        &self,
+        purpose: ReadIndexPurpose,
+        query_context: &[u8],
+    ) -> Option<u64> {
+        let (_, query) = query_context.split_last_chunk()?;
         let query = u64::from_le_bytes(*query);
-        (context == context_of(self, purpose, query)).then_some(query)
+        (query_context == encode_query_context(self, purpose, query)).then_some(query)
     }
 }
 
 /// Returns a context for the question that is unique in the cluster.
-fn context_of(core: &Core, purpose: ReadIndexPurpose, query: u64) -> Vec<u8> {
+fn encode_query_context(core: &Core, purpose: ReadIndexPurpose, query: u64) -> Vec<u8> {
     let (purpose, term) = match purpose {
         ReadIndexPurpose::Reads => (0, 0),
         ReadIndexPurpose::Conclusions => (1, core.node.term().0),
@@ -175,7 +185,7 @@ mod tests {
         for event in events {
             match event {
                 Arrives(request) => index.add_request(*request),
-                Answered(query) => index.received(*query),
+                Answered(query) => index.record_answer(*query),
                 LeaderChanged => index.leader_changed(),
                 Wait(ms) => now = now.plus_ms(*ms),
             }
@@ -183,7 +193,7 @@ mod tests {
                 index.record_sent(now, query);
                 queries.push(query);
             }
-            requests.extend(std::iter::from_fn(|| index.advance(|_| true)));
+            requests.extend(std::iter::from_fn(|| index.pop_served(|_| true)));
         }
         assert_eq!((queries.as_slice(), requests.as_str()), (sent, served));
     }
@@ -211,9 +221,9 @@ mod tests {
         let (mut index, now) = (ReadIndex::default(), Timestamp(1000));
         index.add_request('a');
         index.record_sent(now, 1);
-        assert_eq!(index.due(), Some(now.plus_ms(READ_INDEX_AGAIN_MS)));
+        assert_eq!(index.retry_deadline(), Some(now.plus_ms(READ_INDEX_AGAIN_MS)));
         index.leader_changed();
-        assert_eq!((index.due_query(now), index.due()), (Some(2), None));
+        assert_eq!((index.due_query(now), index.retry_deadline()), (Some(2), None));
     }
 
     #[test]
@@ -235,10 +245,10 @@ mod tests {
     fn requests_that_give_up_leave_the_others_in_their_order() {
         let mut index = ReadIndex::default();
         "abcd".chars().for_each(|request| index.add_request(request));
-        assert_eq!(index.give_up(|request| "ac".contains(*request)), ['a', 'c']);
+        assert_eq!(index.remove_if(|request| "ac".contains(*request)), ['a', 'c']);
         assert_eq!(index.waiting().collect::<String>(), "bd");
-        index.received_all();
-        assert_eq!(index.advance(|request| *request == 'd'), None, "the first one is not done");
-        assert_eq!(index.advance(|_| true), Some('b'));
+        index.serve_all();
+        assert_eq!(index.pop_served(|request| *request == 'd'), None, "the first one is not done");
+        assert_eq!(index.pop_served(|_| true), Some('b'));
     }
 }

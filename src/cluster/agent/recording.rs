@@ -30,8 +30,7 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
 /// The first bytes of each recording. The number rises when the format of the records changes.
-const BEGINNING: &[u8] =
-    concat!("quorate ", env!("CARGO_PKG_VERSION"), " recording 5\n").as_bytes();
+const MAGIC: &[u8] = concat!("quorate ", env!("CARGO_PKG_VERSION"), " recording 5\n").as_bytes();
 
 /// The number of bytes before each record that contain its length.
 const LENGTH_BYTES: usize = 8;
@@ -64,7 +63,7 @@ pub enum Record<'a> {
     /// The effects are taken from the agent.
     TakeEffects(Now),
     /// The effects that were taken.
-    Effects(Outline),
+    Effects(EffectsSummary),
 }
 
 /// An agent's start in the form for a recording.
@@ -123,14 +122,14 @@ struct ConversionRecord {
 /// The amounts of the most important effects. If two agents get the same inputs, but their outlines
 /// differ, they have not made the same decisions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Outline {
+pub struct EffectsSummary {
     last_entry: LogPosition,
     written_bytes: usize,
     messages: usize,
     answers: usize,
 }
 
-impl Outline {
+impl EffectsSummary {
     pub fn from_effects(effects: &Effects) -> Self {
         let entries = || effects.persist.iter().flat_map(|persist| &persist.write.entries);
         Self {
@@ -139,7 +138,7 @@ impl Outline {
                 .map(|entry| LogPosition { index: entry.index, term: entry.term })
                 .unwrap_or_default(),
             written_bytes: entries().map(|entry| entry.data.len()).sum(),
-            messages: effects.early.len().saturating_add(effects.sends.len()),
+            messages: effects.early_sends.len().saturating_add(effects.sends.len()),
             answers: effects.answers.len(),
         }
     }
@@ -168,24 +167,24 @@ impl StartRecord {
             )
         };
         let earlier: Vec<_> =
-            schema.earlier_models().iter().map(|it| ModelTexts::from_schema(it)).collect();
+            schema.earlier_models().iter().map(|models| ModelTexts::from_schema(models)).collect();
         Ok(Self {
             models: serde_json::to_string(&(ModelTexts::from_schema(schema), earlier))?,
             parameters: parameters.clone(),
             raft: raft.clone(),
             log: log.clone(),
-            state: bytes_of(state, schema)?,
+            state: encode_state(state, schema)?,
             free_space: *free_space,
-            conversion: conversion.as_ref().map(|it| {
-                let data = it.data.as_ref().map(data);
-                ConversionRecord { source_schema: it.source_digest, data }
+            conversion: conversion.as_ref().map(|converted| {
+                let data = converted.data.as_ref().map(data);
+                ConversionRecord { source_schema: converted.source_digest, data }
             }),
         })
     }
 }
 
 /// Encodes a state.
-pub fn bytes_of(state: &State, schema: &Schema) -> Result<Vec<u8>, RecordingError> {
+pub fn encode_state(state: &State, schema: &Schema) -> Result<Vec<u8>, RecordingError> {
     let mut bytes = Vec::new();
     snapshot::encode(state, schema, &mut |chunk| bytes.extend_from_slice(chunk))?;
     Ok(bytes)
@@ -196,10 +195,10 @@ impl Record<'_> {
     pub fn from_input<'a>(now: Now, input: &'a Input, schema: &Schema) -> Record<'a> {
         let candidate = if let Input::Session(
             _,
-            SessionEvent::Request { request: Request::Transact(it), .. },
+            SessionEvent::Request { request: Request::Transact(transact), .. },
         ) = input
         {
-            Some(Box::new(CandidateRecord::from_candidate(&it.candidate, schema)))
+            Some(Box::new(CandidateRecord::from_candidate(&transact.candidate, schema)))
         } else {
             None
         };
@@ -222,7 +221,7 @@ impl Record<'_> {
 }
 
 /// Returns the beginning of the recording of an agent.
-pub fn begin(start: &AgentStart) -> Result<Vec<u8>, RecordingError> {
+pub fn encode_start(start: &AgentStart) -> Result<Vec<u8>, RecordingError> {
     let start = Record::Start(Box::new(StartRecord::from_start(start)?)).encode()?;
-    Ok([BEGINNING, &start].concat())
+    Ok([MAGIC, &start].concat())
 }

@@ -3,9 +3,9 @@
 use crate::agent::Agent;
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::purpose::EvaluationPurpose;
-use crate::agent::evaluation::queue::refused_outcome;
-use crate::agent::event::{Answer, Sender};
-use crate::agent::notice::Notice;
+use crate::agent::evaluation::queue::queue_full_outcome;
+use crate::agent::event::{Answer, RequestSender};
+use crate::agent::notice::RoleEvent;
 
 impl Agent {
     /// Handles the notices of the last step of a role, in their order. Everything that follows from
@@ -13,83 +13,92 @@ impl Agent {
     ///
     /// Invariant: no notice of the leader makes the session role send its requests again. The leader
     /// has forgotten a request whose `Concluded` still waits here, and would decide it a second time.
-    pub(super) fn pass_on(&mut self) {
-        for notice in std::mem::take(&mut self.ctx.notices) {
-            self.route(notice);
-            self.pass_on();
+    pub(super) fn route_events(&mut self) {
+        for event in std::mem::take(&mut self.ctx.role_events) {
+            self.route_event(event);
+            self.route_events();
         }
     }
 
-    fn route(&mut self, notice: Notice) {
+    fn route_event(&mut self, event: RoleEvent) {
         let ctx = &mut self.ctx;
-        match notice {
-            Notice::Requested(txid) => {
+        match event {
+            RoleEvent::RequestForLeader(txid) => {
                 // An earlier notice may have ended the request.
                 if let Some(request) = self.session.open_request(txid) {
-                    self.leader.lead(ctx, request);
+                    self.leader.handle_request(ctx, request);
                 }
             }
-            Notice::AwaitsMembers(ack) => self.leader.wait_for_members(ctx, ack),
-            Notice::SessionEnds(session, reply) => self.end_session(session, reply),
-            Notice::ProvisionalEditRequested(from, edit) => {
+            RoleEvent::AwaitAck(ack) => self.leader.await_ack(ctx, ack),
+            RoleEvent::EndSession(session, reply) => self.end_session(session, reply),
+            RoleEvent::ProvisionalEditRequested(from, edit) => {
                 self.member.edit_provisionally(ctx, from, *edit)
             }
-            Notice::FallBackRequested(from, revision) => {
+            RoleEvent::FallBackRequested(from, revision) => {
                 if let Err(error) = self.member.fall_back(ctx, from, revision) {
                     ctx.answer(from.reply, Answer::Errors(vec![error]));
                 }
             }
-            Notice::TakeoverRequested { reply, lost, operator, random } => {
+            RoleEvent::TakeoverRequested { reply, lost, operator, random } => {
                 let answer = self.take_over(&lost, operator, random);
                 self.ctx.answer(reply, answer.unwrap_or_else(|error| Answer::Errors(vec![error])));
             }
-            Notice::RejoinRequested { reply, is_test } => self.rejoin(reply, is_test),
-            Notice::ProvisionalDecided(outcome) => {
+            RoleEvent::RejoinRequested { reply, is_test } => self.rejoin(reply, is_test),
+            RoleEvent::ProvisionalDecided(outcome) => {
                 self.member.provisional_was_decided(ctx, outcome)
             }
-            Notice::ReleasedUnlogged => self.validators_changed(),
-            Notice::OwnDataChanged => self.member.forget_refusal(ctx),
+            RoleEvent::ReleasedUnlogged => self.on_validators_changed(),
+            RoleEvent::OwnDataChanged => self.member.forget_refusal(ctx),
 
-            Notice::Proposed(txid) => self.session.logged(ctx, txid),
-            Notice::Concluded { txid, term, conclusion } => {
+            RoleEvent::Proposed(txid) => self.session.logged(ctx, txid),
+            RoleEvent::Concluded { txid, term, conclusion } => {
                 self.session.concluded(ctx, txid, term, conclusion)
             }
-            Notice::Acknowledged { txid, missing } => {
+            RoleEvent::Acknowledged { txid, missing } => {
                 self.session.acknowledged(ctx, txid, Some(&missing))
             }
-            Notice::ValidationRequested(request) => self.member.prepare(ctx, *request),
-            Notice::SlotAborted { term, slot } => self.member.slot_aborted(ctx, term, slot),
-            Notice::JoinRepeated(earlier) => self.session.order_removal(ctx, earlier),
+            RoleEvent::ValidationRequested(request) => self.member.prepare(ctx, *request),
+            RoleEvent::SlotAborted { term, slot } => self.member.slot_aborted(ctx, term, slot),
+            RoleEvent::JoinRepeated(earlier) => self.session.order_removal(ctx, earlier),
 
-            Notice::ParticipantsChanged => self.register_participants(),
-            Notice::LinkedRecovered => self.register_validators(),
-            Notice::ProvisionalDue(order) => self.session.order(ctx, *order),
-            Notice::Diverged(index) => {
+            RoleEvent::ParticipantsChanged => self.register_participants(),
+            RoleEvent::LinkedRecovered => self.register_validators(),
+            RoleEvent::ProvisionalDue(request) => self.session.order(ctx, *request),
+            RoleEvent::Diverged(index) => {
                 self.stop_leading();
                 self.session.doubt_applied(&mut self.ctx, index);
             }
-            Notice::DiskIsOlder(why) => self.quarantine(&why),
-            Notice::LogContradicts(why) => {
-                ctx.parameters.keeps_data |= ctx.takes_part();
+            RoleEvent::DiskRestored(why) => self.quarantine(&why),
+            RoleEvent::LogConflict(why) => {
+                ctx.parameters.keeps_data |= ctx.is_operating();
                 self.quarantine(&why);
             }
 
-            Notice::EvaluationRefused(purpose) => self.use_outcome(purpose, refused_outcome()),
+            RoleEvent::EvaluationRefused(purpose) => {
+                self.deliver_outcome(purpose, queue_full_outcome())
+            }
         }
     }
 
     /// Passes the result of an evaluation to the role that waits for it.
-    pub(super) fn use_outcome(&mut self, purpose: EvaluationPurpose, outcome: Outcome) {
+    pub(super) fn deliver_outcome(&mut self, purpose: EvaluationPurpose, outcome: Outcome) {
         let ctx = &mut self.ctx;
         match purpose {
-            EvaluationPurpose::Leader(purpose) => self.leader.use_result(ctx, purpose, outcome),
+            EvaluationPurpose::Leader(purpose) => {
+                self.leader.resume_with_outcome(ctx, purpose, outcome)
+            }
             EvaluationPurpose::Candidate { reply, session, is_kept } => {
-                self.session.candidate_edited(ctx, Sender { reply, session }, outcome, is_kept);
+                self.session.candidate_edited(
+                    ctx,
+                    RequestSender { reply, session },
+                    outcome,
+                    is_kept,
+                );
             }
-            EvaluationPurpose::ToLeader { txid, on_way } => {
-                self.session.prepared(ctx, txid, on_way, outcome);
+            EvaluationPurpose::EncodeRequest { txid, forwarding } => {
+                self.session.prepared(ctx, txid, forwarding, outcome);
             }
-            EvaluationPurpose::Arrival { from } => {
+            EvaluationPurpose::DecodeEntries { from } => {
                 self.member.long_entry_was_read(ctx, from, outcome)
             }
             EvaluationPurpose::Provisional { from, back_to } => {

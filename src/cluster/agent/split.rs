@@ -2,7 +2,7 @@
 //! the other side has all its changes. Otherwise, it goes on until an operator chooses.
 
 use crate::agent::context::{Core, Phase};
-use crate::agent::effects::{NextStart, Rejoin, RejoinOrder};
+use crate::agent::effects::{NextStart, Rejoin, RejoinRequest};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::replay::replay;
 use crate::agent::surroundings::AgentContext;
@@ -26,17 +26,17 @@ pub(super) struct ForeignMembers(BTreeMap<String, ForeignMember>);
 
 #[derive(Debug, Clone, Default)]
 struct ForeignMember {
-    met_at: Timestamp,
+    last_seen: Timestamp,
     /// Its last word, with the time.
     side: Option<(OtherSide, Timestamp)>,
 }
 
 impl ForeignMembers {
-    fn met(&mut self, now: Timestamp, address: String, side: Option<OtherSide>) {
-        self.0.retain(|_, member| now.ms_since(member.met_at) <= FOREIGN_MEMBER_MS);
+    fn record_contact(&mut self, now: Timestamp, address: String, side: Option<OtherSide>) {
+        self.0.retain(|_, member| now.ms_since(member.last_seen) <= FOREIGN_MEMBER_MS);
 
         let member = self.0.entry(address).or_default();
-        member.met_at = now;
+        member.last_seen = now;
         member.side = side.map(|side| (side, now)).or(member.side);
 
         if self.0.len() > MEMBERS_MAX {
@@ -52,25 +52,25 @@ impl ForeignMembers {
     /// Returns the addresses for the alarm.
     pub(super) fn addresses(&self, now: Timestamp) -> Vec<String> {
         let recent =
-            self.0.iter().filter(|(_, member)| now.ms_since(member.met_at) <= FOREIGN_MEMBER_MS);
+            self.0.iter().filter(|(_, member)| now.ms_since(member.last_seen) <= FOREIGN_MEMBER_MS);
         recent.map(|(address, _)| address.clone()).collect()
     }
 
     /// Returns whether one of them has been met lately.
-    pub(super) fn are_near(&self, now: Timestamp) -> bool {
-        self.0.values().any(|member| now.ms_since(member.met_at) <= FOREIGN_MEMBER_MS)
+    pub(super) fn has_recent(&self, now: Timestamp) -> bool {
+        self.0.values().any(|member| now.ms_since(member.last_seen) <= FOREIGN_MEMBER_MS)
     }
 
     /// Returns whether this member must leave the virtual addresses to one of them.
-    pub(super) fn keep_addresses(&self, now: Timestamp) -> bool {
-        let mut sides = self.0.values().filter_map(|member| member.side);
-        sides.any(|(side, at)| side.keeps_addresses && now.ms_since(at) <= OTHER_SIDE_MS)
+    pub(super) fn holds_addresses(&self, now: Timestamp) -> bool {
+        let mut other_sides = self.0.values().filter_map(|member| member.side);
+        other_sides.any(|(side, at)| side.keeps_addresses && now.ms_since(at) <= OTHER_SIDE_MS)
     }
 
     /// Returns the address of one that can admit this node.
-    fn with_leader(&self, now: Timestamp) -> Option<String> {
+    fn address_with_leader(&self, now: Timestamp) -> Option<String> {
         let admits = |member: &ForeignMember| {
-            now.ms_since(member.met_at) <= OTHER_SIDE_MS
+            now.ms_since(member.last_seen) <= OTHER_SIDE_MS
                 && member.side.is_none_or(|(side, _)| side.has_leader)
         };
         self.0.iter().find(|(_, member)| admits(member)).map(|(address, _)| address.clone())
@@ -79,7 +79,7 @@ impl ForeignMembers {
 
 impl Agent {
     /// Records a contact with a member of another cluster.
-    pub(super) fn met_foreign_member(&mut self, address: String, side: Option<OtherSide>) {
+    pub(super) fn on_foreign_member(&mut self, address: String, side: Option<OtherSide>) {
         let ctx = &mut self.ctx;
 
         // The news can be older than its join.
@@ -88,14 +88,14 @@ impl Agent {
             return;
         }
 
-        ctx.core.info.foreign.met(ctx.core.now.monotonic, address, side);
+        ctx.core.info.foreign_members.record_contact(ctx.core.now.monotonic, address, side);
         ctx.view_is_stale = true;
     }
 
     /// Handles the token of a connected member that takes over (T9). With a newer log, this member
     /// waits until the survivor has started, and says what it has (T8).
     pub(super) fn follow_survivor(&mut self, by: Incarnation, secret: [u8; 16]) {
-        self.invitation = Some((by, secret));
+        self.takeover_invitation = Some((by, secret));
 
         let ctx = &self.ctx;
         let loses_nothing = if ctx.phase == Phase::Quarantined {
@@ -111,7 +111,7 @@ impl Agent {
 
     /// Handles the news that the member `by` has taken over without this one (T8). There is no
     /// `fork` if the survivor has no record of that takeover.
-    pub(super) fn was_taken_over(
+    pub(super) fn on_taken_over(
         &mut self,
         by: Incarnation,
         fork: Option<Fork>,
@@ -126,13 +126,13 @@ impl Agent {
         if loses_nothing || !ctx.rules.hold(Rule::OwnChangesStay) {
             self.leave_for_survivor(by);
         } else {
-            self.met_foreign_member(survivor.address.to_string(), side);
+            self.on_foreign_member(survivor.address.to_string(), side);
         }
     }
 
     /// Ends this agent. Its next start joins the survivor, if it has a token (T9) or seeds (T10).
     fn leave_for_survivor(&mut self, by: Incarnation) {
-        let token = self.token_of(by);
+        let token = self.join_token_for(by);
         let ctx = &mut self.ctx;
         let Some(survivor) = ctx.state.member(by) else { return };
         let by = survivor.name.to_string();
@@ -142,11 +142,11 @@ impl Agent {
         if let Some(token) = token {
             let previous = ctx.parameters.incarnation;
             ctx.effects.rejoin = Some(Rejoin { previous, token, members: vec![address.clone()] });
-            ctx.give_up(format!("{by} takes over the cluster"));
+            ctx.halt(format!("{by} takes over the cluster"));
         } else if ctx.parameters.seeds.count > 0 {
-            ctx.give_up(format!("{by} has taken over the cluster"));
+            ctx.halt(format!("{by} has taken over the cluster"));
         } else {
-            ctx.give_up(superseded(&by, &address));
+            ctx.halt(superseded(&by, &address));
             ctx.effects.removed = true;
         }
 
@@ -154,15 +154,15 @@ impl Agent {
         ctx.effects.next_start = Some(NextStart::Superseded { lineage, by, address });
     }
 
-    fn token_of(&self, survivor: Incarnation) -> Option<JoinToken> {
-        let (_, secret) = self.invitation.filter(|(by, _)| *by == survivor)?;
+    fn join_token_for(&self, survivor: Incarnation) -> Option<JoinToken> {
+        let (_, secret) = self.takeover_invitation.filter(|(by, _)| *by == survivor)?;
         let certificate = &self.ctx.state.cluster_identity.as_ref()?.authority.certificate;
         Some(JoinToken { secret, authority: Digest(Sha256::digest(certificate).into()) })
     }
 
     /// Carries out the operation `rejoin`: an operator gives up the data of this member.
     pub(super) fn rejoin(&mut self, reply: ReplyTo, is_test: bool) {
-        let next = match start_for_rejoin(&self.ctx) {
+        let next = match plan_rejoin(&self.ctx) {
             Ok(next) => next,
             Err(why) => {
                 return self.ctx.answer(reply, Answer::Errors(vec![fault::operation_failed(why)]));
@@ -177,9 +177,9 @@ impl Agent {
 }
 
 /// Returns the task with which the next start joins the other side, or why it could not.
-fn start_for_rejoin(ctx: &AgentContext) -> Result<NextStart, &'static str> {
+fn plan_rejoin(ctx: &AgentContext) -> Result<NextStart, &'static str> {
     let now = ctx.now.monotonic;
-    let foreign = &ctx.info.foreign;
+    let foreign = &ctx.info.foreign_members;
     let is_split = !foreign.addresses(now).is_empty();
     if !is_split && ctx.phase != Phase::Quarantined {
         return Err("this node has no contact with a second cluster, so there is nothing to join");
@@ -193,7 +193,7 @@ fn start_for_rejoin(ctx: &AgentContext) -> Result<NextStart, &'static str> {
 
     let Parameters { lineage, incarnation, .. } = ctx.parameters;
     let address = if is_split {
-        foreign.with_leader(now)
+        foreign.address_with_leader(now)
     } else {
         let other = ctx.state.members.iter().find(|member| member.incarnation != incarnation);
         other.map(|member| member.address.to_string())
@@ -202,7 +202,7 @@ fn start_for_rejoin(ctx: &AgentContext) -> Result<NextStart, &'static str> {
         "the other cluster has no leader, or does not answer, so it cannot admit this node. Start \
          its members, or take over there: see `man quorate-lost-majority`",
     )?;
-    Ok(NextStart::Rejoin(RejoinOrder { lineage, incarnation, address, leaves_lineage: is_split }))
+    Ok(NextStart::Rejoin(RejoinRequest { lineage, incarnation, address, leaves_lineage: is_split }))
 }
 
 /// Returns whether a survivor has every change in the log of this member.

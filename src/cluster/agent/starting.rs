@@ -6,7 +6,7 @@ use crate::agent::asked::RequestContent;
 use crate::agent::context::Phase;
 use crate::agent::leader::candidate::discard_unsaved;
 use crate::agent::member::feed::feed;
-use crate::agent::origin::Order;
+use crate::agent::origin::NewRequest;
 use crate::agent::surroundings::AgentContext;
 use crate::agent::{Agent, asked};
 use crate::level::OLDEST;
@@ -33,15 +33,15 @@ impl Agent {
         self.ctx.peers.pass_time(&mut self.ctx.core, own);
         self.ctx.leaderless_since = Some(now.monotonic);
         self.ctx.pair.begin_wait(&self.ctx.core);
-        self.ctx.lead_alone();
-        self.announce();
+        self.ctx.campaign_if_alone();
+        self.request_node_up();
     }
 
     /// Counts the time without a leader from the end of the replay, during which this member could
     /// hear nobody (PROTOCOL U0).
-    pub(super) fn wait_for_leader_after_replay(&mut self) {
+    pub(super) fn reset_leaderless_timer(&mut self) {
         if std::mem::take(&mut self.has_replayed)
-            && !self.ctx.is_open
+            && !self.ctx.is_serving
             && let Some(since) = &mut self.ctx.core.leaderless_since
         {
             *since = self.ctx.core.now.monotonic;
@@ -49,7 +49,7 @@ impl Agent {
     }
 
     /// Requests the `NodeUp` of this boot.
-    pub(super) fn announce(&mut self) {
+    pub(super) fn request_node_up(&mut self) {
         let body = Control::NodeUp {
             boot: self.ctx.parameters.boot,
             name: self.ctx.parameters.name.clone(),
@@ -60,7 +60,7 @@ impl Agent {
             newest_level: self.ctx.parameters.newest_level,
         };
         self.session.order_control(&mut self.ctx, body);
-        self.pass_on();
+        self.route_events();
     }
 
     /// Repeats the `NodeUp` of a card with a slow disk, because only a flush shows its speed (P1).
@@ -68,9 +68,9 @@ impl Agent {
         if self.ctx.pair.disk_speed.take_probe(self.ctx.now.monotonic)
             && self.ctx.phase == Phase::Ready
             && !self.ctx.node.is_voter()
-            && !self.session.has_pending(RequestContent::announces_boot)
+            && !self.session.has_pending(RequestContent::is_node_up)
         {
-            self.announce();
+            self.request_node_up();
         }
     }
 
@@ -80,16 +80,19 @@ impl Agent {
         self.register_validators();
 
         let is_up = matches!(self.ctx.phase, Phase::Starting | Phase::Ready);
-        let is_announced = self.session.has_pending(RequestContent::announces_boot);
+        let is_announced = self.session.has_pending(RequestContent::is_node_up);
         let own = self.member.registered_participants(&self.ctx);
-        let logged =
-            self.ctx.state.member(self.ctx.parameters.incarnation).map(|it| &*it.participants);
+        let logged = self
+            .ctx
+            .state
+            .member(self.ctx.parameters.incarnation)
+            .map(|member| &*member.participants);
         // Requests do not wait for applications, which vote only when the log lists them.
-        let is_linked = |it: &&RegisteredParticipant| it.is_linked();
-        let is_known =
-            logged.is_some_and(|it| it.iter().filter(is_linked).eq(own.iter().filter(is_linked)));
+        let is_linked = |participant: &&RegisteredParticipant| participant.is_linked();
+        let is_known = logged
+            .is_some_and(|listed| listed.iter().filter(is_linked).eq(own.iter().filter(is_linked)));
         if is_up && !is_announced && logged != Some(&own) {
-            self.announce();
+            self.request_node_up();
         }
 
         if self.member.has_delivered()
@@ -97,7 +100,7 @@ impl Agent {
             && is_known
         {
             self.session.give_all(&mut self.ctx);
-            self.pass_on();
+            self.route_events();
         }
     }
 
@@ -114,16 +117,16 @@ impl Agent {
         {
             let body = Control::Validators(ValidatorChange::Update(update));
             self.session.order_control(&mut self.ctx, body);
-            self.pass_on();
+            self.route_events();
         }
     }
 
     /// Handles a validator that is new, withdrawn or released, on any member.
-    pub(super) fn validators_changed(&mut self) {
+    pub(super) fn on_validators_changed(&mut self) {
         self.ctx.view_is_stale = true;
         self.register_validators();
         self.leader.retry_waiting_changes(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
     }
 
     /// Requests that running gets the content of startup (RFC 6241, 8.7).
@@ -137,38 +140,39 @@ impl Agent {
                     tree,
                     ExplicitData::Everything,
                 ));
-                let order = Order::for_task(self.ctx.now, Task::InitialConfiguration, content);
+                let request =
+                    NewRequest::for_task(self.ctx.now, Task::InitialConfiguration, content);
                 self.session.order(
                     &mut self.ctx,
-                    Order { comment: Some("loaded startup".to_owned()), ..order },
+                    NewRequest { comment: Some("loaded startup".to_owned()), ..request },
                 );
-                self.pass_on();
-                self.ready_when_started();
+                self.route_events();
+                self.try_become_ready();
             }
-            Err(error) => self.ctx.give_up(format!("startup cannot be loaded: {}", error.message)),
+            Err(error) => self.ctx.halt(format!("startup cannot be loaded: {}", error.message)),
         }
     }
 
     /// Goes on with the start if startup has changed nothing, because no log entry follows then.
-    pub(super) fn ready_after_startup(&mut self) {
+    pub(super) fn resume_after_startup_load(&mut self) {
         if self.ctx.phase == Phase::Starting
             && self.ctx.peers.alone
             && self.ctx.parameters.datastores.has(Datastore::Startup)
         {
-            self.ready_when_started();
+            self.try_become_ready();
         }
     }
 
     /// Continues the start after each applied entry: takes over new session-ids, and changes to the
     /// phase `Ready` when all steps are complete.
-    pub(super) fn progress(&mut self, body: &Body) {
+    pub(super) fn advance_start(&mut self, body: &Body) {
         let own = self.ctx.parameters.incarnation;
         let boot = self.ctx.parameters.boot.counter;
         match body {
             Body::NodeUp { incarnation, boot: up, .. }
                 if *incarnation == own && up.counter == boot =>
             {
-                self.is_up();
+                self.on_node_up();
             }
             Body::SessionIds { incarnation, boot: up, .. }
                 if *incarnation == own && *up == boot =>
@@ -199,28 +203,28 @@ impl Agent {
             | Body::Switch { .. }
             | Body::Membership { .. } => {}
         }
-        self.ready_when_started();
+        self.try_become_ready();
     }
 
     /// Handles the `NodeUp` of this boot. This node has now applied all entries before it.
-    pub(super) fn is_up(&mut self) {
-        self.session.forget_pending(&mut self.ctx, RequestContent::announces_boot);
+    pub(super) fn on_node_up(&mut self) {
+        self.session.forget_pending(&mut self.ctx, RequestContent::is_node_up);
         let is_new = self.ctx.phase == Phase::Recovering;
         if is_new {
             self.session.take_session_ids(&self.ctx);
-            let founds = self.ctx.parameters.seeds.founds.take();
+            let founds = self.ctx.parameters.seeds.cluster_to_found.take();
             if let Some(cluster_identity) =
                 founds.filter(|_| self.ctx.state.cluster_identity.is_none())
             {
                 self.ctx.phase = Phase::Unfounded;
                 self.session.order_first_host_keys(&mut self.ctx);
-                self.pass_on();
+                self.route_events();
                 let body = Control::Init {
                     cluster_identity,
                     address: self.ctx.parameters.address.clone(),
                 };
                 self.session.order_control(&mut self.ctx, body);
-                return self.pass_on();
+                return self.route_events();
             }
             if self.ctx.is_unfounded() {
                 self.ctx.phase = Phase::Unfounded;
@@ -236,15 +240,15 @@ impl Agent {
         self.register_participants();
         if is_new {
             self.session.order_initial(&mut self.ctx);
-            self.pass_on();
+            self.route_events();
             self.session.give_all(&mut self.ctx);
-            self.pass_on();
+            self.route_events();
         }
     }
 
     /// Handles the foundation of the cluster on this node. The client that requested it gets its
     /// answer when the initial configuration is in force.
-    pub(super) fn is_founded(&mut self, txid: TxId) {
+    pub(super) fn on_cluster_founded(&mut self, txid: TxId) {
         if self.ctx.phase != Phase::Unfounded {
             return;
         }
@@ -253,15 +257,15 @@ impl Agent {
         self.ctx.phase = Phase::Starting;
         self.register_participants();
         self.session.order_initial(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
 
         self.session.give_all(&mut self.ctx);
-        self.pass_on();
+        self.route_events();
     }
 
     /// Changes to the phase `Ready` when this boot is up, a confirmed commit that the restart ends
     /// is rolled back, the feature level can be served, and the initial configuration is committed.
-    pub(super) fn ready_when_started(&mut self) {
+    pub(super) fn try_become_ready(&mut self) {
         if self.ctx.awaits_configuration() {
             // The founder of the cluster may have to start the application first.
             return self.member.answer_founder(&mut self.ctx);
@@ -278,7 +282,7 @@ impl Agent {
         if self.ctx.phase != Phase::Starting
             || undecided
             || self.ctx.state.level < OLDEST
-            || self.ctx.peers.alone && self.ctx.head.has_proposed()
+            || self.ctx.peers.alone && self.ctx.head.has_in_flight()
             || self.session.has_pending(initial)
         {
             return;
@@ -287,7 +291,7 @@ impl Agent {
         // The start goes on when the entry is applied.
         if self.ctx.parameters.forgets_unsaved && self.ctx.state.candidate.is_some() {
             if !discard_unsaved(&mut self.ctx) {
-                self.ctx.give_up("the changes in the candidate cannot be discarded".to_owned());
+                self.ctx.halt("the changes in the candidate cannot be discarded".to_owned());
             }
             return;
         }
@@ -300,9 +304,9 @@ impl Agent {
         self.ctx.view_is_stale = true;
         if !self.member.has_delivered() {
             self.member.start_participants(&mut self.ctx);
-            self.pass_on();
+            self.route_events();
         }
-        self.duties();
+        self.run_housekeeping();
     }
 }
 
@@ -316,7 +320,7 @@ impl AgentContext {
 
     /// Returns whether this node listens for members, but has neither data nor a cluster.
     pub(super) fn is_unfounded(&self) -> bool {
-        self.parameters.listens
+        self.parameters.has_peer_listener
             && self.peers.alone
             && self.state.cluster_identity.is_none()
             && self.state.revision == Revision(0)

@@ -40,7 +40,7 @@ pub fn compared_datastores(text: &str, level: FeatureLevel) -> String {
 }
 
 /// Returns the facts that are set, except `addresses`, which is a compared setting.
-pub fn statements_of(info: MemberInfo) -> impl Iterator<Item = (String, String)> {
+pub fn encode_member_info(info: MemberInfo) -> impl Iterator<Item = (String, String)> {
     let all = [
         (SITE, info.site),
         (CAUGHT_UP, info.is_caught_up.then(String::new)),

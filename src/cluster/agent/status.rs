@@ -37,7 +37,7 @@ pub(super) struct StatusInfo {
     /// The leader that was known last, with its term.
     pub(super) last_leader: Option<(Term, Incarnation)>,
     /// The one before it.
-    pub(super) predecessor: Option<(Term, Incarnation)>,
+    pub(super) previous_leader: Option<(Term, Incarnation)>,
     pub(super) snapshot_index: LogIndex,
     pub(super) join_progress: Option<JoinProgress>,
     pub(super) set_aside: Vec<String>,
@@ -51,14 +51,14 @@ pub(super) struct StatusInfo {
     pub(super) refused: BTreeMap<Incarnation, (String, Timestamp)>,
     /// The versions of the programs of the connected members.
     pub(super) versions: imbl::OrdMap<Incarnation, String>,
-    pub(super) foreign: ForeignMembers,
+    pub(super) foreign_members: ForeignMembers,
     /// The members in whose place a new node has asked to join while there was no leader, with the time.
-    pub(super) empty: BTreeMap<Incarnation, Timestamp>,
+    pub(super) empty_members: BTreeMap<Incarnation, Timestamp>,
 }
 
 impl StatusInfo {
     /// Returns why the member does not work with this node, if this was reported lately.
-    pub(super) fn refusal_of(&self, member: Incarnation, now: Timestamp) -> Option<String> {
+    pub(super) fn refusal_reason(&self, member: Incarnation, now: Timestamp) -> Option<String> {
         let (why, at) = self.refused.get(&member)?;
         (now.ms_since(*at) <= REFUSAL_COUNTS_MS).then(|| why.clone())
     }
@@ -113,7 +113,7 @@ impl Agent {
             unlogged_releases: self.ctx.parameters.validators.unlogged_releases.clone(),
             startup: None,
             web_origin: None,
-            is_open: self.ctx.is_open,
+            is_open: self.ctx.is_serving,
             misses_commits: self.ctx.peers.misses_commits(),
             is_recovering: self.ctx.phase == Phase::Recovering,
             // Without a leader, readers may see another revision.
@@ -121,7 +121,7 @@ impl Agent {
                 .member
                 .before_unconfirmed(&self.ctx)
                 .is_none()
-                .then(|| self.ctx.versions_of(&self.ctx.state)),
+                .then(|| self.ctx.etag_versions(&self.ctx.state)),
             partial_locks: self.ctx.state.partial_locks.clone(),
             sessions,
             locks: self.lock_states(),
@@ -131,8 +131,8 @@ impl Agent {
                 .ctx
                 .node
                 .leader()
-                .filter(|it| {
-                    self.ctx.state.members.len() > 1 && self.ctx.state.member(*it).is_some()
+                .filter(|leader| {
+                    self.ctx.state.members.len() > 1 && self.ctx.state.member(*leader).is_some()
                 })
                 .map(|_| self.ctx.node.term().0),
             leads: self.ctx.node.is_leader(),
@@ -175,7 +175,7 @@ impl Core {
 
     /// Replaces an estimate that says that running does not fit by its real size.
     pub(super) fn measure_running(&mut self) {
-        self.info.headroom.count_when_due(&self.state, self.parameters.memory);
+        self.info.headroom.measure_if_due(&self.state, self.parameters.memory);
 
         let is_measured = self.info.measured_bytes == self.state.memory_bound;
         if !is_measured && self.state.memory_bound > self.memory_for_running() {
@@ -207,7 +207,7 @@ impl Core {
         Some(u64::from(pending.timeout_s).saturating_sub(age_ms / 1000))
     }
 
-    pub(super) fn versions_of(&self, state: &State) -> Versions {
+    pub(super) fn etag_versions(&self, state: &State) -> Versions {
         Versions {
             newest: Etag::new(state.revision, self.parameters.lineage.0),
             etag_revisions: state.etag_revisions.clone(),

@@ -37,7 +37,7 @@ pub(super) struct Switchover {
     offer: Option<ModelOffer>,
     /// Models that this program cannot compile. Another start with them would not help.
     unusable: Option<Digest>,
-    others: OfferExchange,
+    peer_offers: OfferExchange,
     dry_runs: DryRunSchedule,
     plan: SwitchPlan,
     /// The command that waits for the decision on the switch.
@@ -45,35 +45,37 @@ pub(super) struct Switchover {
     /// The order that this leader has sent last, and the time at which it is repeated.
     sent_order: Option<(DryRunOrder, Timestamp)>,
     /// The requests that came while the leader waited for the open ones.
-    held: Vec<LeaderRequest>,
+    held_requests: Vec<LeaderRequest>,
     /// The order of the leader, and until when this member waits for its last entry.
-    ordered: Option<(SwitchOrder, Timestamp)>,
+    received_order: Option<(SwitchOrder, Timestamp)>,
     /// The time at which NETCONF could have opened.
     opens_at: Option<Timestamp>,
     /// True if this member has ordered the switch that has started it, and there has been no leader since.
-    leads_again: bool,
+    should_lead_again: bool,
 }
 
 impl Switchover {
     pub(super) fn new(own: Incarnation, schema_id: Digest, parameters: &ModelParameters) -> Self {
-        let own_record = parameters.switch_record.filter(|it| it.models.schema_id == schema_id);
+        let own_record =
+            parameters.switch_record.filter(|record| record.models.schema_id == schema_id);
         Self {
             own,
-            served: own_record.map_or(ServedModels::at(schema_id, LogIndex(0)), |it| it.models),
+            served: own_record
+                .map_or(ServedModels::at(schema_id, LogIndex(0)), |record| record.models),
             offer: parameters
                 .offer
                 .clone()
                 .map(|offer| ModelOffer { prospect: Some(SwitchProspect::default()), ..offer }),
             unusable: parameters.unusable,
-            others: OfferExchange::default(),
+            peer_offers: OfferExchange::default(),
             dry_runs: DryRunSchedule::default(),
             plan: SwitchPlan::default(),
             command: None,
             sent_order: None,
-            held: Vec::new(),
-            ordered: None,
+            held_requests: Vec::new(),
+            received_order: None,
             opens_at: None,
-            leads_again: own_record.is_some_and(|it| it.was_leader),
+            should_lead_again: own_record.is_some_and(|record| record.was_leader),
         }
     }
 
@@ -84,53 +86,56 @@ impl Switchover {
     }
 
     /// Records the offer of a member. Returns whether it is new.
-    pub(super) fn hear(&mut self, from: Incarnation, boot: u64, offer: ModelOffer) -> bool {
-        self.others.hear(from, boot, offer)
+    pub(super) fn record_offer(&mut self, from: Incarnation, boot: u64, offer: ModelOffer) -> bool {
+        self.peer_offers.record(from, boot, offer)
     }
 
     /// Records the order of a leader.
-    pub(super) fn obey(&mut self, now: Timestamp, order: SwitchOrder) {
-        self.ordered.get_or_insert((order, now.plus_ms(SWITCH_STEP_MS)));
+    pub(super) fn record_order(&mut self, now: Timestamp, order: SwitchOrder) {
+        self.received_order.get_or_insert((order, now.plus_ms(SWITCH_STEP_MS)));
     }
 
     fn offer_of(&self, member: Incarnation) -> Option<&ModelOffer> {
-        if member == self.own { self.offer.as_ref() } else { self.others.get(member) }
+        if member == self.own { self.offer.as_ref() } else { self.peer_offers.get(member) }
     }
 
     /// Returns the offers that are known here.
     pub(super) fn offers(&self, state: &State) -> BTreeMap<Incarnation, ModelOffer> {
-        let members = state.members.iter().map(|it| it.incarnation);
-        members.filter_map(|it| Some((it, self.offer_of(it)?.clone()))).collect()
+        let members = state.members.iter().map(|member| member.incarnation);
+        members.filter_map(|member| Some((member, self.offer_of(member)?.clone()))).collect()
     }
 
     /// Returns the first member that counts and does not offer the models of this one.
-    fn dissenter<'a>(
+    fn member_with_other_offer<'a>(
         &self,
         state: &'a State,
         counts: impl Fn(Incarnation) -> bool,
     ) -> Option<&'a Member> {
-        let id = |member| self.offer_of(member).map(|it| it.schema_id);
-        state.members.iter().find(|it| counts(it.incarnation) && id(it.incarnation) != id(self.own))
+        let id = |member| self.offer_of(member).map(|offer| offer.schema_id);
+        state
+            .members
+            .iter()
+            .find(|member| counts(member.incarnation) && id(member.incarnation) != id(self.own))
     }
 
     /// Records the request of a leader for a dry run.
-    pub(super) fn order_dry_run(&mut self, order: DryRunOrder) {
-        self.dry_runs.obey(order);
+    pub(super) fn record_dry_run_order(&mut self, order: DryRunOrder) {
+        self.dry_runs.record_order(order);
     }
 
-    pub(super) fn dry_run_ended(&mut self, now: Timestamp, result: DryRunResult) {
-        self.dry_runs.ended(now, result);
+    pub(super) fn on_dry_run_done(&mut self, now: Timestamp, result: DryRunResult) {
+        self.dry_runs.record_result(now, result);
     }
 
     /// Returns the request, unless it must wait for the end of an attempt to switch.
-    pub(super) fn let_pass(&mut self, request: LeaderRequest) -> Option<LeaderRequest> {
+    pub(super) fn admit_or_hold(&mut self, request: LeaderRequest) -> Option<LeaderRequest> {
         if !self.plan.holds_requests() {
             return Some(request);
         }
         // The origin sends a request again if it is dropped.
-        let is_copy = self.held.iter().any(|held| held.txid() == request.txid());
-        if !is_copy && self.held.len() < TX_QUEUE_MAX {
-            self.held.push(request);
+        let is_copy = self.held_requests.iter().any(|held| held.txid() == request.txid());
+        if !is_copy && self.held_requests.len() < TX_QUEUE_MAX {
+            self.held_requests.push(request);
         }
         None
     }
@@ -141,18 +146,18 @@ impl Switchover {
     }
 
     /// Returns whether a switch has begun here.
-    pub(super) fn is_under_way(&self) -> bool {
+    pub(super) fn is_in_progress(&self) -> bool {
         self.plan.holds_requests() || self.is_ordered()
     }
 
     /// Returns whether the leader has ordered this member to do so.
     pub(super) fn is_ordered(&self) -> bool {
-        self.ordered.is_some()
+        self.received_order.is_some()
     }
 
     /// Forgets the attempt of a term that is over (PROTOCOL L1).
     pub(super) fn stop_leading(&mut self) {
-        (self.plan, self.held) = Default::default();
+        (self.plan, self.held_requests) = Default::default();
         self.command = None;
     }
 
@@ -174,7 +179,7 @@ impl Switchover {
                 prospect.is_manual || prospect.is_known && !prospect.is_clear()
             })
         };
-        let is_likely = self.dissenter(state, |_| true).is_none()
+        let is_likely = self.member_with_other_offer(state, |_| true).is_none()
             && !state.members.iter().any(objects)
             && state.confirmed.is_none()
             && state.locks.is_empty();
@@ -183,22 +188,22 @@ impl Switchover {
     }
 
     /// Returns whether this member should stand for election without waiting for a timeout.
-    pub(super) fn is_eager(&mut self, state: &State, has_leader: bool) -> bool {
-        self.leads_again &= !has_leader && state.schema_id != self.served.schema_id;
-        self.leads_again
+    pub(super) fn should_campaign_now(&mut self, state: &State, has_leader: bool) -> bool {
+        self.should_lead_again &= !has_leader && state.schema_id != self.served.schema_id;
+        self.should_lead_again
     }
 
     /// Returns when a member without others must look at its switch again.
-    pub(super) fn due(&self, now: Timestamp) -> Option<Timestamp> {
+    pub(super) fn next_deadline(&self, now: Timestamp) -> Option<Timestamp> {
         self.offer.as_ref().map(|_| now.plus_ms(TICK_MS))
     }
 }
 
 impl Agent {
     /// Makes the offer of this member, and takes the next step of a switch.
-    pub(super) fn look_after_models(&mut self) {
-        self.ctx.core.switchover.others.keep_of(self.ctx.peers.boots());
-        if let Some((order, until)) = self.ctx.switchover.ordered {
+    pub(super) fn poll_model_switch(&mut self) {
+        self.ctx.core.switchover.peer_offers.retain_boots(self.ctx.peers.boots());
+        if let Some((order, until)) = self.ctx.switchover.received_order {
             if self.ctx.applied >= order.last.index || self.ctx.now.monotonic >= until {
                 self.switch_models(order, false);
             }
@@ -209,9 +214,9 @@ impl Agent {
             return;
         };
 
-        make_offer(&mut self.ctx);
+        send_offer(&mut self.ctx);
         self.lead_switch(schema_id);
-        begin_dry_run_when_due(&mut self.ctx);
+        start_dry_run_if_due(&mut self.ctx);
     }
 
     /// Returns the data that the next agent of this process needs after a switch.
@@ -219,7 +224,7 @@ impl Agent {
         let is_modified = self.session.candidate().is_some_and(|candidate| candidate.is_modified());
         KeptAcrossSwitch {
             copies: self.sharing.kept_copies(now),
-            had_edits: is_modified || self.ctx.losses.own_edits.cause().is_some(),
+            had_edits: is_modified || self.ctx.candidate_losses.own_edits.cause().is_some(),
             arming: self.ctx.pair.kept_arming(&self.ctx.core, now),
         }
     }
@@ -240,7 +245,7 @@ impl Agent {
 
     /// Ends this agent for a start with the models of the note, if they are later than the served ones (PROTOCOL K4).
     pub(super) fn serve_other_models(&mut self, record: ModelSwitchRecord) {
-        self.ctx.switchover.ordered = None;
+        self.ctx.switchover.received_order = None;
         let is_usable = self.ctx.switchover.unusable != Some(record.models.schema_id);
         if is_usable
             && self.ctx.effects.fatal.is_none()
@@ -248,13 +253,15 @@ impl Agent {
         {
             self.session.answer_pending(&mut self.ctx);
             self.ctx.effects.models = Some(record);
-            self.ctx.give_up("the cluster uses other YANG modules from now on".to_owned());
+            self.ctx.halt("the cluster uses other YANG modules from now on".to_owned());
         }
     }
 }
 
-fn make_offer(ctx: &mut AgentContext) {
-    let Switchover { offer: Some(offer), others, dry_runs, .. } = &mut ctx.core.switchover else {
+fn send_offer(ctx: &mut AgentContext) {
+    let Switchover { offer: Some(offer), peer_offers: others, dry_runs, .. } =
+        &mut ctx.core.switchover
+    else {
         unreachable!("this member has an offer")
     };
 
@@ -275,9 +282,9 @@ fn make_offer(ctx: &mut AgentContext) {
     ));
 }
 
-fn begin_dry_run_when_due(ctx: &mut AgentContext) {
+fn start_dry_run_if_due(ctx: &mut AgentContext) {
     let state = &ctx.core.state;
-    if !ctx.takes_part() || state.schema_id != ctx.schema.schema_id {
+    if !ctx.is_operating() || state.schema_id != ctx.schema.schema_id {
         return;
     }
 
@@ -285,11 +292,11 @@ fn begin_dry_run_when_due(ctx: &mut AgentContext) {
     let inputs = DryRunInputs {
         applied: ctx.applied,
         revision: state.revision,
-        has_started: ctx.phase == Phase::Ready || ctx.is_open || awaits_data,
+        has_started: ctx.phase == Phase::Ready || ctx.is_serving || awaits_data,
         expects_order: !ctx.parameters.models.is_manual
-            && ctx.switchover.dissenter(state, |_| true).is_none(),
+            && ctx.switchover.member_with_other_offer(state, |_| true).is_none(),
     };
-    if ctx.core.switchover.dry_runs.begin(ctx.core.now.monotonic, inputs) {
+    if ctx.core.switchover.dry_runs.start_if_due(ctx.core.now.monotonic, inputs) {
         ctx.effects.dry_run = Some(Box::new(state.clone()));
     }
 }

@@ -41,7 +41,8 @@ pub fn first_snapshot(
     rules: Rules,
 ) -> Result<(SnapshotContent, Vec<PeerAddress>), String> {
     let counts = |index| index <= log.hard_state.committed || rules.hold(Rule::WholeLogCounts);
-    let (entries, _) = log.entries.split_at(log.entries.partition_point(|it| counts(it.index)));
+    let (entries, _) =
+        log.entries.split_at(log.entries.partition_point(|entry| counts(entry.index)));
     let last = replay(state, entries, schema)?;
     let members = MemberList::from_state(&last, log.last().index).members;
 
@@ -54,7 +55,7 @@ pub fn first_snapshot(
 }
 
 /// Returns what the survivor tells the members of the `lineage` whose `log` has led to `first` (T8).
-pub fn fork_of(
+pub fn fork_point(
     takeover: &Takeover,
     lineage: Lineage,
     log: &RecoveredLog,
@@ -97,7 +98,7 @@ impl Agent {
         operator: Option<SmolStr>,
         random: [u8; 16],
     ) -> Result<Answer, RequestError> {
-        may_go_on_alone(&self.ctx)?;
+        check_takeover_allowed(&self.ctx)?;
         if let Some(unknown) = lost.iter().find(|name| self.ctx.state.member_named(name).is_none())
         {
             return Err(fault::no_member(unknown, &self.ctx.state));
@@ -106,7 +107,7 @@ impl Agent {
         for member in
             self.ctx.state.members.iter().filter(|_| self.ctx.rules.hold(Rule::LostAreNamed))
         {
-            check_naming(&self.ctx, member, is_lost(member)).map_err(fault::operation_failed)?;
+            check_lost_flag(&self.ctx, member, is_lost(member)).map_err(fault::operation_failed)?;
         }
         if self.ctx.free_space.is_full() {
             return Err(fault::storage_full());
@@ -117,19 +118,19 @@ impl Agent {
             .state
             .members
             .iter()
-            .filter(|it| self.ctx.peers.connected().contains(&it.incarnation));
+            .filter(|member| self.ctx.peers.connected().contains(&member.incarnation));
         output.extend(others.clone().map(|member| ("connected", member.name.to_string())));
         output.push(("members-follow", "true".to_owned()));
-        let runs = |it: &&Member| {
-            self.ctx.info.refusal_of(it.incarnation, self.ctx.now.monotonic).is_some()
-                && is_lost(it)
+        let runs = |member: &&Member| {
+            self.ctx.info.refusal_reason(member.incarnation, self.ctx.now.monotonic).is_some()
+                && is_lost(member)
         };
-        let unheard = self.ctx.state.members.iter().filter(runs).map(|Member { name, .. }| {
+        let unreachable_warnings = self.ctx.state.members.iter().filter(runs).map(|Member { name, .. }| {
             format!("{name} runs, and its log may be newer. Compare them: see the end of `man quorate-lost-majority`.")
         });
         let warnings = others
-            .filter_map(|member| warning_about(&self.ctx, member))
-            .chain(unheard)
+            .filter_map(|member| newer_log_warning(&self.ctx, member))
+            .chain(unreachable_warnings)
             .chain(self.own_warnings());
         output.extend(warnings.map(|warning| ("warning", warning)));
         if let Some(user) = operator {
@@ -137,7 +138,7 @@ impl Agent {
             let (survivor, name) =
                 (self.ctx.parameters.incarnation, SmolStr::new(self.ctx.own_name()));
             let comment = new_beginning(&format!("takeover by {name}"), lost);
-            let random = number_of(random);
+            let random = random_u64(random);
             let takeover = Takeover {
                 survivor,
                 name,
@@ -158,10 +159,10 @@ impl Agent {
     }
 
     /// Lets a card lead, or take over by itself, after it has waited for its partner (P10).
-    pub(super) fn start_alone_when_due(&mut self) {
+    pub(super) fn start_alone_if_due(&mut self) {
         let ctx = &mut self.ctx;
         if ctx.pair.end_wait(&ctx.core, &ctx.peers) {
-            ctx.lead_alone();
+            ctx.campaign_if_alone();
         }
         let Some(partner) = ctx.pair.poll_absence(&mut ctx.core, &ctx.peers) else {
             return;
@@ -176,7 +177,7 @@ impl Agent {
             name,
             user: SmolStr::default(),
             at: ctx.now.wall,
-            random: number_of(hash.finalize().first_chunk().copied().unwrap_or_default()),
+            random: random_u64(hash.finalize().first_chunk().copied().unwrap_or_default()),
             followers: Vec::new(),
             absent_partner: Some(partner.clone()),
         };
@@ -215,11 +216,13 @@ impl Agent {
                  alone, it can switch to them: update its firmware first if they are older.",
             ),
         ];
-        pending.into_iter().chain(others.into_iter().filter(|it| it.0).map(|it| it.1.to_owned()))
+        pending.into_iter().chain(
+            others.into_iter().filter(|warning| warning.0).map(|warning| warning.1.to_owned()),
+        )
     }
 }
 
-fn number_of(random: [u8; 16]) -> u64 {
+fn random_u64(random: [u8; 16]) -> u64 {
     u64::try_from(u128::from_le_bytes(random) >> u64::BITS).unwrap_or_default()
 }
 
@@ -231,7 +234,7 @@ fn invite_followers(ctx: &mut AgentContext, random: [u8; 16]) -> Vec<Follower> {
         .state
         .members
         .iter()
-        .filter(|it| may_follow && ctx.peers.connected().contains(&it.incarnation));
+        .filter(|member| may_follow && ctx.peers.connected().contains(&member.incarnation));
     let invite = |member: &Member| {
         let hash = Sha256::new()
             .chain_update(random)
@@ -248,13 +251,13 @@ fn invite_followers(ctx: &mut AgentContext, random: [u8; 16]) -> Vec<Follower> {
 }
 
 /// Returns whether a member is connected, and can help to form a majority. One that is quarantined cannot.
-fn takes_part_here(ctx: &AgentContext, member: Incarnation) -> bool {
-    ctx.peers.reaches(ctx, member) && ctx.info.refusal_of(member, ctx.now.monotonic).is_none()
+fn is_usable_voter(ctx: &AgentContext, member: Incarnation) -> bool {
+    ctx.peers.reaches(ctx, member) && ctx.info.refusal_reason(member, ctx.now.monotonic).is_none()
 }
 
 /// Checks that this member has sound data, and has heard neither a leader nor a majority for a while (T2).
-fn may_go_on_alone(ctx: &AgentContext) -> Result<(), RequestError> {
-    let has_majority = ctx.node.conf_state().is_majority(|voter| takes_part_here(ctx, voter));
+fn check_takeover_allowed(ctx: &AgentContext) -> Result<(), RequestError> {
+    let has_majority = ctx.node.conf_state().is_majority(|voter| is_usable_voter(ctx, voter));
     let message = if ctx.state.member(ctx.parameters.incarnation).is_none() {
         "this node has no data of a cluster, so it cannot take over"
     } else if ctx.is_diverged {
@@ -274,18 +277,18 @@ fn may_go_on_alone(ctx: &AgentContext) -> Result<(), RequestError> {
 }
 
 /// Checks that a member is named as lost if and only if there is no sign of it (T1).
-fn check_naming(ctx: &AgentContext, member: &Member, is_lost: bool) -> Result<(), String> {
+fn check_lost_flag(ctx: &AgentContext, member: &Member, is_lost: bool) -> Result<(), String> {
     let (name, member) = (&member.name, member.incarnation);
     let flag = shell_flag("--lost", name);
     match (ctx.peers.reaches(ctx, member), is_lost, ctx.peers.links.reacher_of(member)) {
         (true, false, _) => Ok(()),
-        (true, true, _) if !takes_part_here(ctx, member) => Ok(()),
+        (true, true, _) if !is_usable_voter(ctx, member) => Ok(()),
         (true, true, _) => Err(format!("{name} is not lost: it is this node, or connected to it")),
         (false, _, Some(other)) => Err(format!(
             "{name} is not lost: {} is connected to it. Look at the status there, or stop {name}",
             ctx.state.name_of(other)
         )),
-        (false, false, None) => Err(match ctx.info.refusal_of(member, ctx.now.monotonic) {
+        (false, false, None) => Err(match ctx.info.refusal_reason(member, ctx.now.monotonic) {
             Some(why) => {
                 format!("{name} runs, but is not connected: {why}. To go on without it, add {flag}")
             }
@@ -297,7 +300,7 @@ fn check_naming(ctx: &AgentContext, member: &Member, is_lost: bool) -> Result<()
     }
 }
 
-fn warning_about(ctx: &AgentContext, member: &Member) -> Option<String> {
+fn newer_log_warning(ctx: &AgentContext, member: &Member) -> Option<String> {
     let (name, own) = (&member.name, ctx.node.last_position());
     match ctx.peers.logs.get(&member.incarnation) {
         Some(last) if !is_ahead(*last, own) => None,

@@ -3,7 +3,7 @@
 
 use crate::agent::effects::ToPeer;
 use crate::agent::fault;
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::surroundings::AgentContext;
 use crate::level::KNOWN_VALIDATORS;
 use crate::replication::message::{PeerMessage, ValidatorStatus};
@@ -27,7 +27,7 @@ pub struct OwnValidators {
 }
 
 /// A known validator on one member.
-pub(super) struct ValidatorCopy<'a> {
+pub(super) struct ValidatorInstance<'a> {
     pub(super) member: &'a Member,
     pub(super) name: &'a str,
     pub(super) options: &'a ValidatorOptions,
@@ -82,7 +82,7 @@ impl OwnValidators {
 
 impl AgentContext {
     /// Returns whether absent validators stop changes in this state, and can be released.
-    pub(super) fn knows_validators(&self, state: &State) -> bool {
+    pub(super) fn tracks_validators(&self, state: &State) -> bool {
         state.level >= KNOWN_VALIDATORS || self.peers.alone
     }
 
@@ -96,15 +96,15 @@ impl AgentContext {
     }
 
     /// Returns the known validators of all members.
-    pub(super) fn validator_copies<'a>(
+    pub(super) fn validator_instances<'a>(
         &'a self,
         state: &'a State,
-    ) -> impl Iterator<Item = ValidatorCopy<'a>> {
+    ) -> impl Iterator<Item = ValidatorInstance<'a>> {
         let own = self.parameters.incarnation;
-        let members = state.members.iter().filter(|_| self.knows_validators(state));
+        let members = state.members.iter().filter(|_| self.tracks_validators(state));
         members.flat_map(move |member| {
             let known = self.parameters.validators.known_on(state, own, member.incarnation);
-            known.map(move |(name, options)| ValidatorCopy { member, name, options })
+            known.map(move |(name, options)| ValidatorInstance { member, name, options })
         })
     }
 
@@ -119,8 +119,8 @@ impl AgentContext {
         let is_needed = participants.any(|participant| {
             participant.name == name && (participant.is_linked() || participant.is_requirement())
         });
-        self.knows_validators(state)
-            && (is_needed || self.validator_copies(state).any(|copy| copy.name == name))
+        self.tracks_validators(state)
+            && (is_needed || self.validator_instances(state).any(|instance| instance.name == name))
     }
 
     pub(super) fn is_released_here(&self, name: &str) -> bool {
@@ -135,12 +135,15 @@ impl AgentContext {
         may_release_required: bool,
     ) -> Result<(), RequestError> {
         let participants = state.members.iter().flat_map(|member| member.participants.iter());
-        let named = Vec::from_iter(participants.filter(|participant| participant.name == name));
-        if named.is_empty() && self.validator_copies(state).all(|copy| copy.name != name) {
+        let matching = Vec::from_iter(participants.filter(|participant| participant.name == name));
+        if matching.is_empty()
+            && self.validator_instances(state).all(|instance| instance.name != name)
+        {
             return Err(fault::nothing_to_release(name));
         }
 
-        if !may_release_required && named.iter().any(|participant| participant.is_requirement()) {
+        if !may_release_required && matching.iter().any(|participant| participant.is_requirement())
+        {
             let rpc = self.schema.rpc(Some(NAMESPACE), "release-application").found();
             return Err(fault::release_of_required(rpc));
         }
@@ -159,7 +162,7 @@ impl AgentContext {
         self.check_release(&self.state, &name, may_release_required)?;
 
         Arc::make_mut(&mut self.parameters.validators).unlogged_releases.insert(name);
-        self.notices.push(Notice::ReleasedUnlogged);
+        self.role_events.push(RoleEvent::ReleasedUnlogged);
         Ok(())
     }
 

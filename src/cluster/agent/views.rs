@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 /// Running, and the member in whose view a change is made.
 #[derive(Debug, Clone)]
-pub(super) struct Views {
+pub(super) struct ChangeView {
     pub(super) running: Running,
     pub(super) member: SmolStr,
     /// There are none if everything is shared.
@@ -39,7 +39,7 @@ pub(super) struct Indexes {
 }
 
 /// A change of the view of one member, as it affects the others.
-pub(super) struct SpreadChange {
+pub(super) struct EffectOnViews {
     pub(super) result: Running,
     pub(super) paths: ChangedPaths,
     /// The indexes of the other views that had to be validated.
@@ -51,12 +51,12 @@ pub(super) struct SpreadChange {
 /// Everything that is needed to validate the views of other members.
 pub(super) struct OtherViews<'a> {
     pub(super) schema: &'a Schema,
-    pub(super) views: &'a Views,
+    pub(super) views: &'a ChangeView,
     pub(super) indexes: &'a Indexes,
     pub(super) rules: Rules,
 }
 
-impl Views {
+impl ChangeView {
     pub(super) fn new(state: &State, member: &str) -> Self {
         let members = state.running.layout().map(|_| state.member_names()).unwrap_or_default();
         Self { running: state.running.clone(), member: member.into(), members }
@@ -75,7 +75,7 @@ impl Views {
 
     /// Returns whether a result on these views holds for a state with the same revision. Members can
     /// join without a revision, and before the first revision, the layout can change without one.
-    pub(super) fn hold_for(&self, state: &State) -> bool {
+    pub(super) fn is_current_for(&self, state: &State) -> bool {
         self.running.has_layout_of(&state.running)
             && (self.running.layout().is_none() || self.members == state.member_names())
     }
@@ -88,7 +88,9 @@ impl ChangedPaths {
         if one.layout().or(other.layout()).is_none() {
             return Self::Everywhere(of(""));
         }
-        Self::ByMember(state.members.iter().map(|it| (it.name.clone(), of(&it.name))).collect())
+        Self::ByMember(
+            state.members.iter().map(|member| (member.name.clone(), of(&member.name))).collect(),
+        )
     }
 
     pub(super) fn in_view_of(&self, member: &str) -> &[KeyPath] {
@@ -115,18 +117,18 @@ impl Indexes {
 impl OtherViews<'_> {
     /// Returns the effect of a change that leads to the view `after`, and touches `paths` in it. The other
     /// views are validated unless this one has `violations`.
-    pub(super) fn spread(
+    pub(super) fn apply_to_views(
         &self,
         after: &Tree,
         paths: Vec<KeyPath>,
         mut violations: Vec<RequestError>,
         steps: &Steps<'_>,
-    ) -> Result<SpreadChange, Stopped> {
-        let Views { running, member, members } = self.views;
+    ) -> Result<EffectOnViews, Stopped> {
+        let ChangeView { running, member, members } = self.views;
         let (result, mut indexes) =
             (running.with_view(member, after.clone(), self.rules.local_owner()), BTreeMap::new());
         let Some(layout) = running.layout() else {
-            return Ok(SpreadChange {
+            return Ok(EffectOnViews {
                 result,
                 paths: ChangedPaths::Everywhere(paths),
                 indexes,
@@ -144,28 +146,28 @@ impl OtherViews<'_> {
             {
                 let may_be_invalid = !running.is_valid_for(name, Some(*incarnation))
                     && self.rules.hold(Rule::InvalidBlocksNobody);
-                match self.settled(name, [&before, &after], Before::Valid, steps)? {
+                match self.validate_view(name, [&before, &after], Before::Valid, steps)? {
                     Ok((_, index)) => drop(indexes.insert(name.clone(), index)),
                     Err(_)
                         if may_be_invalid
                             && self
-                                .settled(name, [&before; 2], Before::Unknown, steps)?
+                                .validate_view(name, [&before; 2], Before::Unknown, steps)?
                                 .is_err() => {}
                     Err(errors) => violations.extend(
                         fault::from_data_errors(errors)
                             .into_iter()
-                            .map(|it| fault::in_other_view(name, it)),
+                            .map(|error| fault::in_other_view(name, error)),
                     ),
                 }
             }
             by_member.insert(name.clone(), paths);
         }
-        Ok(SpreadChange { result, paths: ChangedPaths::ByMember(by_member), indexes, violations })
+        Ok(EffectOnViews { result, paths: ChangedPaths::ByMember(by_member), indexes, violations })
     }
 
     /// Validates a view. A false `when` is an error here, because a change must not delete the data of
     /// other members.
-    fn settled(
+    fn validate_view(
         &self,
         member: &str,
         [before, after]: [&Tree; 2],

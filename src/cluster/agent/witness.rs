@@ -16,7 +16,7 @@ impl Core {
     pub(super) fn is_witness(&self, member: Incarnation) -> bool {
         let is_witness = |member| {
             self.state.role_of(member).is_witness
-                && (member != self.parameters.incarnation || !self.parameters.leads)
+                && (member != self.parameters.incarnation || !self.parameters.may_lead)
         };
         is_witness(member) && !self.node.conf_state().voters.into_iter().all(is_witness)
     }
@@ -24,10 +24,12 @@ impl Core {
 
 impl AgentContext {
     /// Lets this member take its part in elections.
-    pub(super) fn look_after_witnesses(&mut self) {
+    pub(super) fn poll_witness_role(&mut self) {
         let members = self.state.members.iter().filter(|member| member.role.is_witness);
-        let witnesses: Vec<Incarnation> =
-            members.map(|member| member.incarnation).filter(|it| self.is_witness(*it)).collect();
+        let witnesses: Vec<Incarnation> = members
+            .map(|member| member.incarnation)
+            .filter(|member| self.is_witness(*member))
+            .collect();
         let is_witness = witnesses.contains(&self.parameters.incarnation);
         let is_fit = |voter| {
             self.peers.reaches(self, voter)
@@ -45,12 +47,12 @@ impl AgentContext {
 
         match successor {
             None => self.node.step_down(),
-            Some(to) => hand_over_when_equal(self, to),
+            Some(to) => transfer_if_caught_up(self, to),
         }
     }
 }
 
-fn hand_over_when_equal(ctx: &mut AgentContext, to: Incarnation) {
+fn transfer_if_caught_up(ctx: &mut AgentContext, to: Incarnation) {
     if ctx.node.matched(to) == Some(ctx.node.last_index())
         && ctx.rules.hold(Rule::WitnessHandsOver)
         && ctx.node.transfer_leader(to).is_ok()

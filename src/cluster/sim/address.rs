@@ -185,7 +185,7 @@ impl World {
         reply: ReplyTo,
         answer: &Answer,
     ) -> Result<bool, Violation> {
-        let Answer::Permit(permit_ms, order) = answer else { return Ok(false) };
+        let Answer::VipPermit(permit_ms, order) = answer else { return Ok(false) };
         match order {
             Some(order) if order.program == PartnerProgram::Fence => self.begin_fence(n, order)?,
             Some(order) => self.check_absence(n, order),

@@ -78,7 +78,7 @@ impl World {
         self.nodes[n].record_applied(time);
         let Some(life) = &mut self.nodes[n].life else { return Ok(()) };
         let seen = life.agent.inspect();
-        if let (Some(known), Some(term)) = (life.unconfirmed, seen.leads) {
+        if let (Some(known), Some(term)) = (life.unconfirmed, seen.leader_term) {
             let entries = effects.persist.iter().flat_map(|persist| &persist.write.entries);
             let own = entries.filter(|entry| entry.term == term && entry.kind == EntryKind::Normal);
             for entry in own.filter(|entry| !entry.data.is_empty()) {

@@ -8,7 +8,7 @@ use super::oracle::OkReply;
 use super::oracle::{Fate, Violation, ensure};
 use super::plans::Action;
 use super::world::{MS, Sent, World, WorldEvent, WorldPhase};
-use crate::agent::event::{Answer, Client as Opening, Fresh, ReplyTo, SessionEvent};
+use crate::agent::event::{Answer, Client as Opening, Entropy, ReplyTo, SessionEvent};
 use quorate_model::base::host_keys::HostKeys;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{LogIndex, RequestDigest, Revision, SessionKey, Term};
@@ -573,8 +573,8 @@ pub(super) fn operation(
 ) -> SessionEvent {
     let host_keys =
         Some(Arc::new(HostKeys { private: vec![message_id.clone()], public: Vec::new() }));
-    let fresh = Fresh { random: [0; 16], authority: None, host_keys };
-    SessionEvent::Cluster { session, message_id, request, transaction: None, scope, fresh }
+    let fresh = Entropy { random: [0; 16], authority: None, host_keys };
+    SessionEvent::Cluster { session, message_id, request, transaction: None, scope, entropy: fresh }
 }
 
 fn effective(action: &Option<Action>) -> Option<Effective> {

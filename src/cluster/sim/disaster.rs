@@ -12,7 +12,7 @@ use super::oracle::{Violation, ensure};
 use super::plans::Action;
 use super::world::{MS, World};
 use crate::agent::effects::NextStart;
-use crate::agent::takeover::{first_snapshot, fork_of};
+use crate::agent::takeover::{first_snapshot, fork_point};
 use crate::level::OLDEST;
 use crate::limits::{PEER_SILENCE_MS, TAKEOVER_WAIT_MS};
 use crate::raft::{LogPosition, RecoveredLog};
@@ -212,7 +212,7 @@ impl World {
             format!("the takeover of {n} keeps other members or their locks")
         })?;
 
-        let fork = fork_of(takeover, Lineage(0), &log, &first, &self.model.schema);
+        let fork = fork_point(takeover, Lineage(0), &log, &first, &self.model.schema);
         Ok(NewLineage { first, fork })
     }
 }

@@ -9,7 +9,7 @@ use crate::agent::effects::{
     StartedEvaluation, ToPeer,
 };
 use crate::agent::evaluation::queue::EvaluationId;
-use crate::agent::event::{Answer, End, ReplyTo};
+use crate::agent::event::{Answer, ReplyTo, SessionClose};
 use crate::notification::feed::FeedItem;
 use crate::raft::{LogPosition, ReadyNumber};
 use crate::replication::state::{Authority, State};
@@ -95,21 +95,21 @@ impl crate::agent::effects::Environment for Host<'_> {
     }
 
     /// Does nothing: no simulated disk loses durable data, so no member has to join again.
-    fn remember(&mut self, _: Rejoin) -> Result<(), Self::End> {
+    fn store_rejoin(&mut self, _: Rejoin) -> Result<(), Self::End> {
         Ok(())
     }
 
-    fn keep_provisional(&mut self, record: Vec<u8>) -> Result<(), Self::End> {
+    fn store_provisional(&mut self, record: Vec<u8>) -> Result<(), Self::End> {
         self.world.nodes[self.n].provisional = record;
         Ok(())
     }
 
-    fn plan_start(&mut self, next: NextStart) -> Result<(), Self::End> {
+    fn store_next_start(&mut self, next: NextStart) -> Result<(), Self::End> {
         self.world.nodes[self.n].next_start = Some(next);
         Ok(())
     }
 
-    fn plan_models(&mut self, note: ModelSwitchRecord) -> Result<(), Self::End> {
+    fn store_next_models(&mut self, note: ModelSwitchRecord) -> Result<(), Self::End> {
         Ok(self.world.note_models(self.n, note)?)
     }
 
@@ -141,11 +141,11 @@ impl crate::agent::effects::Environment for Host<'_> {
         Ok(())
     }
 
-    fn keep(&mut self, _: DivergedData) -> Result<(), Self::End> {
+    fn save_diverged(&mut self, _: DivergedData) -> Result<(), Self::End> {
         Ok(())
     }
 
-    fn call(&mut self, call: HookCall) -> Result<(), Self::End> {
+    fn call_hook(&mut self, call: HookCall) -> Result<(), Self::End> {
         Ok(self.world.call(self.n, call)?)
     }
 
@@ -176,7 +176,7 @@ impl crate::agent::effects::Environment for Host<'_> {
     }
 
     /// Does nothing: the simulated links have no signs of life.
-    fn set_resting(&mut self, _: BTreeSet<Incarnation>) {}
+    fn set_idle_peers(&mut self, _: BTreeSet<Incarnation>) {}
 
     fn set_peers(&mut self, members: MemberList) -> Result<(), Self::End> {
         self.world.wants_peers(self.n, &members);
@@ -189,7 +189,7 @@ impl crate::agent::effects::Environment for Host<'_> {
         Ok(())
     }
 
-    fn want_snapshot(&mut self, _: SnapshotPurpose) -> Result<(), Self::End> {
+    fn request_snapshot(&mut self, _: SnapshotPurpose) -> Result<(), Self::End> {
         self.life()?.snapshot_at = 0;
         Ok(())
     }
@@ -198,20 +198,20 @@ impl crate::agent::effects::Environment for Host<'_> {
         Ok(self.world.answered(self.n, reply, answer)?)
     }
 
-    fn end_session(&mut self, end: End) -> Result<(), Self::End> {
+    fn end_session(&mut self, end: SessionClose) -> Result<(), Self::End> {
         Ok(self.world.session_ended(self.n, end.session)?)
     }
 
-    fn end(&mut self, why: String, _: bool) -> Self::End {
+    fn terminate(&mut self, why: String, _: bool) -> Self::End {
         self.world.ends(self.n, &why).err()
     }
 
     fn wait_for_cluster(&mut self) -> Result<(), Self::End> {
         // Simulated nodes do not wait for a request to create or join a cluster.
-        Err(self.end("a node waits for a cluster to be created".to_owned(), false))
+        Err(self.terminate("a node waits for a cluster to be created".to_owned(), false))
     }
 
-    fn open(&mut self) -> Result<(), Self::End> {
+    fn open_netconf(&mut self) -> Result<(), Self::End> {
         let n = self.n;
         self.world.say(format_args!("{n} is ready"));
         self.life()?.ready = true;

@@ -10,7 +10,7 @@ use super::oracle::{Violation, ensure};
 use super::participants::Scripted;
 use super::upgrade::shelving_of;
 use super::world::{MS, World, WorldEvent};
-use crate::agent::effects::{Course, Lease};
+use crate::agent::effects::{EffectRunner, Lease};
 use crate::agent::input::AgentStart;
 use crate::agent::input::SnapshotContent;
 use crate::agent::{Agent, Parameters};
@@ -234,15 +234,15 @@ impl World {
             address: format!("node-{n}:1"),
             cluster: ClusterId(1),
             lineage: LINEAGE,
-            listens: false,
-            leads: !self.is_witness(n),
-            is_attended: !self.attendants.is_empty(),
+            has_peer_listener: false,
+            may_lead: !self.is_witness(n),
+            needs_vip_helper: !self.attendants.is_empty(),
             data_directory: String::new(),
             key: Digest([8; 32]),
             rejoin_secret: [9; 16],
             was_quarantined: false,
             keeps_data: false,
-            common: self.common_settings(n),
+            compared_settings: self.common_settings(n),
             seeds: self.seed_parameters(),
             models: self.model_parameters(n),
             datastores: datastores.expect("a valid configuration of the datastores"),
@@ -256,11 +256,11 @@ impl World {
             startup: None,
             awaits_configuration: false,
             provisional: self.nodes[n].provisional.clone(),
-            fed_line: self.oracle.events.fed_line(self.nodes[n].incarnation),
+            last_logged_line: self.oracle.events.fed_line(self.nodes[n].incarnation),
             participants: participants.iter().map(Scripted::registration).collect(),
             required: self.required(n),
             validators: self.remembered_validators(n),
-            steps_at_once: self.habits.steps_at_once,
+            inline_steps_max: self.habits.steps_at_once,
         }
     }
 
@@ -298,7 +298,7 @@ impl World {
                 None => {
                     let effects = life.agent.take_effects(now);
                     self.look(n, &effects)?;
-                    effects.begin(self.rules)
+                    effects.into_runner(self.rules)
                 }
             };
             match self.go_on(n, course)? {
@@ -311,10 +311,10 @@ impl World {
 
     /// Carries out the remaining effects. Returns `None` if the thread waits or the node has
     /// crashed.
-    fn go_on(&mut self, n: usize, mut course: Course) -> Result<Option<Follows>, Violation> {
-        let pause_at = self.chance.index_below(4 * course.left().max(1));
-        while course.left() > 0 {
-            if self.dies_at(n, Boundary::Effects(course.left()))? {
+    fn go_on(&mut self, n: usize, mut course: EffectRunner) -> Result<Option<Follows>, Violation> {
+        let pause_at = self.chance.index_below(4 * course.remaining().max(1));
+        while course.remaining() > 0 {
+            if self.dies_at(n, Boundary::Effects(course.remaining()))? {
                 return Ok(None);
             }
             match course.step(&mut Host { world: self, n }) {
@@ -322,13 +322,13 @@ impl World {
                 Err(None) => return Ok(None),
                 Err(Some(violation)) => return Err(violation),
             }
-            let pauses = course.left() == pause_at;
+            let pauses = course.remaining() == pause_at;
             let Some(life) = &mut self.nodes[n].life else { return Ok(None) };
             if life.is_flushing {
                 life.course = Some(course);
                 return Ok(None);
             }
-            if pauses && course.left() > 0 {
+            if pauses && course.remaining() > 0 {
                 life.course = Some(course);
                 let takes = self.chance.below(3 * MS);
                 let takes = self.slowed(n, takes);
@@ -378,7 +378,7 @@ impl World {
             life.restless = if at > now.monotonic { 0 } else { life.restless + 1 };
             let spins = life.restless > 20;
             ensure("V8", !spins, || {
-                format!("the thread of {n} does not sleep: {}", life.agent.why_awake(now))
+                format!("the thread of {n} does not sleep: {}", life.agent.describe_deadlines(now))
             })?;
             let at = clock.when(at).max(self.time + 1);
             if life.wake_at.is_none_or(|wake| wake > at || wake <= self.time) {

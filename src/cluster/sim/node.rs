@@ -6,7 +6,7 @@ use super::flushes::SimFlushes;
 use super::journal::Journal;
 use super::participants::Scripted;
 use crate::agent::Agent;
-use crate::agent::effects::{Course, Lease, NextStart};
+use crate::agent::effects::{EffectRunner, Lease, NextStart};
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::event::{ReplyTo, SessionEvent};
@@ -150,7 +150,7 @@ pub(super) struct Node {
 impl Node {
     /// Returns whether this node is a leader that can evaluate changes.
     pub(super) fn decides(&self) -> bool {
-        self.life.as_ref().is_some_and(|life| life.agent.inspect().decides)
+        self.life.as_ref().is_some_and(|life| life.agent.inspect().has_head)
     }
 }
 
@@ -165,7 +165,7 @@ pub(super) struct Life {
     /// True if the thread is already scheduled to process the inbox.
     pub(super) is_scheduled: bool,
     /// The remaining effects, if the thread has to wait before it can carry them out.
-    pub(super) course: Option<Course>,
+    pub(super) course: Option<EffectRunner>,
     /// True if the thread waits for the disk.
     pub(super) is_flushing: bool,
     pub(super) flushes: SimFlushes,
@@ -201,33 +201,38 @@ impl Life {
     pub(super) fn take_in(&mut self, now: Now, input: NodeInput) {
         let agent = &mut self.agent;
         match input {
-            NodeInput::Request(reply, event) => agent.step(now, reply, event),
-            NodeInput::Peer(from, message) => agent.peer(now, from, message),
+            NodeInput::Request(reply, event) => agent.on_session_event(now, reply, event),
+            NodeInput::Peer(from, message) => agent.on_peer_message(now, from, message),
             NodeInput::Connected(peer) => {
                 self.new_peers.insert(peer);
                 let version = env!("CARGO_PKG_VERSION").to_owned();
-                agent.take_in(now, Input::PeerConnected { peer, version });
+                agent.handle_input(now, Input::PeerConnected { peer, version });
             }
-            NodeInput::Lost(peer) => agent.peer_lost(now, peer),
-            NodeInput::Hook(call, answer) => agent.hook_answered(now, call, answer),
+            NodeInput::Lost(peer) => agent.on_peer_lost(now, peer),
+            NodeInput::Hook(call, answer) => agent.on_hook_answer(now, call, answer),
             NodeInput::Validator(connection, event) => {
                 agent.on_application_event(now, connection, event)
             }
-            NodeInput::Evaluated(id, outcome) => agent.evaluated(now, id, outcome),
+            NodeInput::Evaluated(id, outcome) => agent.on_evaluation_done(now, id, outcome),
             NodeInput::SnapshotArrived { from, meta, state, frame } => {
-                agent.snapshot_arrived(now, from, SnapshotContent { meta, state: *state }, &frame);
+                agent.on_snapshot_received(
+                    now,
+                    from,
+                    SnapshotContent { meta, state: *state },
+                    &frame,
+                );
             }
-            NodeInput::SnapshotSent(to, delivery) => agent.snapshot_sent(now, to, delivery),
-            NodeInput::SnapshotWritten(meta) => agent.snapshot_written(meta),
+            NodeInput::SnapshotSent(to, delivery) => agent.on_snapshot_sent(now, to, delivery),
+            NodeInput::SnapshotWritten(meta) => agent.on_snapshot_written(meta),
             NodeInput::Persisted(number) => agent.persisted(number),
-            NodeInput::Forwarded(entry) => agent.forwarded(entry),
-            NodeInput::PrepareToEnd => agent.take_in(now, Input::PrepareToEnd),
+            NodeInput::Forwarded(entry) => agent.propose_forwarded(entry),
+            NodeInput::PrepareToEnd => agent.handle_input(now, Input::PrepareShutdown),
             NodeInput::TakenOver(fork) => {
                 let input = Input::TakenOver { by: fork.survivor, fork: Some(fork), side: None };
-                agent.take_in(now, input);
+                agent.handle_input(now, input);
             }
-            NodeInput::DryRun(result) => agent.take_in(now, Input::DryRun(result)),
-            NodeInput::OtherModels(models) => agent.take_in(now, Input::OtherModels(models)),
+            NodeInput::DryRun(result) => agent.handle_input(now, Input::DryRun(result)),
+            NodeInput::OtherModels(models) => agent.handle_input(now, Input::OtherModels(models)),
         }
     }
 

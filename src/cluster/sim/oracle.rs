@@ -291,7 +291,7 @@ impl Oracle {
         self.counts.joined = self.history.joined;
         self.counts.removed = self.history.removed;
         self.counts.joint = self.history.joint;
-        if let Some(term) = seen.leads {
+        if let Some(term) = seen.leader_term {
             self.leads(n, term, nodes)?;
         }
         let applied = seen.applied.index;

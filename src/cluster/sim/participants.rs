@@ -232,7 +232,7 @@ impl World {
         let reach: BTreeSet<Incarnation> =
             seen.connected.difference(&new).copied().chain([own]).collect();
         let entries = effects.persist.iter().flat_map(|persist| &persist.write.entries);
-        for entry in entries.filter(|entry| Some(entry.term) == seen.leads) {
+        for entry in entries.filter(|entry| Some(entry.term) == seen.leader_term) {
             let position = LogPosition { index: entry.index, term: entry.term };
             self.oracle.history.reach.insert(position, reach.clone());
         }

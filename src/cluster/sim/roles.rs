@@ -58,13 +58,13 @@ impl World {
         let (is_witness, own) = (self.is_witness(n), self.nodes[n].incarnation);
         let Some(life) = self.nodes[n].life.as_mut().filter(|_| is_witness) else { return Ok(()) };
         let seen = life.agent.inspect();
-        if seen.leads != Some(seen.applied.term) || life.decided_in == seen.term {
+        if seen.leader_term != Some(seen.applied.term) || life.decided_in == seen.term {
             return Ok(());
         }
         life.decided_in = seen.term;
         let yields = seen.state.role_of(own).is_witness && seen.conf_state.voters.len() > 1;
         self.oracle.counts.witness_terms += u64::from(yields);
-        ensure("S27", !(yields && seen.decides), || format!("the witness {n} decides requests"))
+        ensure("S27", !(yields && seen.has_head), || format!("the witness {n} decides requests"))
     }
 
     /// Destroys the leader and its disk after a change that no other voter than the witness may have,

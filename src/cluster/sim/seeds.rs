@@ -36,7 +36,7 @@ impl World {
         let seeds = SeedParameters {
             count: self.founders.try_into().unwrap(),
             learner_timeout_ms: Some(LEARNER_TIMEOUT_MS),
-            founds: None,
+            cluster_to_found: None,
             fence_after_ms: self.pair.has_setting.then_some(FENCE_AFTER_MS),
             partner_wait_ms: self.partner_wait_ms(),
             started_without: None,

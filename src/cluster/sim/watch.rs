@@ -57,7 +57,7 @@ impl World {
 
     /// Keeps copies of the latest proposals of a leader for the next one.
     fn keep_proposals(&mut self, n: usize, entries: &[LogEntry]) {
-        let leads = self.nodes[n].life.as_ref().and_then(|life| life.agent.inspect().leads);
+        let leads = self.nodes[n].life.as_ref().and_then(|life| life.agent.inspect().leader_term);
         let is_own = |entry: &&LogEntry| {
             leads == Some(entry.term) && entry.kind == EntryKind::Normal && !entry.data.is_empty()
         };

@@ -2,7 +2,7 @@
 
 use super::{CommonSettings, Settings, fingerprint};
 use quorate_cluster::agent::statements::{
-    DATASTORES, NO_ALARM_PREFIX, no_alarm_name, statements_of,
+    DATASTORES, NO_ALARM_PREFIX, encode_member_info, no_alarm_name,
 };
 use quorate_model::management::member_facts::MemberInfo;
 use std::collections::BTreeSet;
@@ -32,7 +32,7 @@ impl Settings {
             password_leaf: self.logins.users.as_ref().map(|users| users.password_path()),
             ..MemberInfo::default()
         };
-        all.extend(statements_of(info));
+        all.extend(encode_member_info(info));
         all.extend(self.compared_by_all_versions());
         all
     }

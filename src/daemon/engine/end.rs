@@ -48,7 +48,7 @@ impl Engine {
     /// A card of a pair also gives up its vote (PROTOCOL P1).
     pub(super) fn has_handed_over(&mut self, now: Now, inbox: &Inbox) -> Result<bool, EngineError> {
         if self.ends_by.is_none() {
-            self.agent.take_in(now, Input::PrepareToEnd);
+            self.agent.take_in(now, Input::PrepareShutdown);
             self.agent.take_in(now, Input::Tick);
             self.carry_out()?;
         }
@@ -56,14 +56,14 @@ impl Engine {
         let is_card = self.agent.is_card_of_pair();
         let wait_ms = if is_card { GIVE_UP_VOTE_MS } else { HAND_OVER_MS };
         let is_late = now.monotonic >= *self.ends_by.get_or_insert(now.monotonic.plus_ms(wait_ms));
-        if is_card && is_late && !self.agent.may_end() {
+        if is_card && is_late && !self.agent.may_shut_down() {
             tracing::warn!("could not give up the vote in time: the partner may fence this card");
         }
 
         // The connections to members can send requests too, so they are gone by then.
         let is_unused = inbox.requests.is_closed() && inbox.requests.is_empty();
         let may_end =
-            self.agent.may_end() && !self.agent.owes_release() && !self.long_writes.is_busy();
+            self.agent.may_shut_down() && !self.agent.owes_release() && !self.long_writes.is_busy();
         Ok(may_end || is_late || is_unused)
     }
 }

@@ -9,7 +9,7 @@ use quorate_cluster::agent::effects::{
     SendSnapshot, SnapshotPurpose, StartedEvaluation, ToPeer,
 };
 use quorate_cluster::agent::evaluation::queue::EvaluationId;
-use quorate_cluster::agent::event::{Answer, End, ReplyTo};
+use quorate_cluster::agent::event::{Answer, ReplyTo, SessionClose};
 use quorate_cluster::agent::input::Input;
 use quorate_cluster::agent::takeover::takeover_advice;
 use quorate_cluster::notification::event::StreamEvent;
@@ -79,21 +79,21 @@ impl Environment for Engine {
         Ok(())
     }
 
-    fn remember(&mut self, rejoin: Rejoin) -> Result<(), EngineError> {
+    fn store_rejoin(&mut self, rejoin: Rejoin) -> Result<(), EngineError> {
         Ok(rejoin::write(&*self.disk, &rejoin)?)
     }
 
-    fn keep_provisional(&mut self, record: Vec<u8>) -> Result<(), EngineError> {
+    fn store_provisional(&mut self, record: Vec<u8>) -> Result<(), EngineError> {
         Ok(crate::daemon::provisional::write(&*self.disk, &record)?)
     }
 
-    fn plan_start(&mut self, next: NextStart) -> Result<(), EngineError> {
+    fn store_next_start(&mut self, next: NextStart) -> Result<(), EngineError> {
         self.restarts = true;
         self.resumes |= matches!(next, NextStart::Superseded { .. } | NextStart::Rejoin(_));
         Ok(crate::daemon::recovery::next_start::write(&*self.disk, &next)?)
     }
 
-    fn plan_models(&mut self, note: ModelSwitchRecord) -> Result<(), EngineError> {
+    fn store_next_models(&mut self, note: ModelSwitchRecord) -> Result<(), EngineError> {
         self.resumes = true;
         Ok(crate::daemon::startup::served::write_note(&*self.disk, note)?)
     }
@@ -136,12 +136,12 @@ impl Environment for Engine {
         Ok(())
     }
 
-    fn keep(&mut self, data: DivergedData) -> Result<(), EngineError> {
+    fn save_diverged(&mut self, data: DivergedData) -> Result<(), EngineError> {
         diverged::keep(data, Arc::clone(&self.disk), Arc::clone(&self.schema));
         Ok(())
     }
 
-    fn call(&mut self, call: HookCall) -> Result<(), EngineError> {
+    fn call_hook(&mut self, call: HookCall) -> Result<(), EngineError> {
         if matches!(call.call, Hook::Start { .. } | Hook::Commit { .. })
             && self.participants.drive_device()
             && let Some(applied) = self.agent.applied_in_cluster()
@@ -177,7 +177,7 @@ impl Environment for Engine {
         Ok(())
     }
 
-    fn set_resting(&mut self, members: BTreeSet<Incarnation>) {
+    fn set_idle_peers(&mut self, members: BTreeSet<Incarnation>) {
         self.peers.set_resting(members);
     }
 
@@ -197,7 +197,7 @@ impl Environment for Engine {
         Ok(())
     }
 
-    fn want_snapshot(&mut self, purpose: SnapshotPurpose) -> Result<(), EngineError> {
+    fn request_snapshot(&mut self, purpose: SnapshotPurpose) -> Result<(), EngineError> {
         self.request_snapshot(purpose);
         Ok(())
     }
@@ -210,13 +210,13 @@ impl Environment for Engine {
         Ok(())
     }
 
-    fn end_session(&mut self, end: End) -> Result<(), EngineError> {
+    fn end_session(&mut self, end: SessionClose) -> Result<(), EngineError> {
         // Without receivers there is no session to close.
         drop(self.ends.send(end));
         Ok(())
     }
 
-    fn end(&mut self, why: String, removed: bool) -> EngineError {
+    fn terminate(&mut self, why: String, removed: bool) -> EngineError {
         self.release_messages();
 
         match (removed, self.restarts) {
@@ -235,7 +235,7 @@ impl Environment for Engine {
         Ok(())
     }
 
-    fn open(&mut self) -> Result<(), EngineError> {
+    fn open_netconf(&mut self) -> Result<(), EngineError> {
         if let Some(ready) = self.ready.take() {
             // The receiver is gone if the process is stopping.
             ready.send(()).ok();

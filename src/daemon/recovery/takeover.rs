@@ -21,7 +21,7 @@ use anyhow::Context;
 use quorate_cluster::agent::effects::NextStart;
 use quorate_cluster::agent::input::SnapshotContent;
 use quorate_cluster::agent::replay::replay;
-use quorate_cluster::agent::takeover::{first_snapshot, fork_of};
+use quorate_cluster::agent::takeover::{first_snapshot, fork_point};
 use quorate_cluster::level::NEWEST;
 use quorate_cluster::raft::{RecoveredLog, SnapshotMeta};
 use quorate_cluster::replication::history_marks::new_beginning;
@@ -88,7 +88,7 @@ fn take_over(disk: &Arc<dyn Disk>, schema: &Schema, takeover: &Takeover) -> anyh
         &first.state.cluster_identity.as_ref().context("the log names no cluster")?.authority;
     let credentials = read_credentials(&**disk)?.context("the file member.pem is missing")?;
     let credentials = credentials.taken_over(authority, &name_of(&identity))?;
-    let fork = fork_of(takeover, previous.lineage, &log, &first.state, schema);
+    let fork = fork_point(takeover, previous.lineage, &log, &first.state, schema);
     forks::record(&**disk, forks::StoredFork { fork, members })?;
     if let Ok(last) = last {
         // A full disk must not stop a takeover. Without this note, an alarm may suspect leftovers.

@@ -354,7 +354,8 @@ pub(super) fn parameters(
     Ok(SeedParameters {
         count: seeds.addresses.len().try_into()?,
         learner_timeout_ms: Some(seeds.learner_timeout_s.saturating_mul(1000)).filter(|ms| *ms > 0),
-        founds: authority.map(|authority| ClusterIdentity { name: name.to_owned(), authority }),
+        cluster_to_found: authority
+            .map(|authority| ClusterIdentity { name: name.to_owned(), authority }),
         fence_after_ms: seeds.is_pair.then(|| timing.fence_after_ms()),
         ..SeedParameters::default()
     })

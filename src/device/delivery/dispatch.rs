@@ -61,7 +61,7 @@ impl Registry {
 
     fn call_application(&self, mailbox: &Mailbox, call: Hook) {
         let validation = |phase, call, change| {
-            let agree = || self.inputs.try_send(Input::Participant(call, HookAnswer::Yes)).is_ok();
+            let agree = || self.inputs.try_send(Input::HookAnswer(call, HookAnswer::Yes)).is_ok();
             mailbox.add_validation(phase, call, change, agree);
         };
 

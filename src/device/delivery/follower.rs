@@ -134,7 +134,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
                 Action::Abort(prepared) => self.end("abort", &prepared).await?,
                 Action::Release(prepared) => self.end("committed", &prepared).await?,
                 Action::Reply(call, answer) => {
-                    self.send_to_agent(Input::Participant(call, answer)).await?
+                    self.send_to_agent(Input::HookAnswer(call, answer)).await?
                 }
                 Action::Announce => self.announce().await?,
                 Action::Admit => self.admit().await?,

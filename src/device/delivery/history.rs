@@ -162,9 +162,11 @@ impl RunningHistory {
         revision: Revision,
         application: &str,
     ) -> Option<Version> {
-        let answer =
-            self.agent.request(SessionEvent::Earlier(RevisionName::Number(revision.0))).await?;
-        let Answer::Earlier(_, way) = answer else { return None };
+        let answer = self
+            .agent
+            .request(SessionEvent::EarlierRevision(RevisionName::Number(revision.0)))
+            .await?;
+        let Answer::EarlierRevision(_, way) = answer else { return None };
         let size_at_start = walk.as_ref().map_or_else(memory::size, |it| it.size_at_start);
         let rest = match walk.take() {
             Some(later) => way.shortened_by(&later.way, &later.running),

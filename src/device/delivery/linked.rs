@@ -329,7 +329,7 @@ impl Worker {
             self.record.update(|status| status.refusals += 1);
         }
         // If the agent's thread has stopped, the process is stopping, too.
-        drop(self.answers.blocking_send(Input::Participant(id, answer)));
+        drop(self.answers.blocking_send(Input::HookAnswer(id, answer)));
     }
 
     fn configuration(&self, tree: Tree, revision: Revision) -> Configuration {
@@ -466,7 +466,7 @@ mod tests {
         assert_eq!(calls, [("start", missed)].into_iter().chain(rest).collect::<Vec<_>>());
         let answered: Vec<u64> = std::iter::from_fn(|| answered.try_recv().ok())
             .map(|input| {
-                let Input::Participant(call, HookAnswer::Yes) = input else { panic!("{input:?}") };
+                let Input::HookAnswer(call, HookAnswer::Yes) = input else { panic!("{input:?}") };
                 call.0
             })
             .collect();

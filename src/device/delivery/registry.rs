@@ -82,7 +82,7 @@ impl Registry {
         };
 
         // If the queue of the agent is full, the vote ends at its deadline.
-        drop(self.inputs.try_send(Input::Participant(call, answer)));
+        drop(self.inputs.try_send(Input::HookAnswer(call, answer)));
     }
 
     /// Creates a registry in which the required applications are absent.

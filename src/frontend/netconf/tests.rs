@@ -13,7 +13,7 @@ use crate::service::{
     MinorityReads, NodeParts, ReadPolicy, ServiceSettings, SessionLimits, SessionService,
 };
 use quorate_cluster::agent::effects::Lease;
-use quorate_cluster::agent::event::{Answer, End, EndCause, SessionEvent};
+use quorate_cluster::agent::event::{Answer, EndCause, SessionClose, SessionEvent};
 use quorate_model::admission::Limits;
 use quorate_model::admission::memory::Owner;
 use quorate_model::base::identity::Identity;
@@ -45,7 +45,7 @@ const KEY: SessionKey = SessionKey { incarnation: Incarnation(1), boot: 1, id: S
 struct World {
     client: DuplexStream,
     requests: mpsc::Receiver<AgentRequest>,
-    ends: broadcast::Sender<End>,
+    ends: broadcast::Sender<SessionClose>,
     gone: Option<oneshot::Sender<()>>,
     stop: ShutdownSender,
     lease: Arc<ReadLease>,
@@ -177,7 +177,7 @@ async fn a_session_forwards_requests_and_answers_until_it_is_closed() {
 
     world.send(&rpc("<remove-member xmlns=\"urn:quorate:cluster\"/>")).await;
     let asked = world.answer(Answer::Ok).await;
-    let SessionEvent::Cluster { session, message_id, request, fresh, .. } = asked else {
+    let SessionEvent::Cluster { session, message_id, request, entropy: fresh, .. } = asked else {
         panic!("{asked:?}")
     };
     let expected = ClusterRequest::Remove { member: None };
@@ -250,8 +250,8 @@ async fn the_agent_can_end_a_session_whose_client_does_not_read() {
     world.answer(Answer::Opened(KEY)).await;
     // The hello does not fit into the transport, so the session is in the middle of a write.
     world.client.read_u8().await.unwrap();
-    world.ends.send(End { session: SessionId(8), cause: EndCause::Killed(None) }).unwrap();
-    world.ends.send(End { session: SessionId(7), cause: EndCause::Killed(None) }).unwrap();
+    world.ends.send(SessionClose { session: SessionId(8), cause: EndCause::Killed(None) }).unwrap();
+    world.ends.send(SessionClose { session: SessionId(7), cause: EndCause::Killed(None) }).unwrap();
     world.check_ended(EndCause::Killed(None)).await;
 }
 

@@ -139,9 +139,11 @@ impl SystemUsers {
     }
 
     async fn hash_at(&self, revision: u64, name: &str) -> Option<PasswordHash> {
-        let answer =
-            self.agent.request(SessionEvent::Earlier(RevisionName::Number(revision))).await?;
-        let Answer::Earlier(_, handle) = answer else { return None };
+        let answer = self
+            .agent
+            .request(SessionEvent::EarlierRevision(RevisionName::Number(revision)))
+            .await?;
+        let Answer::EarlierRevision(_, handle) = answer else { return None };
         let running = handle.in_memory()?;
 
         let own_view = running.view(&self.agent.view().cluster.node_name);

@@ -40,11 +40,11 @@ impl ClientSession {
         &self,
         name: RevisionName,
     ) -> Result<(Revision, Running), RequestError> {
-        let (revision, handle) = match self.service.agent.request(SessionEvent::Earlier(name)).await
-        {
-            Some(Answer::Earlier(revision, handle)) => (revision, handle),
-            other => return Err(first_error(other)),
-        };
+        let (revision, handle) =
+            match self.service.agent.request(SessionEvent::EarlierRevision(name)).await {
+                Some(Answer::EarlierRevision(revision, handle)) => (revision, handle),
+                other => return Err(first_error(other)),
+            };
 
         let compute = move |service: &SessionService, steps: &Steps<'_>| {
             handle.compute(&service.server.schema, steps)
@@ -64,8 +64,11 @@ impl ClientSession {
         let replaced = usize::try_from(view.changed_bytes).unwrap_or(usize::MAX);
 
         if replaced > READ_COPY_FREE_BYTES.max(length / 4)
-            && let Some(Answer::Earlier(_, handle)) =
-                self.service.agent.request(SessionEvent::Earlier(RevisionName::Back(1))).await
+            && let Some(Answer::EarlierRevision(_, handle)) = self
+                .service
+                .agent
+                .request(SessionEvent::EarlierRevision(RevisionName::Back(1)))
+                .await
             && let Some(previous) = handle.in_memory()
         {
             return previous.view(&view.cluster.node_name);

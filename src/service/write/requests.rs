@@ -18,7 +18,7 @@ use crate::service::write::commit::changes_running;
 use crate::service::write::flip::SiteFlip;
 use crate::service::write::restoring::pass_on;
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
-use quorate_cluster::agent::event::{Answer, Fresh, SessionEvent};
+use quorate_cluster::agent::event::{Answer, Entropy, SessionEvent};
 use quorate_cluster::limits::OWN_VERDICT_WAIT_MS;
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::ages::{ClientEtags, Versions};
@@ -290,8 +290,14 @@ impl ClientSession {
         })?;
 
         let RequestOptions { save, message_id, transaction, scope, memory, .. } = options;
-        let event =
-            SessionEvent::Cluster { session, message_id, request, transaction, scope, fresh };
+        let event = SessionEvent::Cluster {
+            session,
+            message_id,
+            request,
+            transaction,
+            scope,
+            entropy: fresh,
+        };
         self.submit(access, event, save, memory).await
     }
 
@@ -418,8 +424,8 @@ enum FreshError {
 }
 
 /// Creates the random bytes and keys that the agent cannot create.
-fn fresh_for(request: &ClusterRequest) -> Result<Fresh, FreshError> {
-    let mut fresh = Fresh { random: random::bytes()?, authority: None, host_keys: None };
+fn fresh_for(request: &ClusterRequest) -> Result<Entropy, FreshError> {
+    let mut fresh = Entropy { random: random::bytes()?, authority: None, host_keys: None };
     match request {
         ClusterRequest::SetHostKeys { are_new: true } => {
             fresh.host_keys = Some(Arc::new(host_keys::generate()?));

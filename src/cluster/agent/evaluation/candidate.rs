@@ -14,7 +14,7 @@ use quorate_model::yang::validate::{Before, TreeBefore, check_whens};
 
 impl Evaluation {
     /// Returns the candidate after the edit, if the rights in `limits` permit it.
-    pub(super) fn edited(
+    pub(super) fn edit_candidate(
         &self,
         running: &DiffBase<'_>,
         request: &CandidateEdit,
@@ -51,10 +51,10 @@ impl Evaluation {
 
         // A `when` can be false only because of a node that the commit will remove. So a candidate
         // that is valid as a whole is never refused.
-        let false_whens = self.follow_whens(&earlier, request, &mut candidate, steps)?;
+        let false_whens = self.remove_false_whens(&earlier, request, &mut candidate, steps)?;
         if *is_tested || !false_whens.is_empty() {
             let explicit = || Ok(candidate.explicit().clone());
-            if let Err(errors) = self.settled(running, candidate.tree(), &explicit, steps)? {
+            if let Err(errors) = self.settle_tree(running, candidate.tree(), &explicit, steps)? {
                 return Ok(Err(fault::from_data_errors(if *is_tested {
                     errors
                 } else {
@@ -74,7 +74,7 @@ impl Evaluation {
 
     /// Deletes the nodes of earlier edits whose `when` this edit has made false. Returns the errors
     /// for its own nodes with a false `when` (RFC 7950, 8.3.2).
-    fn follow_whens(
+    fn remove_false_whens(
         &self,
         earlier: &DiffBase<'_>,
         request: &CandidateEdit,

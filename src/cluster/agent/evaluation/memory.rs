@@ -1,7 +1,7 @@
 //! Says which evaluations a shortage of memory may end.
 
-use super::{Evaluation, Outcome, Subject};
-use crate::agent::asked::{ForLeader, RequestedChange};
+use super::{Evaluation, EvaluationKind, Outcome};
+use crate::agent::asked::{RequestedChange, WireRequest};
 use crate::agent::capacity::forwarded_bytes;
 use crate::replication::message::RequestBody;
 use quorate_model::base::growth::NoMemory;
@@ -14,37 +14,37 @@ const MEMORY_OF_ORDERED_ENTRY: usize = 400;
 impl Evaluation {
     /// Returns whether it has an outcome even if its steps end early.
     pub fn ends_without_steps(&self) -> bool {
-        matches!(self.subject, Subject::Arrived(_))
+        matches!(self.kind, EvaluationKind::DecodeEntries(_))
     }
 
     /// Returns false for work on committed data, and for changes that the agent must make itself.
     pub fn may_be_refused(&self) -> bool {
-        match &self.subject {
-            Subject::Change { change, .. } => matches!(
+        match &self.kind {
+            EvaluationKind::Change { change, .. } => matches!(
                 **change,
                 RequestedChange::Edit(_)
                     | RequestedChange::Candidate { .. }
                     | RequestedChange::Validate(_)
                     | RequestedChange::Restore(_)
             ),
-            Subject::Candidate(_) | Subject::Amendment { .. } => true,
+            EvaluationKind::Candidate(_) | EvaluationKind::Amendment { .. } => true,
             // An earlier copy of a request may still be committed.
-            Subject::ToLeader(_, on_way) => on_way.is_new,
-            Subject::FromMember { .. } | Subject::Arrived(_) => false,
+            EvaluationKind::EncodeRequest(_, on_way) => on_way.is_first_send,
+            EvaluationKind::DecodeRequest { .. } | EvaluationKind::DecodeEntries(_) => false,
         }
     }
 
     /// Returns whether it brings an earlier revision back.
     pub fn restores(&self) -> bool {
-        let Subject::Change { change, .. } = &self.subject else { return false };
+        let EvaluationKind::Change { change, .. } = &self.kind else { return false };
         matches!(**change, RequestedChange::Restore(_))
     }
 
     /// Returns its outcome if memory is short.
-    pub fn refusal(&self) -> Outcome {
+    pub fn out_of_memory_outcome(&self) -> Outcome {
         let errors = vec![NoMemory.into()];
-        if matches!(self.subject, Subject::ToLeader(..)) {
-            return Outcome::ForLeader(ForLeader::Errors(errors));
+        if matches!(self.kind, EvaluationKind::EncodeRequest(..)) {
+            return Outcome::WireRequest(WireRequest::Errors(errors));
         }
         Outcome::Errors(errors)
     }
@@ -56,14 +56,14 @@ impl Evaluation {
             // The log copies the bytes.
             Outcome::Change(change) => change.difference.bytes.len(),
             // The request is encoded, and comes back as a log entry.
-            Outcome::ForLeader(ForLeader::Request(request)) => {
+            Outcome::WireRequest(WireRequest::Request(request)) => {
                 let ordered = self.ordered_entries(&request.body);
                 forwarded_bytes(&request.body) + ordered * MEMORY_OF_ORDERED_ENTRY
             }
-            Outcome::ForLeader(ForLeader::Errors(_) | ForLeader::Nothing)
+            Outcome::WireRequest(WireRequest::Errors(_) | WireRequest::Nothing)
             | Outcome::Candidate(..)
-            | Outcome::Content(_)
-            | Outcome::Arrived(_)
+            | Outcome::DecodedRequest(_)
+            | Outcome::DecodedEntry(_)
             | Outcome::Errors(_) => 0,
         }
     }

@@ -10,14 +10,15 @@ pub(super) mod owners;
 pub(super) mod purpose;
 pub mod queue;
 
-use crate::agent::access::{Requester, check_operation_of};
+use crate::agent::access::{Requester, check_change_operation};
 use crate::agent::asked::{
-    ForLeader, LeaderRequest, LocalRunning, OnWay, RequestContent, RequestedChange, read_body,
+    Forwarding, LeaderRequest, LocalRunning, RequestContent, RequestedChange, WireRequest,
+    decode_body,
 };
-use crate::agent::evaluated::{Arrival, Difference, Evaluated, ReadEntry};
-use crate::agent::evaluation::owners::Author;
+use crate::agent::evaluated::{DecodedEntry, EncodedChange, EvaluatedChange, ReceivedEntries};
+use crate::agent::evaluation::owners::ChangeAuthor;
 use crate::agent::fault;
-use crate::agent::views::{Indexes, OtherViews, SpreadChange, Views};
+use crate::agent::views::{ChangeView, EffectOnViews, Indexes, OtherViews};
 use crate::limits::NACM_RULES_MAX;
 use crate::replication::message::RequestBody;
 use crate::replication::revisions::RevisionHandle;
@@ -54,7 +55,7 @@ pub struct Evaluation {
     pub(super) schema: Arc<Schema>,
     /// The revision of running on which the change is evaluated.
     pub(super) base: Revision,
-    pub(super) views: Views,
+    pub(super) views: ChangeView,
     /// The view in which the change is made.
     pub(super) before: Tree,
     /// The validation indexes of a revision that is close to `base`.
@@ -63,21 +64,21 @@ pub struct Evaluation {
     /// The user whose rights in `before` must permit the change, if it is checked.
     pub(super) requester: Option<Requester>,
     /// `None` unless the change can give configured subscriptions their owner.
-    pub(super) author: Option<Author>,
-    pub(super) subject: Subject,
+    pub(super) author: Option<ChangeAuthor>,
+    pub(super) kind: EvaluationKind,
     /// True if an application may still make the change valid, so that violated constraints are not final.
     pub(super) is_amendable: bool,
 }
 
 /// The change to evaluate.
 #[derive(Debug, Clone)]
-pub(super) enum Subject {
+pub(super) enum EvaluationKind {
     Change {
         change: Arc<RequestedChange>,
         /// For `RequestedChange::Restore`: the earlier revision, and the member whose view counts.
         restored: Option<(RevisionHandle, String)>,
         /// The result of an evaluation on an earlier revision.
-        earlier: Option<Arc<Evaluated>>,
+        earlier: Option<Arc<EvaluatedChange>>,
     },
     /// An amendment of a participant to a change. It is the last of `amendments`, and `after`
     /// contains the earlier ones.
@@ -88,14 +89,14 @@ pub(super) enum Subject {
     },
     Candidate(CandidateEdit),
     /// A request of this node, which must get the form for the leader.
-    ToLeader(Box<LeaderRequest>, OnWay),
+    EncodeRequest(Box<LeaderRequest>, Forwarding),
     /// The content of a request of another member, with running at the base of its candidate.
-    FromMember {
+    DecodeRequest {
         body: Box<RequestBody>,
         base: Option<Tree>,
     },
     /// Long log entries that have arrived at a follower.
-    Arrived(Arrival),
+    DecodeEntries(ReceivedEntries),
 }
 
 /// An edit of the candidate.
@@ -113,21 +114,21 @@ pub(super) struct CandidateEdit {
 /// The result of an evaluation.
 #[derive(Debug)]
 pub enum Outcome {
-    Change(Arc<Evaluated>),
+    Change(Arc<EvaluatedChange>),
     /// The edited candidate, and the rights that permitted the edit.
     Candidate(Box<Candidate>, Option<Arc<Rights>>),
     /// A request in the form for the leader.
-    ForLeader(ForLeader),
-    /// The content of a request of another member (`asked::read_body`).
-    Content(Result<Option<RequestContent>, String>),
+    WireRequest(WireRequest),
+    /// The content of a request of another member (`asked::decode_body`).
+    DecodedRequest(Result<Option<RequestContent>, String>),
     /// The last of the entries that have arrived, or the reason why one of them cannot be read.
-    Arrived(Result<Box<ReadEntry>, String>),
+    DecodedEntry(Result<Box<DecodedEntry>, String>),
     Errors(Vec<RequestError>),
 }
 
 /// The requested tree before validation, and the data that the change touched. The footprint is
 /// `None` if the result also depends on other data.
-type Requested = Result<(Tree, Option<Footprint>), Vec<RequestError>>;
+type RequestedTree = Result<(Tree, Option<Footprint>), Vec<RequestError>>;
 
 /// A validated tree with its validation index, and the data that the change touched.
 struct ValidatedChange {
@@ -141,7 +142,7 @@ impl Evaluation {
     /// Returns whether this only gives a request the form for the leader.
     #[cfg(test)]
     pub(super) fn makes_message(&self) -> bool {
-        matches!(self.subject, Subject::ToLeader(..))
+        matches!(self.kind, EvaluationKind::EncodeRequest(..))
     }
 
     /// Runs the evaluation.
@@ -149,26 +150,27 @@ impl Evaluation {
     /// # Errors
     /// Fails if the steps are used up. Then there is no result.
     pub fn run(&self, steps: &Steps<'_>) -> Result<Outcome, Stopped> {
-        let rights = self.requester.as_ref().map(|it| it.rights(&self.schema, &self.before, steps));
+        let rights =
+            self.requester.as_ref().map(|user| user.rights(&self.schema, &self.before, steps));
         let rights = rights.transpose()?.flatten();
         let limits = rights.as_deref().filter(|rights| !rights.are_unlimited());
         let before = DiffBase::new(&self.before);
-        let found = match &self.subject {
-            Subject::Change { change, earlier, .. } => {
+        let found = match &self.kind {
+            EvaluationKind::Change { change, earlier, .. } => {
                 let merged = match earlier {
-                    Some(earlier) => self.merged(change, earlier, limits, steps)?,
+                    Some(earlier) => self.merge_with_head(change, earlier, limits, steps)?,
                     None => None,
                 };
                 match merged {
                     Some(merged) => Ok(merged),
                     None => {
-                        let requested = self.permitted(&before, change, limits, steps)?;
-                        let requested = requested.map(|it| self.with_owners(it, limits));
-                        self.validated(&before, requested, steps)?
+                        let requested = self.authorize(&before, change, limits, steps)?;
+                        let requested = requested.map(|tree| self.with_owners(tree, limits));
+                        self.validate(&before, requested, steps)?
                     }
                 }
             }
-            Subject::Amendment { after, amendments, .. } => {
+            EvaluationKind::Amendment { after, amendments, .. } => {
                 let mut amended = Ok((after.clone(), None));
                 if let Some(edit) = amendments.last() {
                     edit.count(steps)?;
@@ -176,35 +178,40 @@ impl Evaluation {
                         .map(|edited| (edited.tree, None))
                         .map_err(|error| fault::from_data_errors(vec![error]));
                 }
-                let amended = amended.map(|it| self.with_owners(it, limits));
-                self.validated(&before, amended, steps)?
+                let amended = amended.map(|tree| self.with_owners(tree, limits));
+                self.validate(&before, amended, steps)?
             }
-            Subject::Candidate(edit) => {
-                let edited = self.edited(&before, edit, limits, steps)?;
-                return Ok(edited
-                    .map_or_else(Outcome::Errors, |it| Outcome::Candidate(Box::new(it), rights)));
+            EvaluationKind::Candidate(edit) => {
+                let edited = self.edit_candidate(&before, edit, limits, steps)?;
+                return Ok(edited.map_or_else(Outcome::Errors, |candidate| {
+                    Outcome::Candidate(Box::new(candidate), rights)
+                }));
             }
-            Subject::ToLeader(request, on_way) => {
-                let here = LocalRunning { revision: self.base, tree: &self.before };
-                return request.to_wire(*on_way, &self.schema, here, steps).map(Outcome::ForLeader);
+            EvaluationKind::EncodeRequest(request, forwarding) => {
+                let local = LocalRunning { revision: self.base, tree: &self.before };
+                return request
+                    .to_wire(*forwarding, &self.schema, local, steps)
+                    .map(Outcome::WireRequest);
             }
-            Subject::FromMember { body, base } => {
+            EvaluationKind::DecodeRequest { body, base } => {
                 let (body, base) = ((**body).clone(), base.clone());
-                let content = read_body(body, base, &self.schema, self.before.seed);
-                return Ok(Outcome::Content(content));
+                let content = decode_body(body, base, &self.schema, self.before.seed);
+                return Ok(Outcome::DecodedRequest(content));
             }
-            Subject::Arrived(arrival) => {
-                return Ok(Outcome::Arrived(self.read(arrival, steps).map(Box::new)));
+            EvaluationKind::DecodeEntries(arrival) => {
+                return Ok(Outcome::DecodedEntry(
+                    self.decode_entries(arrival, steps).map(Box::new),
+                ));
             }
         };
         match found {
-            Ok(found) => self.completed(&before, found, rights, steps),
+            Ok(found) => self.finish_change(&before, found, rights, steps),
             Err(errors) => Ok(Outcome::Errors(errors)),
         }
     }
 
     /// Validates the views of the other members, and adds what the log entry needs.
-    fn completed(
+    fn finish_change(
         &self,
         before: &DiffBase<'_>,
         ValidatedChange { mut after, mut index, footprint, violations }: ValidatedChange,
@@ -225,8 +232,8 @@ impl Evaluation {
             after = shared;
         }
         let others = OtherViews { schema, views, indexes, rules: self.rules };
-        let SpreadChange { result, paths, indexes, violations } =
-            others.spread(&after, diff.roots(FOOTPRINT_ROOTS_MAX), violations, steps)?;
+        let EffectOnViews { result, paths, indexes, violations } =
+            others.apply_to_views(&after, diff.roots(FOOTPRINT_ROOTS_MAX), violations, steps)?;
         if !violations.is_empty() && !self.is_amendable {
             return Ok(Outcome::Errors(violations));
         }
@@ -234,26 +241,26 @@ impl Evaluation {
         let (base_digest, result_digest) = (views.running.digest(schema), result.digest(schema));
         let only_removes = diff.only_removes();
         let limits = rights.as_deref().filter(|rights| !rights.are_unlimited());
-        Ok(Outcome::Change(Arc::new(Evaluated {
+        Ok(Outcome::Change(Arc::new(EvaluatedChange {
             base: self.base,
             views: views.clone(),
             result,
-            is_unchecked: self.is_unchecked(before, &after, limits, steps)?,
+            skips_validators: self.must_skip_validators(before, &after, limits, steps)?,
             before: self.before.clone(),
             after,
             index: violations.is_empty().then_some(index),
             violations,
             other_indexes: indexes,
             footprint,
-            difference: Difference { paths, bytes, only_removes, base_digest, result_digest },
+            difference: EncodedChange { paths, bytes, only_removes, base_digest, result_digest },
             rights,
         })))
     }
 
     /// Returns whether the change is an edit that is too short to build much anew.
     fn is_short_edit(&self) -> bool {
-        let Subject::Change { change, .. } = &self.subject else { return false };
-        matches!(&**change, RequestedChange::Edit(it) if it.count(&Steps::only(SHORT_EDIT_STEPS)).is_ok())
+        let EvaluationKind::Change { change, .. } = &self.kind else { return false };
+        matches!(&**change, RequestedChange::Edit(edit) if edit.count(&Steps::only(SHORT_EDIT_STEPS)).is_ok())
     }
 
     /// Returns the validation index for `before`.
@@ -263,14 +270,14 @@ impl Evaluation {
 
     /// Returns whether the answers of voters to a `<validate>` could reveal hidden data: the changes of
     /// others in the candidate, or how the content of the request differs from running.
-    fn is_unchecked(
+    fn must_skip_validators(
         &self,
         before: &DiffBase<'_>,
         after: &Tree,
         limits: Option<&Rights>,
         steps: &Steps<'_>,
     ) -> Result<bool, Stopped> {
-        let (Subject::Change { change, .. }, Some(rights)) = (&self.subject, limits) else {
+        let (EvaluationKind::Change { change, .. }, Some(rights)) = (&self.kind, limits) else {
             return Ok(false);
         };
         let RequestedChange::Validate(content) = &**change else { return Ok(false) };
@@ -280,15 +287,17 @@ impl Evaluation {
 
     /// Returns the requested content of running, if the rights in `limits` permit the change. Nodes
     /// that a `when` removes later need no right (RFC 8341, 3.2.5).
-    fn permitted(
+    fn authorize(
         &self,
         before: &DiffBase<'_>,
         change: &RequestedChange,
         limits: Option<&Rights>,
         steps: &Steps<'_>,
-    ) -> Result<Requested, Stopped> {
+    ) -> Result<RequestedTree, Stopped> {
         let limits = limits.filter(|_| !matches!(change, RequestedChange::Validate(..)));
-        if let Some(Err(denied)) = limits.map(|it| check_operation_of(&self.schema, it, change)) {
+        if let Some(Err(denied)) =
+            limits.map(|rights| check_change_operation(&self.schema, rights, change))
+        {
             return Ok(Err(vec![denied]));
         }
         let edit = if let RequestedChange::Edit(edit) = change { Some(&**edit) } else { None };
@@ -298,7 +307,7 @@ impl Evaluation {
                 return Ok(Err(vec![denied.into()]));
             }
         }
-        let mut requested = self.requested(change, steps)?;
+        let mut requested = self.requested_tree(change, steps)?;
         let Ok((after, _)) = &mut requested else { return Ok(requested) };
         // A file, or data from before access control, must not lock the administrators out.
         if matches!(
@@ -316,8 +325,8 @@ impl Evaluation {
         {
             return Ok(Err(vec![denied.into()]));
         }
-        let rules =
-            changed_rules(&self.schema, &self.before, after).map_or(0, |it| it.rule_count());
+        let rules = changed_rules(&self.schema, &self.before, after)
+            .map_or(0, |changed| changed.rule_count());
         if rules > NACM_RULES_MAX {
             let message = format!("/nacm can have at most {NACM_RULES_MAX} rules and rule-lists");
             return Ok(Err(vec![fault::resource_denied("quorate:too-many-rules", message)]));
@@ -326,7 +335,11 @@ impl Evaluation {
     }
 
     /// Returns the requested content of running, before it is validated.
-    fn requested(&self, change: &RequestedChange, steps: &Steps<'_>) -> Result<Requested, Stopped> {
+    fn requested_tree(
+        &self,
+        change: &RequestedChange,
+        steps: &Steps<'_>,
+    ) -> Result<RequestedTree, Stopped> {
         let (schema, before) = (&self.schema, &self.before);
         Ok(Ok(match change {
             RequestedChange::Initial(_) if self.base != Revision(0) => (before.clone(), None),
@@ -353,8 +366,8 @@ impl Evaluation {
                 }
             }
             RequestedChange::Restore(_) => {
-                let restored = match &self.subject {
-                    Subject::Change { restored: Some((recall, member)), .. } => {
+                let restored = match &self.kind {
+                    EvaluationKind::Change { restored: Some((recall, member)), .. } => {
                         match recall.compute(schema, steps)? {
                             Ok(running) => running.view(member),
                             Err(why) => return Ok(Err(vec![fault::operation_failed(why)])),
@@ -376,17 +389,17 @@ impl Evaluation {
     /// Validates the requested content. Existing nodes whose `when` has become false are removed.
     /// In that case the result depends on more than the data that the change touched, so there is
     /// no footprint.
-    fn validated(
+    fn validate(
         &self,
         before: &DiffBase<'_>,
-        requested: Requested,
+        requested: RequestedTree,
         steps: &Steps<'_>,
     ) -> Result<Result<ValidatedChange, Vec<RequestError>>, Stopped> {
         let (requested, footprint) = match requested {
             Ok(requested) => requested,
             Err(errors) => return Ok(Err(errors)),
         };
-        Ok(match self.settled(before, &requested, &|| self.explicit_nodes(steps), steps)? {
+        Ok(match self.settle_tree(before, &requested, &|| self.explicit_nodes(steps), steps)? {
             Ok((after, index)) => {
                 let footprint = footprint.filter(|_| after == requested);
                 Ok(ValidatedChange { after, index, footprint, violations: Vec::new() })
@@ -403,7 +416,7 @@ impl Evaluation {
 
     /// Makes `after` valid, or returns its errors. Calls `stated` only if the change makes a `when`
     /// false.
-    fn settled(
+    fn settle_tree(
         &self,
         before: &DiffBase<'_>,
         after: &Tree,
@@ -413,17 +426,19 @@ impl Evaluation {
         // Everything has been validated, except the first revision, which is empty, and the view of a
         // new member. But after a change of models, running may lack something, and then `<validate>`
         // must say so.
-        let known = match &self.subject {
+        let known = match &self.kind {
             _ if self.base == Revision(0) || !self.views.is_valid() => Before::Unknown,
-            Subject::Change { change, .. } if matches!(**change, RequestedChange::Validate(..)) => {
+            EvaluationKind::Change { change, .. }
+                if matches!(**change, RequestedChange::Validate(..)) =>
+            {
                 Before::MayBeIncomplete
             }
-            Subject::Change { .. }
-            | Subject::Amendment { .. }
-            | Subject::Candidate(_)
-            | Subject::ToLeader(..)
-            | Subject::FromMember { .. }
-            | Subject::Arrived(_) => Before::Valid,
+            EvaluationKind::Change { .. }
+            | EvaluationKind::Amendment { .. }
+            | EvaluationKind::Candidate(_)
+            | EvaluationKind::EncodeRequest(..)
+            | EvaluationKind::DecodeRequest { .. }
+            | EvaluationKind::DecodeEntries(_) => Before::Valid,
         };
         let found = OnceCell::new();
         let is_explicit = |path: &KeyPath| {
@@ -442,11 +457,15 @@ impl Evaluation {
 
     /// Returns the data that the request contains.
     fn explicit_nodes(&self, steps: &Steps<'_>) -> Result<ExplicitData, Stopped> {
-        let (change, amendments) = match &self.subject {
-            Subject::Change { change, .. } => (Some(&**change), &[][..]),
-            Subject::Amendment { change, amendments, .. } => (change.change(), &**amendments),
-            Subject::Candidate(edit) => return Ok(edit.candidate.explicit().clone()),
-            Subject::ToLeader(..) | Subject::FromMember { .. } | Subject::Arrived(_) => {
+        let (change, amendments) = match &self.kind {
+            EvaluationKind::Change { change, .. } => (Some(&**change), &[][..]),
+            EvaluationKind::Amendment { change, amendments, .. } => {
+                (change.change(), &**amendments)
+            }
+            EvaluationKind::Candidate(edit) => return Ok(edit.candidate.explicit().clone()),
+            EvaluationKind::EncodeRequest(..)
+            | EvaluationKind::DecodeRequest { .. }
+            | EvaluationKind::DecodeEntries(_) => {
                 return Ok(ExplicitData::nothing(self.before.seed));
             }
         };
@@ -478,10 +497,10 @@ impl Evaluation {
     ///
     /// Returns `None` if others have touched the same data, or if the merged result is not valid as
     /// it is. Then the change must be evaluated again, which also finds the errors for the reply.
-    fn merged(
+    fn merge_with_head(
         &self,
         change: &RequestedChange,
-        earlier: &Evaluated,
+        earlier: &EvaluatedChange,
         limits: Option<&Rights>,
         steps: &Steps<'_>,
     ) -> Result<Option<ValidatedChange>, Stopped> {

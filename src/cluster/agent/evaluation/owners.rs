@@ -12,13 +12,13 @@ use quorate_model::yang::tree::Tree;
 
 /// The one who makes a change.
 #[derive(Debug, Clone)]
-pub(in crate::agent) enum Author {
+pub(in crate::agent) enum ChangeAuthor {
     User(Owner),
     /// The first configuration comes from the software of the device. The owners that it names stay.
     Device(Owner),
 }
 
-impl Author {
+impl ChangeAuthor {
     /// Returns `None` if the owners stay as they are, as they do when the agent loads startup.
     pub(in crate::agent) fn for_request(
         schema: &Schema,
@@ -43,7 +43,7 @@ impl Author {
 impl Evaluation {
     /// Puts back the owners that a user has left out. That needs no right, so it precedes the check.
     pub(super) fn keep_owners(&self, after: &mut Tree) {
-        if let Some(Author::User(_)) = &self.author
+        if let Some(ChangeAuthor::User(_)) = &self.author
             && let Some(writer) = OwnerWriter::from_schema(&self.schema)
         {
             writer.keep_owners(&self.before, after);
@@ -58,7 +58,7 @@ impl Evaluation {
     ) -> (Tree, Option<Footprint>) {
         let Some(author) = &self.author else { return (after, footprint) };
         let writer = OwnerWriter::from_schema(&self.schema);
-        let Some(writer) = writer.filter(|it| it.is_concerned(&self.before, &after)) else {
+        let Some(writer) = writer.filter(|found| found.is_concerned(&self.before, &after)) else {
             return (after, footprint);
         };
 
@@ -70,8 +70,8 @@ impl Evaluation {
             None => ChangeKind::ByAdministrator,
         };
         match author {
-            Author::User(owner) => writer.take_over(&self.before, &mut after, owner, kind),
-            Author::Device(owner) => writer.adopt(&mut after, owner),
+            ChangeAuthor::User(owner) => writer.take_over(&self.before, &mut after, owner, kind),
+            ChangeAuthor::Device(owner) => writer.adopt(&mut after, owner),
         }
 
         // Another change may name a filter that this one edits, so the two cannot be merged.

@@ -1,8 +1,8 @@
 //! The purposes of evaluations that run on threads of their own.
 
-use crate::agent::asked::{ForwardedRequest, LeaderRequest, OnWay};
-use crate::agent::evaluated::Evaluated;
-use crate::agent::event::{ReplyTo, Sender};
+use crate::agent::asked::{ForwardedRequest, Forwarding, LeaderRequest};
+use crate::agent::evaluated::EvaluatedChange;
+use crate::agent::event::{ReplyTo, RequestSender};
 use crate::limits::BACKGROUND_ATTEMPTS_MAX;
 use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
 use quorate_model::base::time::Timestamp;
@@ -19,18 +19,18 @@ pub(in crate::agent) enum EvaluationPurpose {
         is_kept: bool,
     },
     /// A long request of this node, which must get the form for the leader.
-    ToLeader {
+    EncodeRequest {
         txid: TxId,
-        on_way: OnWay,
+        forwarding: Forwarding,
     },
     /// Long entries in the next frame of a member. They are read before they enter the log. This is
     /// never refused, and never waits.
-    Arrival {
+    DecodeEntries {
         from: Incarnation,
     },
     /// A provisional change of this member.
     Provisional {
-        from: Sender,
+        from: RequestSender,
         back_to: Option<Revision>,
     },
     /// The question whether the view of this member is valid.
@@ -43,9 +43,9 @@ pub(in crate::agent) enum LeaderPurpose {
     Change(Box<Attempt>),
     Validation(ValidationPurpose),
     /// An edit of the candidate of the cluster.
-    Shared(Box<LeaderRequest>),
+    SharedCandidate(Box<LeaderRequest>),
     /// A long request of another member, without its content.
-    FromMember(Box<ForwardedRequest>),
+    DecodeRequest(Box<ForwardedRequest>),
 }
 
 /// The use of the result of an evaluation for which a vote waits.
@@ -74,9 +74,9 @@ impl EvaluationPurpose {
     }
 
     /// Returns whether other changes or log entries wait for the result.
-    pub(in crate::agent) fn is_awaited(&self) -> bool {
+    pub(in crate::agent) fn blocks_others(&self) -> bool {
         match self {
-            Self::Arrival { .. } => true,
+            Self::DecodeEntries { .. } => true,
             Self::Leader(LeaderPurpose::Change(attempt)) => attempt.is_last(),
             Self::Leader(LeaderPurpose::Validation(ValidationPurpose::Merge {
                 is_last, ..
@@ -91,50 +91,50 @@ impl EvaluationPurpose {
 pub(in crate::agent) struct Attempt {
     pub(in crate::agent) request: LeaderRequest,
     /// The number of times that it was evaluated on a thread of its own.
-    pub(in crate::agent) times: u32,
+    pub(in crate::agent) background_runs: u32,
     /// The result of the last attempt.
-    pub(in crate::agent) earlier: Option<Arc<Evaluated>>,
+    pub(in crate::agent) earlier: Option<Arc<EvaluatedChange>>,
     /// The number of its votes that other changes have made void.
-    pub(in crate::agent) overtaken: u32,
+    pub(in crate::agent) times_overtaken: u32,
     /// False if it must not be evaluated on the result of an open vote.
     pub(in crate::agent) may_stack: bool,
     /// True if it has waited for its voters, so that it comes before the requests that wait now.
     pub(in crate::agent) has_waited: bool,
     /// Set when it first misses a validator: the end of its whole wait for validators.
-    pub(in crate::agent) awaits_validators_until: Option<Timestamp>,
+    pub(in crate::agent) validator_deadline: Option<Timestamp>,
 }
 
 impl Attempt {
-    pub(in crate::agent) fn first(request: LeaderRequest) -> Self {
+    pub(in crate::agent) fn new(request: LeaderRequest) -> Self {
         Self {
             request,
-            times: 0,
+            background_runs: 0,
             earlier: None,
-            overtaken: 0,
+            times_overtaken: 0,
             may_stack: true,
             has_waited: false,
-            awaits_validators_until: None,
+            validator_deadline: None,
         }
     }
 
     /// Returns whether the change needed a thread of its own.
     pub(in crate::agent) fn is_costly(&self) -> bool {
-        self.times > 0
+        self.background_runs > 0
     }
 
     /// Returns the attempt for the time of a vote. Its evaluations are counted anew.
     pub(in crate::agent) fn for_slot(self) -> Self {
-        Self { times: 0, earlier: None, ..self }
+        Self { background_runs: 0, earlier: None, ..self }
     }
 
     /// Counts a merge on a thread of its own. Returns whether it is the last one.
     pub(in crate::agent) fn count_merge(&mut self) -> bool {
-        self.times = self.times.saturating_add(1);
-        self.times >= BACKGROUND_ATTEMPTS_MAX
+        self.background_runs = self.background_runs.saturating_add(1);
+        self.background_runs >= BACKGROUND_ATTEMPTS_MAX
     }
 
     /// Returns whether the next evaluation on a thread of its own is the last one.
     pub(in crate::agent) fn is_last(&self) -> bool {
-        self.times.saturating_add(1) >= BACKGROUND_ATTEMPTS_MAX
+        self.background_runs.saturating_add(1) >= BACKGROUND_ATTEMPTS_MAX
     }
 }

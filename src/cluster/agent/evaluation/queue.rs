@@ -3,10 +3,10 @@
 use crate::agent::context::Core;
 use crate::agent::effects::{Effects, StartedEvaluation};
 use crate::agent::evaluation::purpose::EvaluationPurpose;
-use crate::agent::evaluation::{Evaluation, Outcome, Subject};
+use crate::agent::evaluation::{Evaluation, EvaluationKind, Outcome};
 use crate::agent::fault;
-use crate::agent::notice::Notice;
-use crate::agent::views::Views;
+use crate::agent::notice::RoleEvent;
+use crate::agent::views::ChangeView;
 use crate::limits::{EVALUATIONS_MAX, TX_QUEUE_MAX};
 use quorate_model::base::ids::{Revision, SessionKey};
 use serde::{Deserialize, Serialize};
@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// change never waits, because all other changes wait for it.
 #[derive(Default)]
 pub(in crate::agent) struct Evaluations {
-    last: u64,
+    last_id: u64,
     /// `None` if the evaluation was stopped and its thread has not ended yet.
     running: BTreeMap<EvaluationId, Option<EvaluationPurpose>>,
     waiting: VecDeque<WaitingEvaluation>,
@@ -48,15 +48,15 @@ impl Evaluations {
         purpose: EvaluationPurpose,
         evaluation: Evaluation,
     ) -> Result<EvaluationId, EvaluationPurpose> {
-        let is_arrival = matches!(purpose, EvaluationPurpose::Arrival { .. });
+        let is_arrival = matches!(purpose, EvaluationPurpose::DecodeEntries { .. });
         if self.waiting.len() >= TX_QUEUE_MAX && !is_arrival {
             return Err(purpose);
         }
 
-        self.last = self.last.saturating_add(1);
-        let id = EvaluationId(self.last);
+        self.last_id = self.last_id.saturating_add(1);
+        let id = EvaluationId(self.last_id);
         let waiting = WaitingEvaluation { id, purpose, evaluation };
-        if waiting.purpose.is_awaited() || self.running.len() < EVALUATIONS_MAX {
+        if waiting.purpose.blocks_others() || self.running.len() < EVALUATIONS_MAX {
             self.begin(effects, waiting);
         } else {
             self.waiting.push_back(waiting);
@@ -124,7 +124,7 @@ impl Evaluations {
 }
 
 /// Returns the outcome of an evaluation that `Evaluations::start` has refused.
-pub(in crate::agent) fn refused_outcome() -> Outcome {
+pub(in crate::agent) fn queue_full_outcome() -> Outcome {
     Outcome::Errors(vec![fault::queue_full()])
 }
 
@@ -136,15 +136,15 @@ impl Core {
         evaluation: Evaluation,
     ) {
         if let Err(purpose) = self.evaluations.start(&mut self.effects, purpose, evaluation) {
-            self.notices.push(Notice::EvaluationRefused(purpose));
+            self.role_events.push(RoleEvent::EvaluationRefused(purpose));
         }
     }
 
     pub(in crate::agent) fn evaluation_on(
         &self,
         base: Revision,
-        views: Views,
-        subject: Subject,
+        views: ChangeView,
+        kind: EvaluationKind,
     ) -> Evaluation {
         let (schema, before, indexes) =
             (Arc::clone(&self.schema), views.view(), self.indexes.clone());
@@ -158,17 +158,17 @@ impl Core {
             requester: None,
             author: None,
             is_amendable: false,
-            subject,
+            kind,
         }
     }
 
     /// Returns the input for an evaluation in the view of this member, as far as the log is applied.
-    pub(in crate::agent) fn evaluation_here(&self, subject: Subject) -> Evaluation {
-        self.evaluation_on(self.state.revision, Views::new(&self.state, self.own_name()), subject)
+    pub(in crate::agent) fn evaluation_on_applied(&self, kind: EvaluationKind) -> Evaluation {
+        self.evaluation_on(self.state.revision, ChangeView::new(&self.state, self.own_name()), kind)
     }
 
     /// Updates the validation index to running, or to the head if this node leads.
-    pub(in crate::agent) fn follow_with_index(&mut self) {
+    pub(in crate::agent) fn update_validation_index(&mut self) {
         let state = self.head.state().unwrap_or(&self.state);
         if state.previous_schema.is_none() {
             let running = state.view(self.parameters.incarnation);

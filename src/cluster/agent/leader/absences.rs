@@ -15,33 +15,37 @@ use std::sync::Arc;
 
 /// The validators that changes have missed in this term, and the changes that wait for them.
 #[derive(Default)]
-pub(super) struct Absences {
+pub(super) struct ValidatorWaits {
     /// The end of the wait for each validator. After it, changes are refused at once.
-    awaited_until: BTreeMap<String, Timestamp>,
+    deadlines: BTreeMap<String, Timestamp>,
     waiting: Vec<WaitingChange>,
 }
 
 struct WaitingChange {
     attempt: Attempt,
     missing: MissingValidators,
-    until: Timestamp,
+    deadline: Timestamp,
 }
 
-impl Absences {
+impl ValidatorWaits {
     /// Returns when the next change is refused.
     pub(super) fn deadline(&self) -> Option<Timestamp> {
-        self.waiting.iter().map(|change| change.until).min()
+        self.waiting.iter().map(|change| change.deadline).min()
     }
 
     /// Ends the absence of the validators that have taken part in a vote.
-    pub(super) fn end(&mut self, present: &BTreeSet<String>) {
-        self.awaited_until.retain(|name, _| !present.contains(name));
+    pub(super) fn mark_present(&mut self, present: &BTreeSet<String>) {
+        self.deadlines.retain(|name, _| !present.contains(name));
     }
 
     /// Removes the changes of a session, and returns their ids.
     pub(super) fn drop_changes_of(&mut self, session: SessionKey) -> Vec<TxId> {
-        let is_its = |change: &mut WaitingChange| change.attempt.request.session() == Some(session);
-        self.waiting.extract_if(.., is_its).map(|change| change.attempt.request.txid()).collect()
+        let is_of_session =
+            |change: &mut WaitingChange| change.attempt.request.session() == Some(session);
+        self.waiting
+            .extract_if(.., is_of_session)
+            .map(|change| change.attempt.request.txid())
+            .collect()
     }
 }
 
@@ -54,27 +58,28 @@ impl LeaderRole {
         missing: MissingValidators,
     ) {
         let now = ctx.now.monotonic;
-        let absences = &mut self.decisions.absences;
+        let waits = &mut self.term_state.validator_waits;
 
         // A validator that restarts in a loop must not hold a change for ever.
         let longest_ms = missing.values().copied().max().unwrap_or_default();
-        let mut until = *attempt.awaits_validators_until.get_or_insert(now.plus_ms(longest_ms));
+        let mut until = *attempt.validator_deadline.get_or_insert(now.plus_ms(longest_ms));
         for (name, deadline_ms) in &missing {
-            let awaited = absences.awaited_until.entry(name.clone());
+            let awaited = waits.deadlines.entry(name.clone());
             until = until.min(*awaited.or_insert(now.plus_ms(*deadline_ms)));
         }
 
-        if until <= now || absences.waiting.len() >= TX_QUEUE_MAX {
+        if until <= now || waits.waiting.len() >= TX_QUEUE_MAX {
             let error = fault::validators_missing(missing.keys());
             return self.abort(ctx, attempt.request.txid(), vec![error]);
         }
-        absences.waiting.push(WaitingChange { attempt, missing, until });
+        waits.waiting.push(WaitingChange { attempt, missing, deadline: until });
     }
 
     /// Refuses the changes whose validators have not returned in time.
     pub(super) fn refuse_overdue_changes(&mut self, ctx: &mut AgentContext) {
-        let is_overdue = |change: &mut WaitingChange| change.until <= ctx.now.monotonic;
-        let overdue = Vec::from_iter(self.decisions.absences.waiting.extract_if(.., is_overdue));
+        let is_overdue = |change: &mut WaitingChange| change.deadline <= ctx.now.monotonic;
+        let overdue =
+            Vec::from_iter(self.term_state.validator_waits.waiting.extract_if(.., is_overdue));
         for WaitingChange { attempt, missing, .. } in overdue {
             let error = fault::validators_missing(missing.keys());
             self.abort(ctx, attempt.request.txid(), vec![error]);
@@ -82,29 +87,31 @@ impl LeaderRole {
     }
 
     /// Handles the news of a member about one of its validators.
-    pub(in crate::agent) fn hear_of_validator(
+    pub(in crate::agent) fn on_validator_status(
         &mut self,
         ctx: &mut AgentContext,
         ValidatorStatus { name, is_back }: ValidatorStatus,
     ) {
         let head = ctx.head.state();
-        if !head.is_some_and(|head| ctx.validator_copies(head).any(|copy| copy.name == name)) {
+        if !head
+            .is_some_and(|head| ctx.validator_instances(head).any(|instance| instance.name == name))
+        {
             return;
         }
 
-        let awaited_until = &mut self.decisions.absences.awaited_until;
+        let deadlines = &mut self.term_state.validator_waits.deadlines;
         if is_back {
-            awaited_until.remove(&name);
+            deadlines.remove(&name);
             self.retry_waiting_changes(ctx);
         } else {
             // A change has just waited for its whole deadline.
-            awaited_until.insert(name, ctx.now.monotonic);
+            deadlines.insert(name, ctx.now.monotonic);
         }
     }
 
     /// Evaluates the waiting changes again, because a validator may be back, released or withdrawn.
     pub(in crate::agent) fn retry_waiting_changes(&mut self, ctx: &mut AgentContext) {
-        let waiting = std::mem::take(&mut self.decisions.absences.waiting);
+        let waiting = std::mem::take(&mut self.term_state.validator_waits.waiting);
         if waiting.is_empty() {
             return;
         }
@@ -113,6 +120,6 @@ impl LeaderRole {
             self.validations
                 .push_blocked(BlockedRequest { attempt, validators: Some(Arc::default()) });
         }
-        self.next_work(ctx);
+        self.process_queue(ctx);
     }
 }

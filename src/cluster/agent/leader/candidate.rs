@@ -1,15 +1,15 @@
 //! Decides the requests on the candidate of the cluster, one after the other (PROTOCOL Q1 to Q8).
 
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange, ValidatedContent};
-use crate::agent::candidate_memory::{OldBaseWatch, WatchedCandidate};
+use crate::agent::candidate_memory::{MonitoredCandidate, OldBaseMonitor};
 use crate::agent::fault;
-use crate::agent::head::NotProposed;
+use crate::agent::head::ProposalError;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::candidate_edits::EditStart;
 use crate::agent::leader::conditions::holds_its_locks;
 use crate::agent::leader::proposals::propose;
-use crate::agent::leader::subjects::undone;
-use crate::agent::leader::transactions::{Decided, decide};
+use crate::agent::leader::subjects::rollback_change;
+use crate::agent::leader::transactions::{ProposalResult, propose_decision};
 use crate::agent::status::lock_holder;
 use crate::agent::surroundings::AgentContext;
 use crate::level::{FeatureLevel, ONE_CANDIDATE};
@@ -42,12 +42,12 @@ pub(super) struct CandidateQueue {
     pub(super) edit_start: EditStart,
     /// The validation index after the last edit, while the candidate has edits.
     pub(super) index: Option<Index>,
-    old_base: OldBaseWatch,
+    old_base: OldBaseMonitor,
 }
 
 impl CandidateQueue {
     /// Returns false if too many requests wait.
-    pub(super) fn add(&mut self, request: LeaderRequest) -> bool {
+    pub(super) fn push(&mut self, request: LeaderRequest) -> bool {
         let has_space = self.waiting.len() < TX_QUEUE_MAX;
         self.waiting.extend(has_space.then_some(request));
         has_space
@@ -58,7 +58,7 @@ impl CandidateQueue {
         self.current
     }
 
-    pub(super) fn next(&mut self) -> Option<LeaderRequest> {
+    pub(super) fn pop_next(&mut self) -> Option<LeaderRequest> {
         let next = self.waiting.pop_front();
         self.current = next.as_ref().map(LeaderRequest::txid);
         next
@@ -72,7 +72,7 @@ pub(super) fn candidate_for(
     head: &State,
     request: &LeaderRequest,
 ) -> SharedCandidate {
-    let member = request.member(head);
+    let member = request.view_owner(head);
     let Some(shared) = head.candidate.as_deref() else {
         let unedited = Candidate::new(head.revision, &head.running.view(member));
         return SharedCandidate::new(member.into(), unedited);
@@ -86,15 +86,18 @@ pub(super) fn candidate_for(
 }
 
 /// Checks that the session may change the candidate (RFC 6241, 7.5 and 8.3.4.2).
-pub(super) fn may_change(head: &State, request: &LeaderRequest) -> Result<(), RequestError> {
-    if !request.session().is_some_and(|it| head.is_alive(it)) {
+pub(super) fn check_candidate_access(
+    head: &State,
+    request: &LeaderRequest,
+) -> Result<(), RequestError> {
+    if !request.session().is_some_and(|session| head.is_alive(session)) {
         return Err(fault::operation_failed("the session is over"));
     }
     if !holds_its_locks(head, request) {
         return Err(fault::lock_lost());
     }
     let foreign =
-        head.lock(LockTarget::Candidate).filter(|it| Some(it.session) != request.session());
+        head.lock(LockTarget::Candidate).filter(|lock| Some(lock.session) != request.session());
     foreign.map_or(Ok(()), |lock| Err(fault::locked_by("candidate", &lock_holder(head, lock))))
 }
 
@@ -104,8 +107,11 @@ pub(super) fn is_out_of_use(head: &State) -> bool {
 }
 
 /// Decides on the logged candidate, for the entry that raises the feature level to `level` (Q8).
-pub(super) fn candidate_at_raise(ctx: &AgentContext, level: FeatureLevel) -> CandidateAtRaise {
-    let head = ctx.head.deciding();
+pub(super) fn candidate_at_level_raise(
+    ctx: &AgentContext,
+    level: FeatureLevel,
+) -> CandidateAtRaise {
+    let head = ctx.head.expect_state();
     if head.level >= ONE_CANDIDATE || level < ONE_CANDIDATE {
         return CandidateAtRaise::default();
     }
@@ -113,13 +119,13 @@ pub(super) fn candidate_at_raise(ctx: &AgentContext, level: FeatureLevel) -> Can
     let raised = State { level, ..head.clone() };
     CandidateAtRaise {
         stays: ctx.shares_candidate_in(head) && ctx.shares_candidate_in(&raised),
-        lost_edits: ctx.losses.logged_in(head),
+        lost_edits: ctx.candidate_losses.logged_losses(head),
     }
 }
 
 /// Empties the logged candidate at the start of a single node. Returns whether that is proposed.
 pub(in crate::agent) fn discard_unsaved(ctx: &mut AgentContext) -> bool {
-    let Some(mut unchanged) = undone(ctx) else { return false };
+    let Some(mut unchanged) = rollback_change(ctx) else { return false };
     let nothing = Tree::default();
     Arc::make_mut(&mut unchanged).difference.bytes =
         encode_difference(&nothing, &nothing, &*ctx.schema);
@@ -129,21 +135,21 @@ pub(in crate::agent) fn discard_unsaved(ctx: &mut AgentContext) -> bool {
     let comment = "discarded the changes in the candidate at the start";
     let request = LeaderRequest::for_task(ctx, Task::InitialConfiguration, comment, change);
     let request = LeaderRequest { empties_candidate: true, ..request };
-    matches!(decide(ctx, &request, unchanged, None, None), Decided::Proposed)
+    matches!(propose_decision(ctx, &request, unchanged, None, None), ProposalResult::Proposed)
 }
 
 /// Proposes an update that no client has requested.
-fn propose_update(ctx: &mut AgentContext, update: CandidateUpdate) -> Result<(), NotProposed> {
+fn propose_update(ctx: &mut AgentContext, update: CandidateUpdate) -> Result<(), ProposalError> {
     let (author, at) = (Author::Agent(Task::Candidate), ctx.now.wall);
-    let request = ctx.request_head(author, SmolStr::default(), at);
+    let request = ctx.next_request_header(author, SmolStr::default(), at);
     propose(ctx, Body::CandidateUpdate { request, update }).map(drop)
 }
 
 /// Lets the next edit begin a whole change, because a client is about to learn of the loss (Q6).
 fn report_loss(ctx: &mut AgentContext) {
-    ctx.losses.logged_edits.notice();
+    ctx.candidate_losses.logged_edits.notice();
 
-    let is_unnoticed = matches!(ctx.head.deciding().lost_edits, LostEdits::Unnoticed(_));
+    let is_unnoticed = matches!(ctx.head.expect_state().lost_edits, LostEdits::Unnoticed(_));
     if is_unnoticed && let Err(error) = propose_update(ctx, CandidateUpdate::LossReported) {
         // The next commit then gets the same error.
         logging::debug!(%error, "could not record that a client knows of discarded edits");
@@ -152,32 +158,34 @@ fn report_loss(ctx: &mut AgentContext) {
 
 impl LeaderRole {
     /// Begins the requests on the candidate of the cluster whose turn it is.
-    pub(in crate::agent) fn go_on_with_shared(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn process_candidate_queue(&mut self, ctx: &mut AgentContext) {
         self.limit_old_base(ctx);
-        while let Some(request) = self.next_on_candidate(&ctx.head) {
+        while let Some(request) = self.next_candidate_request(&ctx.head) {
             let txid = request.txid();
-            if let Err(error) = self.begin_on_candidate(ctx, request) {
+            if let Err(error) = self.start_candidate_request(ctx, request) {
                 self.abort(ctx, txid, vec![error]);
             }
         }
     }
 
-    fn begin_on_candidate(
+    fn start_candidate_request(
         &mut self,
         ctx: &mut AgentContext,
         request: LeaderRequest,
     ) -> Result<(), RequestError> {
-        let (Some(head), RequestContent::Shared(content)) =
+        let (Some(head), RequestContent::SharedCandidate(content)) =
             (ctx.head.state(), request.content.clone())
         else {
             return Ok(());
         };
-        let permission = may_change(head, &request);
+        let permission = check_candidate_access(head, &request);
 
         let commits =
             matches!(content, SharedRequest::Commit { .. } | SharedRequest::CopyToRunning);
         let needs_edits = commits || content == SharedRequest::Validate;
-        if let Some(cause) = ctx.losses.logged_in(head).cause().filter(|_| needs_edits) {
+        if let Some(cause) =
+            ctx.candidate_losses.logged_losses(head).cause().filter(|_| needs_edits)
+        {
             if commits {
                 permission?;
             }
@@ -188,9 +196,9 @@ impl LeaderRole {
         match content {
             // Only the raise of the feature level ends the lock of an open session (Q8).
             SharedRequest::Unlock if has_lost_candidate_lock(head, &request) => {
-                self.unchanged(ctx, request.txid());
+                self.reply_unchanged(ctx, request.txid());
             }
-            SharedRequest::Unlock => self.evaluate_unlock(ctx, &request, LockTarget::Candidate),
+            SharedRequest::Unlock => self.handle_unlock(ctx, &request, LockTarget::Candidate),
             SharedRequest::Discard => {
                 permission?;
                 self.propose_discard(ctx, &request);
@@ -198,10 +206,10 @@ impl LeaderRole {
             _ if is_out_of_use(head) => {
                 return Err(fault::candidate_discarded(LossCause::Replaced));
             }
-            SharedRequest::Lock => self.evaluate_lock(ctx, &request, LockTarget::Candidate),
+            SharedRequest::Lock => self.handle_lock(ctx, &request, LockTarget::Candidate),
             SharedRequest::Edit { .. } => {
                 permission?;
-                self.edit_shared(ctx, request);
+                self.evaluate_candidate_edit(ctx, request);
             }
             SharedRequest::Validate => self.submit_candidate(ctx, request, |candidate| {
                 let (tree, explicit) = (candidate.tree().clone(), candidate.explicit().clone());
@@ -229,30 +237,30 @@ impl LeaderRole {
         request: LeaderRequest,
         change: impl FnOnce(Candidate) -> RequestedChange,
     ) {
-        let head = ctx.head.deciding();
+        let head = ctx.head.expect_state();
         let SharedCandidate { member, candidate, rollback: rollback_state, .. } =
             candidate_for(ctx, head, &request);
         let candidate = rollback_state.to_commit(&ctx.schema, &candidate, request.session());
 
         let request = LeaderRequest {
-            empties_candidate: !request.test_only && may_change(head, &request).is_ok(),
+            empties_candidate: !request.test_only && check_candidate_access(head, &request).is_ok(),
             view: head.running.layout().map(|_| member),
             content: RequestContent::from_change(change(candidate)),
             ..request
         };
-        self.submit(ctx, request);
+        self.start_or_enqueue(ctx, request);
     }
 
     /// Proposes the end of the changes, if there are any.
     pub(super) fn propose_discard(&mut self, ctx: &mut AgentContext, request: &LeaderRequest) {
         let is_empty = |head: &State| {
-            head.candidate.is_none() && ctx.losses.logged_in(head) == LostEdits::None
+            head.candidate.is_none() && ctx.candidate_losses.logged_losses(head) == LostEdits::None
         };
         if ctx.head.state().is_some_and(is_empty) {
-            return self.unchanged(ctx, request.txid());
+            return self.reply_unchanged(ctx, request.txid());
         }
 
-        let body = Body::Candidate { request: request.head.clone(), step: None };
+        let body = Body::Candidate { request: request.header.clone(), step: None };
         self.propose_or_abort(ctx, request, body);
     }
 
@@ -267,9 +275,9 @@ impl LeaderRole {
             return;
         };
 
-        let watched = WatchedCandidate { member, candidate, rollback_state };
+        let monitored = MonitoredCandidate { member, candidate, rollback_state };
         let may_evict = head.level >= ONE_CANDIDATE && ctx.rules.hold(Rule::OldBaseIsEvicted);
-        if !may_evict || !queue.old_base.is_exceeded(ctx, head, watched) {
+        if !may_evict || !queue.old_base.is_exceeded(ctx, head, monitored) {
             return;
         }
 
@@ -287,6 +295,6 @@ impl LeaderRole {
 /// Returns whether the origin states a lock on the candidate that the session no longer holds.
 fn has_lost_candidate_lock(head: &State, request: &LeaderRequest) -> bool {
     let holder = head.lock(LockTarget::Candidate).map(|lock| lock.session);
-    let is_claimed = request.held.iter().any(|(target, _)| *target == LockTarget::Candidate);
+    let is_claimed = request.held_locks.iter().any(|(target, _)| *target == LockTarget::Candidate);
     is_claimed && holder != request.session()
 }

@@ -2,14 +2,14 @@
 
 use crate::agent::asked::{LeaderRequest, RequestContent};
 use crate::agent::candidate_memory::limit_on_unconfirmed_base;
-use crate::agent::capacity::{check_replicated, smallest_capacity};
+use crate::agent::capacity::{check_replicated_size, smallest_capacity};
 use crate::agent::evaluation::purpose::LeaderPurpose;
-use crate::agent::evaluation::{CandidateEdit, Outcome, Subject};
+use crate::agent::evaluation::{CandidateEdit, EvaluationKind, Outcome};
 use crate::agent::fault;
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::candidate::{candidate_for, is_out_of_use, may_change};
+use crate::agent::leader::candidate::{candidate_for, check_candidate_access, is_out_of_use};
 use crate::agent::surroundings::AgentContext;
-use crate::agent::views::Views;
+use crate::agent::views::ChangeView;
 use crate::level::ONE_CANDIDATE;
 use crate::replication::candidate::{CandidateUpdate, SharedCandidate, SharedRequest};
 use crate::replication::candidate_step::{CandidateStep, ExplicitForm, StepBase};
@@ -60,7 +60,7 @@ fn candidate_to_edit(
     request: &LeaderRequest,
     edit: &Edit,
 ) -> Result<SharedCandidate, RequestError> {
-    let head = ctx.head.deciding();
+    let head = ctx.head.expect_state();
     let local = head.running.layout().and_then(|layout| layout.local_part_of(&ctx.schema, edit));
 
     // Below this level, a move to another view logs all edits again.
@@ -70,7 +70,7 @@ fn candidate_to_edit(
     }
 
     let shared = candidate_for(ctx, head, request);
-    let is_foreign = shared.member != request.member(head);
+    let is_foreign = shared.member != request.view_owner(head);
     match local.filter(|_| is_foreign && ctx.rules.hold(Rule::EditStaysLocal)) {
         Some(path) => Err(fault::other_local_changes(&shared.member, &path)),
         None => Ok(shared),
@@ -101,12 +101,12 @@ fn earlier_candidate(
 ///
 /// # Errors
 /// A member lacks the memory or the disk space for it.
-fn entry_for(
+fn entry_for_edit(
     ctx: &mut AgentContext,
     request: &LeaderRequest,
     edited: SharedCandidate,
 ) -> Result<Option<Body>, RequestError> {
-    let head = ctx.head.deciding();
+    let head = ctx.head.expect_state();
     let earlier = earlier_candidate(head, request, &edited);
 
     // Without the lock, nothing shows that a candidate without changes is still in use.
@@ -124,7 +124,7 @@ fn entry_for(
     let base = StepBase { schema, running, earlier: earlier.as_ref(), form };
     let step = Box::new(CandidateStep::between(base, &edited));
 
-    check_replicated(ctx, head, step.weight(base, &edited))
+    check_replicated_size(ctx, head, step.weight(base, &edited))
         .map_err(|error| fault::not_proposed(&error))?;
     if edited.candidate.explicit_exceeds(smallest_capacity(ctx, head).0) {
         return Err(NoMemory.into());
@@ -135,7 +135,7 @@ fn entry_for(
     }
 
     ctx.free_space = ctx.free_space.without(step.bytes());
-    let request = request.head.clone();
+    let request = request.header.clone();
     Ok(Some(match form {
         ExplicitForm::Tree => Body::Candidate { request, step: Some(step) },
         ExplicitForm::Difference => {
@@ -147,8 +147,12 @@ fn entry_for(
 
 impl LeaderRole {
     /// Evaluates an edit of the candidate on the head.
-    pub(super) fn edit_shared(&mut self, ctx: &mut AgentContext, request: LeaderRequest) {
-        let RequestContent::Shared(SharedRequest::Edit { edit, is_tested }) =
+    pub(super) fn evaluate_candidate_edit(
+        &mut self,
+        ctx: &mut AgentContext,
+        request: LeaderRequest,
+    ) {
+        let RequestContent::SharedCandidate(SharedRequest::Edit { edit, is_tested }) =
             request.content.clone()
         else {
             unreachable!("the caller has matched the content")
@@ -158,7 +162,7 @@ impl LeaderRole {
             Err(error) => return self.abort(ctx, request.txid(), vec![error]),
         };
 
-        let head = ctx.core.head.deciding();
+        let head = ctx.core.head.expect_state();
         let queue = self.candidate_queue();
         queue.edit_start = EditStart {
             member: shared.member.clone(),
@@ -169,28 +173,28 @@ impl LeaderRole {
 
         let mut candidate = Box::new(shared.visible_to(request.session()).clone());
         candidate.index.clone_from(&queue.index);
-        let subject = Subject::Candidate(CandidateEdit {
+        let subject = EvaluationKind::Candidate(CandidateEdit {
             bytes_max: smallest_capacity(ctx, head).0,
             unconfirmed_bytes_max: limit_on_unconfirmed_base(ctx, head, &candidate),
             candidate,
             edit,
             is_tested,
         });
-        let views = Views::new(head, &shared.member);
+        let views = ChangeView::new(head, &shared.member);
         let mut evaluation = ctx.evaluation_on(head.revision, views, subject);
-        evaluation.requester = ctx.rights.requester(&request.identity);
+        evaluation.requester = ctx.rights_cache.requester(&request.identity);
 
-        match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
-            Ok(outcome) => self.shared_was_edited(ctx, &request, outcome),
+        match evaluation.run(&Steps::only(ctx.parameters.inline_steps_max)) {
+            Ok(outcome) => self.on_candidate_edited(ctx, &request, outcome),
             Err(Stopped) => {
-                let purpose = LeaderPurpose::Shared(Box::new(request));
+                let purpose = LeaderPurpose::SharedCandidate(Box::new(request));
                 self.evaluate_in_background(ctx, purpose, evaluation);
             }
         }
     }
 
     /// Proposes the result of an edit.
-    pub(super) fn shared_was_edited(
+    pub(super) fn on_candidate_edited(
         &mut self,
         ctx: &mut AgentContext,
         request: &LeaderRequest,
@@ -201,32 +205,32 @@ impl LeaderRole {
         let txid = request.txid();
 
         // The session may have lost its lock during a long evaluation, and the earlier edits with it.
-        if let Err(error) = may_change(head, request) {
+        if let Err(error) = check_candidate_access(head, request) {
             return self.abort(ctx, txid, vec![error]);
         }
         if is_out_of_use(head) {
             return self.abort(ctx, txid, vec![fault::candidate_discarded(LossCause::Replaced)]);
         }
         if self.candidate_queue().edit_start.is_outdated(head) {
-            return self.edit_shared(ctx, request.clone());
+            return self.evaluate_candidate_edit(ctx, request.clone());
         }
 
         match outcome {
             Outcome::Errors(errors) => self.abort(ctx, txid, errors),
             Outcome::Candidate(candidate, rights) => {
                 let bytes_max = ctx.parameters.memory.rights();
-                ctx.core.rights.keep(&request.identity, rights.as_ref(), bytes_max);
+                ctx.core.rights_cache.insert(&request.identity, rights.as_ref(), bytes_max);
 
                 if request.test_only || rights.is_some_and(|rights| rights.are_read_only()) {
-                    self.unchanged(ctx, txid);
+                    self.reply_unchanged(ctx, txid);
                 } else {
                     self.propose_edit(ctx, request, *candidate);
                 }
             }
             Outcome::Change(_)
-            | Outcome::ForLeader(_)
-            | Outcome::Content(_)
-            | Outcome::Arrived(_) => {
+            | Outcome::WireRequest(_)
+            | Outcome::DecodedRequest(_)
+            | Outcome::DecodedEntry(_) => {
                 unreachable!("an edit of a candidate leads to a candidate or to errors")
             }
         }
@@ -241,7 +245,7 @@ impl LeaderRole {
         let index = candidate.index.take();
         let edited =
             SharedCandidate::new(self.candidate_queue().edit_start.member.clone(), candidate);
-        match entry_for(ctx, request, edited) {
+        match entry_for_edit(ctx, request, edited) {
             Ok(Some(body)) => self.propose_or_abort(ctx, request, body),
             Ok(None) => self.propose_discard(ctx, request),
             Err(error) => return self.abort(ctx, request.txid(), vec![error]),

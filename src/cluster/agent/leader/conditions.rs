@@ -1,10 +1,10 @@
 //! The conditions that a change of running must meet, apart from valid data (PROTOCOL L3).
 
 use crate::agent::asked::{LeaderRequest, RequestedChange};
-use crate::agent::evaluated::{Difference, Evaluated};
+use crate::agent::evaluated::{EncodedChange, EvaluatedChange};
 use crate::agent::fault;
 use crate::agent::leader::partial;
-use crate::agent::leader::proposals::to_decide_on;
+use crate::agent::leader::proposals::decision_state;
 use crate::agent::status::{lock_holder, pending_commit};
 use crate::agent::surroundings::AgentContext;
 use crate::replication::confirmed::{ConfirmedStep, NotYours, cancel_step, commit_step};
@@ -20,15 +20,15 @@ use quorate_model::management::etags::{check_contents, check_etags};
 use quorate_model::management::member_changes::check_idle_rollback;
 
 /// Checks that a change may be made now. Returns its effect on a confirmed commit.
-pub(super) fn check_change(
+pub(super) fn check_preconditions(
     ctx: &AgentContext,
     request: &LeaderRequest,
     change: &RequestedChange,
 ) -> Result<Option<ConfirmedStep>, Vec<RequestError>> {
-    all_members_are_connected(ctx).map_err(|error| vec![error])?;
-    let head = to_decide_on(ctx).ok_or_else(|| vec![fault::no_leader()])?;
+    check_all_connected(ctx).map_err(|error| vec![error])?;
+    let head = decision_state(ctx).ok_or_else(|| vec![fault::no_leader()])?;
     check_conditions(ctx, head, request).map_err(|error| vec![error])?;
-    admit(head, request, change, ctx.rules)
+    check_locks_and_session(head, request, change, ctx.rules)
 }
 
 /// Checks the conditions on which a change depends (PROTOCOL L17).
@@ -41,7 +41,7 @@ pub(super) fn check_conditions(
         return Ok(());
     }
 
-    check_etags(&ctx.schema, &ctx.versions_of(head), &request.conditions.etags)?;
+    check_etags(&ctx.schema, &ctx.etag_versions(head), &request.conditions.etags)?;
     let member =
         request.view.as_deref().unwrap_or_else(|| head.name_of(request.txid().incarnation));
     check_contents(&ctx.schema, &head.running.view(member), &request.conditions.contents)
@@ -51,11 +51,11 @@ pub(super) fn check_conditions(
 pub(super) fn check_partial_locks(
     ctx: &AgentContext,
     request: &LeaderRequest,
-    change: &Evaluated,
+    change: &EvaluatedChange,
 ) -> Result<(), RequestError> {
     let is_validation = matches!(request.content.change(), Some(RequestedChange::Validate(_)));
     let head =
-        to_decide_on(ctx).filter(|_| !is_validation && ctx.rules.hold(Rule::PartialLocksHold));
+        decision_state(ctx).filter(|_| !is_validation && ctx.rules.hold(Rule::PartialLocksHold));
     head.map_or(Ok(()), |head| partial::check_change(&ctx.schema, head, request, change))
 }
 
@@ -64,13 +64,13 @@ pub(super) fn check_partial_locks(
 pub(super) fn has_space_for(
     ctx: &AgentContext,
     request: &LeaderRequest,
-    evaluated: &Evaluated,
+    evaluated: &EvaluatedChange,
     step: Option<&ConfirmedStep>,
 ) -> bool {
-    let undoes = request.content.change().is_some_and(RequestedChange::undoes);
+    let is_rollback = request.content.change().is_some_and(RequestedChange::is_rollback);
     let confirms = matches!(step, Some(ConfirmedStep::Confirm { .. }));
-    let ends = undoes || confirms && evaluated.difference.is_empty();
-    let Difference { bytes, only_removes, .. } = &evaluated.difference;
+    let ends = is_rollback || confirms && evaluated.difference.is_empty();
+    let EncodedChange { bytes, only_removes, .. } = &evaluated.difference;
     let bytes = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
     let is_enough =
         |space: FreeSpace| bytes < space.change || *only_removes && bytes < space.removal;
@@ -89,7 +89,7 @@ pub(super) fn check_unchanged(
         && let Some(recall) = head.revision_handle(*revision)
         && let Ok(Ok(earlier)) = recall.compute(&ctx.schema, &Steps::only(u64::MAX))
     {
-        let member = request.member(head);
+        let member = request.view_owner(head);
         return check_idle_rollback(&ctx.schema, revision.0, &earlier, &head.running, member);
     }
     Ok(())
@@ -97,7 +97,7 @@ pub(super) fn check_unchanged(
 
 /// Checks the condition of the policy `fully-synchronous`: every member is connected and has
 /// not diverged.
-fn all_members_are_connected(ctx: &AgentContext) -> Result<(), RequestError> {
+fn check_all_connected(ctx: &AgentContext) -> Result<(), RequestError> {
     let Some(head) = ctx.head.state() else { return Ok(()) };
     if head.policy != Policy::FullySynchronous {
         return Ok(());
@@ -121,7 +121,7 @@ pub(super) fn absent_member<'a>(ctx: &AgentContext, head: &'a State) -> Option<&
 
 /// Checks the conditions for every change of running: the session, the locks, and the rules for a
 /// pending confirmed commit (L3). Returns the effect of the change on a confirmed commit.
-pub(super) fn admit(
+pub(super) fn check_locks_and_session(
     head: &State,
     request: &LeaderRequest,
     change: &RequestedChange,
@@ -142,14 +142,15 @@ pub(super) fn admit(
         | RequestedChange::Restore(_) => {}
     }
 
-    let undoes = matches!(change, RequestedChange::Cancel { .. } | RequestedChange::Restore(_));
-    let passes = undoes || request.test_only || request.head.author.passes_locks();
-    if head.is_read_only && !passes && rules.hold(Rule::ReadOnlyHolds) {
+    let is_rollback =
+        matches!(change, RequestedChange::Cancel { .. } | RequestedChange::Restore(_));
+    let is_exempt = is_rollback || request.test_only || request.header.author.passes_locks();
+    if head.is_read_only && !is_exempt && rules.hold(Rule::ReadOnlyHolds) {
         return Err(vec![fault::read_only()]);
     }
 
-    let Author::Session(session) = request.head.author else {
-        return admit_of_agent(head, request).map(|()| None).map_err(|error| vec![error]);
+    let Author::Session(session) = request.header.author else {
+        return check_agent_change(head, request).map(|()| None).map_err(|error| vec![error]);
     };
     if !head.is_alive(session) {
         return Err(vec![fault::operation_failed("the session is over")]);
@@ -190,36 +191,36 @@ pub(super) fn admit(
             None => Ok(None),
         },
     };
-    step.map_err(|error| vec![not_yours(head, request, &error)])
+    step.map_err(|error| vec![pending_commit_error(head, request, &error)])
 }
 
 /// Returns whether the session holds each lock that its origin states, with the same fence.
 pub(super) fn holds_its_locks(head: &State, request: &LeaderRequest) -> bool {
-    request.held.iter().all(|(target, fence): &(LockTarget, LogIndex)| {
+    request.held_locks.iter().all(|(target, fence): &(LockTarget, LogIndex)| {
         head.lock(*target)
             .is_some_and(|lock| Some(lock.session) == request.session() && lock.fence == *fence)
     })
 }
 
 /// Checks a change that an agent requests itself.
-fn admit_of_agent(head: &State, request: &LeaderRequest) -> Result<(), RequestError> {
-    let author = request.head.author;
+fn check_agent_change(head: &State, request: &LeaderRequest) -> Result<(), RequestError> {
+    let author = request.header.author;
     if author.passes_locks() {
         Ok(())
     } else if !author.is_provisional() {
         Err(fault::operation_failed(
             "an agent must not change the configuration itself for this reason",
         ))
-    } else if head.member(request.txid().incarnation).is_none_or(|it| !it.up) {
+    } else if head.member(request.txid().incarnation).is_none_or(|member| !member.up) {
         // The participants of a member that counts as lost would not be asked.
         Err(fault::not_ready())
     } else {
-        nobody_blocks(head, None)
+        check_not_blocked(head, None)
     }
 }
 
 /// Checks that no confirmed commit is pending, and that no other session than `requester` has locked running.
-pub(super) fn nobody_blocks(
+pub(super) fn check_not_blocked(
     head: &State,
     requester: Option<SessionKey>,
 ) -> Result<(), RequestError> {
@@ -231,16 +232,18 @@ pub(super) fn nobody_blocks(
 
     partial::check_no_partial_lock(head, requester)
         .map_err(|error| fault::in_use(error.message))?;
-    pending_commit(head)
-        .map_or(Ok(()), |it| Err(fault::in_use(fault::pending_commit(&it, requester))))
+    pending_commit(head).map_or(Ok(()), |pending| {
+        Err(fault::in_use(fault::pending_commit_message(&pending, requester)))
+    })
 }
 
 /// Returns the error for a request that the pending confirmed commit does not allow. Nobody can end a
 /// persistent one without its persist-id, so a recovery session that tries to cancel it gets that id.
-fn not_yours(head: &State, request: &LeaderRequest, why: &NotYours) -> RequestError {
-    let mut error = fault::not_yours(why, pending_commit(head).as_ref(), request.session());
+fn pending_commit_error(head: &State, request: &LeaderRequest, why: &NotYours) -> RequestError {
+    let mut error =
+        fault::blocked_by_pending_commit(why, pending_commit(head).as_ref(), request.session());
     let persist_id = head.confirmed.as_ref().and_then(|pending| pending.persist_id.as_ref());
-    let cancels = request.content.change().is_some_and(RequestedChange::undoes);
+    let cancels = request.content.change().is_some_and(RequestedChange::is_rollback);
     if let Some(id) = persist_id.filter(|_| cancels && request.identity.recovery) {
         error.message += &format!(". The persist-id is \"{id}\"");
     }

@@ -4,8 +4,8 @@ use crate::agent::asked::{LeaderRequest, RequestedChange};
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::level_raise::raise_stored_level;
 use crate::agent::leader::proposals::propose;
-use crate::agent::leader::subjects::undone;
-use crate::agent::leader::transactions::decide;
+use crate::agent::leader::subjects::rollback_change;
+use crate::agent::leader::transactions::propose_decision;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::START_WAIT_MS;
 use crate::logging;
@@ -17,11 +17,11 @@ use quorate_model::base::time::{Now, Timestamp};
 
 impl LeaderRole {
     /// Carries out the duties that are due (PROTOCOL L8).
-    pub(in crate::agent) fn duties(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn run_housekeeping(&mut self, ctx: &mut AgentContext) {
         raise_stored_level(ctx);
-        roll_back_when_due(ctx);
-        self.take_confirmations(ctx);
-        self.adopt_marks(ctx);
+        roll_back_if_due(ctx);
+        self.resume_confirmations(ctx);
+        self.adopt_marked_paths(ctx);
         for (incarnation, boot) in ctx.peers.lost_members(ctx) {
             let body = Body::NodeDown { incarnation, boot, at: ctx.now.wall };
             match propose(ctx, body) {
@@ -34,25 +34,25 @@ impl LeaderRole {
                 Err(error) => logging::debug!(%error, "did not propose the loss of a member"),
             }
         }
-        self.look_after_partner(ctx);
+        self.poll_partner(ctx);
         self.update_voters(ctx);
-        self.stuck.look(ctx);
+        self.handover.poll(ctx);
     }
 
     /// Evaluates the commits that wait for the age of the confirmed commit, if it is known now.
-    fn take_confirmations(&mut self, ctx: &mut AgentContext) {
-        if self.decisions.confirmations.is_empty() || !judge_confirmed(ctx) {
+    fn resume_confirmations(&mut self, ctx: &mut AgentContext) {
+        if self.term_state.confirmations.is_empty() || !check_confirm_timeout(ctx) {
             return;
         }
-        for request in std::mem::take(&mut self.decisions.confirmations) {
-            self.submit(ctx, request);
+        for request in std::mem::take(&mut self.term_state.confirmations) {
+            self.start_or_enqueue(ctx, request);
         }
     }
 }
 
 /// Returns the time at which the pending confirmed commit times out, if this node is the
 /// leader.
-pub(in crate::agent) fn rollback_due(ctx: &AgentContext, now: Now) -> Option<Timestamp> {
+pub(in crate::agent) fn rollback_deadline(ctx: &AgentContext, now: Now) -> Option<Timestamp> {
     if ctx.node.transferring_to().is_some() {
         return None;
     }
@@ -65,27 +65,27 @@ pub(in crate::agent) fn rollback_due(ctx: &AgentContext, now: Now) -> Option<Tim
 
 /// Returns whether the age of the confirmed commit is lost: no member that has counted it is
 /// left, or this leader has no contact with any of them (PROTOCOL F29).
-fn nobody_knows_its_age(ctx: &AgentContext) -> bool {
+fn is_confirm_timer_lost(ctx: &AgentContext) -> bool {
     let Some(pending) = ctx.head.state().and_then(|head| head.confirmed.as_ref()) else {
         return false;
     };
     let own = (ctx.parameters.incarnation, ctx.parameters.boot.counter);
     let has_reported = |(member, _): &(Incarnation, u64)| {
-        ctx.peers.last_seen_at(*member).is_some_and(|at| at > ctx.head.since())
+        ctx.peers.last_seen_at(*member).is_some_and(|at| at > ctx.head.elected_at())
     };
     let silent = !pending.alive.iter().any(|alive| *alive == own || has_reported(alive));
-    let waited = ctx.now.monotonic.ms_since(ctx.head.since()) >= START_WAIT_MS;
+    let waited = ctx.now.monotonic.ms_since(ctx.head.elected_at()) >= START_WAIT_MS;
     pending.alive.is_empty() || silent && waited
 }
 
 /// Rolls the pending confirmed commit back if it has timed out. Returns false if its age is
 /// unknown, because no member that has counted it from the beginning has reported in this term.
 /// Until then, requests that may confirm it have to wait (PROTOCOL U1).
-pub(super) fn judge_confirmed(ctx: &mut AgentContext) -> bool {
+pub(super) fn check_confirm_timeout(ctx: &mut AgentContext) -> bool {
     if !ctx.rules.hold(Rule::AgeBeforeRequests) {
         return true;
     }
-    roll_back_when_due(ctx);
+    roll_back_if_due(ctx);
     let own = (ctx.parameters.incarnation, ctx.parameters.boot.counter);
     ctx.head.state().and_then(|head| head.confirmed.as_ref()).is_none_or(|pending| {
         let knows = |alive: &(Incarnation, u64)| {
@@ -95,7 +95,7 @@ pub(super) fn judge_confirmed(ctx: &mut AgentContext) -> bool {
     })
 }
 
-pub(in crate::agent) fn roll_back_when_due(ctx: &mut AgentContext) {
+pub(in crate::agent) fn roll_back_if_due(ctx: &mut AgentContext) {
     let Some(pending) = ctx.head.state().and_then(|head| head.confirmed.as_ref()) else {
         return;
     };
@@ -103,11 +103,11 @@ pub(in crate::agent) fn roll_back_when_due(ctx: &mut AgentContext) {
     // that ends the session also rolls the commit back (PROTOCOL A5).
     let is_orphan = pending.ends_with(pending.owner)
         && ctx.head.state().is_some_and(|head| !head.is_alive(pending.owner));
-    let cause = if nobody_knows_its_age(ctx) {
+    let cause = if is_confirm_timer_lost(ctx) {
         RollbackCause::Restart
     } else if is_orphan {
         RollbackCause::SessionEnd
-    } else if rollback_due(ctx, ctx.now).is_some_and(|due| ctx.now.monotonic >= due) {
+    } else if rollback_deadline(ctx, ctx.now).is_some_and(|due| ctx.now.monotonic >= due) {
         RollbackCause::Timeout
     } else {
         return;
@@ -133,8 +133,8 @@ pub(super) fn roll_back(ctx: &mut AgentContext, cause: RollbackCause) {
     };
     let change = RequestedChange::Rollback(step.clone());
     let request = LeaderRequest::for_task(ctx, Task::Rollback, comment, change);
-    if let Some(undone) = undone(ctx) {
+    if let Some(rollback) = rollback_change(ctx) {
         // If the entry cannot be proposed now, the leader tries again later.
-        decide(ctx, &request, undone, Some(step), None);
+        propose_decision(ctx, &request, rollback, Some(step), None);
     }
 }

@@ -8,10 +8,10 @@ use crate::agent::asked::{ForwardedRequest, LeaderRequest};
 use crate::agent::evaluation::purpose::{
     Attempt, EvaluationPurpose, LeaderPurpose, ValidationPurpose,
 };
-use crate::agent::evaluation::queue::{EvaluationId, refused_outcome};
-use crate::agent::evaluation::{Evaluation, Outcome, Subject};
+use crate::agent::evaluation::queue::{EvaluationId, queue_full_outcome};
+use crate::agent::evaluation::{Evaluation, EvaluationKind, Outcome};
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::queue::WaitingRequest;
+use crate::agent::leader::queue::QueuedRequest;
 use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::replication::message::RequestBody;
@@ -35,7 +35,7 @@ impl LeaderRole {
         if let Err(EvaluationPurpose::Leader(purpose)) =
             self.validations.start_evaluation(ctx, purpose, evaluation)
         {
-            self.use_result(ctx, purpose, refused_outcome());
+            self.resume_with_outcome(ctx, purpose, queue_full_outcome());
         }
     }
 
@@ -47,72 +47,78 @@ impl LeaderRole {
         body: RequestBody,
         base: Option<Tree>,
     ) {
-        let subject = Subject::FromMember { body: Box::new(body), base };
-        let evaluation = ctx.evaluation_here(subject);
-        self.evaluate_in_background(ctx, LeaderPurpose::FromMember(Box::new(request)), evaluation);
+        let subject = EvaluationKind::DecodeRequest { body: Box::new(body), base };
+        let evaluation = ctx.evaluation_on_applied(subject);
+        self.evaluate_in_background(
+            ctx,
+            LeaderPurpose::DecodeRequest(Box::new(request)),
+            evaluation,
+        );
     }
 
-    fn request_was_read(
+    fn finish_decoding(
         &mut self,
         ctx: &mut AgentContext,
         request: ForwardedRequest,
         outcome: Outcome,
     ) {
-        self.decisions.forget(request.request.txid());
+        self.term_state.forget(request.request.txid());
         // Without an outcome, the member sends the request again.
-        if let Outcome::Content(content) = outcome {
-            self.take_content(ctx, request, content);
+        if let Outcome::DecodedRequest(content) = outcome {
+            self.on_request_decoded(ctx, request, content);
         }
     }
 
     /// Uses the result of an evaluation, and goes on with the requests that have waited for it.
-    pub(in crate::agent) fn evaluation_ended(
+    pub(in crate::agent) fn on_evaluation_done(
         &mut self,
         ctx: &mut AgentContext,
         id: EvaluationId,
         purpose: LeaderPurpose,
         outcome: Outcome,
     ) {
-        let was_alone = self.validations.stop_waiting_for(id);
+        let was_exclusive = self.validations.stop_waiting_for(id);
         match purpose {
-            LeaderPurpose::Change(attempt) if !was_alone && self.validations.is_closed() => {
+            LeaderPurpose::Change(attempt) if !was_exclusive && self.validations.is_exclusive() => {
                 // It has waited for longer than the other requests.
-                self.decisions.waiting.push_front(WaitingRequest::Evaluated(*attempt, outcome));
+                self.term_state.queue.push_front(QueuedRequest::Evaluated(*attempt, outcome));
             }
             LeaderPurpose::Change(_) | LeaderPurpose::Validation(_) => {
-                self.use_result(ctx, purpose, outcome);
-                self.next_work(ctx);
+                self.resume_with_outcome(ctx, purpose, outcome);
+                self.process_queue(ctx);
             }
-            LeaderPurpose::Shared(_) | LeaderPurpose::FromMember(_) => {
-                self.use_result(ctx, purpose, outcome)
+            LeaderPurpose::SharedCandidate(_) | LeaderPurpose::DecodeRequest(_) => {
+                self.resume_with_outcome(ctx, purpose, outcome)
             }
         }
     }
 
     /// Goes on with the request or the vote that has waited for an evaluation.
-    pub(in crate::agent) fn use_result(
+    pub(in crate::agent) fn resume_with_outcome(
         &mut self,
         ctx: &mut AgentContext,
         purpose: LeaderPurpose,
         outcome: Outcome,
     ) {
         match purpose {
-            LeaderPurpose::Change(attempt) => self.take_outcome(ctx, *attempt, outcome),
+            LeaderPurpose::Change(attempt) => self.resume_change(ctx, *attempt, outcome),
             LeaderPurpose::Validation(ValidationPurpose::Amendment { slot, member }) => {
-                self.validations.amended(ctx, slot, member, outcome)
+                self.validations.on_amendment_evaluated(ctx, slot, member, outcome)
             }
             LeaderPurpose::Validation(ValidationPurpose::Merge { slot, .. }) => {
-                let end = self.validations.merged(ctx, slot, outcome);
+                let end = self.validations.on_merged(ctx, slot, outcome);
                 self.finish_validation(ctx, end);
             }
-            LeaderPurpose::Shared(request) => self.shared_was_edited(ctx, &request, outcome),
-            LeaderPurpose::FromMember(request) => self.request_was_read(ctx, *request, outcome),
+            LeaderPurpose::SharedCandidate(request) => {
+                self.on_candidate_edited(ctx, &request, outcome)
+            }
+            LeaderPurpose::DecodeRequest(request) => self.finish_decoding(ctx, *request, outcome),
         }
     }
 
     /// Uses the result of an evaluation on the head as it was. Errors are final, because they are
     /// true for a revision that was current while the client waited (PROTOCOL L11).
-    pub(super) fn take_outcome(
+    pub(super) fn resume_change(
         &mut self,
         ctx: &mut AgentContext,
         attempt: Attempt,
@@ -121,19 +127,19 @@ impl LeaderRole {
         match outcome {
             Outcome::Errors(errors) => self.abort(ctx, attempt.request.txid(), errors),
             Outcome::Change(evaluated) => {
-                ctx.core.rights.keep(
+                ctx.core.rights_cache.insert(
                     &attempt.request.identity,
                     evaluated.rights.as_ref(),
                     ctx.core.parameters.memory.rights(),
                 );
-                let times = attempt.times.saturating_add(1);
+                let background_runs = attempt.background_runs.saturating_add(1);
                 let earlier = Some(evaluated);
-                self.evaluate(ctx, Attempt { times, earlier, ..attempt });
+                self.evaluate_change(ctx, Attempt { background_runs, earlier, ..attempt });
             }
             Outcome::Candidate(..)
-            | Outcome::ForLeader(_)
-            | Outcome::Content(_)
-            | Outcome::Arrived(_) => unreachable!("a change leads to a change or to errors"),
+            | Outcome::WireRequest(_)
+            | Outcome::DecodedRequest(_)
+            | Outcome::DecodedEntry(_) => unreachable!("a change leads to a change or to errors"),
         }
     }
 
@@ -143,11 +149,13 @@ impl LeaderRole {
         ctx: &mut AgentContext,
         session: SessionKey,
     ) -> Vec<TxId> {
-        let is_its = |request: &LeaderRequest| request.session() == Some(session);
+        let is_of_session = |request: &LeaderRequest| request.session() == Some(session);
         let changes = ctx.evaluations.purposes().filter_map(EvaluationPurpose::change);
-        let stopped = changes.filter(|request| is_its(request)).map(LeaderRequest::txid).collect();
+        let stopped =
+            changes.filter(|request| is_of_session(request)).map(LeaderRequest::txid).collect();
 
-        self.validations.stop_evaluations(ctx, |purpose| purpose.change().is_some_and(is_its));
+        self.validations
+            .stop_evaluations(ctx, |purpose| purpose.change().is_some_and(is_of_session));
         stopped
     }
 }

@@ -3,7 +3,7 @@
 use crate::agent::asked::LeaderRequest;
 use crate::agent::fault;
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::conditions::{absent_member, nobody_blocks};
+use crate::agent::leader::conditions::{absent_member, check_not_blocked};
 use crate::agent::leader::proposals::propose;
 use crate::agent::status::pending_commit;
 use crate::agent::surroundings::AgentContext;
@@ -16,20 +16,20 @@ use smol_str::SmolStr;
 impl LeaderRole {
     /// Makes the nodes node-local that the YANG modules mark, once in each term. This only copies data,
     /// so it does not wait for members.
-    pub(super) fn adopt_marks(&mut self, ctx: &mut AgentContext) {
-        let Some(head) = ctx.head.state().filter(|_| !self.decisions.has_marks) else {
+    pub(super) fn adopt_marked_paths(&mut self, ctx: &mut AgentContext) {
+        let Some(head) = ctx.head.state().filter(|_| !self.term_state.has_marked_paths) else {
             return;
         };
         let is_up = head
             .member(ctx.parameters.incarnation)
-            .is_some_and(|it| it.boot == ctx.parameters.boot);
+            .is_some_and(|member| member.boot == ctx.parameters.boot);
         if !is_up || head.confirmed.is_some() {
             return;
         }
         let current = head.running.layout_paths();
         let paths = Layout::fitted(&ctx.schema, &current).paths().clone();
-        self.decisions.has_marks = paths == current || {
-            let request = ctx.core.request_head(
+        self.term_state.has_marked_paths = paths == current || {
+            let request = ctx.core.next_request_header(
                 Author::Agent(Task::Membership),
                 SmolStr::default(),
                 ctx.core.now.wall,
@@ -45,7 +45,7 @@ impl LeaderRole {
 /// # Errors
 /// The layout cannot change now, so nobody may join.
 pub(super) fn adopt_initial_layout(ctx: &mut AgentContext) -> Result<(), RequestError> {
-    let head = ctx.head.deciding();
+    let head = ctx.head.expect_state();
     if head.next_incarnation > 2 {
         return Ok(());
     }
@@ -62,11 +62,11 @@ pub(super) fn adopt_initial_layout(ctx: &mut AgentContext) -> Result<(), Request
 
     // The end of an unconfirmed commit would restore the earlier layout.
     if let Some(pending) = pending_commit(head) {
-        return Err(fault::in_use(fault::pending_commit(&pending, None)));
+        return Err(fault::in_use(fault::pending_commit_message(&pending, None)));
     }
 
     let author = Author::Agent(Task::Membership);
-    let request = ctx.core.request_head(author, SmolStr::default(), ctx.core.now.wall);
+    let request = ctx.core.next_request_header(author, SmolStr::default(), ctx.core.now.wall);
     match propose(ctx, Body::Layout { request, change: LayoutChange::Paths(paths) }) {
         Ok(_) => Ok(()),
         Err(error) => Err(fault::not_proposed(&error)),
@@ -81,7 +81,7 @@ pub(super) fn layout_change(
 ) -> Result<Option<LayoutChange>, RequestError> {
     let head = ctx.head.state().ok_or_else(fault::no_leader)?;
     // The end of an unconfirmed commit would restore the earlier layout.
-    nobody_blocks(head, request.session())?;
+    check_not_blocked(head, request.session())?;
     match change {
         LayoutChange::Paths(paths) => {
             Ok(changed_layout(ctx, head, &paths)?.map(LayoutChange::Paths))

@@ -38,14 +38,15 @@ impl LeaderRole {
             let leave = |context| MembershipChange::LeaveJoint { context };
             return propose_voter_change(ctx, leave, MemberChange::Settled);
         }
-        let may_go = |it: &Incarnation| {
-            conf.learners.contains(it) || conf.contains(*it) && !ctx.rules.hold(Rule::VotersStay)
+        let is_removable = |member: &Incarnation| {
+            conf.learners.contains(member)
+                || conf.contains(*member) && !ctx.rules.hold(Rule::VotersStay)
         };
         // The card of a pair may stay away for as long as it takes (P5).
         let seeds = &ctx.parameters.seeds;
         let timeout_ms = seeds.learner_timeout_ms.filter(|_| !seeds.is_pair());
-        if let Some(silent) =
-            timeout_ms.and_then(|ms| self.silence.lasting(ctx.now.monotonic, ms).find(may_go))
+        if let Some(silent) = timeout_ms
+            .and_then(|ms| self.silent_members.silent_for(ctx.now.monotonic, ms).find(is_removable))
         {
             return remove_silent(ctx, silent);
         }
@@ -66,17 +67,18 @@ impl LeaderRole {
             ctx.state.role_of(learner).stays_learner && ctx.rules.hold(Rule::LearnersStay)
         };
         let waiting = conf.learners.iter().copied().filter(|learner| !stays(*learner));
-        let mut ready: Vec<Incarnation> = waiting.clone().filter(|it| may_vote(ctx, *it)).collect();
+        let mut ready: Vec<Incarnation> =
+            waiting.clone().filter(|learner| is_ready_to_vote(ctx, *learner)).collect();
         let is_odd = conf.voters.len() % 2 == 1;
         let second_may_come = is_odd && ready.len() < 2 && waiting.count() > 1;
         ready.truncate(if is_odd && ready.len() > 1 { ready.len() / 2 * 2 } else { 1 });
         if !second_may_come {
-            self.decisions.waits_for_second = None;
+            self.term_state.second_learner_since = None;
         }
         if !second_may_come || ready.is_empty() {
             return ready;
         }
-        let since = *self.decisions.waits_for_second.get_or_insert(ctx.now.monotonic);
+        let since = *self.term_state.second_learner_since.get_or_insert(ctx.now.monotonic);
         let is_over = ctx.now.monotonic.ms_since(since) >= SECOND_LEARNER_WAIT_MS;
         if is_over { ready } else { Vec::new() }
     }
@@ -85,7 +87,7 @@ impl LeaderRole {
 /// Returns whether the learner is up and connected, has sent a keepalive lately, has accepted
 /// entries in this term, and has nearly the whole log. If a learner that is gone got a vote,
 /// this could be the last change that the cluster can commit.
-fn may_vote(ctx: &AgentContext, learner: Incarnation) -> bool {
+fn is_ready_to_vote(ctx: &AgentContext, learner: Incarnation) -> bool {
     let last_keepalive = ctx.peers.last_seen_at(learner);
     let member = ctx.head.state().and_then(|head| head.member(learner));
     let matched = ctx.node.matched(learner).map_or(0, |matched| matched.0);
@@ -117,7 +119,7 @@ pub(super) fn propose_voter_change(
     change: impl FnOnce(Vec<u8>) -> MembershipChange,
     membership: MemberChange,
 ) {
-    let request = ctx.core.request_head(
+    let request = ctx.core.next_request_header(
         Author::Agent(Task::Membership),
         SmolStr::default(),
         ctx.core.now.wall,

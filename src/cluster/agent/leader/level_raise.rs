@@ -1,6 +1,6 @@
 //! Raises stored data to the oldest feature level that this program serves (PROTOCOL M6).
 
-use crate::agent::leader::candidate::candidate_at_raise;
+use crate::agent::leader::candidate::candidate_at_level_raise;
 use crate::agent::leader::duties::roll_back;
 use crate::agent::leader::proposals::propose;
 use crate::agent::surroundings::AgentContext;
@@ -26,13 +26,13 @@ pub(in crate::agent) fn raise_stored_level(ctx: &mut AgentContext) {
 
     // A later rollback could restore a configuration without the first access rules.
     roll_back(ctx, RollbackCause::Restart);
-    if ctx.head.deciding().confirmed.is_some() {
+    if ctx.head.expect_state().confirmed.is_some() {
         return;
     }
 
     let author = Author::Agent(Task::Membership);
-    let request = ctx.core.request_head(author, SmolStr::default(), ctx.core.now.wall);
-    let candidate = candidate_at_raise(ctx, OLDEST);
+    let request = ctx.core.next_request_header(author, SmolStr::default(), ctx.core.now.wall);
+    let candidate = candidate_at_level_raise(ctx, OLDEST);
     if propose(ctx, Body::Level { request, level: OLDEST, candidate }).is_ok() {
         logging::info!(
             from = stored.0,

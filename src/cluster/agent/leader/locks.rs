@@ -2,7 +2,7 @@
 
 use crate::agent::asked::LeaderRequest;
 use crate::agent::fault;
-use crate::agent::leader::proposals::to_decide_on;
+use crate::agent::leader::proposals::decision_state;
 use crate::agent::leader::{LeaderRole, partial};
 use crate::agent::status::{lock_holder, pending_commit};
 use crate::agent::surroundings::AgentContext;
@@ -15,36 +15,36 @@ use quorate_model::management::error::RequestError;
 use quorate_model::yang::tree::KeyPath;
 
 impl LeaderRole {
-    pub(super) fn evaluate_lock(
+    pub(super) fn handle_lock(
         &mut self,
         ctx: &mut AgentContext,
         request: &LeaderRequest,
         target: LockTarget,
     ) {
-        if let Err(error) = may_lock(ctx, request, target) {
+        if let Err(error) = check_lock(ctx, request, target) {
             return self.abort(ctx, request.txid(), vec![error]);
         }
-        let body = Body::Lock { request: request.head.clone(), target };
+        let body = Body::Lock { request: request.header.clone(), target };
         self.propose_or_abort(ctx, request, body);
     }
 
     /// Handles a request to unlock a datastore (RFC 6241, 7.6).
-    pub(super) fn evaluate_unlock(
+    pub(super) fn handle_unlock(
         &mut self,
         ctx: &mut AgentContext,
         request: &LeaderRequest,
         target: LockTarget,
     ) {
-        let held = to_decide_on(ctx).and_then(|head| head.lock(target));
+        let held = decision_state(ctx).and_then(|head| head.lock(target));
         if held.is_none_or(|lock| Some(lock.session) != request.session()) {
             let error = fault::operation_failed("this session does not hold the lock");
             return self.abort(ctx, request.txid(), vec![error]);
         }
-        let body = Body::Unlock { request: request.head.clone(), target };
+        let body = Body::Unlock { request: request.header.clone(), target };
         self.propose_or_abort(ctx, request, body);
     }
 
-    pub(super) fn evaluate_partial(
+    pub(super) fn handle_partial_lock(
         &mut self,
         ctx: &mut AgentContext,
         request: &LeaderRequest,
@@ -52,15 +52,15 @@ impl LeaderRole {
     ) {
         let session_check = match step {
             PartialStep::Lock(_) => locking_session(ctx, request),
-            PartialStep::Unlock(_) => living_session(ctx, request),
+            PartialStep::Unlock(_) => live_session(ctx, request),
         };
         match session_check
-            .and_then(|(head, session)| partial::step_for(&ctx.schema, head, session, step))
+            .and_then(|(head, session)| partial::resolve_step(&ctx.schema, head, session, step))
         {
             Ok(step) => self.propose_or_abort(
                 ctx,
                 request,
-                Body::Partial { request: request.head.clone(), step },
+                Body::Partial { request: request.header.clone(), step },
             ),
             Err(error) => self.abort(ctx, request.txid(), vec![error]),
         }
@@ -68,11 +68,11 @@ impl LeaderRole {
 }
 
 /// Returns the head and the session of a request, unless that has ended.
-fn living_session<'a>(
+fn live_session<'a>(
     ctx: &'a AgentContext,
     request: &LeaderRequest,
 ) -> Result<(&'a State, SessionKey), RequestError> {
-    let Some(head) = to_decide_on(ctx) else { return Err(fault::no_leader()) };
+    let Some(head) = decision_state(ctx) else { return Err(fault::no_leader()) };
     let Some(session) = request.session().filter(|session| head.is_alive(*session)) else {
         return Err(fault::operation_failed("the session is over"));
     };
@@ -84,7 +84,7 @@ fn locking_session<'a>(
     ctx: &'a AgentContext,
     request: &LeaderRequest,
 ) -> Result<(&'a State, SessionKey), RequestError> {
-    let (head, session) = living_session(ctx, request)?;
+    let (head, session) = live_session(ctx, request)?;
     if !head.is_up(session) {
         return Err(fault::not_ready());
     }
@@ -97,7 +97,7 @@ fn locking_session<'a>(
 }
 
 /// Checks that a session may lock a datastore (RFC 6241, 7.5).
-fn may_lock(
+fn check_lock(
     ctx: &AgentContext,
     request: &LeaderRequest,
     target: LockTarget,
@@ -108,12 +108,13 @@ fn may_lock(
         let message = if lock.session == session {
             "this session already holds the lock".to_owned()
         } else {
-            fault::locked(target.name(), &lock_holder(head, lock))
+            fault::lock_message(target.name(), &lock_holder(head, lock))
         };
         return Err(fault::lock_denied(lock.session.id.0, message));
     }
     let shared = head.candidate.as_ref().filter(|_| is_candidate);
-    if let Some(shared) = shared.filter(|it| it.rollback.is_modified(&it.candidate, Some(session)))
+    if let Some(shared) =
+        shared.filter(|edited| edited.rollback.is_modified(&edited.candidate, Some(session)))
     {
         let changes = shared.changes_at(&ctx.schema, head, ctx.now.wall);
         return Err(fault::candidate_has_changes(&changes));
@@ -127,7 +128,8 @@ fn may_lock(
             // 0 stands for no session: the session that started a persistent confirmed commit
             // may have ended.
             let owner = if is_open(ctx, pending.owner) { pending.owner.id.0 } else { 0 };
-            let why = pending_commit(head).map(|it| fault::pending_commit(&it, Some(session)));
+            let why = pending_commit(head)
+                .map(|pending| fault::pending_commit_message(&pending, Some(session)));
             let error = fault::lock_denied(owner, why.unwrap_or_default());
             Err(error.tagged(AppTag::ConfirmedCommitPending))
         }
@@ -138,5 +140,5 @@ fn may_lock(
 /// Returns whether a session is open, as far as this node knows.
 fn is_open(ctx: &AgentContext, session: SessionKey) -> bool {
     let own = session.incarnation == ctx.parameters.incarnation;
-    !ctx.head.is_over(session) && (!own || ctx.origin.is_open(session.id))
+    !ctx.head.is_session_over(session) && (!own || ctx.origin.is_open(session.id))
 }

@@ -3,16 +3,16 @@
 
 use crate::agent::asked::{LeaderRequest, RequestContent};
 use crate::agent::fault;
-use crate::agent::head::{Head, NotProposed};
+use crate::agent::head::{Head, ProposalError};
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::candidate::candidate_at_raise;
+use crate::agent::leader::candidate::candidate_at_level_raise;
 use crate::agent::leader::layout::{adopt_initial_layout, layout_change};
 use crate::agent::leader::learners::remove_silent;
 use crate::agent::leader::level_raise::raise_stored_level;
-use crate::agent::leader::pair::check_free_slot;
+use crate::agent::leader::pair::check_pair_not_full;
 use crate::agent::leader::proposals::{propose, propose_membership};
 use crate::agent::leader::silence::NameStatus;
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::status::pending_commit;
 use crate::agent::surroundings::AgentContext;
 use crate::level::FeatureLevel;
@@ -45,25 +45,25 @@ struct StartedMember {
 impl LeaderRole {
     /// Decides a request that does not depend on the data.
     #[expect(clippy::too_many_lines, reason = "one short arm for each request")]
-    pub(super) fn evaluate_control(&mut self, ctx: &mut AgentContext, request: LeaderRequest) {
+    pub(super) fn handle_control(&mut self, ctx: &mut AgentContext, request: LeaderRequest) {
         let RequestContent::Control(body) = &request.content else {
             unreachable!("the caller has matched the content")
         };
-        let header = request.head.clone();
-        let keys = ctx.head.state().and_then(|it| it.host_keys.as_ref());
+        let header = request.header.clone();
+        let keys = ctx.head.state().and_then(|head| head.host_keys.as_ref());
         let body = match (**body).clone() {
             Control::NodeUp { boot, name, address, participants, schema_id, key, newest_level } => {
-                let arrival =
+                let started =
                     StartedMember { boot, name, address, participants, key, newest_level };
-                return self.evaluate_node_up(ctx, &request, schema_id, arrival);
+                return self.handle_node_up(ctx, &request, schema_id, started);
             }
-            Control::Partial(step) => return self.evaluate_partial(ctx, &request, step),
+            Control::Partial(step) => return self.handle_partial_lock(ctx, &request, step),
             Control::SessionIds { lowest } => {
                 let TxId { incarnation, boot, .. } = header.txid;
                 Body::SessionIds { incarnation, boot, lowest }
             }
             Control::Init { cluster_identity, address } => {
-                if let Err(error) = may_init(ctx, &cluster_identity.name, &address) {
+                if let Err(error) = check_init(ctx, &cluster_identity.name, &address) {
                     return self.abort(ctx, header.txid, vec![error]);
                 }
                 Body::Init { request: header, cluster_identity, address }
@@ -73,8 +73,8 @@ impl LeaderRole {
             {
                 return self.abort(ctx, header.txid, vec![fault::not_founded()]);
             }
-            Control::HostKeys(it) if keys == Some(&it) => {
-                return self.unchanged(ctx, header.txid);
+            Control::HostKeys(new_keys) if keys == Some(&new_keys) => {
+                return self.reply_unchanged(ctx, header.txid);
             }
             Control::HostKeys(keys) => Body::HostKeys { request: header, keys },
             Control::Logins(change) if !ctx.head.has_space_for_login(&change, header.at) => {
@@ -84,7 +84,7 @@ impl LeaderRole {
             Control::Validators(change) => {
                 if let ValidatorChange::Release { name, may_release_required } = &change
                     && let Err(error) =
-                        ctx.check_release(ctx.head.deciding(), name, *may_release_required)
+                        ctx.check_release(ctx.head.expect_state(), name, *may_release_required)
                 {
                     return self.abort(ctx, header.txid, vec![error]);
                 }
@@ -97,19 +97,21 @@ impl LeaderRole {
             {
                 return;
             }
-            Control::Invite(token, it) if ctx.head.would_be_voter(&it) => {
+            Control::Invite(token, invitee) if ctx.head.would_be_voter(&invitee) => {
                 Body::Token { request: header, token }
             }
             Control::Invite(token, _) => Body::LearnerToken { request: header, token },
-            Control::Site(site, left_addresses) if ctx.head.knows(&site, &left_addresses) => {
-                return self.unchanged(ctx, header.txid);
+            Control::Site(site, left_addresses)
+                if ctx.head.has_voting_site(&site, &left_addresses) =>
+            {
+                return self.reply_unchanged(ctx, header.txid);
             }
             Control::Site(site, left_addresses) => {
                 Body::Site { request: header, site: site.into(), left_addresses }
             }
             Control::Policy(policy) => {
                 if ctx.head.state().is_some_and(|head| head.policy == policy) {
-                    return self.unchanged(ctx, header.txid);
+                    return self.reply_unchanged(ctx, header.txid);
                 }
                 Body::Policy { request: header, policy }
             }
@@ -117,7 +119,7 @@ impl LeaderRole {
                 Ok(Some(level)) => Body::Level {
                     request: header,
                     level,
-                    candidate: candidate_at_raise(ctx, level),
+                    candidate: candidate_at_level_raise(ctx, level),
                 },
                 Ok(None) => return self.force_switch(ctx, header.txid, OnLoss::Refuse),
                 Err(error) => return self.abort(ctx, header.txid, vec![error]),
@@ -127,27 +129,27 @@ impl LeaderRole {
             }
             Control::Layout(change) => match layout_change(ctx, &request, change) {
                 Ok(Some(change)) => Body::Layout { request: header, change },
-                Ok(None) => return self.unchanged(ctx, header.txid),
+                Ok(None) => return self.reply_unchanged(ctx, header.txid),
                 Err(error) => return self.abort(ctx, header.txid, vec![error]),
             },
-            Control::Switch(switch) => match ctx.head.changes(header.txid, switch) {
+            Control::Switch(switch) => match ctx.head.is_switch_changed(header.txid, switch) {
                 Ok(true) => Body::Switch { request: header, switch },
-                Ok(false) => return self.unchanged(ctx, header.txid),
+                Ok(false) => return self.reply_unchanged(ctx, header.txid),
                 Err(error) => return self.abort(ctx, header.txid, vec![error]),
             },
             Control::Role { member, stays_learner } => {
-                return self.evaluate_role(ctx, &request, member, stays_learner);
+                return self.handle_role_change(ctx, &request, member, stays_learner);
             }
-            Control::Join(applicant) => return self.evaluate_join(ctx, &request, applicant),
-            Control::Remove(member) => return self.evaluate_remove(ctx, &request, member),
-            Control::Transfer(to) => return self.evaluate_transfer(ctx, &request, to),
+            Control::Join(applicant) => return self.handle_join(ctx, &request, applicant),
+            Control::Remove(member) => return self.handle_remove(ctx, &request, member),
+            Control::Transfer(to) => return self.handle_transfer(ctx, &request, to),
         };
         self.propose_control(ctx, &request, body);
     }
 
     fn force_switch(&mut self, ctx: &mut AgentContext, txid: TxId, on_loss: OnLoss) {
-        match ctx.command_switch(txid, on_loss) {
-            Some(Ok(())) => self.unchanged(ctx, txid),
+        match ctx.request_switch(txid, on_loss) {
+            Some(Ok(())) => self.reply_unchanged(ctx, txid),
             Some(Err(error)) => self.abort(ctx, txid, vec![error]),
             None => {}
         }
@@ -158,30 +160,30 @@ impl LeaderRole {
         match propose(ctx, body) {
             // Forget the request now, because its entry does not contain its id. A repeated request
             // only assigns one more block of session-ids.
-            Ok(_) if is_id_request => self.decisions.forget(request.txid()),
+            Ok(_) if is_id_request => self.term_state.forget(request.txid()),
             Ok(_) => {}
-            Err(NotProposed::NoLeader) => self.decisions.forget(request.txid()),
-            Err(NotProposed::Void) => self.unchanged(ctx, request.txid()),
+            Err(ProposalError::NoLeader) => self.term_state.forget(request.txid()),
+            Err(ProposalError::NoEffect) => self.reply_unchanged(ctx, request.txid()),
             // Only the node itself waits for the session-ids, and it asks again.
-            Err(_) if is_id_request => self.decisions.forget(request.txid()),
+            Err(_) if is_id_request => self.term_state.forget(request.txid()),
             Err(error) => self.abort(ctx, request.txid(), vec![fault::not_proposed(&error)]),
         }
     }
 
-    fn evaluate_node_up(
+    fn handle_node_up(
         &mut self,
         ctx: &mut AgentContext,
         request: &LeaderRequest,
         schema_id: Digest,
-        arrival: StartedMember,
+        started: StartedMember,
     ) {
         let txid = request.txid();
-        let head = ctx.head.deciding();
+        let head = ctx.head.expect_state();
         let is_in_config = ctx.node.conf_state().contains(txid.incarnation);
         let removed =
             head.member(txid.incarnation).is_none() && ctx.state.member(txid.incarnation).is_some();
         if !is_in_config || removed {
-            return self.decisions.forget(txid);
+            return self.term_state.forget(txid);
         }
         if head.schema_id != schema_id {
             let message = format!(
@@ -191,7 +193,7 @@ impl LeaderRole {
             );
             return self.abort(ctx, txid, vec![fault::operation_failed(message)]);
         }
-        let StartedMember { boot, name, address, participants, key, newest_level } = arrival;
+        let StartedMember { boot, name, address, participants, key, newest_level } = started;
         let incarnation = txid.incarnation;
         let number = txid.seq;
         let body = Body::NodeUp {
@@ -206,10 +208,11 @@ impl LeaderRole {
         };
         match propose(ctx, body) {
             // A repeated `NodeUp` has no effect.
-            Ok(_) | Err(NotProposed::NoLeader | NotProposed::Void | NotProposed::Refused(_)) => {
-                self.decisions.forget(txid);
+            Ok(_)
+            | Err(ProposalError::NoLeader | ProposalError::NoEffect | ProposalError::Refused(_)) => {
+                self.term_state.forget(txid);
                 raise_stored_level(ctx);
-                self.adopt_marks(ctx);
+                self.adopt_marked_paths(ctx);
             }
             Err(error) => self.abort(ctx, txid, vec![fault::not_proposed(&error)]),
         }
@@ -225,21 +228,21 @@ impl LeaderRole {
     ) -> bool {
         let members = ctx.head.state().map_or(&[][..], |head| &head.members);
         let node = Invitee { is_seed: ctx.head.would_be_voter(invitee), ..invitee.clone() };
-        match self.silence.name_status(ctx.now.monotonic, members, &node) {
-            NameStatus::Free => match check_free_slot(ctx) {
+        match self.silent_members.name_status(ctx.now.monotonic, members, &node) {
+            NameStatus::Free => match check_pair_not_full(ctx) {
                 Ok(()) => return true,
                 Err(error) => self.abort(ctx, txid, vec![error]),
             },
             NameStatus::Taken(why) => self.abort(ctx, txid, vec![fault::operation_failed(why)]),
-            NameStatus::Left(member) => {
+            NameStatus::Replaceable(member) => {
                 remove_silent(ctx, member);
-                self.decisions.forget(txid);
+                self.term_state.forget(txid);
             }
         }
         false
     }
 
-    fn evaluate_join(
+    fn handle_join(
         &mut self,
         ctx: &mut AgentContext,
         request: &LeaderRequest,
@@ -247,22 +250,22 @@ impl LeaderRole {
     ) {
         if let Some(earlier) = ctx.head.joined_without_start(&applicant) {
             // The origin sends the request again until the earlier member is removed.
-            ctx.notices.push(Notice::JoinRepeated(earlier));
-            return self.decisions.forget(request.txid());
+            ctx.role_events.push(RoleEvent::JoinRepeated(earlier));
+            return self.term_state.forget(request.txid());
         }
-        let may_join = ctx.head.may_join(ctx.now, &applicant);
-        let may_join = may_join.and_then(|()| check_free_slot(ctx));
-        if let Err(error) = may_join.and_then(|()| adopt_initial_layout(ctx)) {
+        let allowed = ctx.head.check_join(ctx.now, &applicant);
+        let allowed = allowed.and_then(|()| check_pair_not_full(ctx));
+        if let Err(error) = allowed.and_then(|()| adopt_initial_layout(ctx)) {
             return self.abort(ctx, request.txid(), vec![error]);
         }
         let Applicant { token, name, address, key, .. } = applicant;
-        let head = ctx.head.deciding();
+        let head = ctx.head.expect_state();
         let incarnation = Incarnation(head.next_incarnation);
         let change = MemberChange::Joined { incarnation, name, address, token, key };
         self.propose_member_change(ctx, request, RoleChange::Learner(incarnation), change);
     }
 
-    fn evaluate_remove(
+    fn handle_remove(
         &mut self,
         ctx: &mut AgentContext,
         request: &LeaderRequest,
@@ -274,7 +277,7 @@ impl LeaderRole {
             // one. So ok could be wrong.
             return match request.session() {
                 Some(_) => self.abort(ctx, txid, vec![fault::member_gone()]),
-                None => self.unchanged(ctx, txid),
+                None => self.reply_unchanged(ctx, txid),
             };
         }
         let change = MemberChange::Removed { incarnation: member };
@@ -283,7 +286,7 @@ impl LeaderRole {
 
     /// Sets the role of a member. For Raft, it is a learner in both cases. If it may have a vote
     /// again, `learners.rs` gives it one.
-    fn evaluate_role(
+    fn handle_role_change(
         &mut self,
         ctx: &mut AgentContext,
         request: &LeaderRequest,
@@ -293,7 +296,7 @@ impl LeaderRole {
         match ctx.head.state().and_then(|head| head.member(member)) {
             None => self.abort(ctx, request.txid(), vec![fault::member_gone()]),
             Some(known) if known.role.stays_learner == stays_learner => {
-                self.unchanged(ctx, request.txid())
+                self.reply_unchanged(ctx, request.txid())
             }
             Some(_) => {
                 let change = MemberChange::Role { incarnation: member, stays_learner };
@@ -319,8 +322,8 @@ impl LeaderRole {
             return self.abort(ctx, txid, vec![error]);
         }
         if member == ctx.parameters.incarnation {
-            if ctx.head.leads_lately(ctx.now) {
-                return self.decisions.forget(txid);
+            if ctx.head.is_newly_elected(ctx.now) {
+                return self.term_state.forget(txid);
             }
             // A leader never proposes its own removal. It transfers leadership, and the next leader
             // proposes the removal (PROTOCOL L9, F37).
@@ -332,12 +335,12 @@ impl LeaderRole {
             if let Err(error) = ctx.node.transfer_leader(best) {
                 return self.abort(ctx, txid, vec![fault::operation_failed(error.to_string())]);
             }
-            return self.decisions.forget(txid);
+            return self.term_state.forget(txid);
         }
         self.propose_member_change(ctx, request, role, change);
     }
 
-    fn evaluate_transfer(
+    fn handle_transfer(
         &mut self,
         ctx: &mut AgentContext,
         request: &LeaderRequest,
@@ -345,7 +348,7 @@ impl LeaderRole {
     ) {
         let txid = request.txid();
         if to == ctx.parameters.incarnation {
-            return self.unchanged(ctx, txid);
+            return self.reply_unchanged(ctx, txid);
         }
         if !ctx.head.has_member(to) {
             return self.abort(ctx, txid, vec![fault::member_gone()]);
@@ -369,12 +372,12 @@ impl LeaderRole {
             let message = "this member has diverged, so it cannot become the leader now";
             return self.abort(ctx, txid, vec![fault::operation_failed(message)]);
         }
-        if ctx.head.leads_lately(ctx.now) {
-            return self.decisions.forget(txid);
+        if ctx.head.is_newly_elected(ctx.now) {
+            return self.term_state.forget(txid);
         }
         match ctx.node.transfer_leader(to) {
             // The request is done when the new leader receives it again.
-            Ok(()) => self.decisions.forget(txid),
+            Ok(()) => self.term_state.forget(txid),
             Err(error) => {
                 self.abort(ctx, txid, vec![fault::operation_failed(error.to_string())]);
             }
@@ -390,26 +393,26 @@ impl LeaderRole {
         role: RoleChange,
         change: MemberChange,
     ) {
-        let body = Body::Membership { request: request.head.clone(), change };
+        let body = Body::Membership { request: request.header.clone(), change };
         let change = |context| MembershipChange::Simple { role, context };
         match propose_membership(ctx, change, body) {
             Ok(_) => {}
-            Err(error @ (NotProposed::NoLeader | NotProposed::Refused(_))) => {
+            Err(error @ (ProposalError::NoLeader | ProposalError::Refused(_))) => {
                 logging::debug!(%error, "change of members must wait");
-                self.decisions.forget(request.txid());
+                self.term_state.forget(request.txid());
             }
             Err(error) => self.abort(ctx, request.txid(), vec![fault::not_proposed(&error)]),
         }
     }
 }
 
-fn may_init(ctx: &AgentContext, name: &str, address: &str) -> Result<(), RequestError> {
+fn check_init(ctx: &AgentContext, name: &str, address: &str) -> Result<(), RequestError> {
     let Some(head) = ctx.head.state() else { return Err(fault::no_leader()) };
     if let Some(cluster_identity) = &head.cluster_identity {
         let message = format!("this node is already a member of cluster {}", cluster_identity.name);
         return Err(fault::operation_failed(message));
     }
-    if !ctx.parameters.listens || address.is_empty() {
+    if !ctx.parameters.has_peer_listener || address.is_empty() {
         return Err(fault::operation_failed(format!(
             "this node does not listen for members: {LISTEN_LINE}, start it again, and repeat \
              this command"
@@ -467,12 +470,12 @@ fn majority_lost_without(ctx: &AgentContext, member: Incarnation) -> Option<Requ
 
 impl Head {
     /// Returns whether the switch is in another position now.
-    fn changes(&self, txid: TxId, switch: Switch) -> Result<bool, RequestError> {
+    fn is_switch_changed(&self, txid: TxId, switch: Switch) -> Result<bool, RequestError> {
         let head = self.state().ok_or_else(fault::no_leader)?;
         match (switch, pending_commit(head)) {
             // Nobody could confirm the commit.
             (Switch::ReadOnly(true), Some(pending)) => {
-                Err(fault::in_use(fault::pending_commit(&pending, None)))
+                Err(fault::in_use(fault::pending_commit_message(&pending, None)))
             }
             (Switch::ReadOnly(is_on), _) => Ok(head.is_read_only != is_on),
             (Switch::Leads(leads), _) => Ok(head.role_of(txid.incarnation).is_witness == leads),
@@ -488,9 +491,9 @@ impl Head {
     }
 
     /// Returns whether the state has this result of a flip already.
-    fn knows(&self, site: &str, left_addresses: &Option<String>) -> bool {
+    fn has_voting_site(&self, site: &str, left_addresses: &Option<String>) -> bool {
         let known = self.state().and_then(|head| head.voting_site.as_ref());
-        known.is_some_and(|it| it.name == site && it.left_addresses == *left_addresses)
+        known.is_some_and(|known| known.name == site && known.left_addresses == *left_addresses)
     }
 
     fn has_space_for_login(&self, change: &WebLoginChange, at: WallTime) -> bool {
@@ -510,7 +513,7 @@ impl Head {
         (member.has_not_started() && member.name == *applicant.name).then_some(member.incarnation)
     }
 
-    fn may_join(&self, now: Now, applicant: &Applicant) -> Result<(), RequestError> {
+    fn check_join(&self, now: Now, applicant: &Applicant) -> Result<(), RequestError> {
         let Some(head) = self.state() else { return Err(fault::no_leader()) };
         let Applicant { token, name, schema_id, newest_level, .. } = applicant;
         let known = head.tokens.iter().find(|known| known.digest == *token);
@@ -552,7 +555,7 @@ impl Head {
     /// leadership yet. So the client that asked for this leader gets its answer first, and two
     /// contradicting requests do not move leadership back and forth for ever. The origin asks
     /// again.
-    fn leads_lately(&self, now: Now) -> bool {
-        now.monotonic.ms_since(self.since()) < LEADER_STAYS_MS
+    fn is_newly_elected(&self, now: Now) -> bool {
+        now.monotonic.ms_since(self.elected_at()) < LEADER_STAYS_MS
     }
 }

@@ -1,8 +1,8 @@
 //! Keeps running within the memory of each member (PROTOCOL M10).
 
-use crate::agent::access::is_for_access;
+use crate::agent::access::is_access_data;
 use crate::agent::capacity::smallest_capacity;
-use crate::agent::head::NotProposed;
+use crate::agent::head::ProposalError;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{ACCESS_CHANGE_BYTES_MAX, ACCESS_RESERVE_BYTES};
 use crate::replication::state::State;
@@ -15,7 +15,7 @@ pub(super) fn check_memory(
     ctx: &AgentContext,
     before: &State,
     after: &mut State,
-) -> Result<(), NotProposed> {
+) -> Result<(), ProposalError> {
     let (bytes_max, member) = smallest_capacity(ctx, before);
     if after.memory_bound <= bytes_max {
         return Ok(());
@@ -39,7 +39,7 @@ pub(super) fn check_memory(
     {
         return Ok(());
     }
-    Err(NotProposed::NoMemory { member: before.name_of(member).to_owned(), bytes_max })
+    Err(ProposalError::NoMemory { member: before.name_of(member).to_owned(), bytes_max })
 }
 
 /// Returns whether only the data for access grow, and their reserve has room. `after` is measured.
@@ -56,7 +56,7 @@ fn bytes_without_access(schema: &Schema, running: &Running) -> usize {
     let measure = |part: Tree| {
         let mut rest = part.clone();
         for (node, _) in part.root.iter() {
-            if is_for_access(schema, node) {
+            if is_access_data(schema, node) {
                 rest.root.remove(node);
             }
         }

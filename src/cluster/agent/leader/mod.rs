@@ -26,8 +26,8 @@ mod unchecked;
 mod vote_ends;
 mod votes;
 
-use crate::agent::asked::Ack;
-use crate::agent::leader::decisions::Decisions;
+use crate::agent::asked::PendingAck;
+use crate::agent::leader::decisions::TermState;
 use crate::agent::leader::votes::Validations;
 use quorate_model::base::ids::{Incarnation, TxId};
 use quorate_model::base::time::Timestamp;
@@ -36,17 +36,17 @@ use quorate_model::base::time::Timestamp;
 #[derive(Default)]
 pub(super) struct LeaderRole {
     /// The state of the current term of leadership.
-    decisions: Decisions,
+    term_state: TermState,
     validations: Validations,
-    silence: silence::Silence,
+    silent_members: silence::SilentMembers,
     pairing: Option<pair::ProposedPairing>,
-    stuck: stuck::StuckLeader,
+    handover: stuck::Handover,
 }
 
 impl LeaderRole {
     /// Records that this node was elected.
-    pub(super) fn elected(&mut self) {
-        self.silence = silence::Silence::default();
+    pub(super) fn on_elected(&mut self) {
+        self.silent_members = silence::SilentMembers::default();
         self.pairing = None;
     }
 
@@ -56,17 +56,17 @@ impl LeaderRole {
         now: Timestamp,
         members: impl Iterator<Item = Incarnation>,
     ) {
-        self.silence.update(now, members);
+        self.silent_members.update(now, members);
     }
 
     /// Forgets a request, because its entry is applied.
     pub(super) fn forget_request(&mut self, txid: TxId) {
-        self.decisions.forget(txid);
+        self.term_state.forget(txid);
     }
 
     /// Returns the number of requests that wait for their turn.
     pub(super) fn queue_length(&self) -> usize {
-        self.decisions.queue_length().saturating_add(self.validations.blocked_count())
+        self.term_state.queue_length().saturating_add(self.validations.blocked_count())
     }
 
     /// Returns the members whose votes are missing, each with the number of the slot.
@@ -75,12 +75,16 @@ impl LeaderRole {
     }
 
     /// Returns the oldest commit that waits until the members have applied it.
-    pub(super) fn first_unacknowledged(&self) -> Option<Ack> {
-        self.decisions.first_unacknowledged()
+    pub(super) fn first_unacknowledged(&self) -> Option<PendingAck> {
+        self.term_state.first_unacknowledged()
     }
 
     /// Returns when an open vote, or the wait for a member or a validator, times out.
     pub(super) fn validation_deadline(&self) -> Option<Timestamp> {
-        self.validations.deadline().into_iter().chain(self.decisions.absences.deadline()).min()
+        self.validations
+            .deadline()
+            .into_iter()
+            .chain(self.term_state.validator_waits.deadline())
+            .min()
     }
 }

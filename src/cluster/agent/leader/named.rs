@@ -12,7 +12,7 @@ use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::management::error::RequestError;
 
 /// The result of looking up a change by the name that its client gave it.
-pub(super) enum ByName {
+pub(super) enum KeyStatus {
     /// The change has no name, or no committed or proposed change has this name.
     New,
     /// The same change has already taken place.
@@ -23,50 +23,56 @@ pub(super) enum ByName {
     Refused(RequestError),
     /// The name may be forgotten, but only if the request was on its way for very long. If the
     /// origin still waits, it sends the request again, and then knows its age more exactly.
-    Late,
+    Uncertain,
 }
 
 /// Looks up a change by its name among all committed and proposed changes.
-pub(super) fn look_up(ctx: &AgentContext, request: &LeaderRequest) -> ByName {
-    let (Some(head), Some(named)) = (ctx.head.state(), &request.head.transaction) else {
-        return ByName::New;
+pub(super) fn find_idempotency_key(ctx: &AgentContext, request: &LeaderRequest) -> KeyStatus {
+    let (Some(head), Some(key)) = (ctx.head.state(), &request.header.transaction) else {
+        return KeyStatus::New;
     };
     if request.test_only {
-        return ByName::New;
+        return KeyStatus::New;
     }
-    if let Some(known) = head.names.find(&request.head.user, &named.name) {
-        if known.request != named.request {
-            return ByName::Refused(fault::name_used(&named.name));
+    if let Some(known) = head.names.find(&request.header.user, &key.name) {
+        if known.request != key.request {
+            return KeyStatus::Refused(fault::idempotency_key_reused(&key.name));
         }
         let Some(revision) = known.revision else {
-            return ByName::Refused(fault::rolled_back(&named.name));
+            return KeyStatus::Refused(fault::rolled_back(&key.name));
         };
         let pending = head.confirmed.as_ref();
-        return match pending.filter(|pending| may_end(pending, revision, request.session())) {
-            Some(_) => ByName::Refused(fault::not_yours(
+        return match pending
+            .filter(|pending| other_session_may_roll_back(pending, revision, request.session()))
+        {
+            Some(_) => KeyStatus::Refused(fault::blocked_by_pending_commit(
                 &NotYours::Pending,
                 pending_commit(head).as_ref(),
                 request.session(),
             )),
-            None => ByName::AlreadyApplied,
+            None => KeyStatus::AlreadyApplied,
         };
     }
     let time = ctx.head.log_time(ctx.now);
-    let Age { ms, on_way_ms, .. } = request.age_at(ctx.now.monotonic);
-    let is_new = head.names.knows_since(time, ms.saturating_add(on_way_ms));
+    let Age { ms, on_way_ms: transit_ms, .. } = request.age_at(ctx.now.monotonic);
+    let is_new = head.names.knows_since(time, ms.saturating_add(transit_ms));
     if is_new || !ctx.rules.hold(Rule::AgeOfNames) {
-        ByName::New
+        KeyStatus::New
     } else if head.names.knows_since(time, ms) {
-        ByName::Late
+        KeyStatus::Uncertain
     } else {
-        ByName::Refused(fault::outcome_forgotten(head.names.window_s(time)))
+        KeyStatus::Refused(fault::outcome_forgotten(head.names.window_s(time)))
     }
 }
 
 /// Returns whether a change is a part of the pending confirmed commit, and the end of another
 /// session than the asking one would roll that commit back. The asking session could not confirm
 /// it.
-fn may_end(pending: &ConfirmedCommit, known: Revision, requester: Option<SessionKey>) -> bool {
+fn other_session_may_roll_back(
+    pending: &ConfirmedCommit,
+    known: Revision,
+    requester: Option<SessionKey>,
+) -> bool {
     known > pending.base_revision
         && pending.ends_with(pending.owner)
         && requester != Some(pending.owner)

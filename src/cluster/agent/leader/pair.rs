@@ -24,7 +24,7 @@ pub(super) struct ProposedPairing {
 
 impl LeaderRole {
     /// Takes the vote of a partner that gives it up, or arms both cards.
-    pub(super) fn look_after_partner(&mut self, ctx: &mut AgentContext) {
+    pub(super) fn poll_partner(&mut self, ctx: &mut AgentContext) {
         release_partner(ctx);
         let Some(partner) = ctx.pair.partner() else { return };
 
@@ -55,16 +55,16 @@ impl LeaderRole {
 
         // A snapshot or a switch that was given up can leave a card unarmed after this entry.
         let now = ctx.now.monotonic;
-        let is_on_way = self.pairing.is_some_and(|last| {
+        let is_in_flight = self.pairing.is_some_and(|last| {
             let is_applied = ctx.peers.applied_by(partner) >= last.index;
             last.boots == boots && (!is_applied || now.ms_since(last.at) < PAIR_AGAIN_MS)
         });
-        if is_on_way {
+        if is_in_flight {
             return;
         }
 
         let author = Author::Agent(Task::Membership);
-        let request = ctx.core.request_head(author, SmolStr::default(), ctx.core.now.wall);
+        let request = ctx.core.next_request_header(author, SmolStr::default(), ctx.core.now.wall);
         match propose(ctx, Body::Membership { request, change: MemberChange::Paired { boots } }) {
             Ok(index) => self.pairing = Some(ProposedPairing { boots, index, at: now }),
             Err(error) => logging::debug!(%error, "could not arm the pair yet"),
@@ -85,7 +85,7 @@ pub(in crate::agent) fn release_partner(ctx: &mut AgentContext) {
 }
 
 /// Checks that one more member would not be the third of a pair.
-pub(super) fn check_free_slot(ctx: &AgentContext) -> Result<(), RequestError> {
+pub(super) fn check_pair_not_full(ctx: &AgentContext) -> Result<(), RequestError> {
     let members = ctx.head.state().map_or(0, |head| head.members.len());
     let is_pair =
         ctx.parameters.seeds.is_pair() || ctx.pair.partner_card(ctx, &ctx.peers).is_some();

@@ -1,7 +1,7 @@
 //! Grants partial locks (RFC 5717), and keeps changes away from their nodes (PROTOCOL L16).
 
 use crate::agent::asked::LeaderRequest;
-use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluated::EvaluatedChange;
 use crate::agent::fault;
 use crate::agent::status::{lock_holder, partial_holder};
 use crate::agent::views::ChangedPaths;
@@ -18,7 +18,7 @@ use quorate_model::yang::tree::KeyPath;
 const PART: &str = "a part of running";
 
 /// Returns the step for the log, if the session may take it.
-pub(super) fn step_for(
+pub(super) fn resolve_step(
     schema: &Schema,
     head: &State,
     session: SessionKey,
@@ -27,7 +27,9 @@ pub(super) fn step_for(
     let locks = &head.partial_locks;
     let mut nodes = match step {
         PartialStep::Lock(nodes) => nodes,
-        PartialStep::Unlock(id) if locks.get(id).is_some_and(|it| it.grant.session == session) => {
+        PartialStep::Unlock(id)
+            if locks.get(id).is_some_and(|lock| lock.grant.session == session) =>
+        {
             return Ok(PartialStep::Unlock(id));
         }
         PartialStep::Unlock(id) => {
@@ -39,7 +41,7 @@ pub(super) fn step_for(
     if let Some(lock) = head.lock(LockTarget::Running) {
         return Err(fault::lock_denied(
             lock.session.id.0,
-            fault::locked("running", &lock_holder(head, lock)),
+            fault::lock_message("running", &lock_holder(head, lock)),
         ));
     }
     if head.confirmed.is_some() {
@@ -53,7 +55,7 @@ pub(super) fn step_for(
     if let Some(other) = nodes.iter().find_map(|node| locks.other_than(session, node)) {
         return Err(fault::lock_denied(
             other.session.id.0,
-            fault::locked(PART, &partial_holder(head, other)),
+            fault::lock_message(PART, &partial_holder(head, other)),
         ));
     }
     if locks.held_by(session).count() >= PARTIAL_LOCKS_MAX
@@ -75,10 +77,16 @@ pub(super) fn check_no_partial_lock(
     head: &State,
     except: Option<SessionKey>,
 ) -> Result<(), RequestError> {
-    let other =
-        head.partial_locks.iter().map(|(_, it)| &it.grant).find(|it| Some(it.session) != except);
-    other.map_or(Ok(()), |it| {
-        Err(fault::lock_denied(it.session.id.0, fault::locked(PART, &partial_holder(head, it))))
+    let other = head
+        .partial_locks
+        .iter()
+        .map(|(_, grant)| &grant.grant)
+        .find(|grant| Some(grant.session) != except);
+    other.map_or(Ok(()), |grant| {
+        Err(fault::lock_denied(
+            grant.session.id.0,
+            fault::lock_message(PART, &partial_holder(head, grant)),
+        ))
     })
 }
 
@@ -87,14 +95,14 @@ pub(super) fn check_change(
     schema: &Schema,
     head: &State,
     request: &LeaderRequest,
-    change: &Evaluated,
+    change: &EvaluatedChange,
 ) -> Result<(), RequestError> {
-    if head.partial_locks.node_count() == 0 || request.head.author.passes_locks() {
+    if head.partial_locks.node_count() == 0 || request.header.author.passes_locks() {
         return Ok(());
     }
     let check = |paths: &[KeyPath], member: Option<&str>| {
-        let [before, after] =
-            [&change.views.running, &change.result].map(|it| it.view(member.unwrap_or_default()));
+        let [before, after] = [&change.views.running, &change.result]
+            .map(|running| running.view(member.unwrap_or_default()));
         let counts = |holder: SessionKey| {
             Some(holder) != request.session()
                 && member.is_none_or(|name| head.name_of(holder.incarnation) == name)
@@ -103,12 +111,12 @@ pub(super) fn check_change(
         else {
             return Ok(());
         };
-        let message = fault::locked("this part of running", &partial_holder(head, grant));
+        let message = fault::lock_message("this part of running", &partial_holder(head, grant));
         let error =
             RequestError::new(ErrorType::Application, ErrorTag::InUse, message).tagged("locked");
         Err(RequestError {
             path: Some(instance_path(schema, node, &[&before, &after]))
-                .filter(|it| !it.0.is_empty()),
+                .filter(|path| !path.0.is_empty()),
             ..error
         })
     };

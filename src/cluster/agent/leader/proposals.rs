@@ -1,7 +1,7 @@
 //! Proposes log entries, and moves the head on (PROTOCOL L7, F8).
 
-use crate::agent::capacity::check_replicated;
-use crate::agent::head::{InFlight, NotProposed};
+use crate::agent::capacity::check_replicated_size;
+use crate::agent::head::{InFlight, ProposalError};
 use crate::agent::leader::level_raise::may_precede_raise;
 use crate::agent::leader::memory::check_memory;
 use crate::agent::surroundings::AgentContext;
@@ -18,7 +18,7 @@ use quorate_model::yang::tree::Tree;
 
 /// Returns the state on which changes and locks are decided, if this node is the leader and may
 /// decide. Unless the simulator disables the rule, this is the head.
-pub(super) fn to_decide_on(ctx: &AgentContext) -> Option<&State> {
+pub(super) fn decision_state(ctx: &AgentContext) -> Option<&State> {
     let on_head = ctx.rules.hold(Rule::DecidesOnHead);
     ctx.head.state().map(|head| if on_head { head } else { &ctx.state })
 }
@@ -28,21 +28,21 @@ pub(super) fn to_decide_on(ctx: &AgentContext) -> Option<&State> {
 pub(in crate::agent) fn propose(
     ctx: &mut AgentContext,
     body: Body,
-) -> Result<LogIndex, NotProposed> {
-    propose_knowing(ctx, body, None)
+) -> Result<LogIndex, ProposalError> {
+    propose_with_result(ctx, body, None)
 }
 
 /// Proposes an entry as `propose` does. `result` is running after the entry, if the caller has
 /// already computed it.
-pub(super) fn propose_knowing(
+pub(super) fn propose_with_result(
     ctx: &mut AgentContext,
     body: Body,
     result: Option<&Tree>,
-) -> Result<LogIndex, NotProposed> {
+) -> Result<LogIndex, ProposalError> {
     let propose = |node: &mut RaftNode, term, bytes| {
         node.propose(term, bytes).map_err(|error| match error {
-            ProposeError::NotLeader { .. } => NotProposed::NoLeader,
-            ProposeError::Dropped => NotProposed::Refused(error.to_string()),
+            ProposeError::NotLeader { .. } => ProposalError::NoLeader,
+            ProposeError::Dropped => ProposalError::Refused(error.to_string()),
         })
     };
     propose_with(ctx, body, result, propose)
@@ -54,14 +54,14 @@ pub(super) fn propose_membership(
     ctx: &mut AgentContext,
     change: impl FnOnce(Vec<u8>) -> MembershipChange,
     body: Body,
-) -> Result<LogIndex, NotProposed> {
+) -> Result<LogIndex, ProposalError> {
     propose_with(ctx, body, None, |node, term, context| {
         node.propose_membership(term, &change(context)).map_err(|error| match error {
-            MembershipError::NotLeader => NotProposed::NoLeader,
+            MembershipError::NotLeader => ProposalError::NoLeader,
             MembershipError::Pending
             | MembershipError::Dropped
             | MembershipError::OwnRole
-            | MembershipError::Impossible(_) => NotProposed::Refused(error.to_string()),
+            | MembershipError::Impossible(_) => ProposalError::Refused(error.to_string()),
         })
     })
 }
@@ -70,17 +70,17 @@ fn propose_with(
     ctx: &mut AgentContext,
     body: Body,
     result: Option<&Tree>,
-    append: impl FnOnce(&mut RaftNode, Term, Vec<u8>) -> Result<LogIndex, NotProposed>,
-) -> Result<LogIndex, NotProposed> {
+    append: impl FnOnce(&mut RaftNode, Term, Vec<u8>) -> Result<LogIndex, ProposalError>,
+) -> Result<LogIndex, ProposalError> {
     let term: Term = ctx.node.term();
-    let state = ctx.head.state().ok_or(NotProposed::NoLeader)?;
+    let state = ctx.head.state().ok_or(ProposalError::NoLeader)?;
     if !ctx.node.is_leader() || ctx.node.transferring_to().is_some() {
-        return Err(NotProposed::NoLeader);
+        return Err(ProposalError::NoLeader);
     }
 
     // The origin sends the request again.
     if state.level < OLDEST && !may_precede_raise(&body) {
-        return Err(NotProposed::NoLeader);
+        return Err(ProposalError::NoLeader);
     }
 
     let mut entry = Entry { level: state.level, term, body };
@@ -91,7 +91,7 @@ fn propose_with(
     let takes_effect = matches!(applied, Applied::Done(_));
     let decides = matches!(entry.body, Body::Decision(_) | Body::Lock { .. } | Body::Unlock { .. });
     if !takes_effect && (!decides || ctx.rules.hold(Rule::DecidesOnHead)) {
-        return Err(NotProposed::Void);
+        return Err(ProposalError::NoEffect);
     }
 
     // The next save would overwrite a startup that was not loaded.
@@ -101,13 +101,13 @@ fn propose_with(
     {
         check_memory(ctx, state, &mut after)?;
         if !decision.restores() {
-            check_replicated(ctx, state, decision.diff.len())?;
+            check_replicated_size(ctx, state, decision.diff.len())?;
         }
     }
 
-    let bytes = entry.take_encoded().map_err(|error| NotProposed::Refused(error.to_string()))?;
+    let bytes = entry.take_encoded().map_err(|error| ProposalError::Refused(error.to_string()))?;
     if bytes.len() > LOG_ENTRY_BYTES_MAX {
-        return Err(NotProposed::TooBig);
+        return Err(ProposalError::TooBig);
     }
 
     let index = append(&mut ctx.node, term, bytes)?;
@@ -121,8 +121,8 @@ fn propose_with(
 }
 
 /// Proposes an entry without which this node cannot start.
-pub(in crate::agent) fn propose_own(ctx: &mut AgentContext, body: Body, result: Option<&Tree>) {
-    if let Err(error) = propose_knowing(ctx, body, result) {
-        ctx.give_up(format!("the node cannot start: {error}"));
+pub(in crate::agent) fn propose_or_halt(ctx: &mut AgentContext, body: Body, result: Option<&Tree>) {
+    if let Err(error) = propose_with_result(ctx, body, result) {
+        ctx.halt(format!("the node cannot start: {error}"));
     }
 }

@@ -1,18 +1,18 @@
 //! The order in which the leader evaluates changes and locks (PROTOCOL L11, L13).
 
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
-use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluated::EvaluatedChange;
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::purpose::Attempt;
 use crate::agent::fault;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::conditions::{check_partial_locks, has_space_for};
 use crate::agent::leader::unchecked::missing_validators;
-use crate::agent::leader::votes::concerned::{Concern, ValidatorSet};
+use crate::agent::leader::votes::concerned::{AffectedParticipant, ValidatorSet};
 use crate::agent::leader::votes::placement::Placement;
 use crate::agent::leader::votes::{BlockedRequest, Participation};
 use crate::agent::surroundings::AgentContext;
-use crate::agent::validators::ValidatorCopy;
+use crate::agent::validators::ValidatorInstance;
 use crate::limits::TX_QUEUE_MAX;
 use crate::replication::confirmed::ConfirmedStep;
 use quorate_model::base::ids::SessionKey;
@@ -20,14 +20,14 @@ use quorate_model::base::policy::Policy;
 use std::sync::Arc;
 
 /// A request that waits until the queue opens.
-pub(in crate::agent) enum WaitingRequest {
+pub(in crate::agent) enum QueuedRequest {
     New(LeaderRequest),
     /// A change that was evaluated on a thread of its own. The evaluation ended while the queue was
     /// closed, so its result could not be used yet.
     Evaluated(Attempt, Outcome),
 }
 
-impl WaitingRequest {
+impl QueuedRequest {
     pub(super) fn request(&self) -> &LeaderRequest {
         match self {
             Self::New(request) => request,
@@ -38,31 +38,31 @@ impl WaitingRequest {
 
 impl LeaderRole {
     /// Evaluates a request now, or queues it if the queue is closed.
-    pub(super) fn submit(&mut self, ctx: &mut AgentContext, request: LeaderRequest) {
-        if !self.validations.is_closed() && self.decisions.waiting.is_empty() {
-            return self.begin(ctx, request);
+    pub(super) fn start_or_enqueue(&mut self, ctx: &mut AgentContext, request: LeaderRequest) {
+        if !self.validations.is_exclusive() && self.term_state.queue.is_empty() {
+            return self.start_request(ctx, request);
         }
 
         if self.queue_length() >= TX_QUEUE_MAX {
             return self.abort(ctx, request.txid(), vec![fault::queue_full()]);
         }
-        self.decisions.waiting.push_back(WaitingRequest::New(request));
+        self.term_state.queue.push_back(QueuedRequest::New(request));
     }
 
     /// Begins a request whose turn has come. A lock waits for all votes.
-    pub(super) fn begin(&mut self, ctx: &mut AgentContext, request: LeaderRequest) {
+    pub(super) fn start_request(&mut self, ctx: &mut AgentContext, request: LeaderRequest) {
         match &request.content {
             RequestContent::Lock(_) if !self.validations.is_idle() => {
                 self.block(
                     ctx,
-                    BlockedRequest { attempt: Attempt::first(request), validators: None },
+                    BlockedRequest { attempt: Attempt::new(request), validators: None },
                 );
             }
-            RequestContent::Lock(target) => self.evaluate_lock(ctx, &request, *target),
-            RequestContent::Unlock(target) => self.evaluate_unlock(ctx, &request, *target),
-            RequestContent::Change(_) => self.evaluate(ctx, Attempt::first(request)),
+            RequestContent::Lock(target) => self.handle_lock(ctx, &request, *target),
+            RequestContent::Unlock(target) => self.handle_unlock(ctx, &request, *target),
+            RequestContent::Change(_) => self.evaluate_change(ctx, Attempt::new(request)),
             RequestContent::SessionEnd(_)
-            | RequestContent::Shared(_)
+            | RequestContent::SharedCandidate(_)
             | RequestContent::Control(_)
             | RequestContent::Logged => unreachable!("only changes and locks wait for a slot"),
         }
@@ -74,7 +74,7 @@ impl LeaderRole {
         &mut self,
         ctx: &mut AgentContext,
         mut attempt: Attempt,
-        evaluated: Arc<Evaluated>,
+        evaluated: Arc<EvaluatedChange>,
         step: Option<ConfirmedStep>,
     ) {
         let request = &attempt.request;
@@ -90,15 +90,15 @@ impl LeaderRole {
             return self.abort(ctx, request.txid(), vec![error]);
         }
 
-        let head = ctx.head.deciding();
-        let undoes = request.content.change().is_some_and(RequestedChange::undoes);
-        let concerned = if undoes || evaluated.is_unchecked {
+        let head = ctx.head.expect_state();
+        let is_rollback = request.content.change().is_some_and(RequestedChange::is_rollback);
+        let affected = if is_rollback || evaluated.skips_validators {
             Vec::new()
         } else {
-            self.validations.concerned(ctx, &evaluated.difference.paths)
+            self.validations.affected_participants(ctx, &evaluated.difference.paths)
         };
-        let starting = concerned.iter().find(|concern| !concern.participant.has_started);
-        if let Some(Concern { member, participant }) = starting
+        let starting = affected.iter().find(|entry| !entry.participant.has_started);
+        if let Some(AffectedParticipant { member, participant }) = starting
             && head.policy == Policy::FullySynchronous
         {
             let reason = "it is starting, and the policy requires every participant";
@@ -107,8 +107,8 @@ impl LeaderRole {
         }
 
         // The vote shows whether the registered ones are present. It would be in vain without the others.
-        let is_registered = |copy: &ValidatorCopy<'_>| {
-            concerned.iter().any(|concern| concern.participant.name == copy.name)
+        let is_registered = |instance: &ValidatorInstance<'_>| {
+            affected.iter().any(|entry| entry.participant.name == instance.name)
         };
         let missing = missing_validators(ctx, request, &evaluated, is_registered);
         if !missing.is_empty() {
@@ -116,15 +116,22 @@ impl LeaderRole {
             return self.await_validators(ctx, attempt, missing);
         }
 
-        let validators: ValidatorSet = concerned.iter().filter_map(Concern::validator).collect();
-        if !evaluated.violations.is_empty() && !validators.iter().any(|it| it.may_amend(&evaluated))
+        let validators: ValidatorSet =
+            affected.iter().filter_map(AffectedParticipant::validator).collect();
+        if !evaluated.violations.is_empty()
+            && !validators.iter().any(|validator| validator.may_amend(&evaluated))
         {
             self.abort(ctx, request.txid(), evaluated.violations.clone());
         } else if validators.is_empty() {
-            self.decide_change(ctx, attempt.request, evaluated, (step, &Participation::default()));
+            self.propose_or_conclude(
+                ctx,
+                attempt.request,
+                evaluated,
+                (step, &Participation::default()),
+            );
         } else {
             if request.test_only {
-                self.decisions.reserve_read_index(request.txid());
+                self.term_state.reserve_read_index(request.txid());
             }
             match self.validations.open_or_block(ctx, attempt, evaluated, Arc::new(validators)) {
                 Placement::Opened(end) => self.finish_validation(ctx, end),
@@ -143,23 +150,23 @@ impl LeaderRole {
 
     /// Decides the votes that are complete, and then handles the requests that need not wait any
     /// longer.
-    pub(in crate::agent) fn next_work(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn process_queue(&mut self, ctx: &mut AgentContext) {
         self.advance_slots(ctx);
         for blocked in self.validations.take_blocked() {
-            if !self.validations.may_go_on(ctx, &blocked) {
+            if !self.validations.may_resume(ctx, &blocked) {
                 self.validations.push_blocked(blocked);
             } else if blocked.validators.is_some() {
-                self.evaluate(ctx, Attempt { has_waited: true, ..blocked.attempt });
+                self.evaluate_change(ctx, Attempt { has_waited: true, ..blocked.attempt });
             } else {
-                self.begin(ctx, blocked.attempt.request);
+                self.start_request(ctx, blocked.attempt.request);
             }
         }
 
-        while !self.validations.is_closed() {
-            match self.decisions.waiting.pop_front() {
-                Some(WaitingRequest::New(request)) => self.begin(ctx, request),
-                Some(WaitingRequest::Evaluated(attempt, outcome)) => {
-                    self.take_outcome(ctx, attempt, outcome);
+        while !self.validations.is_exclusive() {
+            match self.term_state.queue.pop_front() {
+                Some(QueuedRequest::New(request)) => self.start_request(ctx, request),
+                Some(QueuedRequest::Evaluated(attempt, outcome)) => {
+                    self.resume_change(ctx, attempt, outcome);
                 }
                 None => return,
             }
@@ -168,26 +175,26 @@ impl LeaderRole {
 
     /// Drops the undecided changes of a session that has ended.
     pub(in crate::agent) fn drop_undecided(&mut self, ctx: &mut AgentContext, session: SessionKey) {
-        let is_its = |request: &LeaderRequest| request.session() == Some(session);
-        let over = || fault::operation_failed("the session is over");
+        let is_of_session = |request: &LeaderRequest| request.session() == Some(session);
+        let session_over = || fault::operation_failed("the session is over");
         for number in self.validations.slots_of(session).into_iter().rev() {
-            let end = self.validations.fail_slot(ctx, number, vec![over()]);
+            let end = self.validations.fail_slot(ctx, number, vec![session_over()]);
             self.finish_validation(ctx, Some(end));
         }
 
         let mut dropped = self.stop_changes_of(ctx, session);
-        dropped.extend(self.decisions.absences.drop_changes_of(session));
-        let mut goes = |request: &LeaderRequest| {
-            let goes = is_its(request);
-            dropped.extend(goes.then(|| request.txid()));
-            goes
+        dropped.extend(self.term_state.validator_waits.drop_changes_of(session));
+        let mut should_drop = |request: &LeaderRequest| {
+            let should_drop = is_of_session(request);
+            dropped.extend(should_drop.then(|| request.txid()));
+            should_drop
         };
-        self.validations.drop_blocked(&mut goes);
-        self.decisions.waiting.retain(|waiting| !goes(waiting.request()));
-        self.decisions.confirmations.retain(|request| !goes(request));
+        self.validations.drop_blocked(&mut should_drop);
+        self.term_state.queue.retain(|waiting| !should_drop(waiting.request()));
+        self.term_state.confirmations.retain(|request| !should_drop(request));
         for txid in dropped {
-            self.abort(ctx, txid, vec![over()]);
+            self.abort(ctx, txid, vec![session_over()]);
         }
-        self.next_work(ctx);
+        self.process_queue(ctx);
     }
 }

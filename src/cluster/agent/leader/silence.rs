@@ -10,25 +10,29 @@ use std::collections::BTreeMap;
 
 /// The time since when each of them is silent. Each leader counts from its election.
 #[derive(Debug, Default)]
-pub(super) struct Silence(BTreeMap<Incarnation, Timestamp>);
+pub(super) struct SilentMembers(BTreeMap<Incarnation, Timestamp>);
 
 /// The state of the name and the address that a node wants to have.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum NameStatus {
     Free,
     /// This silent member must be removed first.
-    Left(Incarnation),
+    Replaceable(Incarnation),
     Taken(String),
 }
 
-impl Silence {
+impl SilentMembers {
     pub(super) fn update(&mut self, now: Timestamp, members: impl Iterator<Item = Incarnation>) {
-        self.0 = members.map(|it| (it, self.0.get(&it).copied().unwrap_or(now))).collect();
+        self.0 =
+            members.map(|member| (member, self.0.get(&member).copied().unwrap_or(now))).collect();
     }
 
     /// Returns the members that have been silent for this time or longer.
-    pub(super) fn lasting(&self, now: Timestamp, ms: u64) -> impl Iterator<Item = Incarnation> {
-        self.0.iter().filter(move |(_, since)| now.ms_since(**since) >= ms).map(|(it, _)| *it)
+    pub(super) fn silent_for(&self, now: Timestamp, ms: u64) -> impl Iterator<Item = Incarnation> {
+        self.0
+            .iter()
+            .filter(move |(_, since)| now.ms_since(**since) >= ms)
+            .map(|(member, _)| *member)
     }
 
     pub(super) fn name_status(
@@ -37,14 +41,16 @@ impl Silence {
         members: &[Member],
         node: &Invitee,
     ) -> NameStatus {
-        let holder = members.iter().find(|it| it.name == node.name || it.address == node.address);
+        let holder = members
+            .iter()
+            .find(|member| member.name == node.name || member.address == node.address);
         let Some(Member { incarnation, name, role, .. }) = holder else { return NameStatus::Free };
-        if !self.lasting(now, REPLACE_SILENCE_MS).any(|it| it == *incarnation) {
+        if !self.silent_for(now, REPLACE_SILENCE_MS).any(|silent| silent == *incarnation) {
             NameStatus::Taken(format!(
                 "the running member {name} has the name or the address of this node"
             ))
         } else if node.is_seed || role.stays_learner {
-            NameStatus::Left(*incarnation)
+            NameStatus::Replaceable(*incarnation)
         } else {
             NameStatus::Taken(format!(
                 "only a seed replaces the voter {name}. To free its place: quorate cluster remove {}",
@@ -60,8 +66,8 @@ mod tests {
 
     #[test]
     fn only_a_seed_takes_the_place_of_a_voter_and_only_after_unbroken_silence() {
-        let (mut silence, voter) = (Silence::default(), Incarnation(2));
-        let status = |silence: &Silence, ms, name: &str, address: &str, is_seed| {
+        let (mut silence, voter) = (SilentMembers::default(), Incarnation(2));
+        let status = |silence: &SilentMembers, ms, name: &str, address: &str, is_seed| {
             let node = Invitee { name: name.to_owned(), address: address.to_owned(), is_seed };
             silence.name_status(Timestamp(ms), &[Member::joining(voter, "a", "a:1")], &node)
         };
@@ -71,8 +77,8 @@ mod tests {
         }
         assert!(matches!(status(&silence, 1499, "a", "b:1", true), NameStatus::Taken(_)));
         assert!(matches!(status(&silence, 1500, "a", "b:1", false), NameStatus::Taken(_)));
-        assert_eq!(status(&silence, 1500, "a", "b:1", true), NameStatus::Left(voter));
-        assert_eq!(status(&silence, 1500, "b", "a:1", true), NameStatus::Left(voter));
+        assert_eq!(status(&silence, 1500, "a", "b:1", true), NameStatus::Replaceable(voter));
+        assert_eq!(status(&silence, 1500, "b", "a:1", true), NameStatus::Replaceable(voter));
         assert_eq!(status(&silence, 1500, "b", "b:1", false), NameStatus::Free);
     }
 }

@@ -9,30 +9,30 @@ use quorate_model::base::ids::{Incarnation, Term};
 use quorate_model::base::time::Timestamp;
 
 /// In this time, the reports of a new leader or of a new trouble reach all members.
-const LOOK_MS: u64 = 3 * KEEPALIVE_MS;
+const CHECK_INTERVAL_MS: u64 = 3 * KEEPALIVE_MS;
 
 /// The search of a stuck leader for its successor.
 #[derive(Debug, Default)]
-pub(super) struct StuckLeader {
+pub(super) struct Handover {
     /// `None` unless this leader is stuck.
-    search: Option<Search>,
+    search: Option<SuccessorSearch>,
     /// The time from which it may begin the next transfer of leadership.
     next_handover: Timestamp,
 }
 
 #[derive(Debug)]
-struct Search {
+struct SuccessorSearch {
     term: Term,
-    look_at: Timestamp,
+    next_check: Timestamp,
     /// The time since which some voter has been clearly better.
-    outdone_since: Option<Timestamp>,
-    has_explained_stay: bool,
+    better_voter_since: Option<Timestamp>,
+    has_logged_stay: bool,
 }
 
-impl StuckLeader {
+impl Handover {
     /// Transfers leadership if that can help. Unlike a slow leader, this one never steps down: without a
     /// successor, its device is still the best one.
-    pub(super) fn look(&mut self, ctx: &mut AgentContext) {
+    pub(super) fn poll(&mut self, ctx: &mut AgentContext) {
         let (own, now, term) = (ctx.parameters.incarnation, ctx.now.monotonic, ctx.node.term());
         let Some((application, _)) = ctx.peers.devices.stuck(own).next() else {
             self.search = None;
@@ -45,17 +45,18 @@ impl StuckLeader {
             self.next_handover = now.plus_ms(LEAD_AT_LEAST_MS);
         }
 
-        let look_at = now.plus_ms(LOOK_MS);
-        self.search.take_if(|it| it.term != term);
-        let new = Search { term, look_at, outdone_since: None, has_explained_stay: false };
+        let next_check = now.plus_ms(CHECK_INTERVAL_MS);
+        self.search.take_if(|search| search.term != term);
+        let new =
+            SuccessorSearch { term, next_check, better_voter_since: None, has_logged_stay: false };
         let search = self.search.get_or_insert(new);
-        if now < search.look_at {
+        if now < search.next_check {
             return;
         }
-        search.look_at = look_at;
+        search.next_check = next_check;
 
-        let Some(best) = search.successor(ctx) else {
-            return search.explain_stay(ctx, application);
+        let Some(best) = search.find_successor(ctx) else {
+            return search.log_reason_to_stay(ctx, application);
         };
         if now < self.next_handover
             || ctx.peers.leader_failures.is_paused(now)
@@ -78,18 +79,18 @@ impl StuckLeader {
     }
 }
 
-impl Search {
-    fn successor(&mut self, ctx: &AgentContext) -> Option<Incarnation> {
+impl SuccessorSearch {
+    fn find_successor(&mut self, ctx: &AgentContext) -> Option<Incarnation> {
         let (peers, own, now) = (&ctx.peers, ctx.parameters.incarnation, ctx.now.monotonic);
         let is_better = |voter| {
             !peers.devices.is_unsettled(voter) && peers.compare(ctx, voter, own).is_clearly_better()
         };
-        let is_outdone = ctx.node.best_voter_of(is_better).is_some();
-        self.outdone_since = is_outdone.then(|| self.outdone_since.unwrap_or(now));
+        let has_better_voter = ctx.node.best_voter_of(is_better).is_some();
+        self.better_voter_since = has_better_voter.then(|| self.better_voter_since.unwrap_or(now));
 
         // A restart, or a change that the other member has yet to answer, makes a short difference.
         let is_lasting =
-            self.outdone_since.is_some_and(|since| now.ms_since(since) >= FEWER_UNAPPLIED_MS)
+            self.better_voter_since.is_some_and(|since| now.ms_since(since) >= FEWER_UNAPPLIED_MS)
                 && ctx.rules.hold(Rule::LesserLackLeads);
         let can_help = |voter| {
             if !peers.expected_unapplied(ctx, voter).is_flawless() {
@@ -98,20 +99,22 @@ impl Search {
             peers.devices.has_applied_beyond(voter, own)
                 || !ctx.rules.hold(Rule::SuccessorHasApplied)
         };
-        peers.best_voter(ctx, |it| peers.is_fit_now(ctx, it) && is_better(it) && can_help(it))
+        peers.best_voter(ctx, |voter| {
+            peers.is_fit_now(ctx, voter) && is_better(voter) && can_help(voter)
+        })
     }
 
-    fn explain_stay(&mut self, ctx: &AgentContext, application: &str) {
+    fn log_reason_to_stay(&mut self, ctx: &AgentContext, application: &str) {
         let peers = &ctx.peers;
-        let only_looks_well = |voter| {
+        let failed_as_leader = |voter| {
             peers.leader_failures.expected(voter).is_some() && !peers.devices.has_trouble(voter)
         };
-        if self.has_explained_stay || self.outdone_since.is_some() {
+        if self.has_logged_stay || self.better_voter_since.is_some() {
             return;
         }
 
-        if let Some(tried) = ctx.node.best_voter_of(only_looks_well) {
-            self.has_explained_stay = true;
+        if let Some(tried) = ctx.node.best_voter_of(failed_as_leader) {
+            self.has_logged_stay = true;
             logging::warn!(
                 application,
                 "a required application does not follow the configuration, but this node remains the leader, \

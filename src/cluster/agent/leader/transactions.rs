@@ -2,20 +2,22 @@
 //! take effect when their entries are applied (PROTOCOL L3 to L7).
 
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
-use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluated::EvaluatedChange;
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose};
 use crate::agent::fault;
-use crate::agent::head::NotProposed;
+use crate::agent::head::ProposalError;
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::conditions::{check_change, check_partial_locks, check_unchanged};
-use crate::agent::leader::duties::judge_confirmed;
-use crate::agent::leader::named::{ByName, look_up};
-use crate::agent::leader::proposals::{propose, propose_knowing, to_decide_on};
-use crate::agent::leader::subjects::{evaluation_on_head, is_reusable, subject, undone};
+use crate::agent::leader::conditions::{check_partial_locks, check_preconditions, check_unchanged};
+use crate::agent::leader::duties::check_confirm_timeout;
+use crate::agent::leader::named::{KeyStatus, find_idempotency_key};
+use crate::agent::leader::proposals::{decision_state, propose, propose_with_result};
+use crate::agent::leader::subjects::{
+    change_subject, evaluation_on_head, is_reusable, rollback_change,
+};
 use crate::agent::leader::unchecked::unchecked_validators;
 use crate::agent::leader::votes::Participation;
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::replication::confirmed::ConfirmedStep;
@@ -32,7 +34,7 @@ use std::sync::Arc;
 
 /// The result of an attempt to propose an evaluated change.
 #[derive(Debug)]
-pub(super) enum Decided {
+pub(super) enum ProposalResult {
     /// The change is proposed. Its outcome is known when its log entry is applied.
     Proposed,
     /// The change has no effect, so there is nothing to log.
@@ -43,60 +45,61 @@ pub(super) enum Decided {
     Refused(RequestError),
     /// This node does not lead any more, or transfers leadership. The origin sends the request to
     /// the next leader.
-    Lost,
+    NotLeader,
 }
 
 impl LeaderRole {
     /// Evaluates a change on the head, or uses the result of an earlier evaluation. If the
     /// evaluation would delay other requests for too long, it runs on a thread of its own (PROTOCOL
     /// L11).
-    pub(super) fn evaluate(&mut self, ctx: &mut AgentContext, mut attempt: Attempt) {
+    pub(super) fn evaluate_change(&mut self, ctx: &mut AgentContext, mut attempt: Attempt) {
         let txid = attempt.request.txid();
         let RequestContent::Change(change) = &attempt.request.content else {
             unreachable!("only changes are evaluated")
         };
         let change = Arc::clone(change);
-        if matches!(*change, RequestedChange::Candidate { .. }) && !judge_confirmed(ctx) {
-            return self.decisions.confirmations.push_back(attempt.request);
+        if matches!(*change, RequestedChange::Candidate { .. }) && !check_confirm_timeout(ctx) {
+            return self.term_state.confirmations.push_back(attempt.request);
         }
-        match look_up(ctx, &attempt.request) {
-            ByName::New => {}
-            ByName::AlreadyApplied => return self.unchanged(ctx, txid),
-            ByName::Refused(error) => return self.abort(ctx, txid, vec![error]),
-            ByName::Late => return self.decisions.forget(txid),
+        match find_idempotency_key(ctx, &attempt.request) {
+            KeyStatus::New => {}
+            KeyStatus::AlreadyApplied => return self.reply_unchanged(ctx, txid),
+            KeyStatus::Refused(error) => return self.abort(ctx, txid, vec![error]),
+            KeyStatus::Uncertain => return self.term_state.forget(txid),
         }
-        let step = match check_change(ctx, &attempt.request, &change) {
+        let step = match check_preconditions(ctx, &attempt.request, &change) {
             Ok(step) => step,
             Err(errors) => return self.abort(ctx, txid, errors),
         };
-        if change.undoes() {
-            let Some(undone) = undone(ctx) else {
+        if change.is_rollback() {
+            let Some(rollback) = rollback_change(ctx) else {
                 unreachable!("a change is allowed only on a head")
             };
-            return self.validate_or_propose(ctx, attempt, undone, step);
+            return self.validate_or_propose(ctx, attempt, rollback, step);
         }
         let test_only = attempt.request.test_only;
         if let Some(earlier) = attempt.earlier.take_if(|known| is_reusable(ctx, test_only, known)) {
             return self.validate_or_propose(ctx, attempt, earlier, step);
         }
         if let Some((stacked, below)) = self.validations.evaluate_on_newest_stack(ctx, &attempt) {
-            ctx.core.rights.keep(
+            ctx.core.rights_cache.insert(
                 &attempt.request.identity,
                 stacked.rights.as_ref(),
                 ctx.core.parameters.memory.rights(),
             );
-            return self.validations.stack(ctx, attempt, stacked, below);
+            return self.validations.open_stacked(ctx, attempt, stacked, below);
         }
-        let subject = match subject(ctx, &attempt.request, &change, attempt.earlier.clone()) {
+        let subject = match change_subject(ctx, &attempt.request, &change, attempt.earlier.clone())
+        {
             Ok(subject) => subject,
             Err(error) => return self.abort(ctx, txid, vec![error]),
         };
         let Some(evaluation) = evaluation_on_head(ctx, &attempt.request, subject) else {
             unreachable!("a change is allowed only on a head")
         };
-        match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
+        match evaluation.run(&Steps::only(ctx.parameters.inline_steps_max)) {
             Ok(Outcome::Change(evaluated)) => {
-                ctx.core.rights.keep(
+                ctx.core.rights_cache.insert(
                     &attempt.request.identity,
                     evaluated.rights.as_ref(),
                     ctx.core.parameters.memory.rights(),
@@ -106,9 +109,9 @@ impl LeaderRole {
             Ok(Outcome::Errors(errors)) => self.abort(ctx, txid, errors),
             Ok(
                 Outcome::Candidate(..)
-                | Outcome::ForLeader(_)
-                | Outcome::Content(_)
-                | Outcome::Arrived(_),
+                | Outcome::WireRequest(_)
+                | Outcome::DecodedRequest(_)
+                | Outcome::DecodedEntry(_),
             ) => unreachable!("a change leads to a change or to errors"),
             Err(Stopped) => self.evaluate_in_background(
                 ctx,
@@ -128,7 +131,7 @@ impl LeaderRole {
     ) {
         match propose(ctx, body) {
             Ok(_) => {}
-            Err(NotProposed::NoLeader) => self.decisions.forget(request.txid()),
+            Err(ProposalError::NoLeader) => self.term_state.forget(request.txid()),
             Err(error) => {
                 let txid = request.txid();
                 logging::warn!(%error, %txid, "could not propose a request, so it was refused");
@@ -137,7 +140,7 @@ impl LeaderRole {
         }
     }
 
-    pub(super) fn evaluate_session_end(
+    pub(super) fn handle_session_end(
         &mut self,
         ctx: &mut AgentContext,
         request: LeaderRequest,
@@ -145,27 +148,27 @@ impl LeaderRole {
     ) {
         let known = ctx.head.state().and_then(|head| head.member(session.incarnation));
         if known.is_none_or(|member| member.boot.counter != session.boot) {
-            return self.session_is_over(ctx, &request, session);
+            return self.reply_session_ended(ctx, &request, session);
         }
-        let LeaderRequest { ref head, .. } = request;
+        let LeaderRequest { header: ref head, .. } = request;
         let body = Body::SessionEnd { request: head.clone(), session };
         match propose(ctx, body) {
             Ok(_) => {}
-            Err(NotProposed::Void) => self.session_is_over(ctx, &request, session),
+            Err(ProposalError::NoEffect) => self.reply_session_ended(ctx, &request, session),
             Err(error) => {
                 logging::warn!(
                     %error,
                     session = session.id.0,
                     "could not propose the end of a session yet, trying again later"
                 );
-                self.decisions.forget(request.txid());
+                self.term_state.forget(request.txid());
             }
         }
     }
 
     /// Answers a request to end a session that has ended already. The member of the session gets
     /// ok. A `<kill-session>` fails, because there is nothing to end.
-    fn session_is_over(
+    fn reply_session_ended(
         &mut self,
         ctx: &mut AgentContext,
         request: &LeaderRequest,
@@ -174,34 +177,36 @@ impl LeaderRole {
         if request.session().is_some() {
             self.abort(ctx, request.txid(), vec![fault::no_session(session.id)]);
         } else {
-            self.unchanged(ctx, request.txid());
+            self.reply_unchanged(ctx, request.txid());
         }
     }
 
     /// Proposes a log entry for an evaluated change, or refuses the change. Returns whether it was
     /// proposed.
-    pub(super) fn decide_change(
+    pub(super) fn propose_or_conclude(
         &mut self,
         ctx: &mut AgentContext,
         request: LeaderRequest,
-        evaluated: Arc<Evaluated>,
+        evaluated: Arc<EvaluatedChange>,
         (step, participation): (Option<ConfirmedStep>, &Participation),
     ) -> bool {
         let txid = request.txid();
         if request.test_only {
-            self.unchanged(ctx, txid);
+            self.reply_unchanged(ctx, txid);
             return false;
         }
-        match decide(ctx, &request, evaluated, step, Some(participation)) {
-            Decided::Proposed => {
-                ctx.notices.push(Notice::Proposed(txid));
+        match propose_decision(ctx, &request, evaluated, step, Some(participation)) {
+            ProposalResult::Proposed => {
+                ctx.role_events.push(RoleEvent::Proposed(txid));
                 return true;
             }
-            Decided::Unchanged if request.empties_candidate => self.propose_discard(ctx, &request),
-            Decided::Unchanged => self.unchanged(ctx, txid),
-            Decided::Refused(error) => self.abort(ctx, txid, vec![error]),
-            Decided::HeadMoved => self.begin(ctx, request),
-            Decided::Lost => self.decisions.forget(txid),
+            ProposalResult::Unchanged if request.empties_candidate => {
+                self.propose_discard(ctx, &request)
+            }
+            ProposalResult::Unchanged => self.reply_unchanged(ctx, txid),
+            ProposalResult::Refused(error) => self.abort(ctx, txid, vec![error]),
+            ProposalResult::HeadMoved => self.start_request(ctx, request),
+            ProposalResult::NotLeader => self.term_state.forget(txid),
         }
         false
     }
@@ -209,60 +214,64 @@ impl LeaderRole {
 
 /// Proposes an evaluated change, if the head has not changed since the evaluation. `participation` has the
 /// applications that have taken part in its vote, if it could be refused.
-pub(super) fn decide(
+pub(super) fn propose_decision(
     ctx: &mut AgentContext,
     request: &LeaderRequest,
-    evaluated: Arc<Evaluated>,
+    evaluated: Arc<EvaluatedChange>,
     step: Option<ConfirmedStep>,
     participation: Option<&Participation>,
-) -> Decided {
+) -> ProposalResult {
     assert!(evaluated.violations.is_empty(), "only valid changes are decided");
-    let Some(head) = to_decide_on(ctx) else { return Decided::Lost };
-    if head.revision != evaluated.base || !evaluated.views.hold_for(head) {
-        return Decided::HeadMoved;
+    let Some(head) = decision_state(ctx) else { return ProposalResult::NotLeader };
+    if head.revision != evaluated.base || !evaluated.views.is_current_for(head) {
+        return ProposalResult::HeadMoved;
     }
     // A lock may have been granted during the vote.
     if let Err(error) = check_partial_locks(ctx, request, &evaluated) {
-        return Decided::Refused(error);
+        return ProposalResult::Refused(error);
     }
     let is_first = head.revision == Revision(0)
         && matches!(request.content.change(), Some(RequestedChange::Initial(_)));
     // Even an empty first configuration ends the wait for one.
     let is_unchanged = evaluated.difference.is_empty() && !is_first;
     if is_unchanged && let Err(error) = check_unchanged(ctx, head, request) {
-        return Decided::Refused(error);
+        return ProposalResult::Refused(error);
     }
     // A reader must neither block others by a confirmed commit, nor fill the history.
     let is_reader = evaluated.rights.as_ref().is_some_and(|rights| rights.are_read_only());
     if is_reader && matches!(step, Some(ConfirmedStep::Start { .. } | ConfirmedStep::Extend { .. }))
     {
-        return Decided::Refused(WriteDenied { path: InstancePath::default() }.into());
+        return ProposalResult::Refused(WriteDenied { path: InstancePath::default() }.into());
     }
     // A named change is logged even if it changes nothing, because its name must be known when
     // it is sent again. The data may have changed by then.
-    let is_named = request.head.transaction.is_some() && !is_reader;
+    let has_idempotency_key = request.header.transaction.is_some() && !is_reader;
     let discards_unsaved = request.empties_candidate && request.session().is_none();
-    if is_unchanged && step.is_none() && !is_named && !discards_unsaved {
-        return Decided::Unchanged;
+    if is_unchanged && step.is_none() && !has_idempotency_key && !discards_unsaved {
+        return ProposalResult::Unchanged;
     }
 
     // Applications are never asked about the first configuration.
-    let comment =
-        marked_comment(ctx, (head, request), &evaluated, participation.filter(|_| !is_first));
+    let comment = comment_with_unchecked(
+        ctx,
+        (head, request),
+        &evaluated,
+        participation.filter(|_| !is_first),
+    );
     let origin = SmolStr::new(head.name_of(request.txid().incarnation));
     let has_layout = head.running.layout().is_some();
     // Avoid a copy if nothing else needs the result any more: it is large if the change is
     // large.
-    let Evaluated { base, views, after, index, other_indexes, difference, .. } =
+    let EvaluatedChange { base, views, after, index, other_indexes, difference, .. } =
         Arc::unwrap_or_clone(evaluated);
     let member = has_layout.then_some(views.member);
     let decision = Decision {
-        request: request.head.clone(),
+        request: request.header.clone(),
         base,
         base_digest: difference.base_digest,
         result_digest: difference.result_digest,
         schema_id: ctx.schema.schema_id,
-        held: request.held.clone(),
+        held: request.held_locks.clone(),
         confirmed: step,
         time: ctx.head.log_time(ctx.now),
         view: member.clone().filter(|member| *member != origin),
@@ -273,7 +282,7 @@ pub(super) fn decide(
     };
     let bytes = decision.diff.len();
     let body = Body::Decision(Box::new(decision));
-    match propose_knowing(ctx, body, Some(&after)) {
+    match propose_with_result(ctx, body, Some(&after)) {
         Ok(_) => {
             ctx.free_space = ctx.free_space.without(bytes);
             let indexes = other_indexes.into_iter().map(|(member, index)| (Some(member), index));
@@ -283,30 +292,30 @@ pub(super) fn decide(
                     None => ctx.indexes.own = index,
                 }
             }
-            Decided::Proposed
+            ProposalResult::Proposed
         }
-        Err(NotProposed::NoLeader) => Decided::Lost,
+        Err(ProposalError::NoLeader) => ProposalResult::NotLeader,
         Err(error) => {
             logging::warn!(
                 %error,
                 txid = %request.txid(),
                 "could not propose a change, so it was refused"
             );
-            Decided::Refused(fault::not_proposed(&error))
+            ProposalResult::Refused(fault::not_proposed(&error))
         }
     }
 }
 
 /// Returns the comment of a decision, which also names the validators that have not voted (PROTOCOL L19).
-fn marked_comment(
+fn comment_with_unchecked(
     ctx: &AgentContext,
     (head, request): (&State, &LeaderRequest),
-    evaluated: &Evaluated,
+    evaluated: &EvaluatedChange,
     participation: Option<&Participation>,
 ) -> Option<String> {
     // Nobody can refuse the end of a confirmed commit.
-    let is_undone = request.content.change().is_some_and(RequestedChange::undoes);
-    let participation = participation.filter(|_| !is_undone && request.session().is_some());
+    let is_rollback = request.content.change().is_some_and(RequestedChange::is_rollback);
+    let participation = participation.filter(|_| !is_rollback && request.session().is_some());
 
     let changed = &evaluated.difference.paths;
     let unchecked =

@@ -1,11 +1,11 @@
 //! Finds the validators that a change concerns, but that no member could ask (PROTOCOL L19).
 
 use crate::agent::asked::{LeaderRequest, RequestedChange};
-use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluated::EvaluatedChange;
 use crate::agent::leader::votes::Participation;
-use crate::agent::question::concerns;
+use crate::agent::question::paths_overlap;
 use crate::agent::surroundings::AgentContext;
-use crate::agent::validators::ValidatorCopy;
+use crate::agent::validators::ValidatorInstance;
 use crate::agent::views::ChangedPaths;
 use crate::replication::state::{Member, RegisteredParticipant, State};
 use crate::rules::Rule;
@@ -19,32 +19,31 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The names of the validators that stop a change, each with its deadline in milliseconds.
 pub(super) type MissingValidators = BTreeMap<String, u64>;
 
-/// Returns the known validators that must see a change, except those for which `has_seen` is true.
+/// Returns the known validators that must see a change, except those for which `has_validated` is true.
 pub(super) fn missing_validators(
     ctx: &AgentContext,
     request: &LeaderRequest,
-    evaluated: &Evaluated,
-    has_seen: impl Fn(&ValidatorCopy<'_>) -> bool,
+    evaluated: &EvaluatedChange,
+    has_seen: impl Fn(&ValidatorInstance<'_>) -> bool,
 ) -> MissingValidators {
     // The agent's own changes have no session: startup, provisional edits, and their like.
-    let is_free = request.session().is_none()
-        || evaluated.is_unchecked
-        || request
-            .content
-            .change()
-            .is_some_and(|change| change.undoes() || matches!(change, RequestedChange::Initial(_)));
-    if is_free || !ctx.rules.hold(Rule::ValidatorIsAwaited) {
+    let is_exempt = request.session().is_none()
+        || evaluated.skips_validators
+        || request.content.change().is_some_and(|change| {
+            change.is_rollback() || matches!(change, RequestedChange::Initial(_))
+        });
+    if is_exempt || !ctx.rules.hold(Rule::ValidatorIsAwaited) {
         return MissingValidators::new();
     }
 
-    let head = ctx.head.deciding();
+    let head = ctx.head.expect_state();
     let exemption = request.conditions.exemption.as_ref();
-    ctx.validator_copies(head)
-        .filter(|copy| !has_seen(copy))
-        .filter(|copy| !exemption.is_some_and(|exemption| exemption.covers(copy.name)))
-        .filter(|copy| !ctx.is_released(head, copy.member.incarnation, copy.name))
-        .filter(|copy| is_concerned_copy(&ctx.schema, copy, &evaluated.difference.paths))
-        .map(|copy| (copy.name.to_owned(), copy.options.deadline_ms))
+    ctx.validator_instances(head)
+        .filter(|instance| !has_seen(instance))
+        .filter(|instance| !exemption.is_some_and(|exemption| exemption.covers(instance.name)))
+        .filter(|instance| !ctx.is_released(head, instance.member.incarnation, instance.name))
+        .filter(|instance| is_instance_affected(&ctx.schema, instance, &evaluated.difference.paths))
+        .map(|instance| (instance.name.to_owned(), instance.options.deadline_ms))
         .collect()
 }
 
@@ -62,44 +61,69 @@ pub(super) fn unchecked_validators<'a>(
     }
 
     let (schema, devices, validated) = (&*ctx.schema, &ctx.peers.devices, &participation.validated);
-    let skipped = ctx.validator_copies(head).filter(|copy| !participation.has_seen(copy));
-    names.extend(skipped.filter(|it| is_concerned_copy(schema, it, changed)).map(|it| it.name));
+    let skipped =
+        ctx.validator_instances(head).filter(|instance| !participation.has_validated(instance));
+    names.extend(
+        skipped
+            .filter(|instance| is_instance_affected(schema, instance, changed))
+            .map(|instance| instance.name),
+    );
 
     for Member { incarnation, name: member, participants, .. } in head.members.iter() {
         let changed = changed.in_view_of(member);
         let is_reached = ctx.peers.reaches(ctx, *incarnation);
         if is_reached {
-            let is_missed = |it: &&ApplicationReport| {
-                !validated.contains(&it.name)
-                    && it.checks.iter().any(|path| touches(schema, path, changed))
+            let is_missed = |report: &&ApplicationReport| {
+                !validated.contains(&report.name)
+                    && report.checks.iter().any(|path| touches_subscription(schema, path, changed))
             };
-            names.extend(devices.for_member(*incarnation).filter(is_missed).map(|it| &*it.name));
+            names.extend(
+                devices.for_member(*incarnation).filter(is_missed).map(|report| &*report.name),
+            );
         }
 
         // A member that is down has no report, but the log has the validators that it had.
-        let counts = |it: &&RegisteredParticipant| match it.is_linked() || it.is_requirement() {
-            true => ctx.is_released(head, *incarnation, &it.name),
+        let counts = |participant: &&RegisteredParticipant| match participant.is_linked()
+            || participant.is_requirement()
+        {
+            true => ctx.is_released(head, *incarnation, &participant.name),
             false => !is_reached,
         };
-        let missed = participants.iter().filter(|it| !validated.contains(&it.name)).filter(counts);
-        names.extend(missed.filter(|it| is_concerned(schema, it, changed)).map(|it| &*it.name));
+        let missed = participants
+            .iter()
+            .filter(|participant| !validated.contains(&participant.name))
+            .filter(counts);
+        names.extend(
+            missed
+                .filter(|participant| is_participant_affected(schema, participant, changed))
+                .map(|participant| &*participant.name),
+        );
     }
     names
 }
 
-fn is_concerned_copy(schema: &Schema, copy: &ValidatorCopy<'_>, changed: &ChangedPaths) -> bool {
-    let changed = changed.in_view_of(&copy.member.name);
-    copy.options.paths.iter().any(|path| touches(schema, path, changed))
+fn is_instance_affected(
+    schema: &Schema,
+    instance: &ValidatorInstance<'_>,
+    changed: &ChangedPaths,
+) -> bool {
+    let changed = changed.in_view_of(&instance.member.name);
+    instance.options.paths.iter().any(|path| touches_subscription(schema, path, changed))
 }
 
-fn is_concerned(schema: &Schema, it: &RegisteredParticipant, changed: &[KeyPath]) -> bool {
-    let paths = Vec::from_iter(it.paths.iter().filter_map(|path| parse_schema_path(schema, path)));
-    let has_known_paths = it.paths.is_empty() || !paths.is_empty();
-    has_known_paths && concerns(&paths, changed)
+fn is_participant_affected(
+    schema: &Schema,
+    participant: &RegisteredParticipant,
+    changed: &[KeyPath],
+) -> bool {
+    let paths =
+        Vec::from_iter(participant.paths.iter().filter_map(|path| parse_schema_path(schema, path)));
+    let has_known_paths = participant.paths.is_empty() || !paths.is_empty();
+    has_known_paths && paths_overlap(&paths, changed)
 }
 
 /// Returns whether a change is at, above or below the path of a subscription, which can have keys.
-fn touches(schema: &Schema, subscription: &str, changed: &[KeyPath]) -> bool {
+fn touches_subscription(schema: &Schema, subscription: &str, changed: &[KeyPath]) -> bool {
     let Ok(Some(KeyedPath { node, keys, .. })) = KeyedPath::parse(schema, subscription) else {
         return subscription == "/" && !changed.is_empty();
     };

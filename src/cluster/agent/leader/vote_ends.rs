@@ -2,15 +2,15 @@
 
 use crate::agent::asked::RequestedChange;
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::conditions::{admit, check_conditions};
-use crate::agent::leader::duties::judge_confirmed;
-use crate::agent::leader::named::{ByName, look_up};
-use crate::agent::leader::proposals::to_decide_on;
+use crate::agent::leader::conditions::{check_conditions, check_locks_and_session};
+use crate::agent::leader::duties::check_confirm_timeout;
+use crate::agent::leader::named::{KeyStatus, find_idempotency_key};
+use crate::agent::leader::proposals::decision_state;
 use crate::agent::leader::unchecked::missing_validators;
 use crate::agent::leader::votes::{Participation, ValidationEnd};
 use crate::agent::question::ValidationId;
 use crate::agent::surroundings::AgentContext;
-use crate::agent::validators::ValidatorCopy;
+use crate::agent::validators::ValidatorInstance;
 use crate::replication::message::Verdict;
 use quorate_model::base::ids::{Incarnation, Revision};
 
@@ -19,7 +19,7 @@ impl LeaderRole {
     pub(super) fn advance_slots(&mut self, ctx: &mut AgentContext) {
         loop {
             let count = self.validations.open_count();
-            for number in self.validations.first_slots() {
+            for number in self.validations.bottom_slots() {
                 let end = self.validations.advance_slot(ctx, number);
                 self.finish_validation(ctx, end);
             }
@@ -38,7 +38,7 @@ impl LeaderRole {
         verdict: Verdict,
     ) {
         if self.validations.record_verdict(ctx, member, id, verdict) {
-            self.next_work(ctx);
+            self.process_queue(ctx);
         }
     }
 
@@ -50,7 +50,7 @@ impl LeaderRole {
     ) {
         self.validations.restart_waiting_for(ctx, member);
         self.retry_waiting_changes(ctx);
-        self.next_work(ctx);
+        self.process_queue(ctx);
     }
 
     /// Lets votes wait a moment for a member whose connection was lost (PROTOCOL M7).
@@ -63,12 +63,16 @@ impl LeaderRole {
     }
 
     /// Ends the votes that began before `revision`, which undoes a confirmed commit.
-    pub(in crate::agent) fn overtake_slots(&mut self, ctx: &mut AgentContext, revision: Revision) {
+    pub(in crate::agent) fn restart_slots_before(
+        &mut self,
+        ctx: &mut AgentContext,
+        revision: Revision,
+    ) {
         self.validations.restart_before(ctx, revision);
     }
 
     /// Handles members that do not answer in time.
-    pub(in crate::agent) fn slot_deadline(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn check_validation_timeouts(&mut self, ctx: &mut AgentContext) {
         self.refuse_overdue_changes(ctx);
 
         while let Some(member) = self.validations.end_reconnect(ctx) {
@@ -79,17 +83,17 @@ impl LeaderRole {
 
         while let Some(number) = self.validations.overdue(ctx.now.monotonic) {
             self.validations.time_out(ctx, number);
-            self.next_work(ctx);
+            self.process_queue(ctx);
         }
     }
 
     /// Decides or refuses a change, if its vote has ended.
     pub(super) fn finish_validation(&mut self, ctx: &mut AgentContext, end: Option<ValidationEnd>) {
         match end {
-            Some(ValidationEnd::Agreed(number)) => self.close_slot(ctx, number),
+            Some(ValidationEnd::Accepted(number)) => self.propose_slot(ctx, number),
             Some(ValidationEnd::Invalid(number)) => {
                 // An absent application might have completed the change.
-                if !self.waits_for_validators(ctx, number, Participation::has_amended) {
+                if !self.defer_for_missing_validators(ctx, number, Participation::has_amended) {
                     let errors = self.validations.change_in(number).0.violations.clone();
                     let end = self.validations.fail_slot(ctx, number, errors);
                     self.finish_validation(ctx, Some(end));
@@ -101,43 +105,48 @@ impl LeaderRole {
     }
 
     /// Closes a slot if its change needs a validator that has not seen it. Returns whether it has.
-    fn waits_for_validators(
+    fn defer_for_missing_validators(
         &mut self,
         ctx: &mut AgentContext,
         number: u64,
-        has_seen: fn(&Participation, &ValidatorCopy<'_>) -> bool,
+        has_seen: fn(&Participation, &ValidatorInstance<'_>) -> bool,
     ) -> bool {
         let (evaluated, participation) = self.validations.change_in(number);
-        self.decisions.absences.end(&participation.validated);
+        self.term_state.validator_waits.mark_present(&participation.validated);
 
         let request = self.validations.request_in(number);
-        let missing =
-            missing_validators(ctx, request, evaluated, |copy| has_seen(participation, copy));
+        let missing = missing_validators(ctx, request, evaluated, |instance| {
+            has_seen(participation, instance)
+        });
         if missing.is_empty() {
             return false;
         }
 
-        let attempt = self.validations.give_up_slot(ctx, number);
+        let attempt = self.validations.abort_slot(ctx, number);
         self.await_validators(ctx, attempt, missing);
         true
     }
 
     /// Decides the change in the first slot of a stack, because no answer is missing.
-    fn close_slot(&mut self, ctx: &mut AgentContext, number: u64) {
+    fn propose_slot(&mut self, ctx: &mut AgentContext, number: u64) {
         let change = self.validations.request_in(number).content.change();
         // The vote took time, so the timeout of a confirmed commit may be over.
-        if matches!(change, Some(RequestedChange::Candidate { .. })) && !judge_confirmed(ctx) {
+        if matches!(change, Some(RequestedChange::Candidate { .. })) && !check_confirm_timeout(ctx)
+        {
             return self.validations.restart_slot(ctx, number);
         }
 
         // A leader that was quarantined during the vote has no head.
-        let Some(head) = to_decide_on(ctx) else { return };
+        let Some(head) = decision_state(ctx) else { return };
         let request = self.validations.request_in(number);
-        let admitted =
-            request.content.change().map(|change| admit(head, request, change, ctx.rules));
+        let admitted = request
+            .content
+            .change()
+            .map(|change| check_locks_and_session(head, request, change, ctx.rules));
         let admitted = admitted.filter(|_| check_conditions(ctx, head, request).is_ok());
         // If the request is not allowed any more, its new evaluation finds the answer.
-        let (Some(Ok(step)), ByName::New) = (admitted, look_up(ctx, request)) else {
+        let (Some(Ok(step)), KeyStatus::New) = (admitted, find_idempotency_key(ctx, request))
+        else {
             return self.validations.restart_slot(ctx, number);
         };
 
@@ -146,16 +155,20 @@ impl LeaderRole {
             return self.finish_validation(ctx, end);
         }
 
-        if self.waits_for_validators(ctx, number, Participation::has_seen) {
+        if self.defer_for_missing_validators(ctx, number, Participation::has_validated) {
             return;
         }
 
-        let agreed = self.validations.take_agreed(number);
-        if self.decide_change(ctx, agreed.request, agreed.evaluated, (step, &agreed.participation))
-        {
-            self.validations.was_proposed(agreed.slot);
+        let agreed = self.validations.take_accepted(number);
+        if self.propose_or_conclude(
+            ctx,
+            agreed.request,
+            agreed.evaluated,
+            (step, &agreed.participation),
+        ) {
+            self.validations.on_proposed(agreed.slot);
         } else {
-            self.validations.was_dropped(ctx, agreed.slot);
+            self.validations.on_dropped(ctx, agreed.slot);
         }
     }
 }

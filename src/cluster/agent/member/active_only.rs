@@ -128,7 +128,7 @@ impl MemberRole {
     fn give_orders(&mut self, ctx: &mut AgentContext) -> Vec<ParticipantId> {
         let now = ctx.now.monotonic;
         let rested = ctx.peers.take_rested(now);
-        let is_contested = ctx.info.foreign.are_near(now);
+        let is_contested = ctx.info.foreign_members.has_recent(now);
         let meets_rival =
             !std::mem::replace(&mut self.active_only.is_contested, is_contested) && is_contested;
 

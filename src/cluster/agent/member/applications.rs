@@ -4,7 +4,7 @@
 //! answers for those that are away. So an application that restarts in a loop writes no log entry.
 
 use crate::agent::member::MemberRole;
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::question::RequiredData;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{APPLYING_GRACE_MS, PARTICIPANTS_MAX, VALIDATOR_AWAY_MS, VALIDATOR_QUICK_MS};
@@ -400,7 +400,7 @@ impl MemberRole {
                 ctx.report_validator(&it.registration.name, false);
             } else {
                 attached.remove(&number);
-                ctx.notices.push(Notice::ParticipantsChanged);
+                ctx.role_events.push(RoleEvent::ParticipantsChanged);
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Applies committed entries and snapshots to the replicated state (PROTOCOL N1).
 
-use crate::agent::evaluated::{ReadEntry, Successor};
+use crate::agent::evaluated::{DecodedEntry, PrecomputedResult};
 use crate::agent::member::MemberRole;
 use crate::agent::member::feed::feed;
 use crate::agent::member::start::unreadable;
@@ -30,7 +30,7 @@ impl MemberRole {
     ) -> Option<Revision> {
         let received = self.incoming.take_if(|received| received.meta == *meta)?;
         let previous = std::mem::replace(&mut ctx.state, received.state);
-        ctx.follow_raise(&previous);
+        ctx.track_level_raise(&previous);
         ctx.previews.clear();
         feed(ctx, meta.position.index, None);
         self.end_divergence(ctx);
@@ -61,10 +61,10 @@ impl MemberRole {
         ctx: &mut AgentContext,
         position: Position,
         bytes: &[u8],
-        mut read: Option<ReadEntry>,
+        mut read: Option<DecodedEntry>,
     ) -> Option<AppliedEntry> {
         let is_settled = self.settled.is_some();
-        let known = ctx.head.take(position).or_else(|| ctx.previews.take(position));
+        let known = ctx.head.take_in_flight(position).or_else(|| ctx.previews.take(position));
         let (entry, state, applied) = match known {
             Some(ours) => {
                 self.forget_conversion_at(ctx, &ours.entry);
@@ -96,7 +96,7 @@ impl MemberRole {
         feed(ctx, position.index, Some((&before, &entry.body, bytes.len())));
         match applied {
             Applied::Done(effect) => {
-                ctx.follow_candidate(&before, &entry.body);
+                ctx.track_candidate_losses(&before, &entry.body);
                 return Some(AppliedEntry { entry, effect: Some(effect) });
             }
             Applied::Void | Applied::Known => return Some(AppliedEntry { entry, effect: None }),
@@ -115,7 +115,7 @@ impl MemberRole {
                 self.on_unknown_models(ctx, position.index, &reason);
             }
             Applied::Unreadable(reason) if is_foreign(ctx, &entry) => {
-                ctx.give_up(unreadable(position.index, &reason));
+                ctx.halt(unreadable(position.index, &reason));
             }
             Applied::Unreadable(reason) => match (&entry.body, ctx.peers.alone || is_settled) {
                 // Digests are cached, so a damaged value can pass the check of the digest.
@@ -145,7 +145,7 @@ impl MemberRole {
         body: &Body,
     ) {
         ctx.info.committed = ctx.info.committed.saturating_add(1);
-        ctx.core.info.headroom.follow(&ctx.core.state);
+        ctx.core.info.headroom.record_change(&ctx.core.state);
         ctx.info.replaced_bytes += ctx.state.kept.newest().map_or(0, |kept| kept.weight());
         let (user, session) = author(body);
         let change = Proposed {
@@ -162,8 +162,8 @@ impl MemberRole {
 
 /// Returns the view that a long entry leads to, if the entry was already applied to the same
 /// data when it arrived.
-fn result_of(ctx: &mut AgentContext, read: &mut ReadEntry) -> Option<Tree> {
-    let Successor { before, after, index } = read.successor.take()?;
+fn result_of(ctx: &mut AgentContext, read: &mut DecodedEntry) -> Option<Tree> {
+    let PrecomputedResult { before, after, index } = read.precomputed.take()?;
     if ctx.state.running.digest(&ctx.schema) != before {
         return None;
     }
@@ -184,7 +184,7 @@ fn is_foreign(ctx: &AgentContext, entry: &Entry) -> bool {
 /// Ends this node because it cannot apply the entry at `index`. This entry and all later ones
 /// stay in the log unchanged.
 fn stop(ctx: &mut AgentContext, index: LogIndex, why: &str) {
-    ctx.give_up(format!("log entry {index} cannot be applied: {why}"));
+    ctx.halt(format!("log entry {index} cannot be applied: {why}"));
 }
 
 fn author(body: &Body) -> (String, Option<quorate_model::base::ids::SessionId>) {

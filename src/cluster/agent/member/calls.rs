@@ -4,14 +4,14 @@
 //! A stacked change follows the one below it call by call. It does not wait for the answers to that
 //! one, because an answer takes a round through the agent's thread, which also waits for the disk.
 
-use crate::agent::fault::{APPLICATION_AWAITS_MODELS, AWAY, release_advice};
+use crate::agent::fault::{APPLICATION_AWAITS_MODELS, APPLICATION_AWAY, release_advice};
 use crate::agent::member::MemberRole;
 use crate::agent::member::applications::{Attendance, is_in_log};
 use crate::agent::member::participants::{
     Answering, CallKind, OpenCall, Pace, Participants, SlotId, ValidationStage,
 };
 use crate::agent::member::questions::send_verdict;
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, VALIDATOR_QUICK_MS};
 use crate::replication::message::{DetailedRefusal, PrepareKind, Verdict};
@@ -175,7 +175,7 @@ impl MemberRole {
         let Some(Answering { request, leader, .. }) = participants.answering.get(&slot) else {
             unreachable!("only open questions are refused")
         };
-        let is_first = ctx.state.revision == Revision(0) || ctx.peers.alone && !ctx.is_open;
+        let is_first = ctx.state.revision == Revision(0) || ctx.peers.alone && !ctx.is_serving;
         if is_first && request.session.is_none() || !ctx.rules.hold(Rule::RequiredBlocks) {
             return false;
         }
@@ -195,7 +195,7 @@ impl MemberRole {
                 let reason = if participants.applications.has_other_models(name) {
                     APPLICATION_AWAITS_MODELS
                 } else {
-                    AWAY
+                    APPLICATION_AWAY
                 };
                 let verdict = Verdict::No { participant: name.clone(), reason: reason.to_owned() };
                 self.finish_validation(ctx, slot, verdict);
@@ -281,7 +281,7 @@ impl MemberRole {
         if let Some((slot, open @ OpenCall { validator, .. })) = answered {
             participants.record_pace(ctx.now, open);
             if participants.failures.late_linked.remove(&validator) {
-                ctx.notices.push(Notice::LinkedRecovered);
+                ctx.role_events.push(RoleEvent::LinkedRecovered);
             }
             let name = || participants.name_of(validator).to_owned();
             let verdict = match answer {

@@ -16,7 +16,7 @@
 
 use crate::agent::effects::{DivergedData, ToPeer};
 use crate::agent::member::MemberRole;
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::peers::claims::{Claim, ReceivedDivergence};
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{DIVERGED_AGAIN_MS, DIVERGED_COUNTS_MS, REBUILD_PAUSE_MS};
@@ -89,7 +89,7 @@ impl MemberRole {
     /// Applies no entries from now on, until a snapshot or the other members have settled the data.
     fn hold_from(&mut self, ctx: &mut AgentContext, claim: Claim, own_schema_id: Option<Digest>) {
         self.abort_prepared(ctx);
-        ctx.notices.push(Notice::Diverged(claim.index));
+        ctx.role_events.push(RoleEvent::Diverged(claim.index));
         self.divergence = Some(Divergence {
             claim,
             held: VecDeque::new(),

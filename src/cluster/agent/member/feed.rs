@@ -21,7 +21,7 @@ pub(in crate::agent) fn feed(
 ) {
     let Some(line) = ctx.state.history.back() else { return };
     let previous = cause.map_or(0, |(before, ..)| before.last_line());
-    if line.number <= previous.max(ctx.parameters.fed_line) {
+    if line.number <= previous.max(ctx.parameters.last_logged_line) {
         return;
     }
     let entry = cause.map(|(before, body, bytes)| FeedEntry {

@@ -4,9 +4,9 @@
 //!
 //! Raft frames that follow on the same connection wait for it. For Raft, the frames are just late.
 
-use crate::agent::evaluated::{Arrival, ReadEntry};
+use crate::agent::evaluated::{DecodedEntry, ReceivedEntries};
 use crate::agent::evaluation::purpose::EvaluationPurpose;
-use crate::agent::evaluation::{Outcome, Subject};
+use crate::agent::evaluation::{EvaluationKind, Outcome};
 use crate::agent::member::MemberRole;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{LONG_ENTRIES_READ_MAX, RAFT_WAITING_BYTES_MAX};
@@ -27,7 +27,7 @@ pub(super) struct LongEntries {
     ///
     /// Invariant: at most `LONG_ENTRIES_READ_MAX`, and only one if they exceed the share of the
     /// budget. Others are read again when they are applied.
-    read: VecDeque<(EntryPayload, ReadEntry)>,
+    read: VecDeque<(EntryPayload, DecodedEntry)>,
 }
 
 /// A Raft frame, with the bytes of its long entries.
@@ -56,7 +56,7 @@ impl RaftFrame {
 }
 
 impl LongEntries {
-    fn keep(&mut self, payload: EntryPayload, entry: ReadEntry, bytes_max: usize) {
+    fn keep(&mut self, payload: EntryPayload, entry: DecodedEntry, bytes_max: usize) {
         self.read.push_back((payload, entry));
         while self.read.len() > LONG_ENTRIES_READ_MAX
             || self.read.len() > 1 && self.read_bytes() > bytes_max
@@ -70,7 +70,7 @@ impl LongEntries {
     }
 
     /// Removes and returns an entry, if it was read before.
-    pub(super) fn take(&mut self, payload: &EntryPayload) -> Option<ReadEntry> {
+    pub(super) fn take(&mut self, payload: &EntryPayload) -> Option<DecodedEntry> {
         let index = self.read.iter().position(|(read, _)| read.is(payload))?;
         self.read.remove(index).map(|(_, entry)| entry)
     }
@@ -157,14 +157,14 @@ impl MemberRole {
             return;
         };
         match outcome {
-            Outcome::Arrived(Ok(read)) => {
+            Outcome::DecodedEntry(Ok(read)) => {
                 if let Some(last) = large.last() {
                     let bytes_max = ctx.parameters.memory.member_queue();
                     self.long_entries.keep(last.clone(), *read, bytes_max);
                 }
                 self.consensus_came(ctx, from, &bytes, large);
             }
-            Outcome::Arrived(Err(reason)) => logging::error!(
+            Outcome::DecodedEntry(Err(reason)) => logging::error!(
                 %from,
                 reason,
                 "refused a log entry of another member that could not be decoded"
@@ -172,8 +172,8 @@ impl MemberRole {
             // The thread has failed. Raft sends the entries again.
             Outcome::Change(_)
             | Outcome::Candidate(..)
-            | Outcome::ForLeader(_)
-            | Outcome::Content(_)
+            | Outcome::WireRequest(_)
+            | Outcome::DecodedRequest(_)
             | Outcome::Errors(_) => {}
         }
         self.go_on_with_frames(ctx, from);
@@ -191,10 +191,14 @@ fn waiting_bytes_max(ctx: &AgentContext) -> usize {
 fn decode_in_background(ctx: &mut AgentContext, from: Incarnation, payloads: Vec<EntryPayload>) {
     let previous =
         ctx.state.kept.previous().filter(|_| ctx.state.previous_schema.is_none()).cloned();
-    let mut evaluation = ctx.evaluation_here(Subject::Arrived(Arrival { payloads, previous }));
+    let mut evaluation =
+        ctx.evaluation_on_applied(EvaluationKind::DecodeEntries(ReceivedEntries {
+            payloads,
+            previous,
+        }));
     if ctx.state.previous_schema.is_some() {
         // Data of earlier YANG modules have other node numbers, so nothing can be applied to them.
         evaluation.views.running = Tree::empty(evaluation.before.seed).into();
     }
-    ctx.evaluate_in_background(EvaluationPurpose::Arrival { from }, evaluation);
+    ctx.evaluate_in_background(EvaluationPurpose::DecodeEntries { from }, evaluation);
 }

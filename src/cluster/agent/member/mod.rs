@@ -25,7 +25,7 @@ mod shortage;
 pub mod start;
 pub(super) mod writes;
 
-use crate::agent::evaluated::ReadEntry;
+use crate::agent::evaluated::DecodedEntry;
 use crate::agent::event::ReplyTo;
 use crate::agent::input::SnapshotContent;
 use crate::agent::member::active_only::ActiveOnly;
@@ -185,13 +185,13 @@ impl MemberRole {
     }
 
     /// Returns a long entry as it was read when it arrived, or else decodes it without a copy.
-    pub(super) fn take_read_entry(&mut self, payload: &EntryPayload) -> Option<ReadEntry> {
+    pub(super) fn take_read_entry(&mut self, payload: &EntryPayload) -> Option<DecodedEntry> {
         if payload.len() <= RAFT_LARGE_BYTES {
             return None;
         }
 
         let decoded =
-            || Some(ReadEntry { entry: Entry::decode_shared(payload).ok()?, successor: None });
+            || Some(DecodedEntry { entry: Entry::decode_shared(payload).ok()?, precomputed: None });
         self.long_entries.take(payload).or_else(decoded)
     }
 

@@ -14,7 +14,7 @@
 use crate::agent::context::Phase;
 use crate::agent::event::Answer;
 use crate::agent::member::MemberRole;
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{PARTICIPANT_START_TIMEOUT_S, START_WAIT_MS};
 use crate::logging;
@@ -81,7 +81,7 @@ impl MemberRole {
         self.participants.delivered =
             Some(Delivered { at: ctx.now.monotonic, tree, without, starting });
         ctx.origin.are_participants_known = false;
-        ctx.notices.push(Notice::ParticipantsChanged);
+        ctx.role_events.push(RoleEvent::ParticipantsChanged);
     }
 
     /// Handles a snapshot that has replaced the state. The participants get the full configuration
@@ -104,7 +104,7 @@ impl MemberRole {
     pub(in crate::agent) fn participant_started(&mut self, ctx: &mut AgentContext, call: CallId) {
         let delivered = self.participants.delivered.as_mut();
         if delivered.and_then(|delivered| delivered.starting.remove(&call)).is_some() {
-            ctx.notices.push(Notice::ParticipantsChanged);
+            ctx.role_events.push(RoleEvent::ParticipantsChanged);
         }
     }
 
@@ -120,7 +120,7 @@ impl MemberRole {
     /// Opens NETCONF when this node is ready or has waited long enough for a leader, and when the
     /// participants have started or have had enough time to start.
     pub(in crate::agent) fn open_netconf_when_due(&mut self, ctx: &mut AgentContext) {
-        if ctx.is_open {
+        if ctx.is_serving {
             return;
         }
         let goes_on_without_leader = goes_on_without_leader(ctx);
@@ -139,7 +139,8 @@ impl MemberRole {
         let has_started = delivered.starting.is_empty()
             && (goes_on_without_leader || ctx.origin.are_participants_known);
         let may_open = is_up && (has_started || is_late);
-        if !may_open || ctx.parameters.seeds.are_awaited(&ctx.state, &ctx.node.conf_state()) {
+        if !may_open || ctx.parameters.seeds.awaits_other_seeds(&ctx.state, &ctx.node.conf_state())
+        {
             return;
         }
         let are_connected =
@@ -159,7 +160,7 @@ impl MemberRole {
                  participant is not asked about changes until it has started"
             );
         }
-        ctx.is_open = true;
+        ctx.is_serving = true;
         ctx.effects.ready = true;
         ctx.view_is_stale = true;
         self.answer_founder(ctx);
@@ -174,8 +175,9 @@ impl MemberRole {
 
     /// Returns when NETCONF opens even if participants have not started.
     pub(in crate::agent) fn opening_due(&self, ctx: &AgentContext) -> Option<Timestamp> {
-        let delivered = self.participants.delivered.as_ref().filter(|_| !ctx.is_open)?;
-        let awaits_seeds = ctx.parameters.seeds.are_awaited(&ctx.state, &ctx.node.conf_state());
+        let delivered = self.participants.delivered.as_ref().filter(|_| !ctx.is_serving)?;
+        let awaits_seeds =
+            ctx.parameters.seeds.awaits_other_seeds(&ctx.state, &ctx.node.conf_state());
         (!awaits_seeds).then(|| delivered.at.plus_ms(START_TIMEOUT_MS))
     }
 }
@@ -184,7 +186,7 @@ impl MemberRole {
 fn goes_on_without_leader(ctx: &AgentContext) -> bool {
     let is_long = |since: Timestamp| ctx.now.monotonic.ms_since(since) >= START_WAIT_MS;
     ctx.leaderless_since.is_some_and(is_long)
-            && ctx.takes_part()
+            && ctx.is_operating()
             // A node that has joined, but has no state yet, has no configuration either.
             && ctx.state.member(ctx.parameters.incarnation).is_some()
             // A node without data and without a cluster may have lost its disk.

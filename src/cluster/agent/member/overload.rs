@@ -193,14 +193,14 @@ impl MemberRole {
     /// (PROTOCOL L10). If that voter does not take over, this node steps down, and every voter may
     /// stand for election. Returns whether it has stepped down.
     pub(in crate::agent) fn hand_over_if_overloaded(&mut self, ctx: &mut AgentContext) -> bool {
-        let led_ms = ctx.now.monotonic.ms_since(ctx.head.since());
+        let led_ms = ctx.now.monotonic.ms_since(ctx.head.elected_at());
         // A new leader takes all members for fit, until their keepalives have come or are overdue.
         let misses_addresses =
             ctx.peers.vip_problem(ctx).is_some() || ctx.peers.has_no_addresses(ctx);
         let least_ms = if misses_addresses { 3 * KEEPALIVE_MS } else { LEAD_AT_LEAST_MS };
         let partner = ctx.pair.successor(ctx, &ctx.peers);
         let is_urgent = self.overload.ends || partner.is_some();
-        let is_new = led_ms < least_ms && !is_urgent && ctx.parameters.leads;
+        let is_new = led_ms < least_ms && !is_urgent && ctx.parameters.may_lead;
         // A long evaluation slows any throttled member down, and a successor would begin it anew.
         let is_at_work = ctx.now.monotonic < self.overload.throttled_until
             && ctx.evaluations.purposes().next().is_some()
@@ -231,7 +231,7 @@ impl MemberRole {
         if let Some(best) = best
             && ctx.node.transfer_leader(best).is_ok()
         {
-            if self.overload.ends || !ctx.parameters.leads {
+            if self.overload.ends || !ctx.parameters.may_lead {
                 logging::info!(to = best.0, "this node is {why}: leadership is handed over");
             } else {
                 logging::warn!(to = best.0, "this node is {why}: leadership is handed over");

@@ -3,16 +3,16 @@
 
 use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent, decode_tree};
 use crate::agent::context::Phase;
-use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluated::EvaluatedChange;
 use crate::agent::evaluation::purpose::EvaluationPurpose;
-use crate::agent::evaluation::{Outcome, Subject};
-use crate::agent::event::{Answer, Sender};
+use crate::agent::evaluation::{EvaluationKind, Outcome};
+use crate::agent::event::{Answer, RequestSender};
 use crate::agent::fault;
 use crate::agent::member::MemberRole;
-use crate::agent::notice::Notice;
-use crate::agent::origin::Order;
+use crate::agent::notice::RoleEvent;
+use crate::agent::origin::NewRequest;
 use crate::agent::surroundings::AgentContext;
-use crate::agent::views::Views;
+use crate::agent::views::ChangeView;
 use crate::limits::OWN_DATA_RETRY_MS;
 use crate::logging;
 use crate::replication::confirmed::CommitParameters;
@@ -134,7 +134,9 @@ impl MemberRole {
         let read = |bytes: Vec<u8>| {
             let tree = decode_tree(&bytes, &ctx.schema, ctx.state.running.shared.seed)?;
             match check_values(&ctx.schema, tree.root.as_ref(), &Steps::only(u64::MAX)) {
-                Ok(Err(error)) => Err(ctx.first_error(&fault::from_data_errors(vec![error]), &[])),
+                Ok(Err(error)) => {
+                    Err(ctx.first_error_text(&fault::from_data_errors(vec![error]), &[]))
+                }
                 Ok(Ok(())) | Err(Stopped) => Ok(tree),
             }
         };
@@ -178,14 +180,14 @@ impl MemberRole {
     pub(in crate::agent) fn edit_provisionally(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         edit: Edit,
     ) {
         let change = Arc::new(RequestedChange::Edit(Arc::new(edit)));
         self.change_provisionally(
             ctx,
             from,
-            Subject::Change { change, restored: None, earlier: None },
+            EvaluationKind::Change { change, restored: None, earlier: None },
             None,
         );
     }
@@ -197,7 +199,7 @@ impl MemberRole {
     pub(in crate::agent) fn fall_back(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         revision: Revision,
     ) -> Result<(), RequestError> {
         if let Some(leader) = ctx.node.leader() {
@@ -220,7 +222,7 @@ impl MemberRole {
         self.change_provisionally(
             ctx,
             from,
-            Subject::Change { change, restored, earlier: None },
+            EvaluationKind::Change { change, restored, earlier: None },
             Some(revision),
         );
         Ok(())
@@ -229,15 +231,15 @@ impl MemberRole {
     fn change_provisionally(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
-        subject: Subject,
+        from: RequestSender,
+        subject: EvaluationKind,
         back_to: Option<Revision>,
     ) {
-        let mut views = Views::new(&ctx.state, ctx.own_name());
+        let mut views = ChangeView::new(&ctx.state, ctx.own_name());
         views.running =
             views.running.with_view(&views.member, self.in_force(ctx), ctx.rules.local_owner());
         let evaluation = ctx.evaluation_on(ctx.state.revision, views, subject);
-        match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
+        match evaluation.run(&Steps::only(ctx.parameters.inline_steps_max)) {
             Ok(outcome) => self.provisional_was_evaluated(ctx, from, back_to, outcome),
             Err(Stopped) => {
                 ctx.evaluate_in_background(
@@ -252,7 +254,7 @@ impl MemberRole {
     pub(in crate::agent) fn provisional_was_evaluated(
         &mut self,
         ctx: &mut AgentContext,
-        Sender { reply, session }: Sender,
+        RequestSender { reply, session }: RequestSender,
         back_to: Option<Revision>,
         outcome: Outcome,
     ) {
@@ -265,9 +267,9 @@ impl MemberRole {
             Outcome::Errors(errors) => Answer::Errors(errors),
             Outcome::Change(_)
             | Outcome::Candidate(..)
-            | Outcome::ForLeader(_)
-            | Outcome::Content(_)
-            | Outcome::Arrived(_) => Answer::Errors(vec![fault::in_use(
+            | Outcome::WireRequest(_)
+            | Outcome::DecodedRequest(_)
+            | Outcome::DecodedEntry(_) => Answer::Errors(vec![fault::in_use(
                 "the configuration or the leader has just changed: try again",
             )]),
         };
@@ -279,9 +281,9 @@ impl MemberRole {
         ctx: &mut AgentContext,
         session: SessionKey,
         back_to: Option<Revision>,
-        evaluated: &Evaluated,
+        evaluated: &EvaluatedChange,
     ) -> Answer {
-        let Evaluated { before, after, views, .. } = evaluated;
+        let EvaluatedChange { before, after, views, .. } = evaluated;
         if evaluated.difference.is_empty() && !self.own_data.is_provisional() {
             self.end_provisional(ctx, None);
             return Answer::Ok;
@@ -367,8 +369,11 @@ impl MemberRole {
             ctx.own_view(),
             ExplicitData::Everything,
         )));
-        let evaluation =
-            ctx.evaluation_here(Subject::Change { change, restored: None, earlier: None });
+        let evaluation = ctx.evaluation_on_applied(EvaluationKind::Change {
+            change,
+            restored: None,
+            earlier: None,
+        });
         ctx.evaluate_in_background(EvaluationPurpose::OwnView, evaluation);
     }
 
@@ -379,7 +384,7 @@ impl MemberRole {
         outcome: &Outcome,
     ) {
         let error = if let Outcome::Errors(errors) = outcome {
-            Some(ctx.first_error(errors, &[]))
+            Some(ctx.first_error_text(errors, &[]))
         } else {
             None
         };
@@ -420,13 +425,13 @@ impl MemberRole {
             confirms: false,
         };
         let mut order =
-            Order::for_task(ctx.now, Task::Provisional, RequestContent::from_change(change));
+            NewRequest::for_task(ctx.now, Task::Provisional, RequestContent::from_change(change));
         order.identity.user = user.clone();
         order.comment = Some(match back_to {
             Some(revision) => format!("rollback to revision {revision}, made without a leader"),
             None => "provisional change, made without a leader".to_owned(),
         });
-        ctx.notices.push(Notice::ProvisionalDue(Box::new(order)));
+        ctx.role_events.push(RoleEvent::ProvisionalDue(Box::new(order)));
     }
 
     /// Handles the outcome of the proposal.
@@ -461,7 +466,7 @@ impl MemberRole {
                 logging::info!("the cluster has accepted the provisional change");
                 self.end_provisional(ctx, None);
             }
-            (_, Err(errors)) if errors.iter().any(fault::is_passing) => {}
+            (_, Err(errors)) if errors.iter().any(fault::is_transient) => {}
             (_, Err(errors)) if provisional.back_to.is_some() && errors.iter().any(is_conflict) => {
                 provisional.proposal = Proposal::InConflict;
             }
@@ -469,7 +474,7 @@ impl MemberRole {
                 let conflicts = errors.iter_mut().filter(|it| is_conflict(it));
                 conflicts.for_each(|it| CHANGED_BY_OTHERS.clone_into(&mut it.message));
                 let reason =
-                    ctx.first_error(&errors, &provisional.change.before_after().each_ref());
+                    ctx.first_error_text(&errors, &provisional.change.before_after().each_ref());
                 self.end_provisional(ctx, Some(reason));
             }
         }

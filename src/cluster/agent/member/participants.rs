@@ -8,7 +8,7 @@ use crate::agent::member::opening::Delivered;
 use crate::agent::member::questions::send_verdict;
 use crate::agent::member::releases::Failures;
 use crate::agent::question::{
-    ReceivedValidation, RequiredData, ValidationRequest, changed_paths, concerns,
+    ReceivedValidation, RequiredData, ValidationRequest, changed_paths, paths_overlap,
 };
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
@@ -101,7 +101,7 @@ impl Answering {
     pub(super) fn agreement(&self, ctx: &AgentContext) -> Verdict {
         // An earlier leader would count the turnout as that of the vote.
         let is_rewrite = matches!(self.request.kind, PrepareKind::Rewrite { .. });
-        if is_rewrite && !ctx.knows_validators(&ctx.state)
+        if is_rewrite && !ctx.tracks_validators(&ctx.state)
             || self.required_validators == RequiredValidators::default()
         {
             return Verdict::Yes;
@@ -164,7 +164,7 @@ impl Participants {
 
     /// Returns when a question times out. A stacked one lasts as long as the one below it.
     pub(super) fn deadline_of(&self, answering: &Answering) -> Option<Timestamp> {
-        let due = answering.request.due;
+        let due = answering.request.deadline;
         if answering.progress != ValidationStage::Agreed {
             let call_deadline = answering.open_call.and_then(|call| self.deadline_of_call(call));
             return Some(call_deadline.map_or(due, |until| until.min(due)));
@@ -189,7 +189,7 @@ impl Participants {
 
     /// Returns the undecided question on whose result this one is made.
     pub(super) fn below(&self, answering: &Answering) -> Option<&Answering> {
-        self.answering.get(&answering.request.below()?)
+        self.answering.get(&answering.request.parent_slot()?)
     }
 
     pub(super) fn linked(&self, number: u32) -> Option<&LocalParticipant> {
@@ -247,7 +247,7 @@ impl Participants {
     pub(super) fn concerned(&self, changed: &[KeyPath]) -> Vec<u32> {
         let linked = self.linked.iter().map(|it| (it.number(), &*it.paths));
         let all = linked.chain(self.applications.paths());
-        all.filter(|(_, paths)| concerns(paths, changed)).map(|(number, _)| number).collect()
+        all.filter(|(_, paths)| paths_overlap(paths, changed)).map(|(number, _)| number).collect()
     }
 
     /// Returns the numbers of the participants that a change concerns. If none of them has paths, the
@@ -298,7 +298,7 @@ impl Participants {
     /// Returns the question that is stacked on this one.
     fn above(&self, slot: SlotId) -> Option<SlotId> {
         let mut later = self.answering.range(slot..);
-        later.find(|(_, it)| it.request.below() == Some(slot)).map(|(above, _)| *above)
+        later.find(|(_, it)| it.request.parent_slot() == Some(slot)).map(|(above, _)| *above)
     }
 }
 

@@ -4,7 +4,7 @@
 //! the data that it states. Otherwise a leader with damaged memory could answer ok for a change that
 //! has no effect on the others. The result is kept, so each entry is still applied only once.
 
-use crate::agent::access::is_for_access;
+use crate::agent::access::is_access_data;
 use crate::agent::head::InFlight;
 use crate::agent::member::MemberRole;
 use crate::agent::surroundings::AgentContext;
@@ -164,5 +164,5 @@ fn differs_in_access(schema: &Schema, before: ContainerRef<'_>, after: Container
     };
 
     let mut nodes = before.iter().chain(after.iter()).map(|(node, _)| node);
-    nodes.any(|node| !is_same(node) && is_for_access(schema, node))
+    nodes.any(|node| !is_same(node) && is_access_data(schema, node))
 }

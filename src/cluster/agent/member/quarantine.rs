@@ -43,7 +43,7 @@ impl MemberRole {
         }
         if self.ends_at.is_some_and(|at| at <= ctx.now.monotonic) {
             let why = "this quarantined member was removed: start it again, and it joins by itself";
-            return ctx.give_up(why.to_owned());
+            return ctx.halt(why.to_owned());
         }
         if ctx.now.monotonic < self.say_quarantined_at {
             return;
@@ -64,7 +64,7 @@ pub(in crate::agent) fn prepare_rejoin(ctx: &mut AgentContext, why: &str) -> boo
     let Some(cluster_identity) =
         ctx.state.cluster_identity.as_ref().filter(|_| !members.is_empty())
     else {
-        ctx.give_up(format!(
+        ctx.halt(format!(
             "{why}. Remove this member with `quorate cluster remove` on another member, then \
              start it again with --join, --token and --discard-local-data"
         ));

@@ -58,7 +58,7 @@ impl MemberRole {
         let comes = |below| early.iter().rev().any(|it| it.slot() == below);
         arrived.prepare.term >= ctx.node.term()
             && ctx.state.revision < arrived.prepare.base
-            && arrived.below().is_none_or(comes)
+            && arrived.parent_slot().is_none_or(comes)
     }
 
     /// Returns the question with the data before and after the change, or the answer if the
@@ -69,8 +69,8 @@ impl MemberRole {
         arrived: ReceivedValidation,
     ) -> Result<ValidationRequest, Verdict> {
         let running = self.base_of(ctx, &arrived).ok_or(Verdict::Stale)?;
-        let is_stacked = arrived.below().is_some();
-        let ReceivedValidation { prepare, scope, due, result, member, .. } = arrived;
+        let is_stacked = arrived.parent_slot().is_some();
+        let ReceivedValidation { prepare, scope, deadline: due, result, member, .. } = arrived;
         let Prepare { term, slot, base, base_digest, diff, user, session, kind, .. } = *prepare;
         if running.digest(&ctx.schema) != base_digest {
             return Err(if is_stacked { Verdict::Stale } else { on_other_data(ctx, kind) });
@@ -88,7 +88,18 @@ impl MemberRole {
             Some(_) | None => running.view(ctx.own_name()),
         };
         let after = result.view(ctx.own_name());
-        Ok(ValidationRequest { term, slot, before, after, result, user, session, kind, scope, due })
+        Ok(ValidationRequest {
+            term,
+            slot,
+            before,
+            after,
+            result,
+            user,
+            session,
+            kind,
+            scope,
+            deadline: due,
+        })
     }
 
     /// Returns the data on which a change is made, unless they are unknown or out of date for its
@@ -103,7 +114,9 @@ impl MemberRole {
         if term < ctx.node.term() {
             return None;
         }
-        if let Some(below) = arrived.below().and_then(|below| participants.answering.get(&below)) {
+        if let Some(below) =
+            arrived.parent_slot().and_then(|below| participants.answering.get(&below))
+        {
             return Some(&below.request.result);
         }
         let running = &ctx.state.running;
@@ -137,7 +150,7 @@ impl MemberRole {
         let is_ordered = ctx.rules.hold(Rule::VotesInOrder);
         let is_rival = |it: &Answering| {
             let other = (it.request.term, it.request.slot);
-            let is_below = request.below().is_some_and(|it| other.0 == it.0 && other <= it);
+            let is_below = request.parent_slot().is_some_and(|it| other.0 == it.0 && other <= it);
             // The leader has begun this vote again. Its `SlotAbort` can be lost, and the voters can differ.
             let is_repeated = it.request.scope.txid == request.scope.txid;
             other == slot

@@ -2,7 +2,7 @@
 //! the log of this member.
 
 use crate::agent::member::MemberRole;
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::peers::Peers;
 use crate::agent::surroundings::AgentContext;
 use crate::logging;
@@ -27,10 +27,10 @@ impl MemberRole {
         match result {
             Ok(()) => {}
             Err(error @ StepError::LogLost { .. }) => {
-                ctx.notices.push(Notice::DiskIsOlder(error.to_string()));
+                ctx.role_events.push(RoleEvent::DiskRestored(error.to_string()));
             }
             Err(error @ (StepError::CommittedConflict { .. } | StepError::TwoLeaders { .. })) => {
-                ctx.notices.push(Notice::LogContradicts(error.to_string()));
+                ctx.role_events.push(RoleEvent::LogConflict(error.to_string()));
             }
             Err(error @ StepError::OtherHistory { .. }) => {
                 Peers::peer_refused(&mut ctx.core, from, error.to_string());

@@ -50,7 +50,7 @@ impl MemberRole {
     /// converted, ends the agent instead.
     pub(in crate::agent) fn entry_for_own_models(&self, ctx: &mut AgentContext) -> Option<Body> {
         if ctx.parameters.models.cannot_convert {
-            ctx.take_switch_back();
+            ctx.revert_switch();
             return None;
         }
 
@@ -62,7 +62,7 @@ impl MemberRole {
                 let on_loss = ctx.parameters.models.switch_record.unwrap_or_default().on_loss;
                 let note = ModelSwitchRecord { models, on_loss, ..ModelSwitchRecord::default() };
                 ctx.effects.models = self.conversion.as_ref().map(|_| note);
-                ctx.give_up(why);
+                ctx.halt(why);
                 None
             }
         }

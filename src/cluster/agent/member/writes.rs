@@ -74,7 +74,7 @@ impl MemberRole {
         let promises = &mut self.writes.promises;
         let count = promises.partition_point(|(write, _)| ctx.node.is_persisted(*write));
         let kept = promises.drain(..count);
-        if ctx.takes_part() {
+        if ctx.is_operating() {
             kept.for_each(|(_, message)| ctx.peers.consensus(&mut ctx.core, message, false));
         }
     }

@@ -70,7 +70,7 @@ impl Pairing {
     pub(super) fn may_go_alone(&self, core: &Core) -> bool {
         let Some(partner) = self.partner_in_pair(core) else { return false };
         let is_disarmed = self.arming == Arming::Disarmed;
-        if is_disarmed || !core.takes_part() || core.node.pending_snapshot().is_some() {
+        if is_disarmed || !core.is_operating() || core.node.pending_snapshot().is_some() {
             return false;
         }
 

@@ -218,7 +218,7 @@ impl Pairing {
 
         let change = match Self::change_without(core, partner, term) {
             Ok(change) => change,
-            Err(why) => return core.give_up(why),
+            Err(why) => return core.halt(why),
         };
 
         // The partner may have acknowledged any entry of this log to a client.
@@ -243,7 +243,7 @@ impl Pairing {
         term: Term,
     ) -> Result<MembershipChange, String> {
         let author = Author::Agent(Task::Membership);
-        let request = core.request_head(author, SmolStr::default(), core.now.wall);
+        let request = core.next_request_header(author, SmolStr::default(), core.now.wall);
         let body =
             Body::Membership { request, change: MemberChange::Fenced { incarnation: partner } };
         let entry = Entry { level: core.state.level, term, body };

@@ -59,7 +59,7 @@ impl Pairing {
     /// Ends the wait when that is due. Returns whether it has just ended.
     pub(in crate::agent) fn end_wait(&mut self, core: &Core, peers: &Peers) -> bool {
         let now = core.now.monotonic;
-        let has_met = !peers.connected().is_empty() || core.info.foreign.are_near(now);
+        let has_met = !peers.connected().is_empty() || core.info.foreign_members.has_recent(now);
         self.lone_start.rests_until.take_if(|end| has_met || now >= *end).is_some()
     }
 
@@ -114,12 +114,12 @@ impl Pairing {
         let partner = self.partner_in_pair(core)?;
 
         let has_sign_of_life = peers.reaches(core, partner)
-            || core.info.refusal_of(partner, now).is_some()
-            || core.info.foreign.are_near(now);
+            || core.info.refusal_reason(partner, now).is_some()
+            || core.info.foreign_members.has_recent(now);
         let is_stranded = core.leaderless_ms() >= wait_ms
             && !core.node.is_only_voter()
             && !self.may_go_alone(core);
-        let is_able = core.takes_part() && Self::is_healthy(core) && !self.stops;
+        let is_able = core.is_operating() && Self::is_healthy(core) && !self.stops;
         (is_stranded && is_able && !has_sign_of_life).then_some(partner)
     }
 }

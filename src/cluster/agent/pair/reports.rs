@@ -162,11 +162,11 @@ impl Pairing {
     pub(in crate::agent) fn speak_to_partner(&mut self, core: &mut Core, peers: &Peers) {
         let Some(to) = self.partner_in_pair(core) else { return };
         if self.keeps_silence(core) {
-            core.effects.early.clear();
+            core.effects.early_sends.clear();
             core.effects.sends.retain(|send| matches!(send.message, PeerMessage::Hello { .. }));
             return;
         }
-        if !core.takes_part() {
+        if !core.is_operating() {
             return;
         }
 

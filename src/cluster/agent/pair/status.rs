@@ -26,7 +26,7 @@ impl Pairing {
 
     fn present_state(&self, core: &Core, peers: &Peers) -> PairState {
         let own = core.parameters.incarnation;
-        let leader = core.node.leader().filter(|_| core.takes_part());
+        let leader = core.node.leader().filter(|_| core.is_operating());
         let role = match leader {
             _ if self.failover.is_under_way() => CardRole::Fencing,
             Some(leader) if leader == own => CardRole::Active,

@@ -63,7 +63,7 @@ impl Pairing {
     pub(in crate::agent) fn must_yield_before_stop(&self, core: &Core, peers: &Peers) -> bool {
         let is_connected =
             self.partner_in_pair(core).is_some_and(|partner| peers.reaches(core, partner));
-        if !is_connected || !core.takes_part() {
+        if !is_connected || !core.is_operating() {
             return false;
         }
 

@@ -79,7 +79,7 @@ impl AddressState {
     /// longer than any failover takes.
     pub(super) fn are_missed(&self, core: &Core) -> bool {
         let claim = self.claim(true);
-        let unheld_ms = core.now.monotonic.ms_since(self.held_at.max(core.head.since()));
+        let unheld_ms = core.now.monotonic.ms_since(self.held_at.max(core.head.elected_at()));
         let is_overdue = core.node.is_leader() && unheld_ms >= UNGATED_MS + ADDRESS_MISSED_MS;
 
         !claim.can_hold || claim.configured.is_empty() || is_overdue
@@ -127,7 +127,7 @@ impl Peers {
             }
         }
         self.vacate_address(core);
-        core.answer(reply, Answer::Permit(permit_ms, fence));
+        core.answer(reply, Answer::VipPermit(permit_ms, fence));
     }
 
     /// Tells the others that the next leader need not wait, as soon as that is true (VA3).
@@ -160,21 +160,21 @@ impl Peers {
     pub(in crate::agent) fn vip_problem(&self, core: &Core) -> Option<HelperProblem> {
         let report = self.address.report.as_ref();
         let trouble = report.map_or(Some(HelperProblem::Absent), |report| report.trouble);
-        trouble.filter(|_| core.parameters.is_attended)
+        trouble.filter(|_| core.parameters.needs_vip_helper)
     }
 
     /// Returns whether this member has no virtual addresses, while another voter could hold them.
     pub(in crate::agent) fn has_no_addresses(&self, core: &Core) -> bool {
         let mut members = self.settings.member_info().iter();
         members.any(|(member, info)| info.can_hold_addresses && self.connected.contains(member))
-            && self.address.configured(core.parameters.is_attended).as_deref() == Some("[]")
+            && self.address.configured(core.parameters.needs_vip_helper).as_deref() == Some("[]")
     }
 
     /// Returns the next voter in a circle, once, if this leader cannot hold the addresses. That voter
     /// is not fit either, but it may be able to hold them (VA5).
     pub(in crate::agent) fn take_last_resort(&mut self, core: &Core) -> Option<Incarnation> {
         let AddressState { able_at, has_passed_on, .. } = self.address;
-        let missed_ms = core.now.monotonic.ms_since(able_at.max(core.head.since()));
+        let missed_ms = core.now.monotonic.ms_since(able_at.max(core.head.elected_at()));
         if self.vip_problem(core).is_none() || has_passed_on || missed_ms < ADDRESS_MISSED_MS {
             return None;
         }
@@ -221,7 +221,7 @@ pub(super) fn address_permit_ms(core: &mut Core, peers: &mut Peers, pair: &Pairi
         vacated.0.saturating_add(1) >= term.0 || !core.rules.hold(Rule::EachTermVacates)
     });
     let is_outlasted = peers.address.cleared == Some(term)
-        || core.now.monotonic.ms_since(core.head.since()) >= UNGATED_MS
+        || core.now.monotonic.ms_since(core.head.elected_at()) >= UNGATED_MS
         || peers.have_addresses_expired(core, term);
     if !is_vacated && !is_outlasted && core.rules.hold(Rule::AddressOutlasted) {
         peers.query_expiry(core, term);
@@ -251,7 +251,7 @@ fn leaves_addresses_to_other_side(core: &Core, peers: &mut Peers, pair: &Pairing
         partner < core.parameters.incarnation && peers.reaches(core, partner)
     };
     let partner_keeps = pair.is_split() && pair.partner_in_pair(core).is_some_and(is_older);
-    if partner_keeps || core.info.foreign.keep_addresses(now) {
+    if partner_keeps || core.info.foreign_members.holds_addresses(now) {
         peers.address.yielded_at = Some(now);
     }
 

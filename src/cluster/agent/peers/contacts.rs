@@ -2,7 +2,7 @@
 //! ACK), their read leases, and which of them are lost.
 
 use crate::agent::Agent;
-use crate::agent::asked::Ack;
+use crate::agent::asked::PendingAck;
 use crate::agent::context::Core;
 use crate::agent::peers::{Contact, Peers, lease_is_over_at};
 use crate::replication::state::{Member, State};
@@ -17,7 +17,7 @@ impl Agent {
     /// member ends, or when the waiting time of a commit is over.
     pub(in crate::agent) fn ack_due(&self, now: Now) -> Option<Timestamp> {
         self.ctx.leading_term()?;
-        let last = self.leader.last_ack_due()?;
+        let last = self.leader.next_ack_deadline()?;
         let due = self.ctx.peers.contacts.values().map(|contact| lease_is_over_at(contact.leased));
         due.filter(|due| *due > now.monotonic).min().map_or(Some(last), |due| Some(due.min(last)))
     }
@@ -58,7 +58,7 @@ impl Peers {
     pub(in crate::agent) fn awaited_for(
         &self,
         core: &Core,
-        ack: Ack,
+        ack: PendingAck,
     ) -> impl Iterator<Item = Incarnation> {
         let is_own_late = core.applied < ack.index && core.rules.hold(Rule::LeaderShowsToo);
         let own = is_own_late.then_some(core.parameters.incarnation);
@@ -90,7 +90,7 @@ impl Peers {
         for member in others {
             // Keep what the member has reported since the election.
             let contact = self.contacts.entry(member.incarnation).or_default();
-            contact.last_seen = contact.last_seen.max(core.head.since());
+            contact.last_seen = contact.last_seen.max(core.head.elected_at());
             contact.leased = leased;
         }
         for (member, at) in &self.removed {

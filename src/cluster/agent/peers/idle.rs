@@ -12,11 +12,11 @@ impl Peers {
     /// Returns whether nothing is under way that needs each tick.
     pub(in crate::agent) fn may_sleep(core: &Core, pair: &Pairing, own: MemberCondition) -> bool {
         let is_settled = core.phase == Phase::Ready
-            && core.is_open
+            && core.is_serving
             && core.applied == core.node.last_index()
             && core.state.confirmed.is_none()
             && !core.is_diverged
-            && !core.switchover.is_under_way();
+            && !core.switchover.is_in_progress();
         let is_fit = !own.writes_long && !own.is_slow;
 
         let has_steady_leader = if core.node.is_leader() {

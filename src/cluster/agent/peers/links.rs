@@ -6,7 +6,7 @@ use crate::agent::context::{Core, Phase};
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::settings::{ABSENT_CAPACITY, CAPACITY, STATE_CAPACITY};
 use crate::agent::peers::{MemberCondition, Peers};
-use crate::agent::statements::{ADDRESSES, decode_member_info, statements_of};
+use crate::agent::statements::{ADDRESSES, decode_member_info, encode_member_info};
 use crate::limits::{
     BROKEN_LINK_MS, IDLE_LINKS_DELAY_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS,
     LOG_REPORT_AFTER_MS, UNSTEADY_LINK_MS,
@@ -183,11 +183,11 @@ impl Peers {
         self.links.record_report(core.now, own, reached);
         core.view_is_stale |= self.links.update(core.now.monotonic, &members);
         if let Some(resting) = self.links.rest(own, &core.state) {
-            core.effects.resting = Some(resting);
+            core.effects.idle_peers = Some(resting);
         }
         let silent =
             members.iter().copied().filter(|it| self.links.reacher_of(*it).is_none()).collect();
-        if !core.parameters.common.is_empty() {
+        if !core.parameters.compared_settings.is_empty() {
             let repeats = self.may_repeat(core, self.links.settings_repeated_at);
             if repeats && core.rules.hold(Rule::SettingsAgain) {
                 self.links.settings_repeated_at = core.now.monotonic;
@@ -217,17 +217,17 @@ impl Peers {
     /// Returns the settings of this member, with the facts that change while it runs.
     fn own_statements(&self, core: &Core, condition: MemberCondition) -> CommonSettings {
         let parameters = &core.parameters;
-        let mut all = parameters.common.clone();
+        let mut all = parameters.compared_settings.clone();
 
         let may_lead =
-            parameters.leads && !core.state.role_of(parameters.incarnation).stays_learner;
-        let addresses = self.address.configured(parameters.is_attended).filter(|_| may_lead);
+            parameters.may_lead && !core.state.role_of(parameters.incarnation).stays_learner;
+        let addresses = self.address.configured(parameters.needs_vip_helper).filter(|_| may_lead);
         all.extend(addresses.map(|list| (ADDRESSES.to_owned(), list)));
 
         let known = decode_member_info(&all);
         let is_ready = core.phase == Phase::Ready && !core.is_diverged && !Self::falls_behind(core);
         let is_fit = is_ready && core.node.is_voter() && !condition.is_overloaded;
-        all.extend(statements_of(MemberInfo {
+        all.extend(encode_member_info(MemberInfo {
             is_caught_up: is_ready && known.site.is_some(),
             given_addresses: self.address.given(),
             can_hold_addresses: is_fit && known.addresses.is_some(),

@@ -72,7 +72,7 @@ impl Peers {
         let has_lease = core.phase == Phase::Ready
             && own.may_answer_reads
             && core.now.monotonic < self.lease_end;
-        let applies_soon = !own.writes_long && !own.is_slow && !core.switchover.is_under_way();
+        let applies_soon = !own.writes_long && !own.is_slow && !core.switchover.is_in_progress();
         !core.node.is_leader() && has_no_clients && is_synchronous && has_lease && applies_soon
     }
 
@@ -124,7 +124,7 @@ impl Peers {
             let overtakes = |other: &ToPeer| other.to == *to && other.message.lane() == Lane::Bulk;
             let is_due = *due <= core.now.monotonic || core.effects.sends.iter().any(overtakes);
             if is_due {
-                core.effects.early.push(ToPeer { to: *to, message: message.clone() });
+                core.effects.early_sends.push(ToPeer { to: *to, message: message.clone() });
             }
             !is_due
         });

@@ -2,7 +2,7 @@
 
 use crate::agent::context::Core;
 use crate::agent::effects::ToPeer;
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::peers::Peers;
 use crate::logging;
 use crate::replication::state::State;
@@ -60,9 +60,12 @@ impl Peers {
         }
 
         // The only voter may have acknowledged changes since its disk was restored.
-        let notice =
-            if core.node.is_only_voter() { Notice::LogContradicts } else { Notice::DiskIsOlder };
-        core.notices.push(notice(why.to_owned()));
+        let notice = if core.node.is_only_voter() {
+            RoleEvent::LogConflict
+        } else {
+            RoleEvent::DiskRestored
+        };
+        core.role_events.push(notice(why.to_owned()));
     }
 }
 

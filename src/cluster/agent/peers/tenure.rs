@@ -61,11 +61,12 @@ impl Peers {
 
     fn permit_end(&mut self, core: &mut Core, pair: &Pairing) -> Option<Timestamp> {
         let now = core.now.monotonic;
-        if self.alone && !core.parameters.listens {
+        if self.alone && !core.parameters.has_peer_listener {
             return Some(FOREVER);
         }
 
-        let awaits_seeds = core.parameters.seeds.are_awaited(&core.state, &core.node.conf_state());
+        let awaits_seeds =
+            core.parameters.seeds.awaits_other_seeds(&core.state, &core.node.conf_state());
         if awaits_seeds || self.tenures.present.is_none() && now < self.tenures.next_request_at {
             return None;
         }

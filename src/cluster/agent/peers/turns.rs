@@ -154,7 +154,7 @@ impl Peers {
 
 /// Returns whether another member may have been the last leader before this one.
 fn may_have_led_last(core: &Core, member: Incarnation) -> bool {
-    let predecessor = core.info.predecessor;
+    let predecessor = core.info.previous_leader;
     let has_missed_terms =
         predecessor.is_none_or(|(term, _)| term.0.saturating_add(1) < core.node.term().0);
     let may_lead = core.node.conf_state().voters.contains(&member) && !core.is_witness(member);

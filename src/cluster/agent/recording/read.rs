@@ -1,6 +1,6 @@
 //! Reads recordings.
 
-use super::{BEGINNING, CandidateRecord, ConversionRecord, LENGTH_BYTES, Record, StartRecord};
+use super::{CandidateRecord, ConversionRecord, LENGTH_BYTES, MAGIC, Record, StartRecord};
 use crate::agent::asked::decode_tree;
 use crate::agent::event::SessionEvent;
 use crate::agent::input::{AgentStart, Input};
@@ -36,14 +36,14 @@ pub(crate) enum ReplayError {
 
 impl StartRecord {
     /// Returns the `AgentStart` for an agent that repeats what the recorded one did.
-    pub(crate) fn start(self) -> Result<AgentStart, ReplayError> {
+    pub(crate) fn into_start(self) -> Result<AgentStart, ReplayError> {
         let (models, earlier): (ModelTexts, Vec<ModelTexts>) =
             serde_json::from_str(&self.models)
                 .map_err(|error| ReplayError::Data(error.to_string()))?;
         let schema = models.compile()?;
-        let earlier = earlier.iter().map(|it| it.compile().map(Arc::new));
+        let earlier = earlier.iter().map(|texts| texts.compile().map(Arc::new));
         schema.set_earlier_models(earlier.collect::<Result<_, _>>()?);
-        let state = state_of(&self.state, &schema)?;
+        let state = decode_state(&self.state, &schema)?;
         let seed = state.running.shared.seed;
         let data =
             |(data, local, why): (Vec<u8>, LocalDifference, String)| -> Result<_, ReplayError> {
@@ -51,10 +51,10 @@ impl StartRecord {
                 let shared = decoder
                     .push(&data)
                     .and_then(|()| decoder.finish())
-                    .map_err(|it| it.to_string());
+                    .map_err(|error| error.to_string());
                 Ok((
                     shared
-                        .and_then(|it| local.join_with_shared(it, &schema))
+                        .and_then(|tree| local.join_with_shared(tree, &schema))
                         .map_err(ReplayError::Data)?,
                     why,
                 ))
@@ -86,10 +86,12 @@ impl CandidateRecord {
         let decode = |bytes: Vec<u8>| decode_tree(&bytes, schema, seed);
         let explicit =
             explicit.map(decode).transpose()?.map_or(ExplicitData::Everything, ExplicitData::Nodes);
-        if let Input::Session(_, SessionEvent::Request { request: Request::Transact(it), .. }) =
-            input
+        if let Input::Session(
+            _,
+            SessionEvent::Request { request: Request::Transact(transact), .. },
+        ) = input
         {
-            it.candidate = Candidate::from_parts(
+            transact.candidate = Candidate::from_parts(
                 base_revision,
                 decode(base)?,
                 decode(tree)?,
@@ -102,7 +104,7 @@ impl CandidateRecord {
 }
 
 /// Decodes a state.
-pub(crate) fn state_of(bytes: &[u8], schema: &Schema) -> Result<State, ReplayError> {
+pub(crate) fn decode_state(bytes: &[u8], schema: &Schema) -> Result<State, ReplayError> {
     let earlier = schema.earlier_models();
     let mut decoder = SnapshotDecoder::new(schema, &earlier);
     decoder.push(bytes)?;
@@ -115,7 +117,7 @@ pub(crate) struct Records<'r>(&'r [u8]);
 
 impl<'r> Records<'r> {
     pub(crate) fn new(recording: &'r [u8]) -> Result<Self, ReplayError> {
-        recording.strip_prefix(BEGINNING).map(Self).ok_or(ReplayError::OtherVersion)
+        recording.strip_prefix(MAGIC).map(Self).ok_or(ReplayError::OtherVersion)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::agent::asked::RequestContent;
 use crate::agent::context::Phase;
-use crate::agent::origin::Order;
+use crate::agent::origin::NewRequest;
 use crate::agent::session::SessionRole;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::CLOSING_PAUSE_MS;
@@ -42,6 +42,6 @@ impl SessionRole {
         let nobody =
             SessionKey { incarnation: txid.incarnation, boot: txid.boot, id: SessionId(0) };
         let content = RequestContent::SessionEnd(nobody);
-        self.order(ctx, Order::for_task(ctx.now, Task::SessionEnd, content));
+        self.order(ctx, NewRequest::for_task(ctx.now, Task::SessionEnd, content));
     }
 }

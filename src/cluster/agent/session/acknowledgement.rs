@@ -1,9 +1,9 @@
 //! The wait between the commit of a request of this node and its answer (PROTOCOL N3, ACK).
 
-use crate::agent::asked::{Ack, RequestContent};
+use crate::agent::asked::{PendingAck, RequestContent};
 use crate::agent::effects::ToPeer;
 use crate::agent::fault;
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::session::SessionRole;
 use crate::agent::session::candidate::ConfirmedCommitEnd;
 use crate::agent::session::pending::{Pending, PendingStage};
@@ -33,9 +33,9 @@ impl SessionRole {
             && ctx.rules.hold(Rule::MembersBeforeOk);
         let Some(pending) = self.pending.get_mut(&txid) else { return };
         // The owner of a lock may read on any member, and must not see data from before the lock.
-        let is_lock = pending.request.content.locks();
+        let is_lock = pending.request.content.is_lock();
         let is_shared = match pending.request.content {
-            RequestContent::Shared(_) => !pending.request.test_only,
+            RequestContent::SharedCandidate(_) => !pending.request.test_only,
             // The end of its lock discards the candidate.
             RequestContent::Unlock(target) => target == LockTarget::Candidate,
             // The next change can need the release on any member.
@@ -63,7 +63,7 @@ impl SessionRole {
         });
         pending.leader_committed_at = is_leader_committed.then_some(Timestamp::default());
         pending.stage = PendingStage::Applied(index, until);
-        await_ack(ctx, Ack { txid, index, until });
+        await_ack(ctx, PendingAck { txid, index, deadline: until });
     }
 
     /// Starts the time of F21 for the requests that this node has committed before any leader (PROTOCOL ST).
@@ -105,7 +105,7 @@ impl SessionRole {
                 _ if pending.request.content.switches_models(&ctx.state) => self.succeed(ctx, txid),
                 // A named change may have taken place before.
                 PendingStage::Open | PendingStage::Unchanged(_)
-                    if pending.request.head.transaction.is_some() => {}
+                    if pending.request.header.transaction.is_some() => {}
                 PendingStage::Open | PendingStage::Unchanged(_) => {
                     self.fail(ctx, txid, vec![error.clone()])
                 }
@@ -166,12 +166,12 @@ impl SessionRole {
 }
 
 /// Asks the leader to report when the members have applied a commit.
-pub(super) fn await_ack(ctx: &mut AgentContext, ack: Ack) {
+pub(super) fn await_ack(ctx: &mut AgentContext, ack: PendingAck) {
     if ctx.node.is_leader() {
-        return ctx.notices.push(Notice::AwaitsMembers(ack));
+        return ctx.role_events.push(RoleEvent::AwaitAck(ack));
     }
     if let Some(to) = ctx.node.leader() {
-        let Ack { txid, index, until } = ack;
+        let PendingAck { txid, index, deadline: until } = ack;
         let within_ms = until.ms_since(ctx.now.monotonic);
         let message = PeerMessage::AwaitAck { txid, index, within_ms };
         ctx.effects.sends.push(ToPeer { to, message });

@@ -113,14 +113,14 @@ impl SessionRole {
     ) -> Option<&'static str> {
         let request = &self.pending.get(&txid)?.request;
         let identity = request.session().map(|_| &request.identity)?;
-        let requester = ctx.rights.requester(identity)?;
+        let requester = ctx.rights_cache.requester(identity)?;
 
-        let steps = Steps::only(ctx.parameters.steps_at_once);
+        let steps = Steps::only(ctx.parameters.inline_steps_max);
         let Ok(rights) = requester.rights(&ctx.schema, &before.shared, &steps) else {
             return Some(NOT_KNOWN);
         };
         let bytes_max = ctx.parameters.memory.rights();
-        ctx.core.rights.keep(identity, rights.as_ref(), bytes_max);
+        ctx.core.rights_cache.insert(identity, rights.as_ref(), bytes_max);
         let rights = rights.filter(|rights| !rights.may_read_everything())?;
 
         let after = &ctx.state.running;

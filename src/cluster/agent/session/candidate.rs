@@ -1,10 +1,12 @@
 //! The candidate of a node that belongs to no cluster (RFC 6241, 8.3). All sessions of the node share
 //! it. After a restart it is unmodified.
 
-use crate::agent::candidate_memory::{OldBaseWatch, WatchedCandidate, limit_on_unconfirmed_base};
+use crate::agent::candidate_memory::{
+    MonitoredCandidate, OldBaseMonitor, limit_on_unconfirmed_base,
+};
 use crate::agent::evaluation::purpose::EvaluationPurpose;
-use crate::agent::evaluation::{CandidateEdit, Outcome, Subject};
-use crate::agent::event::{Answer, Sender};
+use crate::agent::evaluation::{CandidateEdit, EvaluationKind, Outcome};
+use crate::agent::event::{Answer, RequestSender};
 use crate::agent::fault;
 use crate::agent::session::SessionRole;
 use crate::agent::status::blocker;
@@ -42,9 +44,9 @@ pub(in crate::agent) struct NodeCandidate {
     /// The session that has made the last edit.
     editor: Option<SessionKey>,
     editors: Editors,
-    old_base: OldBaseWatch,
+    old_base: OldBaseMonitor,
     busy: bool,
-    waiting: VecDeque<(Sender, Request)>,
+    waiting: VecDeque<(RequestSender, Request)>,
 }
 
 /// The way in which a confirmed commit has ended, if it has.
@@ -66,7 +68,7 @@ impl NodeCandidate {
             lock: None,
             editor: None,
             editors: Editors::default(),
-            old_base: OldBaseWatch::default(),
+            old_base: OldBaseMonitor::default(),
             busy: false,
             waiting: VecDeque::new(),
         }
@@ -147,9 +149,9 @@ impl SessionRole {
         let Some(own) = self.candidate.as_mut().filter(|own| is_in_use(own)) else { return };
 
         let (candidate, rollback_state) = (&own.candidate, &own.rollback_state);
-        let watched = WatchedCandidate { member: ctx.own_name(), candidate, rollback_state };
+        let watched = MonitoredCandidate { member: ctx.own_name(), candidate, rollback_state };
         let cause = if ctx.shares_candidate() {
-            ctx.losses.ended_locks.extend(own.lock.take().map(|(session, _)| session));
+            ctx.candidate_losses.ended_locks.extend(own.lock.take().map(|(session, _)| session));
             LossCause::Replaced
         } else if own.old_base.is_exceeded(ctx, &ctx.state, watched) {
             LossCause::Memory
@@ -162,7 +164,7 @@ impl SessionRole {
         {
             logging::warn!("{}", cause.explanation());
             ctx.record_lost_edits(&own.editors, cause);
-            ctx.losses.own_edits = LostEdits::Unnoticed(cause);
+            ctx.candidate_losses.own_edits = LostEdits::Unnoticed(cause);
         }
         own.reset(ctx);
         ctx.view_is_stale = true;
@@ -238,7 +240,7 @@ impl SessionRole {
     pub(super) fn edit_candidate(
         &mut self,
         ctx: &mut AgentContext,
-        Sender { reply, session }: Sender,
+        RequestSender { reply, session }: RequestSender,
         test_option: TestOption,
         edit: Edit,
     ) -> Result<(), Vec<RequestError>> {
@@ -256,17 +258,19 @@ impl SessionRole {
 
         let is_tested = test_option == TestOption::TestOnly;
         let is_kept = test_option != TestOption::TestOnly;
-        let subject = Subject::Candidate(CandidateEdit {
+        let subject = EvaluationKind::Candidate(CandidateEdit {
             unconfirmed_bytes_max: limit_on_unconfirmed_base(ctx, &ctx.state, &candidate),
             candidate,
             edit: Arc::new(edit),
             is_tested,
             bytes_max: ctx.memory_for_running(),
         });
-        let mut evaluation = ctx.evaluation_here(subject);
-        evaluation.requester = ctx.rights.requester(&self.identity_of(session));
-        match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
-            Ok(outcome) => self.take_candidate(ctx, Sender { reply, session }, outcome, is_kept),
+        let mut evaluation = ctx.evaluation_on_applied(subject);
+        evaluation.requester = ctx.rights_cache.requester(&self.identity_of(session));
+        match evaluation.run(&Steps::only(ctx.parameters.inline_steps_max)) {
+            Ok(outcome) => {
+                self.take_candidate(ctx, RequestSender { reply, session }, outcome, is_kept)
+            }
             Err(Stopped) => {
                 self.set_candidate_busy();
                 let purpose = EvaluationPurpose::Candidate { reply, session, is_kept };
@@ -281,7 +285,7 @@ impl SessionRole {
     pub(in crate::agent) fn candidate_edited(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         outcome: Outcome,
         is_kept: bool,
     ) {
@@ -293,7 +297,7 @@ impl SessionRole {
     fn take_candidate(
         &mut self,
         ctx: &mut AgentContext,
-        Sender { reply, session }: Sender,
+        RequestSender { reply, session }: RequestSender,
         outcome: Outcome,
         is_kept: bool,
     ) {
@@ -301,7 +305,7 @@ impl SessionRole {
             Outcome::Errors(errors) => Answer::Errors(errors),
             Outcome::Candidate(edited, rights) => {
                 if let Some(open) = self.open.get(&session.id) {
-                    ctx.core.rights.keep(
+                    ctx.core.rights_cache.insert(
                         &open.client.identity,
                         rights.as_ref(),
                         ctx.core.parameters.memory.rights(),
@@ -310,7 +314,7 @@ impl SessionRole {
                 let is_reader = rights.is_some_and(|rights| rights.are_read_only());
                 if let Some(own) = self.candidate.as_mut().filter(|_| is_kept && !is_reader) {
                     own.take_edit(ctx, session, *edited);
-                    ctx.losses.own_edits.edited();
+                    ctx.candidate_losses.own_edits.edited();
                     // Running may have changed during a long evaluation.
                     self.candidate_follows(ctx, false);
                     ctx.view_is_stale = true;
@@ -318,9 +322,9 @@ impl SessionRole {
                 Answer::Ok
             }
             Outcome::Change(_)
-            | Outcome::ForLeader(_)
-            | Outcome::Content(_)
-            | Outcome::Arrived(_) => {
+            | Outcome::WireRequest(_)
+            | Outcome::DecodedRequest(_)
+            | Outcome::DecodedEntry(_) => {
                 unreachable!("an edit of a candidate leads to a candidate or to errors")
             }
         };
@@ -330,7 +334,7 @@ impl SessionRole {
     pub(super) fn discard_changes(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
     ) -> Result<(), Vec<RequestError>> {
         self.node_candidate()?.free_for(from.session)?;
         self.discard(ctx);
@@ -339,7 +343,7 @@ impl SessionRole {
     }
 
     fn discard(&mut self, ctx: &mut AgentContext) {
-        ctx.losses.own_edits.forget();
+        ctx.candidate_losses.own_edits.forget();
         let Some(own) = &mut self.candidate else { return };
         own.reset(ctx);
         ctx.view_is_stale = true;
@@ -350,7 +354,7 @@ impl SessionRole {
     pub(super) fn lock_candidate(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         at: WallTime,
     ) -> Result<(), Vec<RequestError>> {
         let user = ctx.origin.user(from.session.id);
@@ -360,7 +364,7 @@ impl SessionRole {
             let message = if *held_by == from.session {
                 "this session already holds the lock".to_owned()
             } else {
-                fault::locked("candidate", holder)
+                fault::lock_message("candidate", holder)
             };
             return Err(vec![fault::lock_denied(holder.session.0, message)]);
         }
@@ -370,7 +374,7 @@ impl SessionRole {
         // The new owner must not inherit edits that have changed nothing.
         own.reset(ctx);
         own.lock = Some((from.session, holder));
-        ctx.losses.own_edits.notice();
+        ctx.candidate_losses.own_edits.notice();
         ctx.view_is_stale = true;
         ctx.answer(from.reply, Answer::Ok);
         Ok(())
@@ -380,7 +384,7 @@ impl SessionRole {
     pub(super) fn unlock_candidate(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
     ) -> Result<(), Vec<RequestError>> {
         let own = self.node_candidate()?;
         if own.lock.as_ref().is_none_or(|(session, _)| *session != from.session) {
@@ -401,13 +405,13 @@ impl SessionRole {
     ) {
         let error = fault::operation_failed("the session is over");
         self.refuse_waiting(ctx, &error, |waiting| waiting == session);
-        ctx.losses.by_session.remove(&session);
-        let has_lost_lock = ctx.losses.ended_locks.remove(&session);
+        ctx.candidate_losses.by_session.remove(&session);
+        let has_lost_lock = ctx.candidate_losses.ended_locks.remove(&session);
         let Some(own) = &mut self.candidate else { return };
         if own.lock.take_if(|(held_by, _)| *held_by == session).is_some() {
             self.discard(ctx);
         } else if has_lost_lock {
-            ctx.losses.own_edits.forget();
+            ctx.candidate_losses.own_edits.forget();
         }
     }
 
@@ -438,7 +442,7 @@ impl SessionRole {
 
     /// Queues the request if the candidate is busy or other requests wait for it. Returns whether
     /// the request was queued.
-    pub(super) fn candidate_must_wait(&mut self, from: Sender, request: &Request) -> bool {
+    pub(super) fn candidate_must_wait(&mut self, from: RequestSender, request: &Request) -> bool {
         match &mut self.candidate {
             Some(own) if own.busy || !own.waiting.is_empty() => {
                 own.waiting.push_back((from, request.clone()));

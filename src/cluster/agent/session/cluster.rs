@@ -4,10 +4,10 @@ use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::context::Core;
 use crate::agent::context::Phase;
 use crate::agent::effects::MemberList;
-use crate::agent::event::{Admission, Answer, Fresh, JoinRequest, ReplyTo, Sender};
+use crate::agent::event::{Admission, Answer, Entropy, JoinRequest, ReplyTo, RequestSender};
 use crate::agent::fault;
-use crate::agent::notice::Notice;
-use crate::agent::origin::Order;
+use crate::agent::notice::RoleEvent;
+use crate::agent::origin::NewRequest;
 use crate::agent::session::requests::not_ready;
 use crate::agent::session::{Leaving, SessionRole};
 use crate::agent::surroundings::AgentContext;
@@ -45,9 +45,9 @@ impl SessionRole {
     pub(in crate::agent) fn cluster_request(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         request: ClusterRequest,
-        fresh: Fresh,
+        fresh: Entropy,
     ) {
         match self.try_cluster_request(ctx, from, request, fresh) {
             Ok(Some(answer)) => ctx.answer(from.reply, answer),
@@ -62,7 +62,7 @@ impl SessionRole {
         ctx: &mut AgentContext,
         name: String,
         address: String,
-        fresh: Fresh,
+        fresh: Entropy,
     ) -> Result<Control, RequestError> {
         let authority = fresh
             .authority
@@ -78,9 +78,9 @@ impl SessionRole {
     fn try_cluster_request(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         request: ClusterRequest,
-        fresh: Fresh,
+        fresh: Entropy,
     ) -> Result<Option<Answer>, RequestError> {
         self.may_operate(ctx, from, &request)?;
         let body = match request {
@@ -155,7 +155,7 @@ impl SessionRole {
             ClusterRequest::TakeSnapshot => return take_snapshot(ctx).map(Some),
             ClusterRequest::TakeOver { lost, is_test } => {
                 let operator = (!is_test).then(|| ctx.origin.user(from.session.id));
-                ctx.notices.push(Notice::TakeoverRequested {
+                ctx.role_events.push(RoleEvent::TakeoverRequested {
                     reply: from.reply,
                     lost,
                     operator,
@@ -164,18 +164,18 @@ impl SessionRole {
                 return Ok(None);
             }
             ClusterRequest::Rejoin { is_test } => {
-                ctx.notices.push(Notice::RejoinRequested { reply: from.reply, is_test });
+                ctx.role_events.push(RoleEvent::RejoinRequested { reply: from.reply, is_test });
                 return Ok(None);
             }
             ClusterRequest::FallBack { revision } => {
-                ctx.notices.push(Notice::FallBackRequested(from, Revision(revision)));
+                ctx.role_events.push(RoleEvent::FallBackRequested(from, Revision(revision)));
                 return Ok(None);
             }
             ClusterRequest::Rollback { revision } => {
                 let content =
                     RequestContent::from_change(RequestedChange::Restore(Revision(revision)));
                 let comment = Some(format!("rollback to revision {revision}"));
-                self.order(ctx, Order { comment, ..self.order_of(ctx, from, content) });
+                self.order(ctx, NewRequest { comment, ..self.order_of(ctx, from, content) });
                 return Ok(None);
             }
         };
@@ -191,21 +191,21 @@ impl SessionRole {
         reply: ReplyTo,
         change: WebLoginChange,
     ) {
-        if !ctx.is_open || !ctx.takes_part() {
+        if !ctx.is_serving || !ctx.is_operating() {
             let error = not_ready(ctx);
             return ctx.answer(reply, Answer::Errors(vec![error]));
         }
 
         let content = RequestContent::Control(Box::new(Control::Logins(change)));
-        let order = Order::for_task(ctx.now, Task::SessionEnd, content);
-        self.order(ctx, Order { reply: Some(reply), ..order });
+        let order = NewRequest::for_task(ctx.now, Task::SessionEnd, content);
+        self.order(ctx, NewRequest { reply: Some(reply), ..order });
     }
 
     /// Checks that this session may use the operation now. The session has checked the access rules.
     fn may_operate(
         &self,
         ctx: &AgentContext,
-        from: Sender,
+        from: RequestSender,
         request: &ClusterRequest,
     ) -> Result<(), RequestError> {
         let session = self.open.get(&from.session.id);
@@ -213,7 +213,7 @@ impl SessionRole {
         let is_query = matches!(request, ClusterRequest::Outcome { .. });
         let rpc = || ctx.schema.rpc(Some(NAMESPACE), request.name()).found();
         if request.needs_console() && !session.client.identity.recovery {
-            return Err(fault::needs_console(rpc()));
+            return Err(fault::needs_local_root(rpc()));
         }
         // These operations can change the data. A node that waits for `cluster-init` refuses that.
         if matches!(
@@ -225,7 +225,7 @@ impl SessionRole {
         {
             return Err(fault::unfounded());
         }
-        if !ctx.takes_part() && !is_query {
+        if !ctx.is_operating() && !is_query {
             return Err(fault::not_ready());
         }
         Ok(())
@@ -246,8 +246,11 @@ impl SessionRole {
         let token = secret_digest(&secret);
         let applicant = Applicant { token, name, address, schema_id, key, newest_level };
         let body = Control::Join(applicant);
-        let mut order =
-            Order::for_task(ctx.now, Task::Membership, RequestContent::Control(Box::new(body)));
+        let mut order = NewRequest::for_task(
+            ctx.now,
+            Task::Membership,
+            RequestContent::Control(Box::new(body)),
+        );
         order.reply = Some(reply);
         self.order(ctx, order);
     }
@@ -264,22 +267,25 @@ impl SessionRole {
             record_empty_member(ctx, &invitee);
             "this member is not ready, or has no leader"
         } else if !invitee.is_seed
-            && ctx.parameters.seeds.are_awaited(&ctx.state, &ctx.node.conf_state())
+            && ctx.parameters.seeds.awaits_other_seeds(&ctx.state, &ctx.node.conf_state())
         {
             "the seeds join first"
         } else {
             let body =
                 Control::Invite(self.new_token(ctx.now, secret, JOIN_TOKEN_DEFAULT_S), invitee);
-            let order =
-                Order::for_task(ctx.now, Task::Membership, RequestContent::Control(Box::new(body)));
-            return self.order(ctx, Order { reply: Some(reply), ..order });
+            let order = NewRequest::for_task(
+                ctx.now,
+                Task::Membership,
+                RequestContent::Control(Box::new(body)),
+            );
+            return self.order(ctx, NewRequest { reply: Some(reply), ..order });
         };
         ctx.answer(reply, Answer::Refused(refusal.to_owned()));
     }
 
     /// Returns the answer to a committed request of this node.
     pub(super) fn answer_of(&mut self, ctx: &AgentContext, request: &LeaderRequest) -> Answer {
-        if request.head.author == Author::Agent(Task::InitialConfiguration)
+        if request.header.author == Author::Agent(Task::InitialConfiguration)
             && !ctx.state.outcomes.contains_key(&request.txid())
         {
             return Answer::Output(Vec::new());
@@ -450,12 +456,12 @@ fn outcome_of(
 /// Records for the status that a node waits to replace the member with its name or address (G2).
 fn record_empty_member(core: &mut Core, invitee: &Invitee) {
     let Core { state, info: facts, .. } = core;
-    facts.empty.retain(|member, _| state.member(*member).is_some());
+    facts.empty_members.retain(|member, _| state.member(*member).is_some());
 
     for member in &state.members {
         let is_replaced = member.name == invitee.name || member.address == invitee.address;
         if is_replaced && member.incarnation != core.parameters.incarnation {
-            facts.empty.insert(member.incarnation, core.now.monotonic);
+            facts.empty_members.insert(member.incarnation, core.now.monotonic);
             core.view_is_stale = true;
         }
     }

@@ -17,7 +17,7 @@ impl SessionRole {
         let own = Control::Remove(ctx.parameters.incarnation);
         let is_it = |content: &RequestContent| matches!(content, RequestContent::Control(body) if **body == own);
         let leaving = self.pending_with(is_it);
-        if ctx.parameters.seeds.count > 0 && ctx.takes_part() && !self.wants_to_leave() {
+        if ctx.parameters.seeds.count > 0 && ctx.is_operating() && !self.wants_to_leave() {
             let next = NextStart::JoinAgain(ctx.parameters.incarnation);
             return self.end_for(
                 ctx,
@@ -36,7 +36,7 @@ impl SessionRole {
 
         ctx.effects.removed = true;
         let name = &ctx.core.parameters.name;
-        ctx.core.give_up(format!(
+        ctx.core.halt(format!(
             "this node was removed from its cluster. To add it again, start it with --join, \
              --token and --discard-local-data. If the cluster still has a member {name}, first run \
              `quorate cluster remove {}` there",
@@ -57,7 +57,7 @@ impl SessionRole {
     ) {
         self.answer_pending(ctx);
         ctx.effects.next_start = Some(next);
-        ctx.give_up(format!("{what}: the next start of the agent completes it"));
+        ctx.halt(format!("{what}: the next start of the agent completes it"));
     }
 
     /// Answers all open requests, because this node learns of no further decisions.

@@ -9,9 +9,9 @@
 
 use crate::agent::asked::RequestContent;
 use crate::agent::effects::ToPeer;
-use crate::agent::event::{Answer, End, EndCause, Sender};
+use crate::agent::event::{Answer, EndCause, RequestSender, SessionClose};
 use crate::agent::fault;
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::session::SessionRole;
 use crate::agent::session::sessions::session_key;
 use crate::agent::surroundings::AgentContext;
@@ -27,13 +27,18 @@ use quorate_model::management::error::RequestError;
 #[derive(Debug)]
 pub(super) struct Kill {
     session: SessionKey,
-    by: Sender,
+    by: RequestSender,
     /// The time until which the request waits for the answer of the member.
     until: Timestamp,
 }
 
 impl SessionRole {
-    pub(super) fn kill_session(&mut self, ctx: &mut AgentContext, by: Sender, target: SessionId) {
+    pub(super) fn kill_session(
+        &mut self,
+        ctx: &mut AgentContext,
+        by: RequestSender,
+        target: SessionId,
+    ) {
         if let Err(error) = self.try_kill_session(ctx, by, target) {
             ctx.answer(by.reply, Answer::Errors(vec![error]));
         }
@@ -42,18 +47,19 @@ impl SessionRole {
     fn try_kill_session(
         &mut self,
         ctx: &mut AgentContext,
-        by: Sender,
+        by: RequestSender,
         target: SessionId,
     ) -> Result<(), RequestError> {
         if target == by.session.id {
             return Err(fault::invalid_value("a session cannot kill itself; use close-session"));
         }
         if self.open.contains_key(&target) {
-            ctx.effects
-                .ends
-                .push(End { session: target, cause: EndCause::Killed(Some(by.session.id)) });
+            ctx.effects.session_ends.push(SessionClose {
+                session: target,
+                cause: EndCause::Killed(Some(by.session.id)),
+            });
             let session = session_key(ctx, target);
-            ctx.notices.push(Notice::SessionEnds(session, by.reply));
+            ctx.role_events.push(RoleEvent::EndSession(session, by.reply));
             return Ok(());
         }
         let known = ctx.state.session(target).filter(|session| ctx.state.is_alive(*session));
@@ -108,7 +114,9 @@ impl SessionRole {
 
         // This member could not store the entry that ends the session.
         if is_open && ctx.node.lacks_space() {
-            ctx.effects.ends.push(End { session: session.id, cause: EndCause::Killed(None) });
+            ctx.effects
+                .session_ends
+                .push(SessionClose { session: session.id, cause: EndCause::Killed(None) });
         }
 
         let message = PeerMessage::SessionIs { session, open: is_open };

@@ -141,15 +141,15 @@ impl SessionRole {
 mod tests {
     use super::*;
     use crate::agent::event::ReplyTo;
-    use crate::agent::event::Sender;
+    use crate::agent::event::RequestSender;
     use quorate_model::base::ids::{Incarnation, SessionKey};
     use quorate_model::management::request::Request;
     use quorate_model::yang::tree::Seed;
 
     const KEY: SessionKey = SessionKey { incarnation: Incarnation(1), boot: 1, id: SessionId(1) };
 
-    fn sender(reply: u64) -> Sender {
-        Sender { reply: ReplyTo(reply), session: KEY }
+    fn sender(reply: u64) -> RequestSender {
+        RequestSender { reply: ReplyTo(reply), session: KEY }
     }
 
     #[test]

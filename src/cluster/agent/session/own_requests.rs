@@ -3,7 +3,7 @@
 use crate::agent::asked::RequestContent;
 use crate::agent::context::Phase;
 use crate::agent::event::{Answer, ReplyTo};
-use crate::agent::origin::Order;
+use crate::agent::origin::NewRequest;
 use crate::agent::peers::Peers;
 use crate::agent::session::SessionRole;
 use crate::agent::surroundings::AgentContext;
@@ -23,7 +23,7 @@ impl SessionRole {
     /// Makes a request about the membership, for which no client waits.
     pub(in crate::agent) fn order_control(&mut self, ctx: &mut AgentContext, body: Control) {
         let content = RequestContent::Control(Box::new(body));
-        self.order(ctx, Order::for_task(ctx.now, Task::Membership, content));
+        self.order(ctx, NewRequest::for_task(ctx.now, Task::Membership, content));
     }
 
     /// Requests the commit of the initial configuration, if running is empty.
@@ -34,7 +34,7 @@ impl SessionRole {
             return;
         }
 
-        let mut order = Order::for_task(
+        let mut order = NewRequest::for_task(
             ctx.now,
             Task::InitialConfiguration,
             RequestContent::from_change(asked::RequestedChange::Initial(edit.into())),
@@ -62,7 +62,7 @@ impl SessionRole {
             )
         } else {
             let content = RequestContent::from_change(asked::RequestedChange::Initial(edit.into()));
-            let mut order = Order::for_task(ctx.now, Task::InitialConfiguration, content);
+            let mut order = NewRequest::for_task(ctx.now, Task::InitialConfiguration, content);
             (order.reply, order.identity.user) = (Some(reply), user);
             order.comment = Some("first configuration".to_owned());
             return self.order(ctx, order);
@@ -75,20 +75,20 @@ impl SessionRole {
         let keys = &ctx.parameters.host_keys;
         if ctx.state.cluster_identity.is_none() && !keys.private.is_empty() {
             let content = RequestContent::Control(Box::new(Control::HostKeys(Arc::clone(keys))));
-            self.order(ctx, Order::for_task(ctx.now, Task::Membership, content));
+            self.order(ctx, NewRequest::for_task(ctx.now, Task::Membership, content));
         }
     }
 
     /// Brings the setting `leads` of this member into the log.
     pub(in crate::agent) fn report_setting(&mut self, ctx: &mut AgentContext) {
-        let leads = ctx.parameters.leads;
+        let leads = ctx.parameters.may_lead;
         let is_report = |content: &RequestContent| matches!(content, RequestContent::Control(body) if matches!(**body, Control::Switch(Switch::Leads(_))));
         if ctx.state.role_of(ctx.parameters.incarnation).is_witness == leads
             && ctx.phase == Phase::Ready
             && !self.has_pending(is_report)
         {
             let content = RequestContent::Control(Box::new(Control::Switch(Switch::Leads(leads))));
-            self.order(ctx, Order::for_task(ctx.now, Task::Membership, content));
+            self.order(ctx, NewRequest::for_task(ctx.now, Task::Membership, content));
         }
     }
 

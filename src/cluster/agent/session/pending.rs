@@ -3,10 +3,10 @@
 
 use crate::agent::access::RequestSource;
 use crate::agent::asked::{Conclusion, LeaderRequest, RequestContent, RequestedChange};
-use crate::agent::event::{Answer, ReplyTo, Sender};
+use crate::agent::event::{Answer, ReplyTo, RequestSender};
 use crate::agent::fault;
-use crate::agent::notice::Notice;
-use crate::agent::origin::Order;
+use crate::agent::notice::RoleEvent;
+use crate::agent::origin::NewRequest;
 use crate::agent::session::SessionRole;
 use crate::agent::session::private::transaction_answer;
 use crate::agent::surroundings::AgentContext;
@@ -65,15 +65,15 @@ impl SessionRole {
     pub(super) fn order_of(
         &self,
         ctx: &AgentContext,
-        from: Sender,
+        from: RequestSender,
         content: RequestContent,
-    ) -> Order {
-        Order {
+    ) -> NewRequest {
+        NewRequest {
             reply: Some(from.reply),
             author: Author::Session(from.session),
             identity: self.identity_of(from.session),
             at: ctx.now.wall,
-            candidate: false,
+            commits_candidate: false,
             test_only: false,
             comment: None,
             content,
@@ -81,9 +81,18 @@ impl SessionRole {
     }
 
     /// Adds a request to the pending ones, and sends it to the leader.
-    pub(in crate::agent) fn order(&mut self, ctx: &mut AgentContext, order: Order) {
-        let Order { reply, author, identity, at, candidate, test_only, comment, content } = order;
-        let mut head = ctx.request_head(author, identity.user.clone(), at);
+    pub(in crate::agent) fn order(&mut self, ctx: &mut AgentContext, order: NewRequest) {
+        let NewRequest {
+            reply,
+            author,
+            identity,
+            at,
+            commits_candidate: candidate,
+            test_only,
+            comment,
+            content,
+        } = order;
+        let mut head = ctx.next_request_header(author, identity.user.clone(), at);
         let txid = head.txid;
         let session = author.session();
         let held = session.map(|session| held_by(ctx, session)).unwrap_or_default();
@@ -102,9 +111,9 @@ impl SessionRole {
             None => comment,
         };
         let request = LeaderRequest {
-            head,
+            header: head,
             identity,
-            held,
+            held_locks: held,
             age,
             test_only,
             comment,
@@ -205,7 +214,7 @@ impl SessionRole {
             };
             let changes = !pending.request.test_only && pending.request.content.change().is_some();
             if !pending.request.test_only && pending.candidate {
-                let is_named = pending.request.head.transaction.is_some();
+                let is_named = pending.request.header.transaction.is_some();
                 self.candidate_unchanged(ctx, is_named);
             }
             self.committed(ctx, txid, index, changes);
@@ -216,22 +225,22 @@ impl SessionRole {
     fn changes_own_data(&self, ctx: &AgentContext, request: &LeaderRequest) -> bool {
         let Some(session) = request.session().filter(|_| !request.test_only) else { return false };
         ctx.state.running.layout().is_none() && request.content.change().is_some()
-            || self.scope_of(session).is_local && request.member(&ctx.state) == ctx.own_name()
+            || self.scope_of(session).is_local && request.view_owner(&ctx.state) == ctx.own_name()
     }
 
     /// Finishes a request with ok.
     pub(super) fn succeed(&mut self, ctx: &mut AgentContext, txid: TxId) {
         let Some(pending) = self.take_pending(ctx, txid) else { return };
-        if pending.request.head.author.is_provisional() {
-            ctx.notices.push(Notice::ProvisionalDecided(Ok(())));
+        if pending.request.header.author.is_provisional() {
+            ctx.role_events.push(RoleEvent::ProvisionalDecided(Ok(())));
         }
-        if let (RequestContent::Shared(SharedRequest::Unlock), Some(session)) =
+        if let (RequestContent::SharedCandidate(SharedRequest::Unlock), Some(session)) =
             (&pending.request.content, pending.request.session())
         {
-            ctx.losses.ended_locks.remove(&session);
+            ctx.candidate_losses.ended_locks.remove(&session);
         }
         if self.changes_own_data(ctx, &pending.request) {
-            ctx.notices.push(Notice::OwnDataChanged);
+            ctx.role_events.push(RoleEvent::OwnDataChanged);
         }
         if let Some(reply) = pending.reply {
             let answer = transaction_answer(ctx, &pending)
@@ -257,21 +266,21 @@ impl SessionRole {
             }
             self.leaving.take_if(|_| **body == Control::Remove(txid.incarnation));
         }
-        if pending.request.head.author.is_provisional() {
-            return ctx.notices.push(Notice::ProvisionalDecided(Err(errors)));
+        if pending.request.header.author.is_provisional() {
+            return ctx.role_events.push(RoleEvent::ProvisionalDecided(Err(errors)));
         }
         if let (Some(RequestedChange::Initial(edit)), None) =
             (pending.request.content.change(), pending.reply)
         {
             let initial = tree_of(&ctx.schema, Seed::default(), edit).unwrap_or_default();
-            let why = ctx.first_error(&errors, &[&initial]);
-            return ctx.give_up(format!("the initial configuration was refused: {why}"));
+            let why = ctx.first_error_text(&errors, &[&initial]);
+            return ctx.halt(format!("the initial configuration was refused: {why}"));
         }
         if let (Some(RequestedChange::Replace(startup, _)), None) =
             (pending.request.content.change(), pending.reply)
         {
             return logging::error!(
-                error = ctx.first_error(&errors, &[startup]),
+                error = ctx.first_error_text(&errors, &[startup]),
                 "startup is not valid, so running stays as it was"
             );
         }
@@ -280,7 +289,7 @@ impl SessionRole {
         } else {
             logging::warn!(
                 %txid,
-                error = ctx.first_error(&errors, &[]),
+                error = ctx.first_error_text(&errors, &[]),
                 "a request that this node made by itself was refused"
             );
         }
@@ -317,7 +326,7 @@ impl SessionRole {
                     RequestContent::Change(_)
                         | RequestContent::Lock(_)
                         | RequestContent::Unlock(_)
-                        | RequestContent::Shared(_)
+                        | RequestContent::SharedCandidate(_)
                 )
             });
             let error = if closed {
@@ -348,7 +357,7 @@ impl SessionRole {
             RequestContent::Change(_)
             | RequestContent::Lock(_)
             | RequestContent::Unlock(_)
-            | RequestContent::Shared(_)
+            | RequestContent::SharedCandidate(_)
             | RequestContent::Control(_)
             | RequestContent::Logged => false,
         };

@@ -1,9 +1,9 @@
 //! The requests of sessions that have a candidate of their own.
 
 use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent};
-use crate::agent::event::{Answer, ReplyTo, Sender};
+use crate::agent::event::{Answer, ReplyTo, RequestSender};
 use crate::agent::fault;
-use crate::agent::origin::Order;
+use crate::agent::origin::NewRequest;
 use crate::agent::session::SessionRole;
 use crate::agent::session::pending::Pending;
 use crate::agent::session::requests::{may_confirm, parameters_of};
@@ -23,7 +23,7 @@ impl SessionRole {
     pub(super) fn transact(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         transaction: Transaction,
     ) {
         let Transaction { candidate, kind, comment, persist, may_end, commit, .. } = transaction;
@@ -35,7 +35,7 @@ impl SessionRole {
                 from,
                 RequestContent::from_change(RequestedChange::Validate(content)),
             );
-            return self.order(ctx, Order { test_only: true, ..order });
+            return self.order(ctx, NewRequest { test_only: true, ..order });
         }
         if let Some(parameters) = commit.map(parameters_of) {
             // The leader knows a repeated commit by its name. It must not become a new one.
@@ -44,8 +44,10 @@ impl SessionRole {
             let change =
                 RequestedChange::Candidate { candidate: Box::new(candidate), parameters, confirms };
             let order = self.order_of(ctx, from, RequestContent::from_change(change));
-            return self
-                .order(ctx, Order { comment, test_only: kind == TransactionKind::Check, ..order });
+            return self.order(
+                ctx,
+                NewRequest { comment, test_only: kind == TransactionKind::Check, ..order },
+            );
         }
         let has_edits = kind != TransactionKind::Cancel && !candidate.footprint().is_empty();
         // A script that extends its commit too late must not begin an empty one.
@@ -65,7 +67,11 @@ impl SessionRole {
         let is_own = ctx.state.confirmed.as_ref().is_some_and(|it| it.owner == from.session);
         if is_own && persist_id.is_none() && kind != TransactionKind::Check {
             let pending = pending_commit(&ctx.state);
-            let error = fault::not_yours(&NotYours::Pending, pending.as_ref(), Some(from.session));
+            let error = fault::blocked_by_pending_commit(
+                &NotYours::Pending,
+                pending.as_ref(),
+                Some(from.session),
+            );
             return ctx.answer(from.reply, Answer::Errors(vec![error]));
         }
         let confirms = persist_id.is_some();
@@ -82,7 +88,7 @@ impl SessionRole {
             RequestedChange::Candidate { candidate: Box::new(candidate), parameters, confirms }
         };
         let order = self.order_of(ctx, from, RequestContent::from_change(change));
-        self.order(ctx, Order { comment, test_only: kind == TransactionKind::Check, ..order });
+        self.order(ctx, NewRequest { comment, test_only: kind == TransactionKind::Check, ..order });
     }
 
     /// Returns the persist-id of a pending commit of this family, if this session may end it. A
@@ -124,8 +130,8 @@ impl SessionRole {
                 commits.checked_sub(1).and_then(|at| kept.info().nth_back(at)).map(|it| it.revision)
             }
         };
-        let found =
-            revision.and_then(|it| Some(Answer::Earlier(it, ctx.state.revision_handle(it)?)));
+        let found = revision
+            .and_then(|it| Some(Answer::EarlierRevision(it, ctx.state.revision_handle(it)?)));
         let (oldest, newest) = (ctx.state.oldest_revision(), ctx.state.revision);
         let error = fault::invalid_value(format!(
             "this node keeps only the revisions from {oldest} to {newest}"

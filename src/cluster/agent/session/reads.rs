@@ -58,8 +58,8 @@ impl SessionRole {
         index: LogIndex,
     ) {
         let Some(query) = ctx.query_number(ReadIndexPurpose::Reads, core) else { return };
-        self.reads.new.received(query);
-        while let Some(read) = self.reads.new.advance(|_| true) {
+        self.reads.new.record_answer(query);
+        while let Some(read) = self.reads.new.pop_served(|_| true) {
             self.reads.indexed.push((index, read));
         }
         self.finish_reads(ctx);
@@ -88,7 +88,7 @@ impl SessionRole {
     pub(super) fn refuse_reads_until(&mut self, ctx: &mut AgentContext, end: Timestamp, why: &str) {
         let is_over = |read: &WaitingRead| read.until <= end;
         let Reads { new, indexed } = &mut self.reads;
-        let mut over = new.give_up(is_over);
+        let mut over = new.remove_if(is_over);
         over.extend(indexed.extract_if(.., |(_, read)| is_over(read)).map(|(_, read)| read));
         for read in over {
             ctx.answer(read.reply, Answer::Refused(why.to_owned()));
@@ -99,7 +99,7 @@ impl SessionRole {
     pub(in crate::agent) fn reads_due(&self) -> Option<Timestamp> {
         let Reads { new, indexed } = &self.reads;
         let open = new.waiting().chain(indexed.iter().map(|(_, read)| read));
-        open.map(|read| read.until).chain(new.due()).min()
+        open.map(|read| read.until).chain(new.retry_deadline()).min()
     }
 
     /// Makes this node ask for the read indexes again, because a new leader does not know the

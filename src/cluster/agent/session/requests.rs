@@ -2,9 +2,9 @@
 
 use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent};
 use crate::agent::context::Phase;
-use crate::agent::event::{Answer, Sender};
+use crate::agent::event::{Answer, RequestSender};
 use crate::agent::fault;
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::session::SessionRole;
 use crate::agent::session::shared_candidate::check_own_edits;
 use crate::agent::surroundings::AgentContext;
@@ -21,17 +21,17 @@ use quorate_model::management::request::{Commit, ConfigSource, Request, TestOpti
 use quorate_model::yang::tree::Tree;
 
 impl SessionRole {
-    pub(in crate::agent) fn request(
+    pub(in crate::agent) fn accept_request(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         request: Request,
     ) {
         if !self.open.contains_key(&from.session.id) {
             let error = fault::operation_failed("the session is over");
             return ctx.answer(from.reply, Answer::Errors(vec![error]));
         }
-        if !ctx.is_open && request != Request::CloseSession {
+        if !ctx.is_serving && request != Request::CloseSession {
             let error = not_ready(ctx);
             return ctx.answer(from.reply, Answer::Errors(vec![error]));
         }
@@ -42,7 +42,12 @@ impl SessionRole {
     }
 
     /// Handles a request that need not wait for the candidate.
-    pub(super) fn begin_request(&mut self, ctx: &mut AgentContext, from: Sender, request: Request) {
+    pub(super) fn begin_request(
+        &mut self,
+        ctx: &mut AgentContext,
+        from: RequestSender,
+        request: Request,
+    ) {
         if let Err(errors) = self.try_request(ctx, from, request) {
             ctx.answer(from.reply, Answer::Errors(errors));
         }
@@ -51,7 +56,7 @@ impl SessionRole {
     fn try_request(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         mut request: Request,
     ) -> Result<(), Vec<RequestError>> {
         if request.touches_candidate() {
@@ -80,7 +85,7 @@ impl SessionRole {
             Request::Lock { target } => self.lock(ctx, from, target),
             Request::Unlock { target } => self.unlock(ctx, from, target),
             Request::CloseSession => {
-                ctx.notices.push(Notice::SessionEnds(from.session, from.reply));
+                ctx.role_events.push(RoleEvent::EndSession(from.session, from.reply));
                 Ok(())
             }
             Request::KillSession { session } => {
@@ -112,7 +117,7 @@ impl SessionRole {
     fn edit_running(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         edit: Edit,
         test_only: bool,
     ) -> Result<(), Vec<RequestError>> {
@@ -136,7 +141,7 @@ impl SessionRole {
         }
         let is_alone = ctx.leaderless_since.is_some() && !ctx.is_diverged;
         if is_repair && is_alone && !test_only && member.is_none_or(|name| name == ctx.own_name()) {
-            ctx.notices.push(Notice::ProvisionalEditRequested(from, Box::new(edit)));
+            ctx.role_events.push(RoleEvent::ProvisionalEditRequested(from, Box::new(edit)));
             return Ok(());
         }
         self.order_change(ctx, from, RequestedChange::Edit(edit.into()), test_only);
@@ -147,7 +152,7 @@ impl SessionRole {
     fn order_change(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         change: RequestedChange,
         test_only: bool,
     ) {
@@ -158,9 +163,14 @@ impl SessionRole {
 
     /// Requests a change of running that commits the whole candidate. The candidate is busy until
     /// there is an outcome. If the change takes place, the candidate has no changes afterwards.
-    fn order_commit(&mut self, ctx: &mut AgentContext, from: Sender, change: RequestedChange) {
+    fn order_commit(
+        &mut self,
+        ctx: &mut AgentContext,
+        from: RequestSender,
+        change: RequestedChange,
+    ) {
         let mut order = self.order_of(ctx, from, RequestContent::from_change(change));
-        order.candidate = true;
+        order.commits_candidate = true;
         self.set_candidate_busy();
         self.order(ctx, order);
     }
@@ -168,7 +178,7 @@ impl SessionRole {
     fn commit(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         commit: Commit,
     ) -> Result<(), Vec<RequestError>> {
         let parameters = parameters_of(commit);
@@ -197,7 +207,7 @@ impl SessionRole {
     fn copy_config(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         source: Datastore,
         target: Datastore,
     ) -> Result<(), Vec<RequestError>> {
@@ -241,7 +251,7 @@ impl SessionRole {
     fn source_tree(
         &self,
         ctx: &AgentContext,
-        from: Sender,
+        from: RequestSender,
         source: Datastore,
     ) -> Result<(Tree, ExplicitData), Vec<RequestError>> {
         match source {
@@ -263,7 +273,7 @@ impl SessionRole {
     fn validate_source(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         source: ConfigSource,
     ) -> Result<(), Vec<RequestError>> {
         let content = match source {
@@ -284,7 +294,7 @@ impl SessionRole {
     fn lock(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         target: Datastore,
     ) -> Result<(), Vec<RequestError>> {
         let Some(target) = logged_lock(target) else {
@@ -297,7 +307,7 @@ impl SessionRole {
     fn unlock(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         target: Datastore,
     ) -> Result<(), Vec<RequestError>> {
         let Some(target) = logged_lock(target) else { return self.unlock_candidate(ctx, from) };

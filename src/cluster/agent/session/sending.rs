@@ -1,21 +1,21 @@
 //! Sends pending requests to the leader, again and again until they have an outcome (PROTOCOL O1).
 
 use crate::agent::asked::{
-    Ack, ForLeader, LeaderRequest, LocalRunning, OnWay, RequestContent, is_too_big,
+    Forwarding, LeaderRequest, LocalRunning, PendingAck, RequestContent, WireRequest, is_too_big,
 };
 use crate::agent::context::Phase;
 use crate::agent::effects::ToPeer;
 use crate::agent::evaluation::purpose::EvaluationPurpose;
-use crate::agent::evaluation::{Outcome, Subject};
+use crate::agent::evaluation::{EvaluationKind, Outcome};
 use crate::agent::fault;
-use crate::agent::head::NotProposed;
-use crate::agent::notice::Notice;
+use crate::agent::head::ProposalError;
+use crate::agent::notice::RoleEvent;
 use crate::agent::session::SessionRole;
 use crate::agent::session::acknowledgement::await_ack;
 use crate::agent::session::pending::{Pending, PendingStage};
 use crate::agent::surroundings::AgentContext;
 use crate::agent::takeover::with_takeover_advice;
-use crate::agent::views::Views;
+use crate::agent::views::ChangeView;
 use crate::level::KNOWN_VALIDATORS;
 use crate::limits::{ACK_REPORT_MS, NO_LEADER_WAIT_MS, RESEND_LONG_MS, RESEND_MAX_MS};
 use crate::logging;
@@ -37,7 +37,7 @@ impl SessionRole {
             return;
         }
 
-        if !is_up && !pending.request.content.announces_boot() {
+        if !is_up && !pending.request.content.is_node_up() {
             // The leader does not know this boot yet, or its participants.
             return;
         }
@@ -55,21 +55,21 @@ impl SessionRole {
         pending.given = ctx.now.monotonic;
         if leads {
             pending.term = term;
-            return ctx.notices.push(Notice::Requested(txid));
+            return ctx.role_events.push(RoleEvent::RequestForLeader(txid));
         }
 
         let request = pending.request.clone();
         let Some(to) = leader else { unreachable!("another node leads") };
-        let on_way = OnWay {
+        let on_way = Forwarding {
             to,
             to_term: term,
             age: age_for_leader(ctx, &request),
-            is_new,
-            capacity: ctx.peers.settings.capacity_of(to),
+            is_first_send: is_new,
+            leader_capacity: ctx.peers.settings.capacity_of(to),
         };
-        let tree = &ctx.state.running.view(request.member(&ctx.state));
+        let tree = &ctx.state.running.view(request.view_owner(&ctx.state));
         let here = LocalRunning { revision: ctx.state.revision, tree };
-        let steps = Steps::only(ctx.parameters.steps_at_once);
+        let steps = Steps::only(ctx.parameters.inline_steps_max);
         match request.to_wire(on_way, &ctx.schema, here, &steps) {
             Ok(message) => self.send_to_leader(ctx, txid, on_way, message),
             Err(Stopped) => encode_in_background(ctx, on_way, request),
@@ -82,11 +82,11 @@ impl SessionRole {
         &mut self,
         ctx: &mut AgentContext,
         txid: TxId,
-        on_way: OnWay,
+        on_way: Forwarding,
         outcome: Outcome,
     ) {
         // If the evaluation has failed, the request is converted again when it is due.
-        let Outcome::ForLeader(message) = outcome else { return };
+        let Outcome::WireRequest(message) = outcome else { return };
         if let Some(pending) = self.pending.get_mut(&txid) {
             (pending.given, pending.resend_ms) =
                 (ctx.now.monotonic, pending.resend_ms.max(RESEND_LONG_MS));
@@ -103,18 +103,18 @@ impl SessionRole {
         &mut self,
         ctx: &mut AgentContext,
         txid: TxId,
-        on_way: OnWay,
-        message: ForLeader,
+        on_way: Forwarding,
+        message: WireRequest,
     ) {
         let is_open = |pending: &&mut Pending| pending.stage == PendingStage::Open;
         let Some(pending) = self.pending.get_mut(&txid).filter(is_open) else { return };
         // A copy that was sent in the meantime may still be committed.
         let is_new = pending.term == Term(0);
         match message {
-            ForLeader::Request(request) if is_new && is_too_big(&request) => {
-                self.fail(ctx, txid, vec![fault::not_proposed(&NotProposed::TooBig)]);
+            WireRequest::Request(request) if is_new && is_too_big(&request) => {
+                self.fail(ctx, txid, vec![fault::not_proposed(&ProposalError::TooBig)]);
             }
-            ForLeader::Request(request) => {
+            WireRequest::Request(request) => {
                 pending.term = on_way.to_term;
                 let conditions = &pending.request.conditions;
                 let message = match pending.request.view.clone() {
@@ -132,10 +132,10 @@ impl SessionRole {
                 };
                 ctx.effects.sends.push(ToPeer { to: on_way.to, message });
             }
-            ForLeader::Errors(errors) if is_new || pending.request.test_only => {
+            WireRequest::Errors(errors) if is_new || pending.request.test_only => {
                 self.fail(ctx, txid, errors)
             }
-            ForLeader::Errors(_) | ForLeader::Nothing => {}
+            WireRequest::Errors(_) | WireRequest::Nothing => {}
         }
     }
 
@@ -147,7 +147,7 @@ impl SessionRole {
             match self.pending.get(&txid).map(|pending| pending.stage) {
                 Some(PendingStage::Open) => self.give(ctx, txid),
                 Some(PendingStage::Applied(index, until)) => {
-                    await_ack(ctx, Ack { txid, index, until });
+                    await_ack(ctx, PendingAck { txid, index, deadline: until });
                 }
                 Some(PendingStage::Unchanged(_)) | None => {}
             }
@@ -163,7 +163,7 @@ impl SessionRole {
         let full_since = ctx.node.lacks_space().then_some(Timestamp::default());
         let full_since = full_since.or(ctx.peers.stuck_since);
         let alone_since = ctx.leaderless_since.or(full_since);
-        let is_named = |pending: &Pending| pending.request.head.transaction.is_some();
+        let is_named = |pending: &Pending| pending.request.header.transaction.is_some();
         let waited = |pending: &Pending| {
             alone_since
                 .is_some_and(|since| now.ms_since(since.max(pending.since)) >= NO_LEADER_WAIT_MS)
@@ -241,18 +241,21 @@ impl SessionRole {
 }
 
 /// Gives a long request of this node the form for the leader, unless that is being done.
-fn encode_in_background(ctx: &mut AgentContext, on_way: OnWay, request: LeaderRequest) {
+fn encode_in_background(ctx: &mut AgentContext, on_way: Forwarding, request: LeaderRequest) {
     let txid = request.txid();
-    let is_same = |purpose: &EvaluationPurpose| matches!(purpose, EvaluationPurpose::ToLeader { txid: known, .. } if *known == txid);
+    let is_same = |purpose: &EvaluationPurpose| matches!(purpose, EvaluationPurpose::EncodeRequest { txid: known, .. } if *known == txid);
     if ctx.evaluations.purposes().any(is_same) {
         return;
     }
 
     logging::debug!(%txid, "encoding a change for the leader on a separate thread");
-    let views = Views::new(&ctx.state, request.member(&ctx.state));
-    let subject = Subject::ToLeader(Box::new(request), on_way);
+    let views = ChangeView::new(&ctx.state, request.view_owner(&ctx.state));
+    let subject = EvaluationKind::EncodeRequest(Box::new(request), on_way);
     let evaluation = ctx.evaluation_on(ctx.state.revision, views, subject);
-    ctx.evaluate_in_background(EvaluationPurpose::ToLeader { txid, on_way }, evaluation);
+    ctx.evaluate_in_background(
+        EvaluationPurpose::EncodeRequest { txid, forwarding: on_way },
+        evaluation,
+    );
 }
 
 /// Returns the age of a request in the form for the leader of this term. `at` is the latest

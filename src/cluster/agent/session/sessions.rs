@@ -3,8 +3,8 @@
 use crate::agent::access::RequestSource;
 use crate::agent::asked::RequestContent;
 use crate::agent::context::Phase;
-use crate::agent::event::{Answer, Client, End, EndCause, ReplyTo};
-use crate::agent::origin::Order;
+use crate::agent::event::{Answer, Client, EndCause, ReplyTo, SessionClose};
+use crate::agent::origin::NewRequest;
 use crate::agent::session::SessionRole;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::EARLY_SESSIONS_MAX;
@@ -112,7 +112,11 @@ impl SessionRole {
         for session in left {
             self.order(
                 ctx,
-                Order::for_task(ctx.now, Task::SessionEnd, RequestContent::SessionEnd(session)),
+                NewRequest::for_task(
+                    ctx.now,
+                    Task::SessionEnd,
+                    RequestContent::SessionEnd(session),
+                ),
             );
         }
     }
@@ -134,7 +138,7 @@ impl SessionRole {
         reply: ReplyTo,
         client: Client,
     ) {
-        if !ctx.is_open || !ctx.takes_part() {
+        if !ctx.is_serving || !ctx.is_operating() {
             return self.open_before_ready(ctx, reply, client);
         }
         if !client.identity.recovery
@@ -245,7 +249,9 @@ impl SessionRole {
         self.end_pending_of(ctx, session);
         if self.close_session(ctx, session.id).is_some() {
             ctx.core.evaluations.stop_candidate_edit(&mut ctx.core.effects, session);
-            ctx.effects.ends.push(End { session: session.id, cause: EndCause::Killed(by) });
+            ctx.effects
+                .session_ends
+                .push(SessionClose { session: session.id, cause: EndCause::Killed(by) });
             self.release_candidate(ctx, session);
         }
     }

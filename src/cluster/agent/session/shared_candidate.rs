@@ -1,9 +1,9 @@
 //! Sends the requests on the candidate of the cluster to the leader (PROTOCOL Q1, Q8).
 
 use crate::agent::asked::RequestContent;
-use crate::agent::event::{Answer, Sender};
+use crate::agent::event::{Answer, RequestSender};
 use crate::agent::fault;
-use crate::agent::origin::Order;
+use crate::agent::origin::NewRequest;
 use crate::agent::session::SessionRole;
 use crate::agent::session::requests::{may_confirm, parameters_of, running_is_writable};
 use crate::agent::surroundings::AgentContext;
@@ -20,14 +20,14 @@ impl SessionRole {
     pub(super) fn route_candidate_request(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         request: Request,
     ) -> Result<Option<Request>, Vec<RequestError>> {
         self.look_after_candidate(ctx);
         follow_session(ctx, from.session, &request);
 
         // A commit that has taken place is recognized by its name.
-        let has_lost_lock = ctx.losses.ended_locks.contains(&from.session);
+        let has_lost_lock = ctx.candidate_losses.ended_locks.contains(&from.session);
         if has_lost_lock && !self.knows_name(ctx, from.session) {
             answer_without_lock(ctx, from, &request)?;
             return Ok(None);
@@ -43,7 +43,7 @@ impl SessionRole {
     fn order_shared(
         &mut self,
         ctx: &mut AgentContext,
-        from: Sender,
+        from: RequestSender,
         request: Request,
     ) -> Result<Option<Request>, Vec<RequestError>> {
         let (shared, test_only) = match request {
@@ -53,7 +53,7 @@ impl SessionRole {
             }
             Request::DiscardChanges
             | Request::CopyConfig { source: ConfigSource::Datastore(Datastore::Running), .. } => {
-                ctx.losses.own_edits.forget();
+                ctx.candidate_losses.own_edits.forget();
                 (SharedRequest::Discard, false)
             }
             Request::CopyConfig {
@@ -94,7 +94,10 @@ impl SessionRole {
         };
         self.order(
             ctx,
-            Order { test_only, ..self.order_of(ctx, from, RequestContent::Shared(shared)) },
+            NewRequest {
+                test_only,
+                ..self.order_of(ctx, from, RequestContent::SharedCandidate(shared))
+            },
         );
         Ok(None)
     }
@@ -103,30 +106,30 @@ impl SessionRole {
 /// Answers a session whose lock has ended with its candidate. It must not touch the edits of others.
 fn answer_without_lock(
     ctx: &mut AgentContext,
-    from: Sender,
+    from: RequestSender,
     request: &Request,
 ) -> Result<(), Vec<RequestError>> {
     if request.changes_running() {
-        let logged = ctx.losses.logged_in(&ctx.state).cause();
-        let cause = ctx.losses.own_edits.cause().or(logged);
+        let logged = ctx.candidate_losses.logged_losses(&ctx.state).cause();
+        let cause = ctx.candidate_losses.own_edits.cause().or(logged);
         return Err(vec![
             cause.map_or_else(fault::candidate_lock_ended, fault::candidate_discarded_with_lock),
         ]);
     }
 
     match request {
-        Request::Unlock { .. } => drop(ctx.losses.ended_locks.remove(&from.session)),
+        Request::Unlock { .. } => drop(ctx.candidate_losses.ended_locks.remove(&from.session)),
         Request::DiscardChanges => {}
         _ => return Err(vec![fault::candidate_lock_ended()]),
     }
-    ctx.losses.own_edits.forget();
+    ctx.candidate_losses.own_edits.forget();
     ctx.answer(from.reply, Answer::Ok);
     Ok(())
 }
 
 /// Lets a request end the loss that its own session has had.
 fn follow_session(ctx: &mut AgentContext, session: SessionKey, request: &Request) {
-    let Some(lost) = ctx.losses.by_session.get_mut(&session) else { return };
+    let Some(lost) = ctx.candidate_losses.by_session.get_mut(&session) else { return };
     match request {
         Request::EditConfig { test_option: TestOption::TestOnly, .. } => {}
         Request::EditConfig { .. } => lost.edited(),
@@ -144,14 +147,15 @@ pub(super) fn check_own_edits(
     session: SessionKey,
 ) -> Result<(), Vec<RequestError>> {
     // The leader reports a loss of the logged candidate, and records that it has done so.
-    let is_logged = ctx.shares_candidate() && ctx.losses.logged_in(&ctx.state).cause().is_some();
-    let session_cause = ctx.losses.by_session.get_mut(&session).and_then(|lost| {
+    let is_logged =
+        ctx.shares_candidate() && ctx.candidate_losses.logged_losses(&ctx.state).cause().is_some();
+    let session_cause = ctx.candidate_losses.by_session.get_mut(&session).and_then(|lost| {
         lost.notice();
         lost.cause().filter(|_| !is_logged)
     });
 
-    ctx.losses.own_edits.notice();
-    match ctx.losses.own_edits.cause().or(session_cause) {
+    ctx.candidate_losses.own_edits.notice();
+    match ctx.candidate_losses.own_edits.cause().or(session_cause) {
         Some(cause) => Err(vec![fault::candidate_discarded(cause)]),
         None => Ok(()),
     }

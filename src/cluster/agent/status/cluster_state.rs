@@ -40,7 +40,7 @@ impl Agent {
     pub(super) fn cluster_view(&self) -> ClusterView {
         let parameters = &self.ctx.parameters;
         let reports = self.sharing.reports();
-        let snapshot = Snapshot {
+        let snapshot = StatusSnapshot {
             cluster_id: parameters.cluster.0,
             lineage: parameters.lineage.0,
             node_name: parameters.name.clone(),
@@ -66,7 +66,7 @@ impl Agent {
             learner_timeout_ms: self.ctx.parameters.seeds.learner_timeout_ms,
             excused_applications: self.member.excused_applications(&self.ctx, &reports),
             awaited_applications: self.member.applications_elsewhere(&self.ctx, &reports),
-            knows_validators: self.ctx.knows_validators(&self.ctx.state),
+            tracks_validators: self.ctx.tracks_validators(&self.ctx.state),
             validators: Arc::clone(&parameters.validators),
             seed_count: self.ctx.parameters.seeds.count,
             offers: self.ctx.switchover.offers(&self.ctx.state),
@@ -106,7 +106,7 @@ fn node_phase(ctx: &AgentContext) -> NodePhase {
         Phase::Recovering if ctx.state.members.is_empty() && !ctx.peers.alone => NodePhase::Joining,
         Phase::Recovering if ctx.state.previous_schema.is_some() => NodePhase::Converting,
         Phase::Recovering if ctx.node.leader().is_some() => NodePhase::Syncing,
-        Phase::Recovering | Phase::Starting if ctx.is_open => NodePhase::Stale,
+        Phase::Recovering | Phase::Starting if ctx.is_serving => NodePhase::Stale,
         Phase::Recovering => NodePhase::Recovering,
         Phase::Starting if ctx.awaits_configuration() => NodePhase::Unconfigured,
         Phase::Starting => NodePhase::Subscribers,
@@ -114,12 +114,12 @@ fn node_phase(ctx: &AgentContext) -> NodePhase {
         Phase::Ready if ctx.is_diverged => NodePhase::Diverged,
         Phase::Ready if Peers::falls_behind(ctx) => NodePhase::Syncing,
         Phase::Ready
-            if !ctx.is_open
-                && ctx.parameters.seeds.are_awaited(&ctx.state, &ctx.node.conf_state()) =>
+            if !ctx.is_serving
+                && ctx.parameters.seeds.awaits_other_seeds(&ctx.state, &ctx.node.conf_state()) =>
         {
             NodePhase::Recovering
         }
-        Phase::Ready if !ctx.is_open => NodePhase::Subscribers,
+        Phase::Ready if !ctx.is_serving => NodePhase::Subscribers,
         Phase::Ready if ctx.leaderless_since.is_some() => NodePhase::Stale,
         Phase::Ready => NodePhase::Ready,
         Phase::Quarantined => NodePhase::Quarantined,
@@ -129,7 +129,7 @@ fn node_phase(ctx: &AgentContext) -> NodePhase {
 
 /// The facts at one moment, from which the state of the cluster is computed. They are cheap to
 /// copy, because trees and maps are shared.
-struct Snapshot {
+struct StatusSnapshot {
     cluster_id: u128,
     lineage: u128,
     node_name: String,
@@ -156,7 +156,7 @@ struct Snapshot {
     learner_timeout_ms: Option<u64>,
     excused_applications: Vec<String>,
     awaited_applications: Vec<String>,
-    knows_validators: bool,
+    tracks_validators: bool,
     validators: Arc<OwnValidators>,
     seed_count: u64,
     offers: BTreeMap<Incarnation, ModelOffer>,
@@ -177,7 +177,7 @@ struct Snapshot {
     editors: Option<Editors>,
 }
 
-impl Snapshot {
+impl StatusSnapshot {
     fn name_of(&self, incarnation: Incarnation) -> String {
         let member = self.state.member(incarnation);
         member.map_or_else(|| incarnation.to_string(), |member| member.name.to_string())
@@ -244,8 +244,8 @@ impl Snapshot {
             learner_timeout_ms: self.learner_timeout_ms,
             excused_applications: self.excused_applications.clone(),
             awaited_applications: self.awaited_applications.clone(),
-            knows_validators: self.knows_validators,
-            validators: match self.knows_validators {
+            knows_validators: self.tracks_validators,
+            validators: match self.tracks_validators {
                 true => self.validators.states(state, status.id),
                 false => Vec::new(),
             },
@@ -257,7 +257,7 @@ impl Snapshot {
                 .cloned()
                 .collect(),
             seed_count: self.seed_count,
-            foreign_members: info.foreign.addresses(self.now),
+            foreign_members: info.foreign_members.addresses(self.now),
             host_keys: state.shared_host_keys().map(|keys| keys.public.clone()).unwrap_or_default(),
             feature_level: state.level.0,
             access_control: enforcement(state, &self.schema),
@@ -332,7 +332,8 @@ impl Snapshot {
         let broken = self.broken_links.iter().filter(|link| link.contains(&member.incarnation));
         let others = broken.flatten().filter(|other| self.state.member(**other).is_some());
         let others = others.filter(|other| **other != member.incarnation);
-        let empty_at = self.info.empty.get(&member.incarnation).filter(|_| status.leader.is_none());
+        let empty_at =
+            self.info.empty_members.get(&member.incarnation).filter(|_| status.leader.is_none());
         let version = if own {
             Some(env!("CARGO_PKG_VERSION").to_owned())
         } else {
@@ -361,7 +362,7 @@ impl Snapshot {
             disk_full: self.disks_full.contains(&member.incarnation),
             is_empty: !connected
                 && empty_at.is_some_and(|at| self.now.ms_since(*at) <= EMPTY_MEMBER_MS),
-            refused: self.info.refusal_of(member.incarnation, self.now).unwrap_or_default(),
+            refused: self.info.refusal_reason(member.incarnation, self.now).unwrap_or_default(),
             progress: progress.map(|peer| MemberProgress {
                 matched: peer.matched.0,
                 lag: status.last_index.0.saturating_sub(peer.matched.0),

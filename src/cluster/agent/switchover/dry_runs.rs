@@ -14,7 +14,7 @@ pub(super) struct DryRunSchedule {
     /// The last order of a leader.
     order: Option<DryRunOrder>,
     /// Before this time, only an order begins a run.
-    rests_until: Timestamp,
+    paused_until: Timestamp,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -36,7 +36,7 @@ pub(super) struct DryRunInputs {
 }
 
 impl DryRunSchedule {
-    pub(super) fn obey(&mut self, order: DryRunOrder) {
+    pub(super) fn record_order(&mut self, order: DryRunOrder) {
         self.order = Some(order);
     }
 
@@ -46,7 +46,7 @@ impl DryRunSchedule {
     }
 
     /// Returns whether a run begins now.
-    pub(super) fn begin(&mut self, now: Timestamp, inputs: DryRunInputs) -> bool {
+    pub(super) fn start_if_due(&mut self, now: Timestamp, inputs: DryRunInputs) -> bool {
         if self.current.is_some() {
             return false;
         }
@@ -55,7 +55,7 @@ impl DryRunSchedule {
         let is_due = match &self.last {
             None => inputs.has_started || order.is_some(),
             Some((run, _)) if order.is_some() && order != run.order => true,
-            Some(_) if now < self.rests_until => false,
+            Some(_) if now < self.paused_until => false,
             // A loss can also end without a commit, for example when the converter is repaired.
             Some((_, result)) if result.loss.is_some() => true,
             Some((run, _)) => run.revision != inputs.revision && !inputs.expects_order,
@@ -66,11 +66,11 @@ impl DryRunSchedule {
         is_due
     }
 
-    pub(super) fn ended(&mut self, now: Timestamp, result: DryRunResult) {
+    pub(super) fn record_result(&mut self, now: Timestamp, result: DryRunResult) {
         let Some(run) = self.current.take() else { return };
 
         let pause_ms = now.ms_since(run.began).saturating_mul(DRY_RUN_PAUSE_FACTOR);
-        self.rests_until =
+        self.paused_until =
             now.plus_ms(pause_ms.clamp(*DRY_RUN_PAUSE_MS.start(), *DRY_RUN_PAUSE_MS.end()));
         self.last = Some((run, result));
     }
@@ -99,18 +99,18 @@ mod tests {
 
     fn after_a_run_of_one_second() -> DryRunSchedule {
         let mut schedule = DryRunSchedule::default();
-        assert!(schedule.begin(Timestamp(0), at(1)));
-        assert!(!schedule.begin(Timestamp(999), at(2)));
-        schedule.ended(Timestamp(1_000), DryRunResult::default());
+        assert!(schedule.start_if_due(Timestamp(0), at(1)));
+        assert!(!schedule.start_if_due(Timestamp(999), at(2)));
+        schedule.record_result(Timestamp(1_000), DryRunResult::default());
         schedule
     }
 
     #[test]
     fn only_changed_data_are_tried_again_and_only_after_a_pause() {
         let mut schedule = after_a_run_of_one_second();
-        assert!(!schedule.begin(Timestamp(4_999), at(2)));
-        assert!(!schedule.begin(Timestamp(5_000), at(1)));
-        assert!(schedule.begin(Timestamp(5_000), at(2)));
+        assert!(!schedule.start_if_due(Timestamp(4_999), at(2)));
+        assert!(!schedule.start_if_due(Timestamp(5_000), at(1)));
+        assert!(schedule.start_if_due(Timestamp(5_000), at(2)));
     }
 
     #[test]
@@ -118,12 +118,12 @@ mod tests {
         let mut schedule = after_a_run_of_one_second();
         let now = Timestamp(1_001);
         let order = DryRunOrder { last: LogIndex(3), attempt: now, on_loss: OnLoss::Refuse };
-        schedule.obey(order);
-        assert!(!schedule.begin(now, at(2)));
-        assert!(schedule.begin(now, at(3)));
+        schedule.record_order(order);
+        assert!(!schedule.start_if_due(now, at(2)));
+        assert!(schedule.start_if_due(now, at(3)));
 
-        schedule.ended(now, DryRunResult::default());
-        assert!(!schedule.begin(now, at(3)));
+        schedule.record_result(now, DryRunResult::default());
+        assert!(!schedule.start_if_due(now, at(3)));
         assert_eq!(schedule.prospect(FreeSpace::ENOUGH).order, Some(order));
         assert!(schedule.prospect(FreeSpace::NONE).lacks_space);
     }

@@ -35,9 +35,9 @@ impl Agent {
         if let Some(obstacle) = obstacle
             && let Some(txid) = self.ctx.switchover.command.take()
         {
-            let error = refusal_of_switch(&self.ctx, obstacle);
+            let error = switch_error(&self.ctx, obstacle);
             self.leader.abort(&mut self.ctx, txid, vec![error]);
-            self.pass_on();
+            self.route_events();
         }
 
         if is_due {
@@ -45,9 +45,9 @@ impl Agent {
         } else if self.ctx.switchover.plan.awaits_dry_runs() {
             order_dry_runs(&mut self.ctx);
         } else if !self.ctx.switchover.plan.holds_requests() {
-            for request in std::mem::take(&mut self.ctx.switchover.held) {
-                self.leader.lead(&mut self.ctx, request);
-                self.pass_on();
+            for request in std::mem::take(&mut self.ctx.switchover.held_requests) {
+                self.leader.handle_request(&mut self.ctx, request);
+                self.route_events();
             }
         }
     }
@@ -55,11 +55,9 @@ impl Agent {
     fn switch_obstacle(&self, head: &State) -> Option<SwitchObstacle> {
         let forced = self.ctx.switchover.plan.forced;
         let needs_all = forced.is_none() && self.ctx.rules.hold(Rule::AllOffer);
-        if let Some(member) = self
-            .ctx
-            .switchover
-            .dissenter(head, |member| needs_all || self.ctx.peers.reaches(&self.ctx.core, member))
-        {
+        if let Some(member) = self.ctx.switchover.member_with_other_offer(head, |member| {
+            needs_all || self.ctx.peers.reaches(&self.ctx.core, member)
+        }) {
             return Some(SwitchObstacle::OtherFiles(member.incarnation));
         }
 
@@ -70,7 +68,7 @@ impl Agent {
             let minds_loss = match forced {
                 None => self.ctx.rules.hold(Rule::LossBlocksSwitch),
                 // The operator may have repaired the data just before the command.
-                Some(OnLoss::Refuse) => is_about_attempt(&self.ctx, prospect),
+                Some(OnLoss::Refuse) => is_for_current_attempt(&self.ctx, prospect),
                 Some(OnLoss::Accept) => false,
             };
             if minds_loss && prospect.loss.is_some() {
@@ -99,7 +97,7 @@ impl Agent {
             // Writers must not wait for a member that does not catch up.
             let is_behind =
                 member != self.ctx.switchover.own && self.ctx.peers.applied_by(member) < last;
-            is_behind || is_about_attempt(&self.ctx, prospect)
+            is_behind || is_for_current_attempt(&self.ctx, prospect)
         });
         let drains = self.ctx.rules.hold(Rule::SwitchDrains);
         let recent = LogIndex(self.ctx.applied.0.saturating_sub(SWITCH_LAG_ENTRIES));
@@ -112,8 +110,8 @@ impl Agent {
             has_laggard: !self.ctx.peers.have_applied(recent)
                 || self.ctx.pair.awaits_arming(&self.ctx.core, &self.ctx.peers),
             is_quiet: is_idle || !drains,
-            is_tried: is_tried || !drains || !self.ctx.rules.hold(Rule::LastDataAreTried),
-            is_clear: !drains
+            has_dry_runs: is_tried || !drains || !self.ctx.rules.hold(Rule::LastDataAreTried),
+            is_caught_up: !drains
                 || self.ctx.peers.have_applied(last)
                     && !self.ctx.peers.address.may_hold()
                     && !self.ctx.pair.partner_would_fence(&self.ctx.core, &self.ctx.peers),
@@ -131,7 +129,7 @@ impl Agent {
             vacated: self.ctx.peers.address.vacated_at_end(),
         };
         for to in self.ctx.peers.connected() {
-            if self.ctx.switchover.others.get(*to).is_some() {
+            if self.ctx.switchover.peer_offers.get(*to).is_some() {
                 self.ctx
                     .core
                     .effects
@@ -147,16 +145,16 @@ impl Agent {
 impl AgentContext {
     /// Handles a command to switch. Returns `None` if its answer waits until the switch is decided or
     /// refused, and ok if there are no new models.
-    pub(in crate::agent) fn command_switch(
+    pub(in crate::agent) fn request_switch(
         &mut self,
         txid: TxId,
         on_loss: OnLoss,
     ) -> Option<Result<(), RequestError>> {
         let head = self.head.state().unwrap_or(&self.state);
         if let Some(member) =
-            self.switchover.dissenter(head, |member| self.peers.reaches(self, member))
+            self.switchover.member_with_other_offer(head, |member| self.peers.reaches(self, member))
         {
-            let error = refusal_of_switch(self, SwitchObstacle::OtherFiles(member.incarnation));
+            let error = switch_error(self, SwitchObstacle::OtherFiles(member.incarnation));
             return Some(Err(error));
         }
         if self.switchover.offer.is_none() {
@@ -173,11 +171,11 @@ impl AgentContext {
     }
 
     /// Ends this agent for a start with the models of the data. The other members follow (PROTOCOL K4).
-    pub(in crate::agent) fn take_switch_back(&mut self) {
+    pub(in crate::agent) fn revert_switch(&mut self) {
         let served = self.switchover.served(&self.state, self.applied);
         let models = served.followed_by(self.state.schema_id);
         self.effects.models = Some(ModelSwitchRecord { models, ..ModelSwitchRecord::default() });
-        self.give_up(
+        self.halt(
             "the data cannot be converted, and the earlier YANG modules stay in force".to_owned(),
         );
     }
@@ -194,17 +192,17 @@ fn dry_run_order(ctx: &AgentContext) -> DryRunOrder {
     let plan = &ctx.switchover.plan;
     DryRunOrder {
         last: ctx.node.last_index(),
-        attempt: plan.attempt,
+        attempt: plan.attempt_started,
         on_loss: plan.forced.unwrap_or_default(),
     }
 }
 
 /// Returns whether a prospect is about the data of the present attempt.
-fn is_about_attempt(ctx: &AgentContext, prospect: &SwitchProspect) -> bool {
+fn is_for_current_attempt(ctx: &AgentContext, prospect: &SwitchProspect) -> bool {
     ctx.switchover.plan.holds_requests() && prospect.order == Some(dry_run_order(ctx))
 }
 
-fn refusal_of_switch(ctx: &AgentContext, obstacle: SwitchObstacle) -> RequestError {
+fn switch_error(ctx: &AgentContext, obstacle: SwitchObstacle) -> RequestError {
     let head = ctx.head.state().unwrap_or(&ctx.state);
     let message = match obstacle {
         SwitchObstacle::OtherFiles(member) => format!(
@@ -226,7 +224,7 @@ fn refusal_of_switch(ctx: &AgentContext, obstacle: SwitchObstacle) -> RequestErr
             head.name_of(member)
         ),
         SwitchObstacle::NotNow => match pending_commit(head) {
-            Some(pending) => return fault::in_use(fault::pending_commit(&pending, None)),
+            Some(pending) => return fault::in_use(fault::pending_commit_message(&pending, None)),
             None => "leadership is moving to another member: try again".to_owned(),
         },
     };
@@ -245,7 +243,7 @@ fn order_dry_runs(ctx: &mut AgentContext) {
     }
     ctx.switchover.sent_order = Some((order, ctx.now.monotonic.plus_ms(LINKS_REPORT_MS)));
 
-    ctx.switchover.order_dry_run(order);
+    ctx.switchover.record_dry_run_order(order);
     let others = prospects(ctx).filter(|(member, _)| *member != ctx.switchover.own);
     let messages: Vec<_> =
         others.map(|(to, _)| ToPeer { to, message: PeerMessage::DryRun(order) }).collect();

@@ -20,7 +20,7 @@ pub(super) struct OfferExchange {
 
 impl OfferExchange {
     /// Records an offer. Returns whether it is new.
-    pub(super) fn hear(&mut self, from: Incarnation, boot: u64, offer: ModelOffer) -> bool {
+    pub(super) fn record(&mut self, from: Incarnation, boot: u64, offer: ModelOffer) -> bool {
         let earlier = self.received.insert(from, (boot, offer));
         earlier.as_ref() != self.received.get(&from)
     }
@@ -31,7 +31,7 @@ impl OfferExchange {
     }
 
     /// Forgets the offers of boots that are not connected.
-    pub(super) fn keep_of(&mut self, boots: &BTreeMap<Incarnation, u64>) {
+    pub(super) fn retain_boots(&mut self, boots: &BTreeMap<Incarnation, u64>) {
         self.received.retain(|member, (boot, _)| boots.get(member) == Some(boot));
     }
 
@@ -73,10 +73,12 @@ mod tests {
         let sent = [0, 249, 250]
             .map(|ms| exchange.due_messages(Timestamp(ms), (1, &offer), [other].into_iter()).len());
         assert_eq!(sent, [1, 0, 1]);
-        assert!(exchange.hear(other, 4, offer.clone()) && !exchange.hear(other, 4, offer.clone()));
-        exchange.keep_of(&[(other, 4)].into());
+        assert!(
+            exchange.record(other, 4, offer.clone()) && !exchange.record(other, 4, offer.clone())
+        );
+        exchange.retain_boots(&[(other, 4)].into());
         assert_eq!(exchange.get(other), Some(&offer));
-        exchange.keep_of(&[(other, 5)].into());
+        exchange.retain_boots(&[(other, 5)].into());
         assert_eq!(exchange.get(other), None);
     }
 }

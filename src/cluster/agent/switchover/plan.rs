@@ -16,7 +16,7 @@ pub(super) struct SwitchPlan {
     attempts: u32,
     next_attempt: Timestamp,
     /// The beginning of the last attempt.
-    pub(super) attempt: Timestamp,
+    pub(super) attempt_started: Timestamp,
     /// Exists if an operator wants the switch, even without the members that are away.
     pub(super) forced: Option<OnLoss>,
 }
@@ -28,7 +28,7 @@ enum Stage {
     /// Since this time, new requests wait, and the open ones come to their end.
     Draining(Timestamp),
     /// Since this time, no request is open, and the members try the conversion.
-    Trying(Timestamp),
+    DryRunning(Timestamp),
     /// Since this time, the switch is decided. The members catch up, and the virtual addresses are removed.
     Leaving(Timestamp),
 }
@@ -45,9 +45,9 @@ pub(super) struct SwitchInputs {
     /// True if no request is open, and every reader sees the last entry.
     pub(super) is_quiet: bool,
     /// True if the members have tried the conversion on the present data, in this attempt.
-    pub(super) is_tried: bool,
+    pub(super) has_dry_runs: bool,
     /// True if all connected members have applied the last entry, and this one has no virtual address.
-    pub(super) is_clear: bool,
+    pub(super) is_caught_up: bool,
 }
 
 impl SwitchPlan {
@@ -63,24 +63,28 @@ impl SwitchPlan {
                 && (!inputs.has_laggard || waited_ms >= SWITCH_CATCH_UP_MS);
         if self.stage == Stage::Serving && may_begin && now >= self.next_attempt {
             self.stage = Stage::Draining(now);
-            self.attempt = now;
+            self.attempt_started = now;
         }
         let drain_ms = (SWITCH_DRAIN_MS << self.attempts.min(16)).min(SWITCH_TIMEOUT_MS);
         // Six doublings reach the longest timeout of a converter.
         let try_ms = SWITCH_TIMEOUT_MS << self.attempts.min(6);
         self.stage = match self.stage {
-            Stage::Draining(_) | Stage::Trying(_) if inputs.is_quiet && inputs.is_tried => {
+            Stage::Draining(_) | Stage::DryRunning(_) if inputs.is_quiet && inputs.has_dry_runs => {
                 Stage::Leaving(now)
             }
-            Stage::Draining(_) if inputs.is_quiet => Stage::Trying(now),
+            Stage::Draining(_) if inputs.is_quiet => Stage::DryRunning(now),
             Stage::Draining(since) if now.ms_since(since) >= drain_ms => self.postpone(now),
-            Stage::Trying(since) if now.ms_since(since) >= try_ms => self.postpone(now),
+            Stage::DryRunning(since) if now.ms_since(since) >= try_ms => self.postpone(now),
             // The leader itself has proposed something.
-            Stage::Leaving(since) if !inputs.is_quiet || !inputs.is_tried => Stage::Draining(since),
-            stage
-            @ (Stage::Serving | Stage::Draining(_) | Stage::Trying(_) | Stage::Leaving(_)) => stage,
+            Stage::Leaving(since) if !inputs.is_quiet || !inputs.has_dry_runs => {
+                Stage::Draining(since)
+            }
+            stage @ (Stage::Serving
+            | Stage::Draining(_)
+            | Stage::DryRunning(_)
+            | Stage::Leaving(_)) => stage,
         };
-        matches!(self.stage, Stage::Leaving(since) if inputs.is_clear || now.ms_since(since) >= SWITCH_STEP_MS)
+        matches!(self.stage, Stage::Leaving(since) if inputs.is_caught_up || now.ms_since(since) >= SWITCH_STEP_MS)
     }
 
     /// Ends an attempt that takes too long. The next one gets more time.
@@ -95,7 +99,7 @@ impl SwitchPlan {
     }
 
     pub(super) fn awaits_dry_runs(&self) -> bool {
-        matches!(self.stage, Stage::Trying(_))
+        matches!(self.stage, Stage::DryRunning(_))
     }
 
     pub(super) fn is_decided(&self) -> bool {
@@ -112,8 +116,8 @@ mod tests {
         is_in_use: false,
         has_laggard: false,
         is_quiet: true,
-        is_tried: true,
-        is_clear: true,
+        has_dry_runs: true,
+        is_caught_up: true,
     };
     const BUSY: SwitchInputs = SwitchInputs { is_quiet: false, ..READY };
 
@@ -146,7 +150,7 @@ mod tests {
 
     #[test]
     fn requests_wait_for_the_dry_runs_but_not_for_ever() {
-        let untried = SwitchInputs { is_tried: false, ..READY };
+        let untried = SwitchInputs { has_dry_runs: false, ..READY };
         check(&[(0, untried, true, false), (59_999, READY, true, true)]);
         check(&[(0, untried, true, false), (60_000, untried, false, false)]);
     }
@@ -175,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_slow_member_delays_a_switch_only_for_a_moment() {
-        let slow = SwitchInputs { is_clear: false, ..READY };
+        let slow = SwitchInputs { is_caught_up: false, ..READY };
         check(&[(0, slow, true, false), (199, slow, true, false), (200, slow, true, true)]);
     }
 }

@@ -32,7 +32,7 @@ mod waiting;
 
 use super::*;
 use crate::agent::effects::{DivergedData, Lease, Persist, Rejoin, ToPeer};
-use crate::agent::event::{Admission, EndCause, Fresh, JoinRequest};
+use crate::agent::event::{Admission, EndCause, Entropy, JoinRequest};
 use crate::agent::input::SnapshotContent;
 use crate::level::{self, FeatureLevel};
 use crate::limits::LOG_ENTRY_BYTES_MAX;
@@ -112,7 +112,7 @@ impl Node {
             if let Hook::Start { id, .. } = &hook.call
                 && !self.slow_start
             {
-                self.agent.hook_answered(now, *id, HookAnswer::Yes);
+                self.agent.on_hook_answer(now, *id, HookAnswer::Yes);
                 started = true;
             }
             self.hooks.push(hook);
@@ -201,7 +201,7 @@ impl Cluster {
         let ids: Vec<u64> = self.nodes.keys().copied().collect();
         for (id, node) in &mut self.nodes {
             for other in ids.iter().filter(|other| *other != id) {
-                node.agent.peer_connected(now, Incarnation(*other));
+                node.agent.on_peer_connected(now, Incarnation(*other));
             }
         }
     }
@@ -227,7 +227,7 @@ impl Cluster {
     fn hurry_deferred_commits(&mut self) -> bool {
         let mut agents = self.nodes.values_mut().map(|node| &mut node.agent.ctx);
         let Some(ctx) =
-            agents.find(|it| it.takes_part() && it.peers.deferred_commit_due().is_some())
+            agents.find(|it| it.is_operating() && it.peers.deferred_commit_due().is_some())
         else {
             return false;
         };
@@ -249,7 +249,7 @@ impl Cluster {
             return true;
         }
         if let Some(node) = self.nodes.get_mut(&to.0) {
-            node.agent.peer(now, Incarnation(from), message.unwrap());
+            node.agent.on_peer_message(now, Incarnation(from), message.unwrap());
         }
         true
     }
@@ -263,12 +263,12 @@ impl Cluster {
             let last = effects.persist.iter().rfind(|write| !waits(write));
             let last = last.map(|persist| persist.number);
             effects.persist.iter().for_each(|persist| write(&mut node.log, &persist.write));
-            self.network.extend(effects.early.into_iter().map(|message| (id, message)));
+            self.network.extend(effects.early_sends.into_iter().map(|message| (id, message)));
             self.network.extend(effects.sends.into_iter().map(|message| (id, message)));
             node.answers
                 .extend(effects.answers.into_iter().map(|(to, it)| (to, it.without_revision())));
             let mut started = node.take_hooks(now, effects.hooks);
-            node.ends.extend(effects.ends.iter().map(|end| (end.session, end.cause)));
+            node.ends.extend(effects.session_ends.iter().map(|end| (end.session, end.cause)));
             node.ready |= effects.ready;
             node.view = effects.view.or(node.view.take());
             node.lease = effects.lease.unwrap_or(node.lease);
@@ -299,7 +299,7 @@ impl Cluster {
                 let snapshot = node.agent.snapshot();
                 let meta = snapshot.meta.clone();
                 node.snapshots.insert(meta.position.index, snapshot);
-                node.agent.snapshot_written(meta);
+                node.agent.on_snapshot_written(meta);
             }
             let mut arrived = Vec::new();
             for send in effects.snapshots {
@@ -308,9 +308,9 @@ impl Cluster {
             }
             for (to, snapshot, frame) in arrived {
                 let receiver = &mut self.nodes.get_mut(&to.0).unwrap().agent;
-                receiver.snapshot_arrived(now, Incarnation(id), snapshot, &frame);
+                receiver.on_snapshot_received(now, Incarnation(id), snapshot, &frame);
                 let sender = &mut self.nodes.get_mut(&id).unwrap().agent;
-                sender.snapshot_sent(now, to, Delivery::Arrived);
+                sender.on_snapshot_sent(now, to, Delivery::Arrived);
                 self.carry_out(to.0);
             }
             if last.is_none() && !started && !was_evaluated {
@@ -345,7 +345,7 @@ impl Cluster {
         let reply = ReplyTo(self.next_reply);
         self.next_reply += 1;
         let now = self.now();
-        self.nodes.get_mut(&id).unwrap().agent.step(now, reply, event);
+        self.nodes.get_mut(&id).unwrap().agent.on_session_event(now, reply, event);
         self.settle();
         reply
     }
@@ -401,7 +401,7 @@ impl Cluster {
     fn cluster(&mut self, (id, session): At, request: ClusterRequest) -> ReplyTo {
         let authority = Authority { certificate: vec![1], key: vec![2] };
         let random = u128::from(self.next_reply).to_le_bytes();
-        let fresh = Fresh { host_keys: None, random, authority: Some(authority) };
+        let fresh = Entropy { host_keys: None, random, authority: Some(authority) };
         self.send(
             id,
             SessionEvent::Cluster {
@@ -410,7 +410,7 @@ impl Cluster {
                 message_id: "1".to_owned(),
                 transaction: None,
                 request,
-                fresh,
+                entropy: fresh,
             },
         )
     }
@@ -441,7 +441,7 @@ impl Cluster {
     fn lose(&mut self, id: u64) {
         let now = self.now();
         for node in self.nodes.values_mut() {
-            node.agent.peer_lost(now, Incarnation(id));
+            node.agent.on_peer_lost(now, Incarnation(id));
         }
         self.settle();
     }
@@ -471,7 +471,7 @@ impl Cluster {
             | Hook::Role(_) => None,
         });
         let now = Now { monotonic: Timestamp(self.clock_ms), wall: WallTime(self.clock_ms) };
-        node.agent.hook_answered(now, asked.expect("a call"), answer);
+        node.agent.on_hook_answer(now, asked.expect("a call"), answer);
         self.settle();
     }
 

@@ -19,9 +19,9 @@ impl World {
 
     /// Sends a change that is too costly for the agent's thread.
     fn begin_costly(&mut self, session: SessionKey, request: Request) -> ReplyTo {
-        let usual = std::mem::replace(&mut self.agent.ctx.parameters.steps_at_once, 0);
+        let usual = std::mem::replace(&mut self.agent.ctx.parameters.inline_steps_max, 0);
         let reply = self.begin(session, request);
-        self.agent.ctx.parameters.steps_at_once = usual;
+        self.agent.ctx.parameters.inline_steps_max = usual;
         reply
     }
 
@@ -30,11 +30,12 @@ impl World {
     /// and otherwise on a separate thread.
     fn end_evaluation(&mut self, steps_at_once: u64) {
         let started = self.waiting_evaluations().remove(0);
-        let usual = std::mem::replace(&mut self.agent.ctx.parameters.steps_at_once, steps_at_once);
+        let usual =
+            std::mem::replace(&mut self.agent.ctx.parameters.inline_steps_max, steps_at_once);
         let now = self.now();
         evaluate(&mut self.agent, now, started);
         self.settle();
-        self.agent.ctx.parameters.steps_at_once = usual;
+        self.agent.ctx.parameters.inline_steps_max = usual;
     }
 
     fn set_running(&self, leaf: &str, value: Option<&str>) -> Request {
@@ -139,7 +140,7 @@ fn the_end_of_a_session_stops_its_evaluation_and_other_changes_continue() {
     world.granted(waits);
     let id = world.waiting_evaluations()[0].id;
     assert_eq!(world.stopped_evaluations, [id]);
-    world.agent.evaluated(world.now(), id, Err(Stopped));
+    world.agent.on_evaluation_done(world.now(), id, Err(Stopped));
     world.settle();
     assert_eq!(world.running(), "b=3");
 }
@@ -199,7 +200,7 @@ fn the_end_of_a_session_stops_its_edit_of_the_candidate() {
     world.send(SessionEvent::Ended(costly));
     let id = world.waiting_evaluations().remove(0).id;
     assert_eq!(world.stopped_evaluations, [id]);
-    world.agent.evaluated(world.now(), id, Err(Stopped));
+    world.agent.on_evaluation_done(world.now(), id, Err(Stopped));
     world.settle();
     world.stage(other, "a", "x");
     assert_eq!(world.candidate(), "a=x");

@@ -159,7 +159,7 @@ impl World {
                 }
                 // The participant starts at once, unless the test delays it.
                 Hook::Start { id, .. } if !self.slow_start => {
-                    self.agent.hook_answered(now, *id, HookAnswer::Yes);
+                    self.agent.on_hook_answer(now, *id, HookAnswer::Yes);
                     started = true;
                 }
                 Hook::Start { .. }
@@ -211,7 +211,7 @@ impl World {
     fn send(&mut self, event: SessionEvent) -> ReplyTo {
         let reply = ReplyTo(self.next_reply);
         self.next_reply += 1;
-        self.agent.step(self.now(), reply, event);
+        self.agent.on_session_event(self.now(), reply, event);
         self.settle();
         reply
     }
@@ -228,7 +228,7 @@ impl World {
             transaction: None,
             request,
         };
-        self.agent.step(self.now(), reply, event);
+        self.agent.on_session_event(self.now(), reply, event);
         reply
     }
 
@@ -328,7 +328,7 @@ impl World {
 
     /// Answers the newest call of a participant.
     fn answer_call(&mut self, answer: HookAnswer) {
-        self.agent.hook_answered(self.now(), self.open_call.expect("a question"), answer);
+        self.agent.on_hook_answer(self.now(), self.open_call.expect("a question"), answer);
         self.settle();
     }
 }
@@ -336,7 +336,7 @@ impl World {
 /// Runs an evaluation that is too long for the agent's thread.
 fn evaluate(agent: &mut Agent, now: Now, started: StartedEvaluation) {
     let outcome = started.evaluation.run(&Steps::only(u64::MAX));
-    agent.evaluated(now, started.id, outcome);
+    agent.on_evaluation_done(now, started.id, outcome);
 }
 
 /// Returns an edit of one leaf of `c`. Without a value, the edit removes the leaf.

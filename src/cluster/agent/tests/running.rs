@@ -75,7 +75,7 @@ fn no_answer_is_sent_before_the_change_is_durable() {
     let edit = world.set(Datastore::Running, "a", Some("x"));
     let reply = ReplyTo(9_999);
     let now = world.now();
-    world.agent.step(
+    world.agent.on_session_event(
         now,
         reply,
         SessionEvent::Request {
@@ -100,7 +100,7 @@ fn no_answer_is_sent_before_the_change_is_durable() {
         transaction: None,
         request: edit,
     };
-    world.agent.step(now, other, repeated);
+    world.agent.on_session_event(now, other, repeated);
     assert!(world.agent.take_effects(now).answers.is_empty());
     world.agent.persisted(effects.persist.last().expect("a write").number);
     let after = world.agent.take_effects(now);

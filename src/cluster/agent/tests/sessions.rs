@@ -37,7 +37,7 @@ fn new_sessions_get_ids_while_the_disk_is_slow() {
     for _ in 0..1024 {
         let reply = ReplyTo(world.next_reply);
         world.next_reply += 1;
-        world.agent.step(world.now(), reply, SessionEvent::Open(client()));
+        world.agent.on_session_event(world.now(), reply, SessionEvent::Open(client()));
         replies.push(reply);
     }
     assert_eq!(world.agent.ctx.head.state().map(|head| head.next_session_id), Some(2049));

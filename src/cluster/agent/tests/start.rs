@@ -1,7 +1,7 @@
 //! Starts of a node: with another schema, with initial content, and before there is a cluster.
 
 use super::*;
-use crate::agent::event::Fresh;
+use crate::agent::event::Entropy;
 use crate::replication::state::Authority;
 use quorate_model::management::request::ClusterRequest;
 
@@ -184,7 +184,7 @@ fn listening(log: RecoveredLog, boot: u64) -> World {
     let Request::EditConfig { edit, .. } = initial else { panic!("no edit") };
     (world.boot, world.log, world.ready, world.view) = (boot, log, false, None);
     world.agent = new_agent(&world.schema, boot, world.log.clone(), Vec::new());
-    world.agent.ctx.parameters.listens = true;
+    world.agent.ctx.parameters.has_peer_listener = true;
     world.agent.ctx.parameters.initial = Some(edit);
     world.agent.start(world.now());
     world.settle();
@@ -193,7 +193,7 @@ fn listening(log: RecoveredLog, boot: u64) -> World {
 
 fn cluster_request(world: &mut World, session: SessionKey, request: ClusterRequest) -> Answer {
     let authority = Some(Authority { certificate: vec![1], key: vec![2] });
-    let fresh = Fresh { host_keys: None, random: [7; 16], authority };
+    let fresh = Entropy { host_keys: None, random: [7; 16], authority };
     let (message_id, transaction) = ("1".to_owned(), None);
     let event = SessionEvent::Cluster {
         scope: ViewScope::default(),
@@ -201,7 +201,7 @@ fn cluster_request(world: &mut World, session: SessionKey, request: ClusterReque
         message_id,
         request,
         transaction,
-        fresh,
+        entropy: fresh,
     };
     let reply = world.send(event);
     world.answers.remove(&reply).expect("an answer")

@@ -1,7 +1,7 @@
 //! Single steps of the roles, which tests take without the input that leads to them.
 
 use crate::agent::Agent;
-use crate::agent::head::NotProposed;
+use crate::agent::head::ProposalError;
 use crate::agent::leader::proposals::propose;
 use crate::agent::member::overload::Measured;
 use crate::agent::peers::Peers;
@@ -36,7 +36,7 @@ impl Agent {
         self.member.begin_validation(&mut self.ctx, leader, request);
     }
 
-    pub(super) fn propose(&mut self, body: Body) -> Result<LogIndex, NotProposed> {
+    pub(super) fn propose(&mut self, body: Body) -> Result<LogIndex, ProposalError> {
         propose(&mut self.ctx, body)
     }
 

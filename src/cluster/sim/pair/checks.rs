@@ -72,7 +72,7 @@ impl World {
             voters: seen.conf_state.voters.len(),
             is_alone: seen.conf_state.voters == [node.incarnation],
             is_armed: seen.is_armed,
-            leads: seen.leads.is_some(),
+            leads: seen.leader_term.is_some(),
         };
         let is_new = std::mem::replace(&mut node.card.status, status) != status;
         if is_new {

@@ -6,14 +6,14 @@
 //! time.
 
 use crate::agent::effects::ToPeer;
-use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluated::EvaluatedChange;
 use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose, ValidationPurpose};
-use crate::agent::evaluation::queue::refused_outcome;
-use crate::agent::evaluation::{Evaluation, Outcome, Subject};
+use crate::agent::evaluation::queue::queue_full_outcome;
+use crate::agent::evaluation::{Evaluation, EvaluationKind, Outcome};
 use crate::agent::fault;
 use crate::agent::leader::votes::concerned::{Validator, ValidatorSet};
 use crate::agent::leader::votes::{Participation, Slot, SlotStage, ValidationEnd, Validations};
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::question::{ReceivedValidation, ValidationId};
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{
@@ -36,20 +36,20 @@ use std::sync::Arc;
 impl Slot {
     pub(super) fn new(
         attempt: Attempt,
-        evaluated: Arc<Evaluated>,
+        evaluated: Arc<EvaluatedChange>,
         validators: Arc<ValidatorSet>,
-        below: Option<u64>,
+        parent: Option<u64>,
     ) -> Self {
         Self {
             attempt: attempt.for_slot(),
             evaluated,
             validators,
-            below,
-            stage: SlotStage::Rewrite { contacted: ValidatorSet::new(), waits_for: None },
+            parent,
+            stage: SlotStage::Amendments { contacted: ValidatorSet::new(), awaited: None },
             amendments: Vec::new(),
-            is_busy: false,
+            is_evaluating: false,
             contacted: BTreeSet::new(),
-            turnouts: BTreeMap::new(),
+            required_validators: BTreeMap::new(),
             participation: Participation::default(),
         }
     }
@@ -64,8 +64,8 @@ impl Validations {
     ) -> Option<ValidationEnd> {
         let number = self.last_number.saturating_add(1);
         self.last_number = number;
-        if slot.attempt.overtaken >= VALIDATIONS_OVERTAKEN_MAX {
-            self.exclusive = Some(number);
+        if slot.attempt.times_overtaken >= VALIDATIONS_OVERTAKEN_MAX {
+            self.exclusive_slot = Some(number);
         }
 
         let may_rewrite = slot.validators.iter().any(|validator| validator.rewrites);
@@ -85,17 +85,17 @@ impl Validations {
         number: u64,
     ) -> Option<ValidationEnd> {
         // The end of another vote may have closed this slot.
-        let slot = self.open.get(&number).filter(|slot| !slot.is_busy)?;
+        let slot = self.open.get(&number).filter(|slot| !slot.is_evaluating)?;
         let changed = &slot.evaluated.difference.paths;
         match &slot.stage {
-            SlotStage::Rewrite { waits_for: Some((awaited, _)), .. } => {
+            SlotStage::Amendments { awaited: Some((awaited, _)), .. } => {
                 // If the participant is starting again, its member does not answer. Then begin the
                 // vote again (PROTOCOL F13).
                 if !self.validators(ctx, changed).contains(awaited) {
                     self.restart_slot(ctx, number);
                 }
             }
-            SlotStage::Rewrite { .. } => return self.request_next_amendment(ctx, number),
+            SlotStage::Amendments { .. } => return self.request_next_amendment(ctx, number),
             SlotStage::Verdicts { missing, .. } => {
                 if self.have_validators_changed(ctx, changed, &slot.validators, missing) {
                     self.restart_slot(ctx, number);
@@ -114,13 +114,14 @@ impl Validations {
     /// Ends a vote that nobody has refused, unless a starting application has no stand-in
     /// (PROTOCOL M8).
     fn finish_slot(&mut self, ctx: &mut AgentContext, number: u64) -> Option<ValidationEnd> {
-        let turnouts = &self.slot(number).turnouts;
-        let lacking = ctx.head.state().and_then(|head| without_stand_in(turnouts, head));
+        let required_validators = &self.slot(number).required_validators;
+        let lacking = ctx.head.state().and_then(|head| without_stand_in(required_validators, head));
         let Some((member, name)) = lacking.filter(|_| ctx.rules.hold(Rule::StandInVotes)) else {
-            return Some(ValidationEnd::Agreed(number));
+            return Some(ValidationEnd::Accepted(number));
         };
 
-        let refusal = DetailedRefusal { participant: name.to_owned(), ..fault::AWAY.into() };
+        let refusal =
+            DetailedRefusal { participant: name.to_owned(), ..fault::APPLICATION_AWAY.into() };
         self.refuse_slot(ctx, number, member, refusal);
         self.advance_slot(ctx, number)
     }
@@ -134,29 +135,27 @@ impl Validations {
         let slot = self.slot(number);
         // An amendment can concern further voters. Their open votes must give way.
         let validators = Arc::new(self.validators(ctx, &slot.evaluated.difference.paths));
-        let rivals = self.numbers(|other| !other.validators.is_disjoint(&validators));
-        for rival in rivals.into_iter().rev().filter(|rival| *rival != number) {
-            self.restart_slot(ctx, rival);
+        let overlapping = self.slot_numbers(|other| !other.validators.is_disjoint(&validators));
+        for other_slot in overlapping.into_iter().rev().filter(|other_slot| *other_slot != number) {
+            self.restart_slot(ctx, other_slot);
         }
 
         let slot = self.slot_mut(number);
         slot.validators = validators;
-        let SlotStage::Rewrite { contacted, waits_for } = &mut slot.stage else {
+        let SlotStage::Amendments { contacted, awaited: waits_for } = &mut slot.stage else {
             unreachable!("amendments come before the vote")
         };
-        let Some(&next) = slot
-            .validators
-            .iter()
-            .find(|it| it.may_amend(&slot.evaluated) && !contacted.contains(it))
-        else {
+        let Some(&next) = slot.validators.iter().find(|validator| {
+            validator.may_amend(&slot.evaluated) && !contacted.contains(validator)
+        }) else {
             if !slot.evaluated.violations.is_empty() {
                 return Some(ValidationEnd::Invalid(number));
             }
 
             // The amendments may have left no voter. Then no answer would end the vote.
-            let is_unopposed = slot.validators.is_empty();
+            let has_no_validators = slot.validators.is_empty();
             self.request_verdicts(ctx, number);
-            return if is_unopposed { self.advance_slot(ctx, number) } else { None };
+            return if has_no_validators { self.advance_slot(ctx, number) } else { None };
         };
         let timeout_ms =
             ctx.head.validation_timeout_ms(next.member).saturating_add(PREPARE_TIMEOUT_MS);
@@ -168,7 +167,7 @@ impl Validations {
     }
 
     fn request_verdicts(&mut self, ctx: &mut AgentContext, number: u64) {
-        let height = self.height(self.slot(number));
+        let height = self.stack_height(self.slot(number));
         let slot = self.slot_mut(number);
         let members: BTreeSet<Incarnation> =
             slot.validators.iter().map(|validator| validator.member).collect();
@@ -204,7 +203,7 @@ impl Validations {
             base_digest: evaluated.difference.base_digest,
             result_digest: evaluated.difference.result_digest,
             diff: if is_own { Vec::new() } else { evaluated.difference.bytes.clone() },
-            user: request.head.user.to_string(),
+            user: request.header.user.to_string(),
             session: request.session().map(|session| session.id),
             kind,
         });
@@ -213,7 +212,7 @@ impl Validations {
         let scope = ValidationScope {
             txid: request.txid(),
             validators: validators.map(|validator| validator.participant).collect(),
-            below: slot.below,
+            below: slot.parent,
             within_ms: wait_ms.saturating_sub(VALIDATION_MARGIN_MS),
             policy: ctx.state.policy,
         };
@@ -223,7 +222,7 @@ impl Validations {
                 ReceivedValidation::new(ctx.now, to, prepare, scope),
             );
             let validation = Box::new(ReceivedValidation { result, ..arrived });
-            return ctx.notices.push(Notice::ValidationRequested(validation));
+            return ctx.role_events.push(RoleEvent::ValidationRequested(validation));
         }
 
         let message = if evaluated.result.layout().is_some() {
@@ -246,40 +245,44 @@ impl Validations {
         let slot = self.open.get_mut(&number);
         let Some(slot) = slot.filter(|_| leads) else { return false };
         let expected = match (&mut slot.stage, kind) {
-            (SlotStage::Rewrite { waits_for, .. }, PrepareKind::Rewrite { participant }) => {
-                let is_it = |awaited: &Validator| {
+            (
+                SlotStage::Amendments { awaited: waits_for, .. },
+                PrepareKind::Rewrite { participant },
+            ) => {
+                let is_awaited = |awaited: &Validator| {
                     (awaited.member, awaited.participant) == (member, participant)
                 };
-                waits_for.take_if(|(awaited, _)| is_it(awaited)).is_some()
+                waits_for.take_if(|(awaited, _)| is_awaited(awaited)).is_some()
             }
             // A member can withdraw its agreement.
             (SlotStage::Verdicts { missing, .. }, PrepareKind::Validate | PrepareKind::Prepare) => {
                 missing.remove(&member) || verdict == Verdict::Stale
             }
-            (SlotStage::Rewrite { .. } | SlotStage::Verdicts { .. } | SlotStage::Refused(_), _) => {
-                false
-            }
+            (
+                SlotStage::Amendments { .. } | SlotStage::Verdicts { .. } | SlotStage::Refused(_),
+                _,
+            ) => false,
         };
         if let PrepareKind::Rewrite { participant } = kind
             && expected
         {
-            slot.participation.amended.extend(amender(ctx, (member, participant), &verdict));
+            slot.participation.amended.extend(amender_name(ctx, (member, participant), &verdict));
         }
 
         match verdict {
             _ if !expected => return false,
             Verdict::YesWith(_) if matches!(kind, PrepareKind::Rewrite { .. }) => {}
-            Verdict::Yes if slot.deadline().is_some() || slot.below.is_some() => return false,
+            Verdict::Yes if slot.deadline().is_some() || slot.parent.is_some() => return false,
             Verdict::Yes => {}
             Verdict::YesWith(required) => {
                 slot.participation.validated.extend(required.present.iter().cloned());
-                slot.turnouts.insert(member, required);
-                if slot.deadline().is_some() || slot.below.is_some() {
+                slot.required_validators.insert(member, required);
+                if slot.deadline().is_some() || slot.parent.is_some() {
                     return false;
                 }
             }
             Verdict::Amend(edit) if matches!(kind, PrepareKind::Rewrite { .. }) => {
-                self.amend(ctx, number, member, edit);
+                self.apply_amendment(ctx, number, member, edit);
             }
             Verdict::Amend(_) => self.refuse_slot(ctx, number, member, "it amended a vote".into()),
             Verdict::Stale => {
@@ -304,12 +307,18 @@ impl Validations {
         true
     }
 
-    fn amend(&mut self, ctx: &mut AgentContext, number: u64, member: Incarnation, edit: Edit) {
+    fn apply_amendment(
+        &mut self,
+        ctx: &mut AgentContext,
+        number: u64,
+        member: Incarnation,
+        edit: Edit,
+    ) {
         let slot = self.slot_mut(number);
-        slot.is_busy = true;
+        slot.is_evaluating = true;
         slot.amendments.push(Arc::new(edit));
         let evaluated = Arc::clone(&slot.evaluated);
-        let subject = Subject::Amendment {
+        let subject = EvaluationKind::Amendment {
             after: evaluated.after.clone(),
             change: slot.attempt.request.content.clone(),
             amendments: slot.amendments.clone(),
@@ -318,22 +327,22 @@ impl Validations {
             is_amendable: !evaluated.violations.is_empty(),
             ..ctx.evaluation_on(evaluated.base, evaluated.views.clone(), subject)
         };
-        match evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
-            Ok(outcome) => self.amended(ctx, number, member, outcome),
+        match evaluation.run(&Steps::only(ctx.parameters.inline_steps_max)) {
+            Ok(outcome) => self.on_amendment_evaluated(ctx, number, member, outcome),
             Err(Stopped) => {
                 let purpose = ValidationPurpose::Amendment { slot: number, member };
                 if self
                     .start_evaluation(ctx, LeaderPurpose::Validation(purpose), evaluation)
                     .is_err()
                 {
-                    self.amended(ctx, number, member, refused_outcome());
+                    self.on_amendment_evaluated(ctx, number, member, queue_full_outcome());
                 }
             }
         }
     }
 
     /// Handles the result of evaluating an amendment to the change in a slot.
-    pub(in crate::agent::leader) fn amended(
+    pub(in crate::agent::leader) fn on_amendment_evaluated(
         &mut self,
         ctx: &mut AgentContext,
         number: u64,
@@ -341,7 +350,7 @@ impl Validations {
         outcome: Outcome,
     ) {
         let slot = self.slot_mut(number);
-        slot.is_busy = false;
+        slot.is_evaluating = false;
         let (earlier, owner) = (&slot.evaluated.result, &slot.evaluated.views.member);
         match outcome {
             Outcome::Change(amended)
@@ -353,13 +362,13 @@ impl Validations {
             }
             Outcome::Change(evaluated) => slot.evaluated = evaluated,
             Outcome::Errors(errors) => {
-                let reason = format!("its amendment cannot be made: {}", messages(&errors));
+                let reason = format!("its amendment cannot be made: {}", join_messages(&errors));
                 self.refuse_slot(ctx, number, member, reason.as_str().into());
             }
             Outcome::Candidate(..)
-            | Outcome::ForLeader(_)
-            | Outcome::Content(_)
-            | Outcome::Arrived(_) => unreachable!("a change leads to a change or to errors"),
+            | Outcome::WireRequest(_)
+            | Outcome::DecodedRequest(_)
+            | Outcome::DecodedEntry(_) => unreachable!("a change leads to a change or to errors"),
         }
     }
 
@@ -370,8 +379,8 @@ impl Validations {
         ctx: &mut AgentContext,
         member: Incarnation,
     ) {
-        let waiting = self.numbers(|slot| match &slot.stage {
-            SlotStage::Rewrite { waits_for, .. } => {
+        let waiting = self.slot_numbers(|slot| match &slot.stage {
+            SlotStage::Amendments { awaited: waits_for, .. } => {
                 waits_for.is_some_and(|(awaited, _)| awaited.member == member)
             }
             SlotStage::Verdicts { missing, .. } => missing.contains(&member),
@@ -386,7 +395,7 @@ impl Validations {
     pub(in crate::agent::leader) fn time_out(&mut self, ctx: &mut AgentContext, number: u64) {
         let slot = self.slot_mut(number);
         match &mut slot.stage {
-            SlotStage::Rewrite { waits_for, .. } => {
+            SlotStage::Amendments { awaited: waits_for, .. } => {
                 if let Some((voter, _)) = waits_for.take() {
                     self.refuse_slot(ctx, number, voter.member, "it did not answer in time".into());
                 }
@@ -399,15 +408,16 @@ impl Validations {
                     let last_seen = ctx.peers.last_seen_at(member);
                     last_seen.is_some_and(|at| ctx.now.monotonic.ms_since(at) < SUSPECT_SILENCE_MS)
                 };
-                let required = slot.validators.iter().filter(|it| it.is_requirement);
+                let required = slot.validators.iter().filter(|validator| validator.is_requirement);
                 let mut needed = required
-                    .map(|it| it.member)
-                    .filter(|it| is_alive(*it))
+                    .map(|validator| validator.member)
+                    .filter(|member| is_alive(*member))
                     .chain([ctx.parameters.incarnation]);
                 let needed = needed.find(|member| silent.contains(member));
                 if !strict && needed.is_none() && conf.is_majority(|voter| !silent.contains(&voter))
                 {
-                    let names = silent.iter().filter_map(|it| Some(&*ctx.state.member(*it)?.name));
+                    let names =
+                        silent.iter().filter_map(|member| Some(&*ctx.state.member(*member)?.name));
                     logging::warn!(
                         silent = names.collect::<Vec<_>>().join(", "),
                         "some members did not answer in time whether their applications accept a \
@@ -432,13 +442,14 @@ impl Validations {
         let member = ctx.head.state().and_then(|head| head.member(member));
         let member = member.map_or("", |member| &member.name);
         let mut error = fault::refused(member, &why.participant, &why.reason);
-        let is_away = [fault::AWAY, fault::APPLICATION_AWAITS_MODELS].contains(&&*why.reason);
+        let is_away =
+            [fault::APPLICATION_AWAY, fault::APPLICATION_AWAITS_MODELS].contains(&&*why.reason);
         if is_away && ctx.needs_release(&ctx.state, &why.participant) {
             error.message += &fault::release_advice(&why.participant);
         }
         error.app_tag = why.app_tag.or(error.app_tag);
         error.path = why.path;
-        self.restart_above(ctx, number);
+        self.restart_stacked(ctx, number);
         let slot = self.slot_mut(number);
         slot.stage = SlotStage::Refused(Box::new(error));
         let contacted = std::mem::take(&mut slot.contacted);
@@ -447,7 +458,7 @@ impl Validations {
 }
 
 /// Returns the name of the participant that was asked for amendments, if the answer is its own.
-fn amender(
+fn amender_name(
     ctx: &AgentContext,
     (member, number): (Incarnation, u32),
     verdict: &Verdict,
@@ -459,7 +470,7 @@ fn amender(
     has_answered.then(|| name.clone())
 }
 
-fn messages(errors: &[RequestError]) -> String {
+fn join_messages(errors: &[RequestError]) -> String {
     let texts: Vec<&str> = errors.iter().map(|error| error.message.as_str()).collect();
     texts.join("; ")
 }

@@ -1,8 +1,8 @@
 //! Finds the participants that a change concerns, on all members (PROTOCOL L5).
 
-use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluated::EvaluatedChange;
 use crate::agent::leader::votes::Validations;
-use crate::agent::question::concerns;
+use crate::agent::question::paths_overlap;
 use crate::agent::surroundings::AgentContext;
 use crate::agent::views::ChangedPaths;
 use crate::limits::VALIDATOR_RECONNECT_MS;
@@ -30,7 +30,7 @@ pub(in crate::agent::leader) type ValidatorSet = BTreeSet<Validator>;
 
 impl Validator {
     /// Returns whether it may be asked to amend a change. Linked participants rely on valid data.
-    pub(in crate::agent::leader) fn may_amend(&self, change: &Evaluated) -> bool {
+    pub(in crate::agent::leader) fn may_amend(&self, change: &EvaluatedChange) -> bool {
         self.rewrites && (change.violations.is_empty() || self.is_application())
     }
 
@@ -41,21 +41,22 @@ impl Validator {
 }
 
 /// A participant that a change concerns, with its member.
-pub(in crate::agent) struct Concern<'a> {
+pub(in crate::agent) struct AffectedParticipant<'a> {
     pub(in crate::agent) member: &'a Member,
     pub(in crate::agent) participant: &'a RegisteredParticipant,
 }
 
 /// Returns the participants that a change concerns on the reachable members, by priority.
-fn concerned<'a>(
+fn affected_participants<'a>(
     schema: &Schema,
     head: &'a State,
     changed: &ChangedPaths,
-    in_reach: &dyn Fn(Incarnation) -> bool,
-) -> Vec<Concern<'a>> {
+    is_reachable: &dyn Fn(Incarnation) -> bool,
+) -> Vec<AffectedParticipant<'a>> {
     let mut found = Vec::new();
     let has_any = |member: &&Member| member.up && !member.participants.is_empty();
-    for member in head.members.iter().filter(has_any).filter(|member| in_reach(member.incarnation))
+    for member in
+        head.members.iter().filter(has_any).filter(|member| is_reachable(member.incarnation))
     {
         for participant in member.participants.iter() {
             let paths: Vec<Vec<NodeId>> = participant
@@ -66,19 +67,20 @@ fn concerned<'a>(
             // A path that this node does not know is in a module without configuration, which
             // another version of the program has. No change concerns it.
             let all = participant.paths.is_empty();
-            if (all || !paths.is_empty()) && concerns(&paths, changed.in_view_of(&member.name)) {
-                found.push(Concern { member, participant });
+            if (all || !paths.is_empty()) && paths_overlap(&paths, changed.in_view_of(&member.name))
+            {
+                found.push(AffectedParticipant { member, participant });
             }
         }
     }
 
-    found.sort_by_key(|concern| {
-        (concern.participant.priority, concern.member.incarnation, concern.participant.number)
+    found.sort_by_key(|entry| {
+        (entry.participant.priority, entry.member.incarnation, entry.participant.number)
     });
     found
 }
 
-impl Concern<'_> {
+impl AffectedParticipant<'_> {
     /// Returns the participant as a voter, if it has started.
     pub(in crate::agent::leader) fn validator(&self) -> Option<Validator> {
         let (member, boot) = (self.member.incarnation, self.member.boot.counter);
@@ -99,19 +101,22 @@ impl Concern<'_> {
 impl Validations {
     /// Returns the participants that changes at these paths concern, according to the head. Members
     /// that are not connected or have diverged are left out.
-    pub(in crate::agent::leader) fn concerned<'a>(
+    pub(in crate::agent::leader) fn affected_participants<'a>(
         &self,
         ctx: &'a AgentContext,
         changed: &ChangedPaths,
-    ) -> Vec<Concern<'a>> {
+    ) -> Vec<AffectedParticipant<'a>> {
         let Some(head) = ctx.head.state() else { return Vec::new() };
-        let in_reach = |member| self.is_in_reach(ctx, member);
-        concerned(&ctx.schema, head, changed, &in_reach)
+        let is_reachable = |member| self.is_reachable(ctx, member);
+        affected_participants(&ctx.schema, head, changed, &is_reachable)
     }
 
     /// Returns the concerned participants that have started.
     pub(super) fn validators(&self, ctx: &AgentContext, changed: &ChangedPaths) -> ValidatorSet {
-        self.concerned(ctx, changed).iter().filter_map(Concern::validator).collect()
+        self.affected_participants(ctx, changed)
+            .iter()
+            .filter_map(AffectedParticipant::validator)
+            .collect()
     }
 
     /// Returns whether the participants have changed since the vote began: one has started that was
@@ -133,7 +138,7 @@ impl Validations {
                 || validators.iter().any(is_gone))
     }
 
-    fn is_in_reach(&self, ctx: &AgentContext, member: Incarnation) -> bool {
+    fn is_reachable(&self, ctx: &AgentContext, member: Incarnation) -> bool {
         member == ctx.parameters.incarnation
             || (ctx.peers.connected().contains(&member) || self.reconnecting.contains_key(&member))
                 && !ctx.peers.has_diverged(member)
@@ -146,8 +151,12 @@ impl Validations {
         ctx: &AgentContext,
         member: Incarnation,
     ) {
-        let is_application = |it: &RegisteredParticipant| !it.is_linked();
-        if ctx.state.member(member).is_some_and(|it| it.participants.iter().any(is_application)) {
+        let is_application = |participant: &RegisteredParticipant| !participant.is_linked();
+        if ctx
+            .state
+            .member(member)
+            .is_some_and(|record| record.participants.iter().any(is_application))
+        {
             self.reconnecting.insert(member, ctx.now.monotonic.plus_ms(VALIDATOR_RECONNECT_MS));
         }
     }

@@ -6,14 +6,14 @@
 
 use crate::agent::asked::LeaderRequest;
 use crate::agent::effects::ToPeer;
-use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluated::EvaluatedChange;
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose, ValidationPurpose};
-use crate::agent::leader::subjects::evaluation_of;
+use crate::agent::leader::subjects::reevaluation;
 use crate::agent::leader::votes::{
     BlockedRequest, Participation, Slot, ValidationEnd, Validations,
 };
-use crate::agent::notice::Notice;
+use crate::agent::notice::RoleEvent;
 use crate::agent::surroundings::AgentContext;
 use crate::agent::views::ChangedPaths;
 use crate::replication::message::PeerMessage;
@@ -26,9 +26,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A change to which the voters have agreed.
-pub(in crate::agent::leader) struct AgreedChange {
+pub(in crate::agent::leader) struct AcceptedChange {
     pub(in crate::agent::leader) request: LeaderRequest,
-    pub(in crate::agent::leader) evaluated: Arc<Evaluated>,
+    pub(in crate::agent::leader) evaluated: Arc<EvaluatedChange>,
     pub(in crate::agent::leader) participation: Participation,
     pub(in crate::agent::leader) slot: ClosedSlot,
 }
@@ -37,7 +37,7 @@ pub(in crate::agent::leader) struct AgreedChange {
 pub(in crate::agent::leader) struct ClosedSlot {
     number: u64,
     /// The slot that was stacked on it.
-    above: Option<u64>,
+    child: Option<u64>,
     /// The members that have prepared the change.
     contacted: BTreeSet<Incarnation>,
 }
@@ -51,30 +51,30 @@ impl Validations {
     ) -> Option<ValidationEnd> {
         let slot = self.slot(number);
         // A new evaluation would not contain the amendments.
-        let may_merge = slot.amendments.is_empty() && self.exclusive != Some(number);
+        let may_merge = slot.amendments.is_empty() && self.exclusive_slot != Some(number);
         let earlier = Some(Arc::clone(&slot.evaluated));
-        let evaluation = evaluation_of(ctx, &slot.attempt.request, earlier);
+        let evaluation = reevaluation(ctx, &slot.attempt.request, earlier);
         let Some(evaluation) = evaluation.filter(|_| may_merge) else {
-            self.was_overtaken(ctx, number);
+            self.restart_overtaken(ctx, number);
             return None;
         };
 
-        if let Ok(outcome) = evaluation.run(&Steps::only(ctx.parameters.steps_at_once)) {
-            return self.merged(ctx, number, outcome);
+        if let Ok(outcome) = evaluation.run(&Steps::only(ctx.parameters.inline_steps_max)) {
+            return self.on_merged(ctx, number, outcome);
         }
 
         let slot = self.slot_mut(number);
-        slot.is_busy = true;
+        slot.is_evaluating = true;
         let purpose =
             ValidationPurpose::Merge { slot: number, is_last: slot.attempt.count_merge() };
         if self.start_evaluation(ctx, LeaderPurpose::Validation(purpose), evaluation).is_err() {
-            self.was_overtaken(ctx, number);
+            self.restart_overtaken(ctx, number);
         }
         None
     }
 
     /// Handles the result of `merge_slot`.
-    pub(in crate::agent::leader) fn merged(
+    pub(in crate::agent::leader) fn on_merged(
         &mut self,
         ctx: &mut AgentContext,
         number: u64,
@@ -87,16 +87,21 @@ impl Validations {
         {
             let slot = self.slot_mut(number);
             slot.evaluated = merged;
-            slot.is_busy = false;
+            slot.is_evaluating = false;
             return self.advance_slot(ctx, number);
         }
 
-        self.was_overtaken(ctx, number);
+        self.restart_overtaken(ctx, number);
         None
     }
 
     /// Returns whether `merged` is the same change to the voters as the one that they have accepted.
-    fn are_verdicts_reusable(&self, ctx: &AgentContext, slot: &Slot, merged: &Evaluated) -> bool {
+    fn are_verdicts_reusable(
+        &self,
+        ctx: &AgentContext,
+        slot: &Slot,
+        merged: &EvaluatedChange,
+    ) -> bool {
         let Some(head) = ctx.head.state() else { return false };
         let look_alike = |one: &Running, other: &Running| {
             self.validators(ctx, &ChangedPaths::between(head, one, other))
@@ -109,40 +114,40 @@ impl Validations {
             && look_alike(&validated.result, &merged.result)
     }
 
-    fn was_overtaken(&mut self, ctx: &mut AgentContext, number: u64) {
+    fn restart_overtaken(&mut self, ctx: &mut AgentContext, number: u64) {
         let attempt = &mut self.slot_mut(number).attempt;
-        attempt.overtaken = attempt.overtaken.saturating_add(1);
+        attempt.times_overtaken = attempt.times_overtaken.saturating_add(1);
         self.restart_slot(ctx, number);
     }
 
-    /// Closes a slot after `ValidationEnd::Agreed`, and returns its change. Then the leader must call
-    /// `was_proposed` or `was_dropped`.
-    pub(in crate::agent::leader) fn take_agreed(&mut self, number: u64) -> AgreedChange {
-        let above = self.above(number).next();
+    /// Closes a slot after `ValidationEnd::Accepted`, and returns its change. Then the leader must call
+    /// `on_proposed` or `on_dropped`.
+    pub(in crate::agent::leader) fn take_accepted(&mut self, number: u64) -> AcceptedChange {
+        let above = self.stacked_on(number).next();
         let slot = self.take(number);
-        AgreedChange {
+        AcceptedChange {
             request: slot.attempt.request,
             evaluated: slot.evaluated,
             participation: slot.participation,
-            slot: ClosedSlot { number, above, contacted: slot.contacted },
+            slot: ClosedSlot { number, child: above, contacted: slot.contacted },
         }
     }
 
     /// Makes the slot on top of a proposed change the first one of its stack.
-    pub(in crate::agent::leader) fn was_proposed(&mut self, closed: ClosedSlot) {
-        if let Some(above) = closed.above {
-            self.slot_mut(above).below = None;
+    pub(in crate::agent::leader) fn on_proposed(&mut self, closed: ClosedSlot) {
+        if let Some(above) = closed.child {
+            self.slot_mut(above).parent = None;
         }
     }
 
     /// Releases an agreed change that was not proposed. The changes on top of it are voted on again.
-    pub(in crate::agent::leader) fn was_dropped(
+    pub(in crate::agent::leader) fn on_dropped(
         &mut self,
         ctx: &mut AgentContext,
         closed: ClosedSlot,
     ) {
         // A new vote on the dropped change may have restarted them already.
-        if let Some(above) = closed.above.filter(|above| self.open.contains_key(above)) {
+        if let Some(above) = closed.child.filter(|above| self.open.contains_key(above)) {
             self.restart_slot(ctx, above);
         }
         self.release(ctx, closed.number, &closed.contacted);
@@ -160,7 +165,7 @@ impl Validations {
         let term = ctx.node.term();
         for member in members {
             if *member == ctx.parameters.incarnation {
-                ctx.notices.push(Notice::SlotAborted { term, slot });
+                ctx.role_events.push(RoleEvent::SlotAborted { term, slot });
             } else {
                 let message = PeerMessage::SlotAbort { term, slot };
                 ctx.effects.sends.push(ToPeer { to: *member, message });
@@ -168,20 +173,20 @@ impl Validations {
         }
     }
 
-    /// Ends a vote, and those on top of it, because its conditions have changed. `next_work`
+    /// Ends a vote, and those on top of it, because its conditions have changed. `process_queue`
     /// evaluates the changes again.
     pub(in crate::agent::leader) fn restart_slot(&mut self, ctx: &mut AgentContext, number: u64) {
-        self.restart_above(ctx, number);
-        self.put_back(ctx, number);
+        self.restart_stacked(ctx, number);
+        self.requeue(ctx, number);
     }
 
     /// Ends the votes on top of a slot, newest first.
-    pub(super) fn restart_above(&mut self, ctx: &mut AgentContext, number: u64) {
-        let above: Vec<u64> = self.above(number).collect();
-        above.into_iter().rev().for_each(|above| self.put_back(ctx, above));
+    pub(super) fn restart_stacked(&mut self, ctx: &mut AgentContext, number: u64) {
+        let above: Vec<u64> = self.stacked_on(number).collect();
+        above.into_iter().rev().for_each(|above| self.requeue(ctx, above));
     }
 
-    fn put_back(&mut self, ctx: &mut AgentContext, number: u64) {
+    fn requeue(&mut self, ctx: &mut AgentContext, number: u64) {
         let slot = self.take(number);
         self.release(ctx, number, &slot.contacted);
         let blocked = BlockedRequest { attempt: slot.attempt, validators: Some(slot.validators) };
@@ -195,16 +200,16 @@ impl Validations {
         number: u64,
         errors: Vec<RequestError>,
     ) -> ValidationEnd {
-        ValidationEnd::Failed { txid: self.give_up_slot(ctx, number).request.txid(), errors }
+        ValidationEnd::Failed { txid: self.abort_slot(ctx, number).request.txid(), errors }
     }
 
     /// Ends a vote without a decision, and returns its change.
-    pub(in crate::agent::leader) fn give_up_slot(
+    pub(in crate::agent::leader) fn abort_slot(
         &mut self,
         ctx: &mut AgentContext,
         number: u64,
     ) -> Attempt {
-        self.restart_above(ctx, number);
+        self.restart_stacked(ctx, number);
         let slot = self.take(number);
         self.release(ctx, number, &slot.contacted);
         slot.attempt
@@ -217,8 +222,8 @@ impl Validations {
         ctx: &mut AgentContext,
         revision: Revision,
     ) {
-        let is_old = |slot: &Slot| slot.below.is_none() && slot.evaluated.base < revision;
-        for number in self.numbers(is_old).into_iter().rev() {
+        let is_old = |slot: &Slot| slot.parent.is_none() && slot.evaluated.base < revision;
+        for number in self.slot_numbers(is_old).into_iter().rev() {
             self.restart_slot(ctx, number);
         }
     }

@@ -11,13 +11,13 @@ pub(super) mod placement;
 mod tests;
 
 use crate::agent::asked::LeaderRequest;
-use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluated::EvaluatedChange;
 use crate::agent::evaluation::Evaluation;
 use crate::agent::evaluation::purpose::{Attempt, EvaluationPurpose, LeaderPurpose};
 use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::leader::votes::concerned::{Validator, ValidatorSet};
 use crate::agent::surroundings::AgentContext;
-use crate::agent::validators::ValidatorCopy;
+use crate::agent::validators::ValidatorInstance;
 use crate::replication::turnout::RequiredValidators;
 use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
 use quorate_model::base::time::Timestamp;
@@ -34,9 +34,9 @@ pub(super) struct Validations {
     open: BTreeMap<u64, Slot>,
     /// The final attempt to evaluate a change on a thread of its own. No other change is decided
     /// until it ends (PROTOCOL L11).
-    alone: Option<EvaluationId>,
+    exclusive_evaluation: Option<EvaluationId>,
     /// The slot during whose vote no other change is decided.
-    exclusive: Option<u64>,
+    exclusive_slot: Option<u64>,
     /// The requests that wait for the end of some votes, oldest first.
     blocked: VecDeque<BlockedRequest>,
     /// The number of the newest slot. No number is used twice in a boot.
@@ -50,7 +50,7 @@ pub(super) struct Validations {
 pub(super) enum ValidationEnd {
     /// Nobody has refused the change in this slot. The slot stays open until the leader takes the
     /// change, merges it with the head, or restarts the vote.
-    Agreed(u64),
+    Accepted(u64),
     /// The amendments have not made the change in this slot valid. The slot stays open.
     Invalid(u64),
     /// The change is refused, and its slot is closed.
@@ -60,20 +60,20 @@ pub(super) enum ValidationEnd {
 /// A change that waits for the votes of participants.
 struct Slot {
     attempt: Attempt,
-    evaluated: Arc<Evaluated>,
+    evaluated: Arc<EvaluatedChange>,
     /// The slots of a stack share this allocation.
     validators: Arc<ValidatorSet>,
     /// The open slot on whose result the change was evaluated. It is decided first.
-    below: Option<u64>,
+    parent: Option<u64>,
     stage: SlotStage,
     /// The amendments of participants to the change, in this order.
     amendments: Vec<Arc<Edit>>,
     /// True while an amendment, or the merge with the head, is being evaluated.
-    is_busy: bool,
+    is_evaluating: bool,
     /// The members that were asked. They must be told if the vote ends without a decision.
     contacted: BTreeSet<Incarnation>,
     /// The required applications of the members that have agreed.
-    turnouts: BTreeMap<Incarnation, RequiredValidators>,
+    required_validators: BTreeMap<Incarnation, RequiredValidators>,
     participation: Participation,
 }
 
@@ -86,13 +86,13 @@ pub(super) struct Participation {
 }
 
 impl Participation {
-    pub(super) fn has_seen(&self, copy: &ValidatorCopy<'_>) -> bool {
-        self.validated.contains(copy.name) && self.has_amended(copy)
+    pub(super) fn has_validated(&self, instance: &ValidatorInstance<'_>) -> bool {
+        self.validated.contains(instance.name) && self.has_amended(instance)
     }
 
     /// Returns false if a validator amends changes, and was not asked to amend this one.
-    pub(super) fn has_amended(&self, copy: &ValidatorCopy<'_>) -> bool {
-        !copy.options.amends || self.amended.contains(copy.name)
+    pub(super) fn has_amended(&self, instance: &ValidatorInstance<'_>) -> bool {
+        !instance.options.amends || self.amended.contains(instance.name)
     }
 }
 
@@ -100,7 +100,7 @@ impl Participation {
 enum SlotStage {
     /// Participants may amend the change, one after the other. `asked` are those that were asked.
     /// `waits_for` is the one that has not answered yet, with its deadline.
-    Rewrite { contacted: ValidatorSet, waits_for: Option<(Validator, Timestamp)> },
+    Amendments { contacted: ValidatorSet, awaited: Option<(Validator, Timestamp)> },
     /// The voters vote, until the deadline `until`. `missing` are the members that have not
     /// answered.
     Verdicts { missing: BTreeSet<Incarnation>, until: Timestamp },
@@ -119,7 +119,7 @@ impl Slot {
     /// Returns the deadline for the participants that are being asked.
     fn deadline(&self) -> Option<Timestamp> {
         match &self.stage {
-            SlotStage::Rewrite { waits_for, .. } => waits_for.map(|(_, until)| until),
+            SlotStage::Amendments { awaited: waits_for, .. } => waits_for.map(|(_, until)| until),
             SlotStage::Verdicts { missing, until } => (!missing.is_empty()).then_some(*until),
             SlotStage::Refused(_) => None,
         }
@@ -131,8 +131,8 @@ impl Validations {
     pub(super) fn awaited(&self) -> impl Iterator<Item = (Incarnation, u64)> {
         self.open.iter().flat_map(|(number, slot)| {
             let members: Vec<Incarnation> = match &slot.stage {
-                SlotStage::Rewrite { waits_for, .. } => {
-                    waits_for.iter().map(|it| it.0.member).collect()
+                SlotStage::Amendments { awaited: waits_for, .. } => {
+                    waits_for.iter().map(|validator| validator.0.member).collect()
                 }
                 SlotStage::Verdicts { missing, .. } => missing.iter().copied().collect(),
                 SlotStage::Refused(_) => Vec::new(),
@@ -142,65 +142,69 @@ impl Validations {
     }
 
     /// Returns whether new requests have to wait.
-    pub(super) fn is_closed(&self) -> bool {
-        self.exclusive.is_some() || self.alone.is_some()
+    pub(super) fn is_exclusive(&self) -> bool {
+        self.exclusive_slot.is_some() || self.exclusive_evaluation.is_some()
     }
 
     /// Returns whether the change in this slot may be decided now.
     fn may_decide(&self, number: u64) -> bool {
-        self.alone.is_none() && self.exclusive.is_none_or(|exclusive| exclusive == number)
+        self.exclusive_evaluation.is_none()
+            && self.exclusive_slot.is_none_or(|exclusive| exclusive == number)
     }
 
     /// Returns the numbers of the open slots for which `predicate` returns true, oldest first.
-    fn numbers(&self, predicate: impl Fn(&Slot) -> bool) -> Vec<u64> {
+    fn slot_numbers(&self, predicate: impl Fn(&Slot) -> bool) -> Vec<u64> {
         self.open.iter().filter(|(_, slot)| predicate(slot)).map(|(number, _)| *number).collect()
     }
 
     /// Returns the slots that are stacked on this one, oldest first.
-    fn above(&self, number: u64) -> impl Iterator<Item = u64> {
+    fn stacked_on(&self, number: u64) -> impl Iterator<Item = u64> {
         let validators = self.open.get(&number).map(|slot| &slot.validators);
         let later = self.open.range(number.saturating_add(1)..);
-        let above = later
-            .filter(move |(_, it)| validators.is_some_and(|own| Arc::ptr_eq(own, &it.validators)));
+        let above = later.filter(move |(_, other)| {
+            validators.is_some_and(|own| Arc::ptr_eq(own, &other.validators))
+        });
         above.map(|(number, _)| *number)
     }
 
     /// Returns the number of slots in the stack of this one.
-    fn height(&self, slot: &Slot) -> usize {
-        self.open.values().filter(|it| Arc::ptr_eq(&it.validators, &slot.validators)).count()
+    fn stack_height(&self, slot: &Slot) -> usize {
+        self.open.values().filter(|other| Arc::ptr_eq(&other.validators, &slot.validators)).count()
     }
 
     /// Returns whether a blocked request has a voter in common with these.
     fn is_claimed(&self, validators: &ValidatorSet) -> bool {
         let mut blocked = self.blocked.iter();
-        blocked.any(|it| it.validators.as_ref().is_none_or(|other| !other.is_disjoint(validators)))
+        blocked.any(|request| {
+            request.validators.as_ref().is_none_or(|other| !other.is_disjoint(validators))
+        })
     }
 
     /// Removes an open slot.
     #[track_caller]
     fn take(&mut self, number: u64) -> Slot {
-        self.exclusive.take_if(|exclusive| *exclusive == number);
+        self.exclusive_slot.take_if(|exclusive| *exclusive == number);
         let Some(slot) = self.open.remove(&number) else { unreachable!("slot {number} is closed") };
         slot
     }
 
     /// Ends the wait for this evaluation. Returns whether other decisions waited for it.
     pub(super) fn stop_waiting_for(&mut self, id: EvaluationId) -> bool {
-        self.alone.take_if(|alone| *alone == id).is_some()
+        self.exclusive_evaluation.take_if(|alone| *alone == id).is_some()
     }
 
     /// Returns when an open vote, or the wait for a member, times out.
     pub(super) fn deadline(&self) -> Option<Timestamp> {
-        let first_slots = self.open.values().filter(|slot| slot.below.is_none());
-        first_slots.filter_map(Slot::deadline).chain(self.reconnecting.values().copied()).min()
+        let bottom_slots = self.open.values().filter(|slot| slot.parent.is_none());
+        bottom_slots.filter_map(Slot::deadline).chain(self.reconnecting.values().copied()).min()
     }
 
     /// Forgets all votes, because this node does not lead any more.
     pub(super) fn end_term(&mut self) {
         self.open.clear();
         self.blocked.clear();
-        self.alone = None;
-        self.exclusive = None;
+        self.exclusive_evaluation = None;
+        self.exclusive_slot = None;
     }
 
     /// Returns whether no vote is open, and no request waits for one.
@@ -213,20 +217,21 @@ impl Validations {
     }
 
     /// Returns the first slot of each stack, oldest first.
-    pub(super) fn first_slots(&self) -> Vec<u64> {
-        self.numbers(|slot| slot.below.is_none())
+    pub(super) fn bottom_slots(&self) -> Vec<u64> {
+        self.slot_numbers(|slot| slot.parent.is_none())
     }
 
     /// Returns the slots with changes of this session, oldest first.
     pub(super) fn slots_of(&self, session: SessionKey) -> Vec<u64> {
-        self.numbers(|slot| slot.attempt.request.session() == Some(session))
+        self.slot_numbers(|slot| slot.attempt.request.session() == Some(session))
     }
 
     /// Returns the oldest slot whose members have not answered in time.
     pub(super) fn overdue(&self, now: Timestamp) -> Option<u64> {
-        let is_due =
-            |slot: &Slot| slot.below.is_none() && slot.deadline().is_some_and(|until| now >= until);
-        self.numbers(is_due).first().copied()
+        let is_due = |slot: &Slot| {
+            slot.parent.is_none() && slot.deadline().is_some_and(|until| now >= until)
+        };
+        self.slot_numbers(is_due).first().copied()
     }
 
     /// Returns the request in an open slot.
@@ -235,7 +240,7 @@ impl Validations {
     }
 
     /// Returns the change in an open slot, and the applications that have seen it.
-    pub(super) fn change_in(&self, number: u64) -> (&Evaluated, &Participation) {
+    pub(super) fn change_in(&self, number: u64) -> (&EvaluatedChange, &Participation) {
         let slot = self.slot(number);
         (&slot.evaluated, &slot.participation)
     }
@@ -275,9 +280,9 @@ impl Validations {
         std::mem::take(&mut self.blocked)
     }
 
-    /// Removes the blocked requests for which `goes` returns true.
-    pub(super) fn drop_blocked(&mut self, mut goes: impl FnMut(&LeaderRequest) -> bool) {
-        self.blocked.retain(|blocked| !goes(&blocked.attempt.request));
+    /// Removes the blocked requests for which `should_drop` returns true.
+    pub(super) fn drop_blocked(&mut self, mut should_drop: impl FnMut(&LeaderRequest) -> bool) {
+        self.blocked.retain(|blocked| !should_drop(&blocked.attempt.request));
     }
 
     /// Starts an evaluation of the leader. If it is a last attempt, no other change is decided until
@@ -292,10 +297,10 @@ impl Validations {
         evaluation: Evaluation,
     ) -> Result<(), EvaluationPurpose> {
         let purpose = EvaluationPurpose::Leader(purpose);
-        let is_last = purpose.is_awaited();
+        let is_last = purpose.blocks_others();
         let id = ctx.core.evaluations.start(&mut ctx.core.effects, purpose, evaluation)?;
         if is_last {
-            self.alone = Some(id);
+            self.exclusive_evaluation = Some(id);
         }
         Ok(())
     }

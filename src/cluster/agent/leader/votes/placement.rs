@@ -5,12 +5,12 @@
 //! is evaluated on the result of that slot. Every other change waits for its voters.
 
 use crate::agent::asked::LeaderRequest;
-use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluated::EvaluatedChange;
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::purpose::Attempt;
 use crate::agent::leader::conditions::has_space_for;
-use crate::agent::leader::proposals::to_decide_on;
-use crate::agent::leader::subjects::evaluation_of;
+use crate::agent::leader::proposals::decision_state;
+use crate::agent::leader::subjects::reevaluation;
 use crate::agent::leader::votes::concerned::ValidatorSet;
 use crate::agent::leader::votes::{BlockedRequest, Slot, SlotStage, ValidationEnd, Validations};
 use crate::agent::surroundings::AgentContext;
@@ -34,7 +34,7 @@ pub(in crate::agent::leader) enum Placement {
 enum SlotPosition {
     Free,
     /// On top of the slot with this number.
-    On(u64),
+    StackedOn(u64),
     Blocked,
 }
 
@@ -44,7 +44,7 @@ impl Validations {
         &mut self,
         ctx: &mut AgentContext,
         mut attempt: Attempt,
-        evaluated: Arc<Evaluated>,
+        evaluated: Arc<EvaluatedChange>,
         validators: Arc<ValidatorSet>,
     ) -> Placement {
         match self.fair_position(ctx, &attempt, &validators) {
@@ -52,13 +52,15 @@ impl Validations {
                 let slot = Slot::new(attempt, evaluated, validators, None);
                 return Placement::Opened(self.open_slot(ctx, slot));
             }
-            SlotPosition::On(below) => match self.evaluate_on_slot(ctx, &attempt.request, below) {
-                Some(stacked) => {
-                    self.stack(ctx, attempt, stacked, below);
-                    return Placement::Opened(None);
+            SlotPosition::StackedOn(below) => {
+                match self.evaluate_on_slot(ctx, &attempt.request, below) {
+                    Some(stacked) => {
+                        self.open_stacked(ctx, attempt, stacked, below);
+                        return Placement::Opened(None);
+                    }
+                    None => attempt.may_stack = false,
                 }
-                None => attempt.may_stack = false,
-            },
+            }
             SlotPosition::Blocked => {}
         }
 
@@ -73,12 +75,12 @@ impl Validations {
         &self,
         ctx: &AgentContext,
         attempt: &Attempt,
-    ) -> Option<(Arc<Evaluated>, u64)> {
+    ) -> Option<(Arc<EvaluatedChange>, u64)> {
         let (&number, top) = self.open.last_key_value()?;
         // With this policy, `validate_or_propose` also looks for participants that are starting.
         let is_strict = ctx.head.state()?.policy == Policy::FullySynchronous;
         if is_strict
-            || self.fair_position(ctx, attempt, &top.validators) != SlotPosition::On(number)
+            || self.fair_position(ctx, attempt, &top.validators) != SlotPosition::StackedOn(number)
         {
             return None;
         }
@@ -88,11 +90,11 @@ impl Validations {
     }
 
     /// Begins the vote on a change that was evaluated on the result of the slot `below`.
-    pub(in crate::agent::leader) fn stack(
+    pub(in crate::agent::leader) fn open_stacked(
         &mut self,
         ctx: &mut AgentContext,
         attempt: Attempt,
-        stacked: Arc<Evaluated>,
+        stacked: Arc<EvaluatedChange>,
         below: u64,
     ) {
         let validators = Arc::clone(&self.slot(below).validators);
@@ -125,14 +127,14 @@ impl Validations {
         let may_stack =
             validators.iter().all(|validator| validator.is_application() && !validator.rewrites)
                 && attempt.may_stack
-                && attempt.overtaken < VALIDATIONS_OVERTAKEN_MAX
+                && attempt.times_overtaken < VALIDATIONS_OVERTAKEN_MAX
                 && !attempt.is_costly()
                 && !attempt.request.test_only
                 && !top.attempt.request.test_only
                 && matches!(top.stage, SlotStage::Verdicts { .. })
                 && *top.validators == *validators;
         if may_stack && self.may_stack_on(ctx, top) {
-            SlotPosition::On(*number)
+            SlotPosition::StackedOn(*number)
         } else {
             SlotPosition::Blocked
         }
@@ -141,9 +143,9 @@ impl Validations {
     /// Returns whether a stack may grow. It may not if other changes were decided since it began,
     /// because its data would never include them.
     fn may_stack_on(&self, ctx: &AgentContext, top: &Slot) -> bool {
-        let height = self.height(top);
+        let height = self.stack_height(top);
         let below = u64::try_from(height.saturating_sub(1)).unwrap_or(u64::MAX);
-        let expected = to_decide_on(ctx).map(|head| head.revision.0.saturating_add(below));
+        let expected = decision_state(ctx).map(|head| head.revision.0.saturating_add(below));
         height < VALIDATIONS_STACKED_MAX && expected == Some(top.evaluated.base.0)
     }
 
@@ -154,10 +156,10 @@ impl Validations {
         ctx: &AgentContext,
         request: &LeaderRequest,
         below: u64,
-    ) -> Option<Arc<Evaluated>> {
+    ) -> Option<Arc<EvaluatedChange>> {
         let below = self.slot(below);
         let (below, validators) = (&below.evaluated, &below.validators);
-        let mut evaluation = evaluation_of(ctx, request, None)?;
+        let mut evaluation = reevaluation(ctx, request, None)?;
         evaluation.base = Revision(below.base.0.saturating_add(1));
         evaluation.views.running = below.result.clone();
         evaluation.before = evaluation.views.view();
@@ -165,7 +167,7 @@ impl Validations {
             evaluation.indexes.own = below.index.clone()?;
         }
 
-        let steps = Steps::only(ctx.parameters.steps_at_once);
+        let steps = Steps::only(ctx.parameters.inline_steps_max);
         let Ok(Outcome::Change(stacked)) = evaluation.run(&steps) else { return None };
         let is_same = self.validators(ctx, &stacked.difference.paths) == **validators;
         is_same.then_some(stacked)
@@ -173,7 +175,7 @@ impl Validations {
 
     /// Returns whether the turn of a request has come. The queue contains only the blocked requests
     /// before it.
-    pub(in crate::agent::leader) fn may_go_on(
+    pub(in crate::agent::leader) fn may_resume(
         &self,
         ctx: &AgentContext,
         BlockedRequest { attempt, validators }: &BlockedRequest,
@@ -182,6 +184,6 @@ impl Validations {
             !self.is_claimed(validators)
                 && self.position_for(ctx, attempt, validators) != SlotPosition::Blocked
         };
-        !self.is_closed() && validators.as_ref().map_or(self.is_idle(), is_free)
+        !self.is_exclusive() && validators.as_ref().map_or(self.is_idle(), is_free)
     }
 }

@@ -2,11 +2,11 @@
 
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::effects::ToPeer;
-use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluated::EvaluatedChange;
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::purpose::Attempt;
 use crate::agent::input::AgentStart;
-use crate::agent::leader::subjects::evaluation_of;
+use crate::agent::leader::subjects::reevaluation;
 use crate::agent::leader::votes::placement::Placement;
 use crate::agent::leader::votes::{ValidationEnd, Validations};
 use crate::agent::question::ValidationId;
@@ -25,12 +25,12 @@ use std::sync::Arc;
 const MODEL: &str = r#"module m { namespace "urn:m"; prefix m;
     container c { leaf both { type string; } leaf second { type string; } leaf third { type string; } } }"#;
 
-struct Bench {
+struct Fixture {
     validations: Validations,
     ctx: AgentContext,
 }
 
-impl Bench {
+impl Fixture {
     /// `n2` votes on the leafs `both` and `second`, and `n3` on `both` and `third`.
     fn new() -> Self {
         let schema = quorate_model::yang::libyang::compile_for_test(&[("m", MODEL)]);
@@ -61,7 +61,7 @@ impl Bench {
         let validators = self.validations.validators(ctx, &evaluated.difference.paths);
         match self.validations.open_or_block(
             ctx,
-            Attempt::first(request),
+            Attempt::new(request),
             evaluated,
             validators.into(),
         ) {
@@ -92,7 +92,7 @@ impl Bench {
     }
 
     fn ends(&mut self) -> Vec<ValidationEnd> {
-        let slots = self.validations.first_slots().into_iter();
+        let slots = self.validations.bottom_slots().into_iter();
         slots.filter_map(|slot| self.validations.advance_slot(&mut self.ctx, slot)).collect()
     }
 
@@ -108,19 +108,22 @@ impl Bench {
 }
 
 /// Returns a request for a new value of a leaf, with its result on the head.
-fn evaluate(ctx: &mut AgentContext, leaf: &str) -> (LeaderRequest, Arc<Evaluated>) {
-    let head =
-        ctx.core.request_head(Author::Agent(Task::Provisional), "".into(), ctx.core.now.wall);
+fn evaluate(ctx: &mut AgentContext, leaf: &str) -> (LeaderRequest, Arc<EvaluatedChange>) {
+    let head = ctx.core.next_request_header(
+        Author::Agent(Task::Provisional),
+        "".into(),
+        ctx.core.now.wall,
+    );
     let value = head.txid.seq.to_string();
     let mut request = set(&ctx.schema, Datastore::Running, leaf, Some(&value));
     let content = RequestContent::from_change(RequestedChange::Edit(
         request.edit_mut().unwrap().clone().into(),
     ));
     let leader_request = LeaderRequest {
-        head,
+        header: head,
         content,
         identity: Default::default(),
-        held: Vec::new(),
+        held_locks: Vec::new(),
         age: Default::default(),
         test_only: false,
         comment: None,
@@ -129,7 +132,7 @@ fn evaluate(ctx: &mut AgentContext, leaf: &str) -> (LeaderRequest, Arc<Evaluated
         empties_candidate: false,
     };
 
-    let outcome = evaluation_of(ctx, &leader_request, None).unwrap().run(&Steps::only(u64::MAX));
+    let outcome = reevaluation(ctx, &leader_request, None).unwrap().run(&Steps::only(u64::MAX));
     let Ok(Outcome::Change(evaluated)) = outcome else { panic!("the change is not valid") };
     (leader_request, evaluated)
 }
@@ -163,68 +166,68 @@ fn check_refused(ends: &[ValidationEnd], reason: &str) {
 
 #[test]
 fn a_vote_ends_when_every_concerned_member_has_agreed() {
-    let mut bench = Bench::new();
-    assert!(bench.open("both"));
-    assert_eq!(bench.sent(), ["n2 prepare 1", "n3 prepare 1"]);
+    let mut fixture = Fixture::new();
+    assert!(fixture.open("both"));
+    assert_eq!(fixture.sent(), ["n2 prepare 1", "n3 prepare 1"]);
 
-    assert_eq!(bench.answer(2, 1, Verdict::Yes), []);
-    assert_eq!(bench.answer(2, 1, Verdict::Yes), [], "an answer counts once");
-    assert_eq!(bench.answer(3, 1, Verdict::Yes), [ValidationEnd::Agreed(1)]);
+    assert_eq!(fixture.answer(2, 1, Verdict::Yes), []);
+    assert_eq!(fixture.answer(2, 1, Verdict::Yes), [], "an answer counts once");
+    assert_eq!(fixture.answer(3, 1, Verdict::Yes), [ValidationEnd::Accepted(1)]);
 }
 
 #[test]
 fn one_refusal_releases_all_members_and_later_answers_are_ignored() {
-    let mut bench = Bench::new();
-    bench.open("both");
-    bench.sent();
+    let mut fixture = Fixture::new();
+    fixture.open("both");
+    fixture.sent();
 
-    check_refused(&bench.answer(3, 1, no()), "no such port");
-    assert_eq!(bench.sent(), ["n2 abort 1", "n3 abort 1"]);
-    assert_eq!(bench.answer(2, 1, Verdict::Yes), []);
-    assert!(bench.validations.is_idle());
+    check_refused(&fixture.answer(3, 1, no()), "no such port");
+    assert_eq!(fixture.sent(), ["n2 abort 1", "n3 abort 1"]);
+    assert_eq!(fixture.answer(2, 1, Verdict::Yes), []);
+    assert!(fixture.validations.is_idle());
 }
 
 #[test]
 fn changes_without_a_common_voter_do_not_wait_for_each_other() {
-    let mut bench = Bench::new();
-    bench.open("second");
-    assert!(bench.open("third"));
-    assert_eq!(bench.answer(3, 2, Verdict::Yes), [ValidationEnd::Agreed(2)]);
+    let mut fixture = Fixture::new();
+    fixture.open("second");
+    assert!(fixture.open("third"));
+    assert_eq!(fixture.answer(3, 2, Verdict::Yes), [ValidationEnd::Accepted(2)]);
 }
 
 #[test]
 fn a_change_waits_for_a_busy_voter_and_is_not_overtaken() {
-    let mut bench = Bench::new();
-    bench.open("second");
-    assert!(!bench.open("both"));
-    assert!(!bench.open("third"));
-    assert_eq!(bench.sent(), ["n2 prepare 1"]);
+    let mut fixture = Fixture::new();
+    fixture.open("second");
+    assert!(!fixture.open("both"));
+    assert!(!fixture.open("third"));
+    assert_eq!(fixture.sent(), ["n2 prepare 1"]);
 }
 
 #[test]
 fn a_stacked_vote_ends_after_the_change_below_it_is_proposed() {
-    let mut bench = Bench::new();
-    bench.open("second");
-    assert!(bench.open("second"));
-    assert_eq!(bench.answer(2, 2, Verdict::Yes), []);
-    assert_eq!(bench.answer(2, 1, Verdict::Yes), [ValidationEnd::Agreed(1)]);
+    let mut fixture = Fixture::new();
+    fixture.open("second");
+    assert!(fixture.open("second"));
+    assert_eq!(fixture.answer(2, 2, Verdict::Yes), []);
+    assert_eq!(fixture.answer(2, 1, Verdict::Yes), [ValidationEnd::Accepted(1)]);
 
-    let agreed = bench.validations.take_agreed(1);
-    bench.validations.was_proposed(agreed.slot);
-    assert_eq!(bench.ends(), [ValidationEnd::Agreed(2)]);
+    let accepted = fixture.validations.take_accepted(1);
+    fixture.validations.on_proposed(accepted.slot);
+    assert_eq!(fixture.ends(), [ValidationEnd::Accepted(2)]);
 }
 
 #[test]
 fn a_refusal_restarts_the_votes_on_top_of_it_newest_first() {
-    let mut bench = Bench::new();
+    let mut fixture = Fixture::new();
     for _ in 0..3 {
-        bench.open("second");
+        fixture.open("second");
     }
-    bench.sent();
+    fixture.sent();
 
-    check_refused(&bench.answer(2, 1, no()), "no such port");
-    assert_eq!(bench.sent(), ["n2 abort 3", "n2 abort 2", "n2 abort 1"]);
-    let blocked = bench.validations.take_blocked();
+    check_refused(&fixture.answer(2, 1, no()), "no such port");
+    assert_eq!(fixture.sent(), ["n2 abort 3", "n2 abort 2", "n2 abort 1"]);
+    let blocked = fixture.validations.take_blocked();
     let order: Vec<u64> =
         blocked.iter().map(|request| request.attempt.request.txid().seq).collect();
     assert_eq!(order, [3, 4]);
@@ -232,41 +235,41 @@ fn a_refusal_restarts_the_votes_on_top_of_it_newest_first() {
 
 #[test]
 fn a_withdrawn_agreement_restarts_the_vote() {
-    let mut bench = Bench::new();
-    bench.open("both");
-    bench.answer(2, 1, Verdict::Yes);
-    bench.answer(2, 1, Verdict::Stale);
+    let mut fixture = Fixture::new();
+    fixture.open("both");
+    fixture.answer(2, 1, Verdict::Yes);
+    fixture.answer(2, 1, Verdict::Stale);
 
-    assert_eq!(bench.answer(3, 1, Verdict::Yes), []);
-    assert_eq!(bench.validations.blocked_count(), 1);
+    assert_eq!(fixture.answer(3, 1, Verdict::Yes), []);
+    assert_eq!(fixture.validations.blocked_count(), 1);
 }
 
 #[test]
 fn a_silent_minority_does_not_stop_a_change() {
-    let mut bench = Bench::new();
-    bench.open("second");
-    assert_eq!(bench.wait(), [ValidationEnd::Agreed(1)]);
+    let mut fixture = Fixture::new();
+    fixture.open("second");
+    assert_eq!(fixture.wait(), [ValidationEnd::Accepted(1)]);
 }
 
 #[test]
 fn silence_is_a_refusal_of_a_majority_or_under_the_strict_policy() {
-    let mut bench = Bench::new();
-    bench.open("both");
-    check_refused(&bench.wait(), "did not vote in time");
+    let mut fixture = Fixture::new();
+    fixture.open("both");
+    check_refused(&fixture.wait(), "did not vote in time");
 
-    bench.ctx.state.policy = Policy::FullySynchronous;
-    bench.open("second");
-    check_refused(&bench.wait(), "did not vote in time");
+    fixture.ctx.state.policy = Policy::FullySynchronous;
+    fixture.open("second");
+    check_refused(&fixture.wait(), "did not vote in time");
 }
 
 #[test]
 fn a_new_term_begins_without_votes_and_repeats_no_number() {
-    let mut bench = Bench::new();
-    bench.open("second");
-    bench.open("both");
-    bench.validations.end_term();
-    assert!(bench.validations.is_idle());
+    let mut fixture = Fixture::new();
+    fixture.open("second");
+    fixture.open("both");
+    fixture.validations.end_term();
+    assert!(fixture.validations.is_idle());
 
-    bench.open("second");
-    assert_eq!(bench.sent(), ["n2 prepare 1", "n2 prepare 2"]);
+    fixture.open("second");
+    assert_eq!(fixture.sent(), ["n2 prepare 1", "n2 prepare 2"]);
 }

@@ -88,7 +88,8 @@ impl Peers {
         ok: KeepaliveOk,
     ) -> PeerMessage {
         // A witness has no addresses, but may lead for a moment between two members that do.
-        let matters = core.parameters.is_attended || core.is_witness(core.parameters.incarnation);
+        let matters =
+            core.parameters.needs_vip_helper || core.is_witness(core.parameters.incarnation);
         let is_gated =
             self.has_gate(core) && core.now.monotonic >= self.address.expiry.ungated_until;
         if !matters || !is_gated {

@@ -49,7 +49,7 @@ fn the_leader_keeps_a_limited_number_of_changes_that_their_origin_has_not_logged
             transaction: None,
             request,
         };
-        cluster.nodes.get_mut(&origin).unwrap().agent.step(now, ReplyTo(number), event);
+        cluster.nodes.get_mut(&origin).unwrap().agent.on_session_event(now, ReplyTo(number), event);
     }
     // The requests arrive, and the origin gets no answer.
     cluster.carry_out(origin);

@@ -154,7 +154,7 @@ impl Cluster {
         let node = self.nodes.get_mut(&id).unwrap();
         let oldest = node.open_calls.iter().position(|(of, _)| *of == connection).expect("a call");
         let (_, call) = node.open_calls.remove(oldest);
-        node.agent.hook_answered(now, call, answer);
+        node.agent.on_hook_answer(now, call, answer);
         self.settle();
     }
 

@@ -106,7 +106,7 @@ fn a_diverged_leader_transfers_leadership_and_gets_the_data_of_the_others() {
     let now = cluster.now();
     for id in cluster.nodes.keys().copied().filter(|id| *id != leader).collect::<Vec<_>>() {
         let agent = &mut cluster.nodes.get_mut(&leader).unwrap().agent;
-        agent.peer(now, Incarnation(id), PeerMessage::Diverged { index, found });
+        agent.on_peer_message(now, Incarnation(id), PeerMessage::Diverged { index, found });
     }
     assert_eq!(cluster.phase(leader), NodePhase::Ready);
     let at = cluster.open(leader);
@@ -213,7 +213,7 @@ fn a_member_that_gets_a_report_before_it_diverges_itself_is_part_of_the_majority
     let now = cluster.now();
     let receive_report = |cluster: &mut Cluster, now| {
         let agent = &mut cluster.nodes.get_mut(&second).unwrap().agent;
-        agent.peer(now, Incarnation(first), PeerMessage::Diverged { index, found });
+        agent.on_peer_message(now, Incarnation(first), PeerMessage::Diverged { index, found });
     };
     receive_report(&mut cluster, now);
     cluster.wait(2_000);
@@ -267,7 +267,7 @@ fn reports_of_divergence_form_a_majority_only_if_they_are_recent() {
             let now = cluster.now();
             let report = PeerMessage::Diverged { index, found: Digest([1; 32]) };
             let agent = &mut cluster.nodes.get_mut(&follower).unwrap().agent;
-            agent.peer(now, Incarnation(other), report);
+            agent.on_peer_message(now, Incarnation(other), report);
         }
         cluster.carry_out(follower);
         assert_eq!(cluster.phase(follower) == NodePhase::Diverged, diverges, "{pause_ms} ms");

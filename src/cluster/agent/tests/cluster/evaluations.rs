@@ -10,7 +10,7 @@ fn the_next_leader_evaluates_a_change_that_the_last_one_has_not_finished() {
     let session = cluster.open(follower);
     cluster.evaluations = Some(Vec::new());
     for node in cluster.nodes.values_mut() {
-        node.agent.ctx.parameters.steps_at_once = 0;
+        node.agent.ctx.parameters.inline_steps_max = 0;
     }
     let edit = cluster.set(Datastore::Running, "a", Some("x"));
     let reply = cluster.begin(session, edit);
@@ -109,8 +109,8 @@ fn a_long_entry_that_arrives_twice_is_read_once() {
     let long = cluster.begin(at, cluster.set(Datastore::Running, "a", Some(&text)));
     // After a new connection, the leader does not know what has arrived.
     let now = cluster.now();
-    cluster.nodes.get_mut(&leader).unwrap().agent.peer_lost(now, Incarnation(follower));
-    cluster.nodes.get_mut(&leader).unwrap().agent.peer_connected(now, Incarnation(follower));
+    cluster.nodes.get_mut(&leader).unwrap().agent.on_peer_lost(now, Incarnation(follower));
+    cluster.nodes.get_mut(&leader).unwrap().agent.on_peer_connected(now, Incarnation(follower));
     cluster.wait(1_000);
     let waiting = cluster.nodes[&follower].agent.member.waiting_bytes();
     assert!(waiting > 2 * RAFT_LARGE_BYTES, "it did not arrive twice: {waiting}");

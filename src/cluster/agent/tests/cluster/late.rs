@@ -103,7 +103,7 @@ fn if_no_member_can_hold_the_virtual_addresses_each_one_leads_once() {
     let mut cluster = Cluster::new(3);
     let first = cluster.leader();
     let changes_before = cluster.leadership_changes(first);
-    cluster.nodes.values_mut().for_each(|node| node.agent.ctx.parameters.is_attended = true);
+    cluster.nodes.values_mut().for_each(|node| node.agent.ctx.parameters.needs_vip_helper = true);
     cluster.wait(30_000);
     // The first leader can still take the others for fit, which gives one more change.
     assert!(matches!(cluster.leadership_changes(first) - changes_before, 3 | 4));
@@ -178,15 +178,15 @@ fn a_leader_transfers_leadership_before_it_shuts_down() {
     let leader = cluster.leader();
     let changes = cluster.leadership_changes(leader);
     cluster.nodes.get_mut(&leader).unwrap().agent.prepare_to_end();
-    assert!(!cluster.nodes[&leader].agent.may_end());
+    assert!(!cluster.nodes[&leader].agent.may_shut_down());
     cluster.wait(100);
-    assert!(cluster.nodes[&leader].agent.may_end());
+    assert!(cluster.nodes[&leader].agent.may_shut_down());
     let next = cluster.leader();
     assert_ne!(next, leader);
     assert_eq!(cluster.leadership_changes(next), changes + 1, "there was a time without a leader");
     let mut alone = Cluster::new(1);
     alone.nodes.get_mut(&1).unwrap().agent.prepare_to_end();
-    assert!(alone.nodes[&1].agent.may_end());
+    assert!(alone.nodes[&1].agent.may_shut_down());
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn a_leader_without_a_possible_successor_may_shut_down_at_once() {
     cluster.kill(cluster.follower());
     cluster.nodes.get_mut(&leader).unwrap().agent.prepare_to_end();
     cluster.wait(20);
-    assert!(cluster.nodes[&leader].agent.may_end());
+    assert!(cluster.nodes[&leader].agent.may_shut_down());
 }
 
 /// A leader that found no successor earlier must search again when it shuts down.
@@ -210,9 +210,9 @@ fn a_leader_that_found_no_successor_searches_again_when_it_shuts_down() {
     let next = cluster.follower();
     cluster.measure(next, FAST);
     cluster.nodes.get_mut(&leader).unwrap().agent.prepare_to_end();
-    assert!(!cluster.nodes[&leader].agent.may_end());
+    assert!(!cluster.nodes[&leader].agent.may_shut_down());
     cluster.wait(1_000);
-    assert!(cluster.nodes[&leader].agent.may_end());
+    assert!(cluster.nodes[&leader].agent.may_shut_down());
     assert_eq!(cluster.leader(), next);
 }
 

@@ -16,7 +16,7 @@ impl Cluster {
     /// Creates the same cluster as `single_member`, with participants.
     pub(super) fn single_member_with(participants: Vec<LocalParticipant>) -> (Self, At) {
         let mut cluster = Self::with(1, |_| participants.clone());
-        cluster.nodes.get_mut(&1).unwrap().agent.ctx.parameters.listens = true;
+        cluster.nodes.get_mut(&1).unwrap().agent.ctx.parameters.has_peer_listener = true;
         let at = cluster.open(1);
         let init =
             ClusterRequest::Init { name: "lab".to_owned(), address: "192.0.2.1:4000".to_owned() };
@@ -200,7 +200,7 @@ fn a_delivered_snapshot_ends_a_refusal() {
     let now = Now::default();
     agent.peer_refused(now, Incarnation(2), "other modules".to_owned());
     for (delivery, is_refused) in [(Delivery::Failed, true), (Delivery::Arrived, false)] {
-        agent.snapshot_sent(now, Incarnation(2), delivery);
+        agent.on_snapshot_sent(now, Incarnation(2), delivery);
         assert_eq!(agent.ctx.info.refused.contains_key(&Incarnation(2)), is_refused);
     }
 }
@@ -241,7 +241,7 @@ fn a_node_becomes_ready_if_its_first_snapshot_contains_its_boot() {
     let snapshot = node.agent.snapshot();
     let meta = snapshot.meta.clone();
     node.snapshots.insert(meta.position.index, snapshot);
-    node.agent.snapshot_written(meta);
+    node.agent.on_snapshot_written(meta);
     cluster.add(2, &[], Vec::new());
     cluster.connect_all();
     cluster.wait(3000);
@@ -283,7 +283,8 @@ fn followers_do_not_log_an_entry_that_cannot_be_decoded() {
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let decision = {
         let agent = &mut cluster.nodes.get_mut(&leader).unwrap().agent;
-        let head = agent.ctx.request_head(Author::Agent(Task::Rollback), "".into(), WallTime(0));
+        let head =
+            agent.ctx.next_request_header(Author::Agent(Task::Rollback), "".into(), WallTime(0));
         let digest = Digest::default();
         Body::Decision(Box::new(Decision {
             view: None,
@@ -354,7 +355,7 @@ fn a_node_that_has_just_joined_is_not_told_that_it_was_removed() {
     let mut cluster = Cluster::new(3);
     let now = cluster.now();
     let agent = &mut cluster.nodes.get_mut(&1).unwrap().agent;
-    agent.peer_connected(now, Incarnation(agent.ctx.state.next_incarnation));
+    agent.on_peer_connected(now, Incarnation(agent.ctx.state.next_incarnation));
     let sends = agent.take_effects(now).sends;
     assert!(!sends.is_empty());
     assert!(!sends.iter().any(|send| matches!(send.message, PeerMessage::Removed)));

@@ -133,7 +133,7 @@ fn a_late_copy_of_a_refused_request_has_no_effect() {
         request: edit.clone(),
     };
     let now = cluster.now();
-    cluster.nodes.get_mut(&follower).unwrap().agent.step(now, ReplyTo(1000), event);
+    cluster.nodes.get_mut(&follower).unwrap().agent.on_session_event(now, ReplyTo(1000), event);
     cluster.carry_out(follower);
     let is_request = |message: &PeerMessage| matches!(message, PeerMessage::Request(_));
     let mut sent = cluster.network.iter().map(|(_, to)| &to.message);
@@ -145,7 +145,7 @@ fn a_late_copy_of_a_refused_request_has_no_effect() {
     cluster.error(at, edit);
     cluster.ok(other, cluster.set(Datastore::Running, "a", Some("x")));
     let now = cluster.now();
-    cluster.nodes.get_mut(&leader).unwrap().agent.peer(now, Incarnation(follower), copy);
+    cluster.nodes.get_mut(&leader).unwrap().agent.on_peer_message(now, Incarnation(follower), copy);
     cluster.settle();
     cluster.check_running("a=x");
 }
@@ -335,7 +335,7 @@ fn of_two_requests_with_one_name_at_the_same_time_only_one_takes_effect() {
         let sessions = [cluster.open(leader), cluster.open(follower)];
         cluster.evaluations = Some(Vec::new());
         for node in cluster.nodes.values_mut() {
-            node.agent.ctx.parameters.steps_at_once = 0;
+            node.agent.ctx.parameters.inline_steps_max = 0;
         }
         cluster.named = named("change-7", None);
         let one = cluster.begin(sessions[0], cluster.set(Datastore::Running, "a", Some("one")));
@@ -413,7 +413,7 @@ fn late_change(cluster: &mut Cluster) -> String {
     let edit = cluster.set(Datastore::Running, "a", Some("x"));
     let now = cluster.now();
     let event = request_that_came(other, now.monotonic, edit);
-    cluster.nodes.get_mut(&origin).unwrap().agent.step(now, ReplyTo(9999), event);
+    cluster.nodes.get_mut(&origin).unwrap().agent.on_session_event(now, ReplyTo(9999), event);
     cluster.carry_out(origin);
     let mut late = std::mem::take(&mut cluster.network);
     late.retain(|(_, sent)| matches!(sent.message, PeerMessage::Request(_)));

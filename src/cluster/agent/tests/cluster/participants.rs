@@ -91,7 +91,7 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
         term: cluster.nodes[&follower].agent.ctx.node.term(),
         slot: 99,
         scope: ValidationScope { txid, validators: vec![0], below: None, within_ms: 5000, policy },
-        due: cluster.now().monotonic.plus_ms(5000),
+        deadline: cluster.now().monotonic.plus_ms(5000),
         before: change.before,
         result: change.after.clone().into(),
         after: change.after,
@@ -130,7 +130,7 @@ fn a_validation_proves_leadership_during_its_vote_but_not_before_it() {
             cluster.cut.clone_from(&links);
             let now = cluster.now();
             let agent = &mut cluster.nodes.get_mut(&leader).unwrap().agent;
-            others.iter().for_each(|id| agent.peer_lost(now, Incarnation(*id)));
+            others.iter().for_each(|id| agent.on_peer_lost(now, Incarnation(*id)));
         }
         let source = ConfigSource::Datastore(Datastore::Candidate);
         let reply = cluster.begin(at, Request::Validate { source });

@@ -11,7 +11,7 @@ impl Cluster {
     pub(super) fn founded() -> Self {
         let mut cluster = Self::new(1);
         let at = cluster.open(1);
-        cluster.nodes.get_mut(&1).unwrap().agent.ctx.parameters.listens = true;
+        cluster.nodes.get_mut(&1).unwrap().agent.ctx.parameters.has_peer_listener = true;
         let address = "192.0.2.1:4000".to_owned();
         let init = ClusterRequest::Init { name: "lab".to_owned(), address };
         let reply = cluster.cluster(at, init);
@@ -70,7 +70,7 @@ fn a_member_that_has_lost_acknowledged_entries_gives_up_its_membership() {
         to_it.into_iter().chain(std::mem::take(&mut cluster.network))
     {
         let member = cluster.nodes.get_mut(&id).unwrap();
-        member.agent.peer(now, Incarnation(from), message);
+        member.agent.on_peer_message(now, Incarnation(from), message);
     }
     cluster.carry_out(id);
     let member = &cluster.nodes[&id];
@@ -126,7 +126,7 @@ fn the_status_of_each_member_says_that_another_one_is_quarantined() {
     let token = Digest([7; 32]);
     let now = cluster.now();
     let agent = &mut cluster.nodes.get_mut(&shown).unwrap().agent;
-    agent.peer(now, Incarnation(quarantined), PeerMessage::Quarantined { token });
+    agent.on_peer_message(now, Incarnation(quarantined), PeerMessage::Quarantined { token });
     cluster.settle();
     let state = cluster.nodes[&shown].view.as_ref().unwrap().cluster.members.clone();
     let member = state.iter().find(|member| member.incarnation == quarantined).unwrap();
@@ -184,7 +184,7 @@ fn a_member_with_an_accepted_boot_is_not_quarantined_by_another_one() {
     let id = cluster.follower();
     let now = cluster.now();
     let agent = &mut cluster.nodes.get_mut(&id).unwrap().agent;
-    agent.peer(now, Incarnation(1 + id % 3), PeerMessage::Restored);
+    agent.on_peer_message(now, Incarnation(1 + id % 3), PeerMessage::Restored);
     cluster.settle();
     assert_eq!(cluster.phase(id), NodePhase::Ready);
 }
@@ -195,8 +195,8 @@ fn a_member_that_accepted_its_boot_alone_is_quarantined() {
     let (mut cluster, _) = Cluster::single_member();
     let now = cluster.now();
     let agent = &mut cluster.nodes.get_mut(&1).unwrap().agent;
-    agent.peer(now, Incarnation(2), PeerMessage::Restored);
-    assert!(!agent.ctx.takes_part());
+    agent.on_peer_message(now, Incarnation(2), PeerMessage::Restored);
+    assert!(!agent.ctx.is_operating());
 }
 
 /// The member was quarantined, and has started again, but could not join again yet. The others may

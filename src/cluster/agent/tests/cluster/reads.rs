@@ -49,7 +49,7 @@ fn a_new_read_lease_counts_only_when_the_node_has_caught_up() {
         at: now.monotonic,
         disks_full: Vec::new(),
     });
-    cluster.nodes.get_mut(&behind).unwrap().agent.peer(now, Incarnation(leader), lease);
+    cluster.nodes.get_mut(&behind).unwrap().agent.on_peer_message(now, Incarnation(leader), lease);
     cluster.carry_out(behind);
     assert!(!cluster.may_read(behind), "it does not show the change yet");
     cluster.wait(300);

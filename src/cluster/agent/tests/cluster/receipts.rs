@@ -57,7 +57,7 @@ fn only_a_member_without_sessions_gives_receipts() {
 fn a_read_without_a_session_stops_the_receipts_for_a_while() {
     let (mut cluster, at, follower) = start();
     let now = cluster.now();
-    cluster.nodes.get_mut(&follower).unwrap().agent.take_in(now, Input::SessionlessRead);
+    cluster.nodes.get_mut(&follower).unwrap().agent.handle_input(now, Input::SessionlessRead);
 
     cluster.wait(READER_STAYS_MS - 100);
     assert!(!is_ahead_of(&mut cluster, at, follower, "1"));

@@ -8,7 +8,7 @@ impl Cluster {
     /// Gives these members the setting `leads = false`.
     fn make_witnesses(&mut self, witnesses: &[u64]) {
         for id in witnesses {
-            self.nodes.get_mut(id).unwrap().agent.ctx.parameters.leads = false;
+            self.nodes.get_mut(id).unwrap().agent.ctx.parameters.may_lead = false;
         }
         self.wait(2000);
     }
@@ -34,7 +34,7 @@ impl Cluster {
         self.cut.extend(links);
         let now = self.now();
         for (one, other) in links.iter().flat_map(|[a, b]| [(a, b), (b, a)]) {
-            self.nodes.get_mut(one).unwrap().agent.peer_lost(now, Incarnation(*other));
+            self.nodes.get_mut(one).unwrap().agent.on_peer_lost(now, Incarnation(*other));
         }
         self.settle();
     }
@@ -104,7 +104,7 @@ fn a_majority_of_witnesses_has_no_leader_until_one_of_them_may_lead() {
     assert_eq!(errors[0].app_tag.as_deref(), Some("quorate:no-leader"));
     // Each of them takes the other one for a witness, and ignores `IGNORED_PRE_VOTES_MAX` pre-votes.
     for node in cluster.nodes.values_mut() {
-        node.agent.ctx.parameters.leads = true;
+        node.agent.ctx.parameters.may_lead = true;
     }
     cluster.wait(5000);
     cluster.set_a(1, "y");
@@ -246,7 +246,7 @@ fn a_member_that_runs_without_a_connection_causes_a_warning() {
     cluster.wait(TAKEOVER_WAIT_MS + 1000);
     let (now, why) = (cluster.now(), "it may have been removed".to_owned());
     let refused = Input::PeerRefused { peer: Incarnation(3), why };
-    cluster.nodes.get_mut(&1).unwrap().agent.take_in(now, refused);
+    cluster.nodes.get_mut(&1).unwrap().agent.handle_input(now, refused);
     cluster.check_refused(1, takeover(&[2]), "node-3 runs, but is not connected");
     let answer = format!("{:?}", cluster.at_console(1, takeover(&[2, 3])));
     assert!(answer.contains("node-3 runs, and its log may be newer"), "{answer}");

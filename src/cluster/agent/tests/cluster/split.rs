@@ -38,7 +38,7 @@ fn takeover_input(fork: Fork) -> Input {
 fn check(cluster: &mut Cluster, id: u64, input: Input, leaves: bool) {
     let now = cluster.now();
     let agent = &mut cluster.nodes.get_mut(&id).unwrap().agent;
-    agent.take_in(now, input);
+    agent.handle_input(now, input);
 
     assert_eq!(agent.ctx.effects.next_start.is_some(), leaves);
     assert_eq!(agent.view().cluster.foreign_members.is_empty(), leaves);
@@ -113,8 +113,8 @@ fn a_connected_member_with_a_newer_change_does_not_follow() {
     let now = cluster.now();
     let follow = |by| Input::Peer(Incarnation(by), PeerMessage::Follow([1; 16]));
     let agent = &mut cluster.nodes.get_mut(&ahead).unwrap().agent;
-    agent.take_in(now, follow(behind));
-    agent.peer_lost(now, Incarnation(behind));
+    agent.handle_input(now, follow(behind));
+    agent.on_peer_lost(now, Incarnation(behind));
 
     let fork = fork_at(&cluster, behind);
     check(&mut cluster, ahead, takeover_input(fork), false);

@@ -42,7 +42,7 @@ impl Cluster {
         let node = self.nodes.get_mut(&2).unwrap();
         node.slow_start = false;
         // `Start` was the first call.
-        node.agent.hook_answered(now, CallId(1), HookAnswer::Yes);
+        node.agent.on_hook_answer(now, CallId(1), HookAnswer::Yes);
         self.settle();
     }
 }

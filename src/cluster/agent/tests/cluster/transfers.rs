@@ -32,7 +32,7 @@ fn two_transfers_of_leadership_at_the_same_time_are_both_answered() {
             message_id: "1".to_owned(),
             transaction: None,
             request: ClusterRequest::TransferLeadership { to: Some(format!("node-{to}")) },
-            fresh: Fresh { host_keys: None, random: [7; 16], authority: None },
+            entropy: Entropy { host_keys: None, random: [7; 16], authority: None },
         };
         (at, reply, event)
     };
@@ -42,7 +42,7 @@ fn two_transfers_of_leadership_at_the_same_time_are_both_answered() {
     ];
     let now = cluster.now();
     for (at, reply, event) in transfers.clone() {
-        cluster.nodes.get_mut(&at).unwrap().agent.step(now, reply, event);
+        cluster.nodes.get_mut(&at).unwrap().agent.on_session_event(now, reply, event);
     }
     cluster.wait(5000);
     for (at, reply, _) in transfers {
@@ -122,7 +122,7 @@ impl Cluster {
         self.cut.push([one, other]);
         let now = self.now();
         for (one, other) in [(one, other), (other, one)] {
-            self.nodes.get_mut(&one).unwrap().agent.peer_lost(now, Incarnation(other));
+            self.nodes.get_mut(&one).unwrap().agent.on_peer_lost(now, Incarnation(other));
         }
     }
 

@@ -223,17 +223,17 @@ fn other_changes_of_members_wait_until_a_joint_configuration_is_left() {
     cluster.wait_until_joint();
     let now = cluster.now();
     let member = Some("node-3".to_owned());
-    let fresh = Fresh { host_keys: None, random: [7; 16], authority: None };
+    let fresh = Entropy { host_keys: None, random: [7; 16], authority: None };
     let remove = SessionEvent::Cluster {
         scope: ViewScope::default(),
         session: at.1,
         message_id: "1".to_owned(),
         transaction: None,
         request: ClusterRequest::Remove { member },
-        fresh,
+        entropy: fresh,
     };
     let reply = ReplyTo(1_000_000);
-    cluster.nodes.get_mut(&1).unwrap().agent.step(now, reply, remove);
+    cluster.nodes.get_mut(&1).unwrap().agent.on_session_event(now, reply, remove);
     assert!(cluster.conf_state(1).is_joint());
     cluster.settle();
     cluster.check_voters(1, &[1, 2, 3]);

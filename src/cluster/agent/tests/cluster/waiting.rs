@@ -26,7 +26,7 @@ impl Cluster {
             transaction: None,
             request,
         };
-        self.nodes.get_mut(&id).unwrap().agent.step(now, reply, event);
+        self.nodes.get_mut(&id).unwrap().agent.on_session_event(now, reply, event);
         reply
     }
 }
@@ -67,7 +67,7 @@ fn the_end_of_a_session_waits_for_its_open_request() {
     cluster.post(at, cluster.set(Datastore::Running, "a", Some("x")));
     let (now, ended) = (cluster.now(), ReplyTo(1000));
     let agent = &mut cluster.nodes.get_mut(&follower).unwrap().agent;
-    agent.step(now, ended, SessionEvent::Ended(at.1));
+    agent.on_session_event(now, ended, SessionEvent::Ended(at.1));
     cluster.carry_out(follower);
     assert_eq!(cluster.answer(follower, ended), None);
     cluster.settle();

@@ -39,7 +39,7 @@ use quorate_cluster::agent::effects::ToPeer;
 use quorate_cluster::agent::event::{ReplyTo, SessionClose, SessionEvent};
 use quorate_cluster::agent::input::Input;
 use quorate_cluster::agent::input::SnapshotContent;
-use quorate_cluster::agent::member::overload::Measured;
+use quorate_cluster::agent::member::overload::Measurement;
 use quorate_cluster::storage::{Disk, Log, LogError, WrittenLongRecord};
 use quorate_model::base::ids::{Incarnation, LogIndex};
 use quorate_model::base::limits::AGENT_STACK_BYTES;
@@ -437,7 +437,7 @@ impl Engine {
         if let Some(due) = wake_at.map(|at| at.max(began.monotonic))
             && clock::now() >= due
         {
-            let late = Measured::Lateness(clock::now().ms_since(due));
+            let late = Measurement::Lateness(clock::now().ms_since(due));
             self.agent.take_in(now(&self.peers), Input::Measured(late));
         }
         // The bulk events are taken first. So if a message is in this batch, the event for its

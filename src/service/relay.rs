@@ -7,7 +7,7 @@ use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::login::Login;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
-use quorate_cluster::agent::sharing::{Asker, ShareAnswer, ShareRequest};
+use quorate_cluster::agent::sharing::{RelayOrigin, ShareAnswer, ShareRequest};
 use quorate_cluster::limits::RELAY_MS;
 use quorate_cluster::replication::shared::{RelayedReply, RelayedRequest};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
@@ -43,7 +43,7 @@ pub(crate) struct ArrivedRequest {
 /// Sends a reply to the member that has relayed the request.
 pub(crate) struct ReplySender {
     agent: AgentHandle,
-    asker: Asker,
+    asker: RelayOrigin,
 }
 
 impl ClientSession {

@@ -3,7 +3,7 @@
 use super::convergence::Version;
 use crate::application::attach::{Attach, ChangePhase};
 use crate::limits::{APPLICATION_BACKLOG_REVISIONS_MAX, PARTICIPANT_CALLS_MAX};
-use quorate_model::api::hook::{CallId, Proposed};
+use quorate_model::api::hook::{CallId, ProposedChange};
 use quorate_model::base::ids::Revision;
 use quorate_model::yang::tree::Tree;
 use std::collections::VecDeque;
@@ -41,7 +41,7 @@ pub(super) enum ChangeTask {
     Validation {
         phase: ChangePhase,
         call: CallId,
-        change: Box<Proposed>,
+        change: Box<ProposedChange>,
     },
     /// A vote whose result the agent no longer needs. It still expects an answer.
     ObsoleteValidation(CallId),
@@ -65,7 +65,7 @@ pub(crate) struct FullConfig {
 #[derive(Debug)]
 pub(crate) struct NewRevision {
     pub(crate) revision: Revision,
-    pub(crate) change: Arc<Proposed>,
+    pub(crate) change: Arc<ProposedChange>,
     /// The size of the change in the log or in memory, whichever is larger.
     pub(crate) bytes: u64,
     /// The call in which the application was asked to prepare the change.
@@ -73,7 +73,7 @@ pub(crate) struct NewRevision {
     /// True if the application has requested the change.
     pub(crate) is_own: bool,
     /// The oldest of the changes that are merged with this one.
-    pub(crate) merged_since: Option<Arc<Proposed>>,
+    pub(crate) merged_since: Option<Arc<ProposedChange>>,
 }
 
 impl HookKind {
@@ -94,7 +94,7 @@ impl FullConfig {
 
 impl NewRevision {
     /// Returns a revision that another session than that of the application has made.
-    pub(crate) fn new(revision: Revision, change: Arc<Proposed>, bytes: u64) -> Self {
+    pub(crate) fn new(revision: Revision, change: Arc<ProposedChange>, bytes: u64) -> Self {
         Self { revision, change, bytes, prepared: None, is_own: false, merged_since: None }
     }
 
@@ -277,7 +277,7 @@ mod tests {
 
     use super::{Backlog, ChangeTask, FullConfig, HookKind, NewRevision};
     use crate::limits::APPLICATION_BACKLOG_REVISIONS_MAX;
-    use quorate_model::api::hook::{CallId, Proposed};
+    use quorate_model::api::hook::{CallId, ProposedChange};
     use quorate_model::base::ids::Revision;
     use quorate_model::base::limits::APPLICATION_BACKLOG_BYTES_MAX;
     use quorate_model::yang::tree::Tree;
@@ -291,7 +291,7 @@ mod tests {
     fn commit(revision: u64, bytes: u64) -> ChangeTask {
         let (before, after, user, origin) =
             (Tree::default(), Tree::default(), String::new(), "".into());
-        let change = Arc::new(Proposed {
+        let change = Arc::new(ProposedChange {
             before,
             after,
             user,

@@ -11,7 +11,7 @@ use crate::application::changes::FullSyncExtras;
 use crate::application::losses::Losses;
 use crate::application::message::NamedFailures;
 use crate::application::outline::Outline;
-use quorate_model::api::hook::{CallId, HookAnswer, Proposed, RoleOrder, RoleStep};
+use quorate_model::api::hook::{CallId, HookAnswer, ProposedChange, RoleOrder, RoleStep};
 use quorate_model::base::ids::Revision;
 use quorate_model::yang::tree::Tree;
 
@@ -49,7 +49,7 @@ pub(crate) enum Event {
     Validation {
         phase: ChangePhase,
         call: CallId,
-        change: Box<Proposed>,
+        change: Box<ProposedChange>,
     },
     /// The next revision is the change that was prepared in this call.
     Decided(CallId),
@@ -153,7 +153,7 @@ pub(crate) enum HookRequest {
     Validation {
         phase: ChangePhase,
         call: CallId,
-        change: Box<Proposed>,
+        change: Box<ProposedChange>,
     },
 }
 

@@ -5,7 +5,7 @@ use crate::agent::context::Phase;
 use crate::agent::evaluated::DecodedEntry;
 use crate::agent::member::applied::AppliedEntry;
 use crate::agent::peers::Peers;
-use crate::agent::peers::claims::Claim;
+use crate::agent::peers::claims::DivergenceReport;
 use crate::agent::session::candidate::ConfirmedCommitEnd;
 use crate::agent::surroundings::AgentContext;
 use crate::logging;
@@ -35,8 +35,8 @@ impl Agent {
     /// Applies a committed and durable entry, unless an earlier entry could not be applied.
     pub(super) fn apply_committed(&mut self, committed: &EntryToApply) {
         if !self.ctx.is_operating()
-            || self.member.holds_back(committed)
-            || self.member.stays_for_others(&self.ctx, committed)
+            || self.member.hold_if_diverged(committed)
+            || self.member.hold_if_removed(&self.ctx, committed)
         {
             return;
         }
@@ -44,19 +44,19 @@ impl Agent {
         let position = Position { index: committed.index, term: committed.term };
         match &committed.entry {
             CommittedEntry::Data(bytes) => {
-                let decoded = self.member.take_read_entry(bytes);
+                let decoded = self.member.take_decoded_entry(bytes);
                 self.apply_entry(position, bytes, decoded);
             }
             CommittedEntry::Membership(change) => {
                 apply_role_changes(&mut self.ctx, change);
                 self.apply_entry(position, change.context(), None);
-                self.ctx.peers.members_changed(&mut self.ctx.core, &mut self.ctx.pair);
+                self.ctx.peers.on_members_changed(&mut self.ctx.core, &mut self.ctx.pair);
             }
             // The rank of the served models rises (PROTOCOL K4).
             CommittedEntry::Empty => self.ctx.view_is_stale = true,
         }
 
-        if !self.ctx.is_operating() || self.member.holds_back(committed) {
+        if !self.ctx.is_operating() || self.member.hold_if_diverged(committed) {
             return;
         }
 
@@ -74,7 +74,7 @@ impl Agent {
             }
         }
 
-        self.member.end_prepared_before(&mut self.ctx, committed.term);
+        self.member.abort_prepared_before(&mut self.ctx, committed.term);
         self.session.finish_unchanged(&mut self.ctx);
         self.route_events();
 
@@ -94,15 +94,15 @@ impl Agent {
             return self.ctx.halt("installed a snapshot that was not received".to_owned());
         };
         start_confirm_timer(&mut self.ctx);
-        self.session.finish_decided(&mut self.ctx, previous);
+        self.session.finish_committed_in_snapshot(&mut self.ctx, previous);
         self.route_events();
 
         let has_other_data = was_diverged || previous != self.ctx.state.revision;
-        self.member.participants_follow_snapshot(&mut self.ctx, has_other_data);
+        self.member.resync_participants(&mut self.ctx, has_other_data);
         self.route_events();
 
         self.sync_own_member_record();
-        self.member.prepare_early(&mut self.ctx);
+        self.member.retry_early_requests(&mut self.ctx);
         self.session.finish_unchanged(&mut self.ctx);
         self.route_events();
 
@@ -121,7 +121,7 @@ impl Agent {
         self.session.close_ended_sessions(&mut self.ctx);
         self.route_events();
 
-        self.session.has_session_ids(&mut self.ctx);
+        self.session.on_session_ids_granted(&mut self.ctx);
         if record.up {
             self.on_node_up();
             self.try_become_ready();
@@ -159,10 +159,10 @@ impl Agent {
             // The entries before this one belong to the earlier YANG modules. After a new snapshot,
             // this node needs neither those entries nor those modules.
             self.ctx.effects.snapshot_wanted = true;
-            self.session.candidate_follows(&self.ctx, true);
+            self.session.sync_candidate(&self.ctx, true);
         } else if self.ctx.state.revision == Revision(0) {
             // The first access rules make no revision.
-            self.session.candidate_follows(&self.ctx, false);
+            self.session.sync_candidate(&self.ctx, false);
         }
 
         if let Some((revision, before)) = effect.revision {
@@ -170,12 +170,12 @@ impl Agent {
                 self.leader.restart_slots_before(&mut self.ctx, revision);
                 self.route_events();
             }
-            self.session.audit(&mut self.ctx, position.index, &before, &entry.body);
-            self.session.candidate_follows(&self.ctx, committed_candidate);
+            self.session.audit_commit(&mut self.ctx, position.index, &before, &entry.body);
+            self.session.sync_candidate(&self.ctx, committed_candidate);
             let end = if entry.body.confirms() {
                 ConfirmedCommitEnd::Confirmed
             } else {
-                ConfirmedCommitEnd::Undone
+                ConfirmedCommitEnd::RolledBack
             };
             self.session.undo_ended_commit_in_candidate(&self.ctx, end);
             self.session.track_rollback(&self.ctx, &entry.body);
@@ -197,7 +197,7 @@ impl Agent {
             if changed_data {
                 self.leader.await_ack_early(&mut self.ctx, txid, position.index);
             }
-            self.session.committed(&mut self.ctx, txid, position.index, changed_data);
+            self.session.on_request_committed(&mut self.ctx, txid, position.index, changed_data);
             self.route_events();
         }
 
@@ -213,7 +213,7 @@ impl Agent {
             self.on_validators_changed();
         }
 
-        self.member.prepare_early(&mut self.ctx);
+        self.member.retry_early_requests(&mut self.ctx);
         self.leader.process_queue(&mut self.ctx);
         self.route_events();
         self.advance_start(&entry.body);
@@ -225,7 +225,7 @@ impl Agent {
         match body {
             Body::SessionEnd { session, request } if session.incarnation == own => {
                 if session.boot == self.ctx.parameters.boot.counter {
-                    self.session.ended_by_log(
+                    self.session.on_session_ended_by_log(
                         &mut self.ctx,
                         *session,
                         request.session().map(|by| by.id),
@@ -245,7 +245,7 @@ impl Agent {
                 self.request_node_up();
             }
             Body::NodeUp { incarnation, .. } => {
-                self.ctx.peers.begin_contact(&self.ctx.core, *incarnation)
+                self.ctx.peers.record_boot(&self.ctx.core, *incarnation)
             }
             Body::NodeDown { incarnation, .. } | Body::SessionIds { incarnation, .. } => {
                 logging::debug!(member = incarnation.0, "member is down or has new session-ids");
@@ -275,7 +275,7 @@ impl Agent {
 
     fn handle_membership_entry(&mut self, body: &Body) {
         if let Body::Membership { change, .. } = body {
-            self.ctx.pair.arm_by(&self.ctx.core, change);
+            self.ctx.pair.arm_if_named(&self.ctx.core, change);
         }
 
         if let Body::Membership { change: MemberChange::Joined { .. }, .. } = body
@@ -286,31 +286,31 @@ impl Agent {
 
         let Body::Membership { change: MemberChange::Removed { incarnation }, .. } = body else {
             if let Body::NodeUp { .. } | Body::Level { .. } = body {
-                self.ctx.peers.members_changed(&mut self.ctx.core, &mut self.ctx.pair);
+                self.ctx.peers.on_members_changed(&mut self.ctx.core, &mut self.ctx.pair);
             }
             return;
         };
         if *incarnation == self.ctx.parameters.incarnation {
-            return self.session.was_removed(&mut self.ctx);
+            return self.session.on_removed(&mut self.ctx);
         }
 
-        self.member.hurry_commit_index();
+        self.member.mark_commit_index_urgent();
         if self.ctx.node.is_leader() {
-            Peers::say_goodbye(&mut self.ctx.core, *incarnation);
+            Peers::send_removed(&mut self.ctx.core, *incarnation);
         }
         self.ctx.peers.forget_peer(self.ctx.now, *incarnation);
     }
 
     /// Handles the report of another member that it has diverged. If this node is the leader and
     /// the log is right, tells that member to request a snapshot.
-    pub(super) fn on_divergence_report(&mut self, from: Incarnation, claim: Claim) {
+    pub(super) fn on_divergence_report(&mut self, from: Incarnation, claim: DivergenceReport) {
         if self.ctx.state.member(from).is_none() {
             return;
         }
 
         self.member.record_divergence_report(&mut self.ctx, from, claim);
         self.check_divergence();
-        self.member.answer_claim(&mut self.ctx, from, claim);
+        self.member.answer_divergence_report(&mut self.ctx, from, claim);
     }
 
     /// Checks whether a majority has found the same data, and reports a divergence of this member.
@@ -320,11 +320,11 @@ impl Agent {
             return;
         }
 
-        if let Some(held) = self.member.compare_claims(&mut self.ctx) {
+        if let Some(held) = self.member.compare_divergence_reports(&mut self.ctx) {
             for committed in held {
                 self.apply_committed(&committed);
             }
-            self.member.held_entries_applied(&mut self.ctx);
+            self.member.on_held_entries_applied(&mut self.ctx);
         }
         self.route_events();
     }

@@ -46,7 +46,7 @@ impl Agent {
                 logging::debug!(session = session.id.0, message_id, "request");
                 self.session.set_request_info(session, request.name(), message_id, transaction);
                 self.session.set_request_scope(session, scope, Default::default());
-                self.session.cluster_request(
+                self.session.handle_cluster_request(
                     &mut self.ctx,
                     RequestSender { reply, session },
                     request,
@@ -54,13 +54,15 @@ impl Agent {
                 );
             }
             SessionEvent::Read { wait_ms } => self.linearizable_read(reply, wait_ms),
-            SessionEvent::Join(join) => self.session.join_request(&mut self.ctx, reply, join),
+            SessionEvent::Join(join) => {
+                self.session.handle_join_request(&mut self.ctx, reply, join)
+            }
             SessionEvent::Invite(secret, mut invitee, site) => {
                 invitee.is_seed = self.counts_as_seed(invitee.is_seed, site.as_deref());
-                self.session.invite(&mut self.ctx, reply, secret, invitee)
+                self.session.handle_invite_request(&mut self.ctx, reply, secret, invitee)
             }
             SessionEvent::Initial { user, edit } => {
-                self.session.first_configuration(&mut self.ctx, reply, user, edit)
+                self.session.handle_first_configuration(&mut self.ctx, reply, user, edit)
             }
             SessionEvent::VipReport(report) => {
                 self.ctx.peers.on_vip_report(&mut self.ctx.core, &mut self.ctx.pair, reply, report)
@@ -74,7 +76,9 @@ impl Agent {
                 self.on_validators_changed();
                 self.ctx.answer(reply, Answer::Ok);
             }
-            SessionEvent::Share(request) => self.share(ShareEvent::Request(reply, request)),
+            SessionEvent::Share(request) => {
+                self.handle_share_event(ShareEvent::Request(reply, request))
+            }
             SessionEvent::Logins(change) => {
                 self.session.change_logins(&mut self.ctx, reply, change)
             }
@@ -176,7 +180,7 @@ impl Agent {
                 RequestContent::SessionEnd(session),
             );
             self.session
-                .order(&mut self.ctx, NewRequest { identity, reply: Some(reply), ..request });
+                .submit(&mut self.ctx, NewRequest { identity, reply: Some(reply), ..request });
             self.route_events();
         }
 
@@ -196,16 +200,18 @@ impl Agent {
         self.ctx.now = now;
         match event {
             ValidatorEvent::Present(registration) => {
-                self.member.application_came(&mut self.ctx, connection, registration);
+                self.member.on_application_attached(&mut self.ctx, connection, registration);
                 self.register_participants();
             }
-            ValidatorEvent::Gone => self.member.application_left(&mut self.ctx, connection),
-            ValidatorEvent::Applying => self.member.application_applies(connection),
-            ValidatorEvent::Applied => self.member.application_has_applied(now, connection),
-            ValidatorEvent::Ready(tenure) => self.member.application_is_ready(connection, tenure),
-            ValidatorEvent::Released => self.member.application_has_released(connection),
+            ValidatorEvent::Gone => {
+                self.member.on_application_disconnected(&mut self.ctx, connection)
+            }
+            ValidatorEvent::Applying => self.member.on_application_applying(connection),
+            ValidatorEvent::Applied => self.member.on_application_applied(now, connection),
+            ValidatorEvent::Ready(tenure) => self.member.on_application_ready(connection, tenure),
+            ValidatorEvent::Released => self.member.on_application_released(connection),
             ValidatorEvent::Proved => {
-                self.member.application_has_proved(connection);
+                self.member.end_probation(connection);
                 self.register_validators();
             }
         }
@@ -215,8 +221,8 @@ impl Agent {
     /// Handles the answer of a participant to a call.
     pub(crate) fn on_hook_answer(&mut self, now: Now, call: CallId, answer: HookAnswer) {
         self.ctx.now = now;
-        self.member.participant_started(&mut self.ctx, call);
+        self.member.on_participant_started(&mut self.ctx, call);
         self.route_events();
-        self.member.participant_answered(&mut self.ctx, call, answer);
+        self.member.on_participant_answer(&mut self.ctx, call, answer);
     }
 }

@@ -45,7 +45,7 @@ impl Agent {
     /// Returns the last applied entry, if this node needs other members to learn that it is committed.
     pub fn applied_in_cluster(&self) -> Option<LogPosition> {
         let (index, term) = (self.ctx.applied, self.ctx.applied_term);
-        (!self.ctx.peers.alone).then_some(LogPosition { index, term })
+        (!self.ctx.peers.is_alone).then_some(LogPosition { index, term })
     }
 
     /// Returns the index of the last entry in the newest snapshot on this node.
@@ -71,12 +71,12 @@ impl Agent {
     /// Returns the commit index if it is only in memory. A node that runs alone writes it, too: if the
     /// newest part of its log is missing at the next start, the commit index shows this.
     pub fn unwritten_commit_index(&mut self) -> Option<LogPosition> {
-        self.member.unwritten_commit_index(&self.ctx)
+        self.member.take_unwritten_commit_index(&self.ctx)
     }
 
     /// Notes that all writes up to `number` are durable.
     pub(crate) fn persisted(&mut self, number: ReadyNumber) {
-        self.member.persisted(&mut self.ctx, number);
+        self.member.on_persisted(&mut self.ctx, number);
     }
 }
 

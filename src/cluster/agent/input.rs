@@ -3,7 +3,7 @@
 
 use crate::agent::effects::ModelSwitchRecord;
 use crate::agent::event::{ReplyTo, SessionEvent};
-use crate::agent::member::overload::Measured;
+use crate::agent::member::overload::Measurement;
 use crate::agent::member::start::Conversion;
 use crate::agent::peers::Peers;
 use crate::agent::{Agent, Parameters};
@@ -73,7 +73,7 @@ pub enum Input {
     SnapshotWritten(SnapshotMeta),
     HookAnswer(CallId, HookAnswer),
     Persisted(ReadyNumber),
-    Measured(Measured),
+    Measured(Measurement),
     FreeSpace(FreeSpace),
     /// The files with parts of the configuration that did not fit the models.
     SetAside(Vec<String>),
@@ -113,14 +113,16 @@ impl Agent {
                 self.ctx.info.versions.remove(&peer);
                 self.on_peer_lost(now, peer);
             }
-            Input::PeerRefused { peer, why } => Peers::peer_refused(&mut self.ctx.core, peer, why),
+            Input::PeerRefused { peer, why } => {
+                Peers::record_refusal(&mut self.ctx.core, peer, why)
+            }
             Input::TakenOver { by, fork, side } => self.on_taken_over(by, fork, side),
             Input::OtherModels(models) => self
                 .serve_other_models(ModelSwitchRecord { models, ..ModelSwitchRecord::default() }),
             Input::DryRun(result) => self.ctx.switchover.on_dry_run_done(now.monotonic, result),
             Input::ForeignMember(address, side) => self.on_foreign_member(address, side),
             Input::SessionlessRead => self.ctx.peers.record_sessionless_read(&self.ctx.core),
-            Input::UnknownPeer(peer) => self.ctx.peers.stranger_came(&mut self.ctx.core, peer),
+            Input::UnknownPeer(peer) => self.ctx.peers.on_unknown_member(&mut self.ctx.core, peer),
             Input::SnapshotSent(to, delivery) => self.on_snapshot_sent(now, to, delivery),
             Input::SnapshotProgress { received_bytes, total_bytes } => {
                 self.ctx.set_snapshot_progress(received_bytes, total_bytes)
@@ -131,13 +133,13 @@ impl Agent {
                 self.on_application_event(now, connection, event)
             }
             Input::Persisted(number) => self.persisted(number),
-            Input::Measured(measured) => self.member.measured(&mut self.ctx, measured),
+            Input::Measured(measured) => self.member.record_measurement(&mut self.ctx, measured),
             Input::FreeSpace(free_space) => self.set_free_space(free_space),
             Input::SetAside(files) => self.ctx.set_aside(files),
             Input::Tick => self.tick(now),
             Input::PrepareShutdown => {
-                self.member.prepare_to_end();
-                self.ctx.pair.prepare_to_end();
+                self.member.prepare_to_stop();
+                self.ctx.pair.prepare_to_stop();
             }
         }
         self.route_events();

@@ -37,7 +37,7 @@ impl Agent {
             // The first leader that a node hears of may have been elected long ago.
             let is_new = self.ctx.info.last_leader.is_some() || seen.1 == own;
             self.ctx.info.previous_leader = self.ctx.info.last_leader.replace((seen.0, leader));
-            if !self.ctx.peers.alone {
+            if !self.ctx.peers.is_alone {
                 let name = self.ctx.state.member(leader).map(|member| &*member.name);
                 logging::info!(leader = name, term = seen.0.0, "a leader was elected");
             }
@@ -53,9 +53,9 @@ impl Agent {
         self.ctx.view_is_stale = true;
         self.session.reset_read_index_requests();
         self.member.forget_long_entry();
-        self.ctx.peers.end_contacts(&self.ctx.core);
+        self.ctx.peers.reset_for_new_leader(&self.ctx.core);
         if seen.1.is_some() && seen.1 != own {
-            self.session.give_all(&mut self.ctx);
+            self.session.forward_all(&mut self.ctx);
             self.route_events();
         }
 
@@ -68,7 +68,7 @@ impl Agent {
     /// term (PROTOCOL L1).
     pub(super) fn become_leader(&mut self) {
         self.ctx.core.head.begin(self.ctx.core.state.clone());
-        self.ctx.peers.begin_contacts(&self.ctx.core);
+        self.ctx.peers.init_followers(&self.ctx.core);
         if self.ctx.state.schema_id != self.ctx.schema.schema_id {
             let Some(body) = self.member.entry_for_own_models(&mut self.ctx) else { return };
             propose_or_halt(&mut self.ctx, body, self.member.converted_tree());
@@ -94,7 +94,7 @@ impl Agent {
             roll_back_if_due(&mut self.ctx);
         }
 
-        self.session.give_all(&mut self.ctx);
+        self.session.forward_all(&mut self.ctx);
         self.route_events();
 
         self.leader.process_early_requests(&mut self.ctx);
@@ -118,7 +118,7 @@ impl Agent {
     /// Returns whether the process can end without a transfer of leadership: this node does not
     /// lead, or no other voter can take over.
     pub fn may_shut_down(&self) -> bool {
-        self.member.may_end(&self.ctx)
+        self.member.may_stop(&self.ctx)
             && !self.ctx.pair.must_yield_before_stop(&self.ctx.core, &self.ctx.peers)
     }
 
@@ -137,7 +137,7 @@ impl AgentContext {
     /// Elects this node if it is the only member, or the only voter of a pair. An entry that was just
     /// applied may have made it so.
     pub(super) fn campaign_if_alone(&mut self) {
-        let is_alone = self.peers.alone
+        let is_alone = self.peers.is_alone
             || self.pair.partner_in_pair(self).is_some() && self.node.is_only_voter();
         let may_lead = self.is_operating() && !self.pair.awaits_partner();
         if is_alone && self.node.leader().is_none() && may_lead {

@@ -7,7 +7,7 @@ use crate::agent::input::SnapshotContent;
 use crate::agent::member::long_entries::RaftFrame;
 use crate::agent::member::quarantine::prepare_rejoin;
 use crate::agent::peers::Peers;
-use crate::agent::peers::claims::Claim;
+use crate::agent::peers::claims::DivergenceReport;
 use crate::agent::question::{ReceivedValidation, ValidationId};
 use crate::agent::sharing::ShareEvent;
 use crate::agent::{Agent, fault};
@@ -34,7 +34,7 @@ impl Agent {
         }
 
         if self.ctx.phase == Phase::Quarantined && message == PeerMessage::Removed {
-            return self.member.end_after_removal(&self.ctx);
+            return self.member.stop_after_removal(&self.ctx);
         }
 
         let follows =
@@ -46,10 +46,10 @@ impl Agent {
         if Peers::is_removed_member(&self.ctx.core, from) && self.ctx.rules.hold(Rule::SeatsSpeak) {
             logging::debug!(%from, "dropped a message of a removed member");
             // Tell it again, because it may not have got the first message about its removal.
-            return Peers::say_goodbye(&mut self.ctx.core, from);
+            return Peers::send_removed(&mut self.ctx.core, from);
         }
 
-        if !self.ctx.pair.admits(&self.ctx.core, from, &message) {
+        if !self.ctx.pair.admit_message(&self.ctx.core, from, &message) {
             return;
         }
 
@@ -58,7 +58,7 @@ impl Agent {
         self.ctx.peers.wake_up(&mut self.ctx.core, own, from);
         self.ctx.peers.track_receipt_use(from, &message);
         self.dispatch_peer_message(from, message);
-        self.ctx.peers.watch_rival(&self.ctx.core, &self.ctx.pair);
+        self.ctx.peers.track_rival_leader(&self.ctx.core, &self.ctx.pair);
         self.route_events();
         self.check_leader_change();
     }
@@ -68,19 +68,19 @@ impl Agent {
         let ctx = &mut self.ctx;
         match message {
             PeerMessage::Consensus { frame, lane, large } => {
-                self.member.frame_came(ctx, from, lane, RaftFrame { bytes: frame, large });
+                self.member.on_raft_frame(ctx, from, lane, RaftFrame { bytes: frame, large });
             }
             PeerMessage::Hello { boot, last, you_acked } => {
-                ctx.peers.logs.insert(from, last);
+                ctx.peers.log_ends.insert(from, last);
                 ctx.peers.on_hello(&mut ctx.core, from, boot, you_acked)
             }
             PeerMessage::Keepalive(keepalive) => self.on_keepalive(from, &keepalive),
             PeerMessage::KeepaliveOk(ok) => {
-                ctx.peers.support_ungated(&ctx.core, &ok);
+                ctx.peers.record_ungated_lease(&ctx.core, &ok);
                 ctx.peers.on_keepalive_ok(&mut ctx.core, &ok);
             }
             PeerMessage::GatedKeepaliveOk { ok, is_cleared } => {
-                ctx.peers.support_gated(&ctx.core, &ok, is_cleared);
+                ctx.peers.record_gated_lease(&ctx.core, &ok, is_cleared);
                 ctx.peers.on_keepalive_ok(&mut ctx.core, &ok);
             }
             PeerMessage::Applied { index } => {
@@ -119,13 +119,13 @@ impl Agent {
             PeerMessage::Validator(status) => self.leader.on_validator_status(ctx, status),
             PeerMessage::Abort { txid, term, errors } => {
                 let conclusion = Conclusion::Abort(fault::decode(&errors));
-                self.session.concluded(ctx, txid, term, conclusion);
+                self.session.on_conclusion(ctx, txid, term, conclusion);
             }
             PeerMessage::Unchanged { txid, term, read_index } => {
-                self.session.concluded(ctx, txid, term, Conclusion::Unchanged(read_index));
+                self.session.on_conclusion(ctx, txid, term, Conclusion::Unchanged(read_index));
             }
             PeerMessage::AckDone { txid, missing } => {
-                self.session.acknowledged(ctx, txid, Some(&missing))
+                self.session.on_ack_report(ctx, txid, Some(&missing))
             }
             PeerMessage::AwaitAck { txid, index, within_ms } => {
                 if ctx.node.is_leader() && txid.incarnation == from {
@@ -134,35 +134,38 @@ impl Agent {
                 }
             }
             PeerMessage::RetiredPrepare | PeerMessage::RetiredOffer => {}
-            PeerMessage::ScopedPrepare(prepare, scope) => {
-                self.member.prepare(ctx, ReceivedValidation::new(ctx.now, from, prepare, *scope))
-            }
-            PeerMessage::PrepareFor(member, prepare, scope) => self.member.prepare(
+            PeerMessage::ScopedPrepare(prepare, scope) => self.member.on_validation_request(
+                ctx,
+                ReceivedValidation::new(ctx.now, from, prepare, *scope),
+            ),
+            PeerMessage::PrepareFor(member, prepare, scope) => self.member.on_validation_request(
                 ctx,
                 ReceivedValidation::new(ctx.now, from, prepare, *scope).in_view_of(member),
             ),
             PeerMessage::Verdict { term, slot, kind, verdict } => {
                 self.leader.on_verdict(ctx, from, ValidationId { term, slot, kind }, verdict)
             }
-            PeerMessage::SlotAbort { term, slot } => self.member.slot_aborted(ctx, term, slot),
-            PeerMessage::Removed => self.session.was_removed(ctx),
+            PeerMessage::SlotAbort { term, slot } => self.member.on_slot_aborted(ctx, term, slot),
+            PeerMessage::Removed => self.session.on_removed(ctx),
             PeerMessage::SessionQuery { session } => {
-                self.session.session_queried(ctx, from, session)
+                self.session.on_session_query(ctx, from, session)
             }
             PeerMessage::SessionIs { session, open } => {
-                self.session.session_is(ctx, from, session, open)
+                self.session.on_session_query_reply(ctx, from, session, open)
             }
-            PeerMessage::Shared(message) => self.share(ShareEvent::Message(from, *message)),
+            PeerMessage::Shared(message) => {
+                self.handle_share_event(ShareEvent::Message(from, *message))
+            }
             PeerMessage::Working => ctx.node.is_at_work(from),
             PeerMessage::Diverged { index, found } => {
-                self.on_divergence_report(from, Claim { index, found });
+                self.on_divergence_report(from, DivergenceReport { index, found });
             }
-            PeerMessage::Rebuild { index } => self.member.may_rebuild(ctx, from, index),
-            PeerMessage::Restored => Peers::accused(&mut ctx.core, DISK_RESTORED),
+            PeerMessage::Rebuild { index } => self.member.on_resync_allowed(ctx, from, index),
+            PeerMessage::Restored => Peers::on_stale_disk_claim(&mut ctx.core, DISK_RESTORED),
             PeerMessage::Quarantined { token } => self.session.replace_member(ctx, from, token),
             PeerMessage::Vacated { term } => ctx.peers.record_vacated(term),
             PeerMessage::ExpiryQuery { term } => {
-                ctx.peers.expiry_queried(&mut ctx.core, from, term)
+                ctx.peers.on_expiry_query(&mut ctx.core, from, term)
             }
             PeerMessage::ExpiryIs { term, within_ms } => {
                 ctx.peers.on_expiry_reply(&ctx.core, from, term, within_ms)
@@ -199,21 +202,21 @@ impl Agent {
         let is_member = |incarnation| self.ctx.state.member(incarnation).is_some();
         let was_member = peer.0 < self.ctx.state.next_incarnation;
         if is_member(self.ctx.parameters.incarnation) && was_member && !is_member(peer) {
-            Peers::say_goodbye(&mut self.ctx.core, peer);
+            Peers::send_removed(&mut self.ctx.core, peer);
         }
 
-        self.ctx.peers.greet(&mut self.ctx.core, &mut self.ctx.pair, peer);
+        self.ctx.peers.on_connected(&mut self.ctx.core, &mut self.ctx.pair, peer);
         if let Some(member) = self.ctx.core.state.member(peer) {
             self.ctx.core.info.foreign_members.forget(&member.address);
         }
 
         // Send again what may have been lost.
-        self.share(ShareEvent::LinkChanged(peer));
+        self.handle_share_event(ShareEvent::LinkChanged(peer));
         self.leader.restart_validations_for(&mut self.ctx, peer);
         self.route_events();
 
         if self.ctx.node.leader() == Some(peer) {
-            self.session.give_all(&mut self.ctx);
+            self.session.forward_all(&mut self.ctx);
             self.route_events();
         }
         self.check_leader_change();
@@ -230,24 +233,24 @@ impl Agent {
             self.leader.await_reconnect(&mut self.ctx, peer);
         }
 
-        self.ctx.peers.lose(&mut self.ctx.core, &mut self.ctx.pair, peer);
-        self.session.audit_for(&mut self.ctx, peer, 0);
+        self.ctx.peers.on_disconnected(&mut self.ctx.core, &mut self.ctx.pair, peer);
+        self.session.audit_for_origin(&mut self.ctx, peer, 0);
 
         self.leader.restart_validations_for(&mut self.ctx, peer);
         self.route_events();
 
-        self.session.kill_without(&mut self.ctx, peer);
+        self.session.continue_kills_without(&mut self.ctx, peer);
         self.route_events();
 
-        self.share(ShareEvent::LinkChanged(peer));
+        self.handle_share_event(ShareEvent::LinkChanged(peer));
         self.check_leader_change();
     }
 
     /// Handles the keepalive of a member that asks for a read lease.
     fn on_keepalive(&mut self, from: Incarnation, keepalive: &Keepalive) {
         // A diverged member sends no keepalives, so the sender is in service.
-        if self.ctx.peers.serves_again(from) {
-            self.member.may_give_leadership_away(&self.ctx);
+        if self.ctx.peers.clear_diverged(from) {
+            self.member.expedite_handover(&self.ctx);
         }
 
         if !self.ctx.peers.record_keepalive(&mut self.ctx.core, from, keepalive) {
@@ -271,19 +274,17 @@ impl Agent {
         frame: &[u8],
     ) {
         self.ctx.now = now;
-        if self.ctx.pair.keeps_silence(&self.ctx.core)
-            || !self.ctx.pair.accepts_leader(&self.ctx.core)
-        {
+        if self.ctx.pair.is_muted(&self.ctx.core) || !self.ctx.pair.accepts_leader(&self.ctx.core) {
             return;
         }
 
-        self.member.consensus_came(&mut self.ctx, from, frame, Vec::new());
+        self.member.step_raft(&mut self.ctx, from, frame, Vec::new());
         self.route_events();
 
         // Keep the state only if Raft will install this snapshot. It may prefer one of an earlier
         // leader, which can be newer.
         if self.ctx.node.pending_snapshot() == Some(snapshot.meta.position) {
-            self.member.received_snapshot(snapshot);
+            self.member.on_snapshot_received(snapshot);
         }
         self.check_leader_change();
     }
@@ -316,7 +317,7 @@ impl Agent {
 
     /// Returns whether a long entry of this member is being read.
     pub fn is_reading_from(&self, member: Incarnation) -> bool {
-        self.member.is_reading_from(member)
+        self.member.is_decoding_from(member)
     }
 }
 

@@ -131,39 +131,39 @@ impl Agent {
     pub(crate) fn tick(&mut self, now: Now) {
         self.ctx.now = now;
         if !self.ctx.is_operating() {
-            self.ctx.peers.ticked_to(now);
-            return self.member.say_quarantined(&mut self.ctx);
+            self.ctx.peers.skip_ticks(now);
+            return self.member.report_quarantine(&mut self.ctx);
         }
 
-        self.session.report_setting(&mut self.ctx);
+        self.session.submit_leads_setting(&mut self.ctx);
         self.route_events();
 
         self.ctx.poll_witness_role();
         let own = self.member.condition(&self.ctx);
         if self.ctx.pair.awaits_partner() {
-            self.ctx.peers.ticked_to(now);
+            self.ctx.peers.skip_ticks(now);
         }
-        self.ctx.peers.pass_time(&mut self.ctx.core, own);
+        self.ctx.peers.tick_raft(&mut self.ctx.core, own);
         self.leader.check_validation_timeouts(&mut self.ctx);
         self.route_events();
 
-        self.member.participant_deadline(&mut self.ctx);
+        self.member.expire_calls(&mut self.ctx);
         self.route_events();
 
         self.check_leader_change();
-        self.session.look_after_pending(&mut self.ctx);
+        self.session.retry_or_expire_pending(&mut self.ctx);
         self.route_events();
 
         self.leader.send_complete_acks(&mut self.ctx);
         self.leader.send_overdue_acks(&mut self.ctx);
         self.route_events();
 
-        self.session.look_after_kills(&mut self.ctx);
+        self.session.expire_kills(&mut self.ctx);
         self.route_events();
 
-        self.session.look_after_reads(&mut self.ctx);
+        self.session.expire_reads(&mut self.ctx);
         self.check_divergence();
-        self.member.look_after_shortage(&mut self.ctx);
+        self.member.poll_low_space(&mut self.ctx);
         let own = self.member.condition(&self.ctx);
         if let Some(silent) = self.ctx.peers.poll_links(&mut self.ctx.core, own) {
             self.leader.record_silent(now.monotonic, silent.into_iter());
@@ -172,14 +172,14 @@ impl Agent {
         self.member.fall_back_when_due(&mut self.ctx);
         self.probe_slow_disk();
         self.register_validators();
-        self.share(ShareEvent::Tick);
+        self.handle_share_event(ShareEvent::Tick);
         self.run_housekeeping();
     }
 
     /// Returns the time at which `tick` has something to do.
     pub fn wake_at(&self, now: Now) -> Option<Timestamp> {
         if !self.ctx.is_operating() {
-            return Some(self.member.say_quarantined_at());
+            return Some(self.member.next_quarantine_report());
         }
 
         let due = [
@@ -194,11 +194,11 @@ impl Agent {
             self.session.kill_due(),
             self.session.reads_due(),
             self.member.opening_due(&self.ctx),
-            self.ctx.switchover.next_deadline(now.monotonic).filter(|_| self.ctx.peers.alone),
-            self.member.own_data_due(&self.ctx),
+            self.ctx.switchover.next_deadline(now.monotonic).filter(|_| self.ctx.peers.is_alone),
+            self.member.local_data_due(&self.ctx),
             self.member.commit_index_due(),
             self.member.active_only_due(&self.ctx, now.monotonic),
-            self.ctx.pair.wait_due(now.monotonic),
+            self.ctx.pair.partner_wait_due(now.monotonic),
         ];
         due.into_iter().flatten().min()
     }
@@ -233,7 +233,7 @@ impl Agent {
         self.run_deferred_work();
         self.resume_after_startup_load();
         while self.ctx.is_operating()
-            && !self.member.writes_long()
+            && !self.member.has_long_write()
             && let Some(ready) = self.ctx.node.ready()
         {
             self.handle_ready(ready);
@@ -246,14 +246,14 @@ impl Agent {
 
         // A switch ends this agent, so it comes after all entries that Raft has ready.
         if self.ctx.is_operating()
-            && !self.member.writes_long()
+            && !self.member.has_long_write()
             && self.ctx.effects.persist.is_empty()
         {
             self.poll_model_switch();
             self.route_events();
         }
 
-        self.member.look_after_active_only(&mut self.ctx);
+        self.member.update_active_only(&mut self.ctx);
         self.route_events();
 
         if self.ctx.node.take_snapshot_wanted() {
@@ -270,8 +270,8 @@ impl Agent {
         self.member.preview_entries(&mut self.ctx);
         let own = self.member.condition(&self.ctx);
         self.ctx.peers.publish(&mut self.ctx.core, &self.ctx.pair, own);
-        self.member.say_quarantined(&mut self.ctx);
-        self.ctx.pair.speak_to_partner(&mut self.ctx.core, &self.ctx.peers);
+        self.member.report_quarantine(&mut self.ctx);
+        self.ctx.pair.send_report(&mut self.ctx.core, &self.ctx.peers);
         self.member.take_finished_effects(&mut self.ctx)
     }
 
@@ -279,8 +279,8 @@ impl Agent {
     /// of the candidate can begin a vote.
     fn run_deferred_work(&mut self) {
         loop {
-            self.session.look_after_candidate(&mut self.ctx);
-            while self.session.begin_waiting_request(&mut self.ctx) {
+            self.session.discard_stale_candidate(&mut self.ctx);
+            while self.session.dispatch_waiting_request(&mut self.ctx) {
                 self.route_events();
             }
             self.leader.process_candidate_queue(&mut self.ctx);
@@ -310,12 +310,12 @@ impl Agent {
     fn handle_ready(&mut self, ready: Ready) {
         let Ready { number, sync, persist, messages, persisted_messages, .. } = ready;
         for message in messages {
-            self.ctx.peers.consensus(&mut self.ctx.core, message, true);
+            self.ctx.peers.send_raft_message(&mut self.ctx.core, message, true);
         }
 
         let persist =
             Persist { number, sync, is_long: is_long_write(&self.ctx, &persist), write: persist };
-        self.member.write(&mut self.ctx, persist, persisted_messages);
+        self.member.write_log(&mut self.ctx, persist, persisted_messages);
         if let Some(meta) = ready.snapshot {
             self.install_snapshot(&meta);
         }
@@ -323,7 +323,7 @@ impl Agent {
         self.apply_entries(&ready.committed);
         self.has_replayed |= !ready.committed.is_empty() && self.ctx.info.last_leader.is_none();
         for read in &ready.read_states {
-            self.session.read_index_came(&mut self.ctx, &read.context, read.index);
+            self.session.on_read_index(&mut self.ctx, &read.context, read.index);
             self.leader.on_read_index(&self.ctx, &read.context);
         }
 
@@ -339,19 +339,19 @@ impl Agent {
             return;
         }
 
-        for committed in self.member.take_departure(&self.ctx) {
+        for committed in self.member.take_held_after_removal(&self.ctx) {
             self.apply_committed(&committed);
         }
 
-        self.session.end_leftovers(&mut self.ctx);
+        self.session.end_closed_sessions(&mut self.ctx);
         self.route_events();
 
         self.member.write_commit_index(&mut self.ctx);
-        self.member.resync(&mut self.ctx);
+        self.member.request_resync(&mut self.ctx);
         self.member.open_netconf_when_due(&mut self.ctx);
         self.route_events();
 
-        self.member.look_after_own_data(&mut self.ctx);
+        self.member.poll_local_data(&mut self.ctx);
         self.route_events();
 
         if self.ctx.leading_term().is_none() {

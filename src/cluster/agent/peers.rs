@@ -23,7 +23,7 @@ use crate::agent::context::{Core, Phase};
 use crate::agent::effects::{Lease, MemberList, ToPeer};
 use crate::agent::pair::Pairing;
 use crate::agent::peers::claims::ReceivedDivergence;
-use crate::agent::sharing::KnownDevices;
+use crate::agent::sharing::ApplicationReports;
 use crate::limits::{BUSY_LEADER_MS, KEEPALIVE_MS, LEASE_MS};
 use crate::logging;
 use crate::raft::{LogPosition, MessageKind, Outgoing};
@@ -36,26 +36,26 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The state of the other members, as far as this node knows it.
 pub(in crate::agent) struct Peers {
     /// True if there is no other member. Then nothing is sent, and Raft gets no ticks.
-    pub(in crate::agent) alone: bool,
-    ticked: Timestamp,
+    pub(in crate::agent) is_alone: bool,
+    ticked_at: Timestamp,
     /// True if this member may sleep until the next heartbeat.
     pub(in crate::agent) is_idle: bool,
     connected: BTreeSet<Incarnation>,
     /// The boot counters of the connected members that have sent their `Hello`.
     boots: BTreeMap<Incarnation, u64>,
     pub(in crate::agent) links: links::KnownLinks,
-    pub(in crate::agent) address: address::AddressState,
+    pub(in crate::agent) virtual_ip: address::VirtualIpState,
     pub(in crate::agent) preferences: preference::Preferences,
     pub(in crate::agent) settings: settings::SettingsExchange,
     /// The ends of the logs that members have reported since this node has last known a leader.
-    pub(in crate::agent) logs: BTreeMap<Incarnation, LogPosition>,
+    pub(in crate::agent) log_ends: BTreeMap<Incarnation, LogPosition>,
     /// The other members that have reported diverged data.
-    pub(in crate::agent) claims: BTreeMap<Incarnation, ReceivedDivergence>,
+    pub(in crate::agent) divergence_reports: BTreeMap<Incarnation, ReceivedDivergence>,
     /// Only a leader uses it.
-    pub(in crate::agent) unlogged: UnloggedChanges,
+    pub(in crate::agent) unaudited: UnloggedChanges,
     /// True if a member whose key is not known here has tried to connect since the last connection
     /// to a known member.
-    strangers: bool,
+    has_seen_unknown: bool,
     /// The time at which the next keepalive is sent.
     keepalive_at: Timestamp,
     keepalive_sent: Timestamp,
@@ -63,11 +63,11 @@ pub(in crate::agent) struct Peers {
     leader_clock: Option<(Term, Timestamp)>,
     lease_end: Timestamp,
     /// The term of the leader that gave the lease.
-    leased_in: Term,
+    lease_term: Term,
     /// After a gap between two leases: the entry that must be applied before the new lease counts.
     catch_up: Option<LogIndex>,
     /// The state of each other member. Only a leader uses it.
-    contacts: BTreeMap<Incarnation, Contact>,
+    followers: BTreeMap<Incarnation, FollowerState>,
     /// The members whose removal was applied here lately, with the time. They may still hold a read
     /// lease.
     removed: BTreeMap<Incarnation, Timestamp>,
@@ -80,16 +80,16 @@ pub(in crate::agent) struct Peers {
     /// True if the transport has got the certificate authority.
     has_published_authority: bool,
     /// The last entry that this member has reported to the leader, as applied or with a receipt.
-    said_applied: LogIndex,
+    reported_applied: LogIndex,
     receipts: receipts::Receipts,
     /// The members whose disks are full, as the leader reported last.
     disks_full: Vec<Incarnation>,
     /// The time since when full disks prevent that a majority stores anything.
     pub(in crate::agent) stuck_since: Option<Timestamp>,
     /// A committed entry for which the disk of this member had no room, until it is applied.
-    missed: Option<LogIndex>,
+    missed_commit: Option<LogIndex>,
     /// A copy of the applications that `Sharing` knows.
-    pub(in crate::agent) devices: KnownDevices,
+    pub(in crate::agent) applications: ApplicationReports,
     pub(in crate::agent) leader_failures: trials::LeaderFailures,
     pub(in crate::agent) tenures: tenure::Tenures,
     pub(in crate::agent) remote_hooks: turns::RemoteHooks,
@@ -99,7 +99,7 @@ pub(in crate::agent) struct Peers {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct MemberCondition {
     /// True while a long write is not durable. Raft rests meanwhile.
-    pub(super) writes_long: bool,
+    pub(super) has_long_write: bool,
     /// True if this member should not lead.
     pub(super) is_overloaded: bool,
     /// True if its disk or its thread is too slow.
@@ -111,87 +111,87 @@ pub(super) struct MemberCondition {
 
 /// The state of a member, as the leader knows it.
 #[derive(Debug, Clone, Copy, Default)]
-struct Contact {
+struct FollowerState {
     /// The time of its last keepalive; at first the time of the election.
     last_seen: Timestamp,
     /// The time at which it last got a lease; at first the time of the election (PROTOCOL F20).
-    leased: Timestamp,
+    leased_at: Timestamp,
     /// The time, by this leader's clock, at which it sent the latest message that the member has
     /// answered in this term.
-    answered: Option<Timestamp>,
+    answered_at: Option<Timestamp>,
     applied: LogIndex,
     /// The last entry for which it has given a receipt.
-    received: LogIndex,
+    receipt_index: LogIndex,
     /// True if its last word about new entries was a receipt.
     gives_receipts: bool,
     /// The last entry that it was told to be on the disk of this leader.
-    stored: LogIndex,
-    confirmed: Option<(LogIndex, u64)>,
+    announced_index: LogIndex,
+    confirmed_age: Option<(LogIndex, u64)>,
     /// True if the member should not lead, for example because its disk or thread is too slow.
-    overloaded: bool,
+    is_overloaded: bool,
     free_space: FreeSpace,
     /// The latest end of its last lease.
     lease_end: Timestamp,
     /// The times of sending and of arrival of a keepalive whose answer waits for the next heartbeat.
-    waiting: Option<(Timestamp, Timestamp)>,
+    deferred_keepalive: Option<(Timestamp, Timestamp)>,
 }
 
 impl Peers {
     /// Returns the state before the log is read. The virtual addresses up to the term `vacated` are gone.
     pub(in crate::agent) fn new(vacated: Option<Term>) -> Self {
         Self {
-            alone: true,
-            ticked: Timestamp::default(),
+            is_alone: true,
+            ticked_at: Timestamp::default(),
             is_idle: false,
             connected: BTreeSet::new(),
             links: links::KnownLinks::default(),
-            address: address::AddressState::new(vacated),
+            virtual_ip: address::VirtualIpState::new(vacated),
             settings: settings::SettingsExchange::default(),
             preferences: preference::Preferences::default(),
-            logs: BTreeMap::new(),
-            claims: BTreeMap::new(),
-            devices: KnownDevices::default(),
+            log_ends: BTreeMap::new(),
+            divergence_reports: BTreeMap::new(),
+            applications: ApplicationReports::default(),
             leader_failures: trials::LeaderFailures::default(),
             tenures: tenure::Tenures::default(),
             remote_hooks: turns::RemoteHooks::default(),
-            strangers: false,
+            has_seen_unknown: false,
             keepalive_at: Timestamp::default(),
             keepalive_sent: Timestamp::default(),
             leader_clock: None,
             lease_end: Timestamp::default(),
-            leased_in: Term(0),
+            lease_term: Term(0),
             catch_up: None,
-            contacts: BTreeMap::new(),
+            followers: BTreeMap::new(),
             removed: BTreeMap::new(),
             boots: BTreeMap::new(),
-            unlogged: UnloggedChanges::default(),
+            unaudited: UnloggedChanges::default(),
             busy_leader: None,
             published_lease: None,
             published_members: MemberList::default(),
             has_published_authority: false,
-            said_applied: LogIndex(0),
+            reported_applied: LogIndex(0),
             receipts: receipts::Receipts::default(),
             disks_full: Vec::new(),
             stuck_since: None,
-            missed: None,
+            missed_commit: None,
         }
     }
 
     /// Records that time has passed, without ticks for Raft.
-    pub(in crate::agent) fn ticked_to(&mut self, now: Now) {
-        self.ticked = now.monotonic;
+    pub(in crate::agent) fn skip_ticks(&mut self, now: Now) {
+        self.ticked_at = now.monotonic;
     }
 
     /// Returns whether the member is connected and this leader has a record of it.
-    pub(in crate::agent) fn contact_is_fresh(&self, member: Incarnation) -> bool {
-        self.connected.contains(&member) && self.contacts.contains_key(&member)
+    pub(in crate::agent) fn is_connected_follower(&self, member: Incarnation) -> bool {
+        self.connected.contains(&member) && self.followers.contains_key(&member)
     }
 
     /// Returns whether the member is connected, has sent a keepalive at `since` or later, and is
     /// fast enough.
     pub(super) fn is_fit_to_lead(&self, member: Incarnation, since: Timestamp) -> bool {
-        let fit = |contact: &Contact| contact.last_seen >= since && !contact.overloaded;
-        self.connected.contains(&member) && self.contacts.get(&member).is_some_and(fit)
+        let fit = |follower: &FollowerState| follower.last_seen >= since && !follower.is_overloaded;
+        self.connected.contains(&member) && self.followers.get(&member).is_some_and(fit)
     }
 
     /// Returns the latest time that was received of the clock of the leader of `term`.
@@ -201,21 +201,21 @@ impl Peers {
 
     /// Returns whether the cluster has committed entries for which this member had no room (M5).
     pub(in crate::agent) fn misses_commits(&self) -> bool {
-        self.missed.is_some()
+        self.missed_commit.is_some()
     }
 
     pub(super) fn record_unknown_member(&mut self) {
-        self.strangers = true;
+        self.has_seen_unknown = true;
     }
 
     /// Returns whether only unknown members try to connect to this node. Then the other members
     /// were replaced while this node was away.
-    pub(in crate::agent) fn are_all_strangers(&self) -> bool {
-        self.strangers && self.connected.is_empty()
+    pub(in crate::agent) fn sees_only_unknown_members(&self) -> bool {
+        self.has_seen_unknown && self.connected.is_empty()
     }
 
     /// Returns whether the process that made this request is connected.
-    pub(in crate::agent) fn has_origin_of(&self, txid: TxId) -> bool {
+    pub(in crate::agent) fn is_origin_connected(&self, txid: TxId) -> bool {
         self.boots.get(&txid.incarnation) == Some(&txid.boot)
     }
 
@@ -228,9 +228,9 @@ impl Peers {
     /// knows.
     pub(in crate::agent) fn last_seen_ms(&self, core: &Core) -> BTreeMap<Incarnation, u64> {
         let last_seen =
-            self.contacts.iter().filter(|(_, one)| one.last_seen > Timestamp::default());
-        let last_seen =
-            last_seen.map(|(member, one)| (*member, core.now.monotonic.ms_since(one.last_seen)));
+            self.followers.iter().filter(|(_, follower)| follower.last_seen > Timestamp::default());
+        let last_seen = last_seen
+            .map(|(member, follower)| (*member, core.now.monotonic.ms_since(follower.last_seen)));
         self.long_busy_leader(core).into_iter().chain(last_seen).collect()
     }
 
@@ -261,31 +261,33 @@ impl Peers {
 
     /// Returns the last entry that the member has applied, as far as this leader knows.
     pub(in crate::agent) fn applied_by(&self, member: Incarnation) -> LogIndex {
-        self.contacts.get(&member).map(|contact| contact.applied).unwrap_or_default()
+        self.followers.get(&member).map(|follower| follower.applied).unwrap_or_default()
     }
 
     /// Returns the free disk space of a member that falls behind because its disk is full, if the
     /// member has sent a keepalive lately.
     pub(super) fn low_free_space(&self, member: Incarnation) -> Option<FreeSpace> {
-        let contact = self.contacts.get(&member).filter(|contact| contact.free_space.is_short)?;
-        (self.ticked.ms_since(contact.last_seen) < 10 * KEEPALIVE_MS).then_some(contact.free_space)
+        let follower =
+            self.followers.get(&member).filter(|follower| follower.free_space.is_short)?;
+        (self.ticked_at.ms_since(follower.last_seen) < 10 * KEEPALIVE_MS)
+            .then_some(follower.free_space)
     }
 
     /// Returns when the last keepalive of the member arrived, as far as this leader knows.
     pub(in crate::agent) fn last_seen_at(&self, member: Incarnation) -> Option<Timestamp> {
-        self.contacts.get(&member).map(|contact| contact.last_seen)
+        self.followers.get(&member).map(|follower| follower.last_seen)
     }
 }
 
-/// Returns when a leader stops waiting for a member that got its last lease at `leased`. The clocks
+/// Returns when a leader stops waiting for a member that got its last lease at `leased_at`. The clocks
 /// may differ by one percent.
-fn lease_is_over_at(leased: Timestamp) -> Timestamp {
-    leased.plus_ms(LEASE_MS.saturating_add(LEASE_MS / 100 + 1))
+fn lease_expiry(leased_at: Timestamp) -> Timestamp {
+    leased_at.plus_ms(LEASE_MS.saturating_add(LEASE_MS / 100 + 1))
 }
 
 impl Peers {
     /// Sends a Raft message.
-    pub(super) fn consensus(&mut self, core: &mut Core, outgoing: Outgoing, early: bool) {
+    pub(super) fn send_raft_message(&mut self, core: &mut Core, outgoing: Outgoing, early: bool) {
         let Outgoing { to, kind, frame, large } = outgoing;
         let lane = match kind {
             MessageKind::Snapshot(index) => {
@@ -306,7 +308,7 @@ impl Peers {
             return self.defer_commit(core, to, message);
         }
         if kind == MessageKind::Append {
-            self.receipts.entries_go_to(to);
+            self.receipts.drop_deferred(to);
         }
 
         let queue = if early { &mut core.effects.early_sends } else { &mut core.effects.sends };
@@ -314,17 +316,17 @@ impl Peers {
     }
 
     /// Begins a new connection with `Hello`.
-    pub(super) fn greet(&mut self, core: &mut Core, pair: &mut Pairing, peer: Incarnation) {
+    pub(super) fn on_connected(&mut self, core: &mut Core, pair: &mut Pairing, peer: Incarnation) {
         self.connected.insert(peer);
-        pair.meet_partner(core);
+        pair.on_partner_connected(core);
         if core.rules.hold(Rule::SettingsAgain) {
             self.settings.resend_to(peer);
             self.settings.send_password_paths(peer, &mut core.effects.sends);
         }
         core.info.refused.remove(&peer);
-        self.strangers = false;
+        self.has_seen_unknown = false;
         core.view_is_stale = true;
-        Self::say_hello(core, peer);
+        Self::send_hello(core, peer);
         let has_majority = core.node.conf_state().is_majority(|voter| self.reaches(core, voter));
         if core.switchover.should_campaign_now(&core.state, core.node.leader().is_some())
             && has_majority
@@ -336,7 +338,7 @@ impl Peers {
         }
     }
 
-    fn say_hello(core: &mut Core, to: Incarnation) {
+    fn send_hello(core: &mut Core, to: Incarnation) {
         let index = core.node.matched(to).unwrap_or_default();
         let (last, you_acked) =
             (core.node.last_position(), LogPosition { index, term: core.node.term() });
@@ -345,7 +347,12 @@ impl Peers {
     }
 
     /// Handles a lost connection. This is a hint that a leader is gone, but never a proof.
-    pub(super) fn lose(&mut self, core: &mut Core, pair: &mut Pairing, peer: Incarnation) {
+    pub(super) fn on_disconnected(
+        &mut self,
+        core: &mut Core,
+        pair: &mut Pairing,
+        peer: Incarnation,
+    ) {
         pair.on_peer_disconnected(core, self, peer);
         self.connected.remove(&peer);
         core.view_is_stale = true;
@@ -375,7 +382,7 @@ impl Peers {
                 peer = peer.0,
                 "a member runs from an older copy of its disk, so it is quarantined"
             );
-            Self::peer_refused(core, peer, "its disk is an older copy".to_owned());
+            Self::record_refusal(core, peer, "its disk is an older copy".to_owned());
             core.effects.sends.push(ToPeer { to: peer, message: PeerMessage::Restored });
         }
         // A position from an earlier term does not count: the leader of this term may have replaced
@@ -383,7 +390,7 @@ impl Peers {
         let is_current = you_acked.term >= core.node.term();
         if is_current && you_acked.index > core.node.last_index() {
             let (acked, last) = (you_acked.index, core.node.last_index());
-            Self::accused(
+            Self::on_stale_disk_claim(
                 core,
                 &format!(
                     "this member has acknowledged log entry {acked}, but its log ends at {last}: \
@@ -400,10 +407,10 @@ impl Peers {
             list.at = core.applied;
         }
         self.is_idle = Self::may_sleep(core, pair, own);
-        self.keep_alive(core, own);
+        self.send_keepalive(core, own);
         self.announce_stored(core);
         self.send_deferred_commits(core);
-        self.give_receipt(core, own);
+        self.send_receipt(core, own);
         let lease = self.lease(core, own);
         if self.published_lease != Some(lease) {
             self.published_lease = Some(lease);
@@ -415,19 +422,19 @@ impl Peers {
             self.has_published_authority = true;
             core.effects.authority = Some(cluster_identity.authority.clone());
         }
-        if self.missed.take_if(|missed| core.applied >= *missed).is_some() {
+        if self.missed_commit.take_if(|missed| core.applied >= *missed).is_some() {
             core.view_is_stale = true;
         }
-        self.poll_disks(core);
-        if self.alone {
+        self.update_stuck_since(core);
+        if self.is_alone {
             return;
         }
-        if core.applied > self.said_applied
+        if core.applied > self.reported_applied
             && core.phase == Phase::Ready
             && !core.node.is_leader()
             && let Some(to) = core.node.leader()
         {
-            self.said_applied = core.applied;
+            self.reported_applied = core.applied;
             let message = PeerMessage::Applied { index: core.applied };
             core.effects.sends.push(ToPeer { to, message });
         }
@@ -435,12 +442,12 @@ impl Peers {
 
     /// Handles a change of the members or of the feature level: finds out whether there are others,
     /// and passes the new list to the transport.
-    pub(super) fn members_changed(&mut self, core: &mut Core, pair: &mut Pairing) {
-        self.doubt_address_expiry(core);
+    pub(super) fn on_members_changed(&mut self, core: &mut Core, pair: &mut Pairing) {
+        self.reset_address_expiry(core);
         let conf = core.node.conf_state();
         let own = core.parameters.incarnation;
-        self.alone = conf.voters == [own] && conf.learners.is_empty() && !conf.is_joint();
-        pair.follow_partner(core);
+        self.is_alone = conf.voters == [own] && conf.learners.is_empty() && !conf.is_joint();
+        pair.update_partner(core);
         // `publish` sets the index at the end of this step.
         let mut list = MemberList::from_state(&core.state, LogIndex(0));
         list.learners.extend(conf.learners.iter().filter(|learner| **learner != own));
@@ -453,20 +460,20 @@ impl Peers {
     }
 
     /// Clears what belongs to the earlier leader, because there is another leader or none.
-    pub(super) fn end_contacts(&mut self, core: &Core) {
-        self.contacts.clear();
-        self.logs.clear();
+    pub(super) fn reset_for_new_leader(&mut self, core: &Core) {
+        self.followers.clear();
+        self.log_ends.clear();
         self.preferences = preference::Preferences::default();
-        self.unlogged.clear();
+        self.unaudited.clear();
         self.disks_full.clear();
         self.keepalive_at = core.now.monotonic;
-        self.said_applied = LogIndex(0);
+        self.reported_applied = LogIndex(0);
     }
 
     /// Records that a member was removed.
     pub(super) fn forget_peer(&mut self, now: Now, peer: Incarnation) {
         self.connected.remove(&peer);
-        self.removed.retain(|_, at| now.monotonic < lease_is_over_at(*at));
+        self.removed.retain(|_, at| now.monotonic < lease_expiry(*at));
         self.removed.insert(peer, now.monotonic);
     }
 }

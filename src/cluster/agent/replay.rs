@@ -1,6 +1,6 @@
 //! Applies a log without an agent.
 
-use crate::agent::member::start::unreadable;
+use crate::agent::member::start::unreadable_entry_error;
 use crate::raft::{EntryKind, LogEntry, MembershipChange};
 use crate::replication::apply::{Applied, Knowledge, Position, apply};
 use crate::replication::entry::Entry;
@@ -36,7 +36,7 @@ pub fn replay(mut state: State, entries: &[LogEntry], schema: &Schema) -> Result
         let (next, applied) = apply(&state, position, &decoded, knowledge);
         match applied {
             Applied::Void | Applied::Known | Applied::Done(_) => state = next,
-            Applied::Unreadable(reason) => return Err(unreadable(index, &reason)),
+            Applied::Unreadable(reason) => return Err(unreadable_entry_error(index, &reason)),
             Applied::Diverged { expected, found } => {
                 return Err(format!(
                     "log entry {index} should result in data with the digest {expected}, but the digest \

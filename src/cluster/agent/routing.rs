@@ -45,28 +45,30 @@ impl Agent {
             }
             RoleEvent::RejoinRequested { reply, is_test } => self.rejoin(reply, is_test),
             RoleEvent::ProvisionalDecided(outcome) => {
-                self.member.provisional_was_decided(ctx, outcome)
+                self.member.on_provisional_decided(ctx, outcome)
             }
             RoleEvent::ReleasedUnlogged => self.on_validators_changed(),
             RoleEvent::OwnDataChanged => self.member.forget_refusal(ctx),
 
-            RoleEvent::Proposed(txid) => self.session.logged(ctx, txid),
+            RoleEvent::Proposed(txid) => self.session.on_logged(ctx, txid),
             RoleEvent::Concluded { txid, term, conclusion } => {
-                self.session.concluded(ctx, txid, term, conclusion)
+                self.session.on_conclusion(ctx, txid, term, conclusion)
             }
             RoleEvent::Acknowledged { txid, missing } => {
-                self.session.acknowledged(ctx, txid, Some(&missing))
+                self.session.on_ack_report(ctx, txid, Some(&missing))
             }
-            RoleEvent::ValidationRequested(request) => self.member.prepare(ctx, *request),
-            RoleEvent::SlotAborted { term, slot } => self.member.slot_aborted(ctx, term, slot),
-            RoleEvent::JoinRepeated(earlier) => self.session.order_removal(ctx, earlier),
+            RoleEvent::ValidationRequested(request) => {
+                self.member.on_validation_request(ctx, *request)
+            }
+            RoleEvent::SlotAborted { term, slot } => self.member.on_slot_aborted(ctx, term, slot),
+            RoleEvent::JoinRepeated(earlier) => self.session.submit_removal(ctx, earlier),
 
             RoleEvent::ParticipantsChanged => self.register_participants(),
             RoleEvent::LinkedRecovered => self.register_validators(),
-            RoleEvent::ProvisionalDue(request) => self.session.order(ctx, *request),
+            RoleEvent::ProvisionalDue(request) => self.session.submit(ctx, *request),
             RoleEvent::Diverged(index) => {
                 self.stop_leading();
-                self.session.doubt_applied(&mut self.ctx, index);
+                self.session.fail_applied_since(&mut self.ctx, index);
             }
             RoleEvent::DiskRestored(why) => self.quarantine(&why),
             RoleEvent::LogConflict(why) => {
@@ -88,7 +90,7 @@ impl Agent {
                 self.leader.resume_with_outcome(ctx, purpose, outcome)
             }
             EvaluationPurpose::Candidate { reply, session, is_kept } => {
-                self.session.candidate_edited(
+                self.session.on_candidate_edited(
                     ctx,
                     RequestSender { reply, session },
                     outcome,
@@ -96,15 +98,15 @@ impl Agent {
                 );
             }
             EvaluationPurpose::EncodeRequest { txid, forwarding } => {
-                self.session.prepared(ctx, txid, forwarding, outcome);
+                self.session.on_request_encoded(ctx, txid, forwarding, outcome);
             }
             EvaluationPurpose::DecodeEntries { from } => {
-                self.member.long_entry_was_read(ctx, from, outcome)
+                self.member.on_long_entry_decoded(ctx, from, outcome)
             }
             EvaluationPurpose::Provisional { from, back_to } => {
-                self.member.provisional_was_evaluated(ctx, from, back_to, outcome);
+                self.member.on_provisional_evaluated(ctx, from, back_to, outcome);
             }
-            EvaluationPurpose::OwnView => self.member.own_view_was_checked(ctx, &outcome),
+            EvaluationPurpose::OwnView => self.member.on_own_view_checked(ctx, &outcome),
         }
     }
 }

@@ -102,7 +102,7 @@ impl Agent {
             !ctx.parameters.keeps_data
         } else {
             let own = ctx.node.last_position();
-            ctx.peers.logs.get(&by).is_some_and(|last| !is_ahead(own, *last))
+            ctx.peers.log_ends.get(&by).is_some_and(|last| !is_ahead(own, *last))
         };
         if loses_nothing || !ctx.rules.hold(Rule::OwnChangesStay) {
             self.leave_for_survivor(by);
@@ -138,7 +138,7 @@ impl Agent {
         let by = survivor.name.to_string();
         let address = survivor.address.to_string();
 
-        self.session.answer_pending(ctx);
+        self.session.fail_pending_as_unknown(ctx);
         if let Some(token) = token {
             let previous = ctx.parameters.incarnation;
             ctx.effects.rejoin = Some(Rejoin { previous, token, members: vec![address.clone()] });
@@ -170,7 +170,7 @@ impl Agent {
         };
 
         if !is_test {
-            self.session.end_for(&mut self.ctx, next, "the rejoin is prepared");
+            self.session.stop_for_restart(&mut self.ctx, next, "the rejoin is prepared");
         }
         self.ctx.answer(reply, Answer::Ok);
     }
@@ -209,7 +209,7 @@ fn plan_rejoin(ctx: &AgentContext) -> Result<NextStart, &'static str> {
 fn has_all_changes(ctx: &AgentContext, fork: &Fork) -> bool {
     // A member that is catching up must not leave a side that has gone on.
     let own = ctx.node.last_position();
-    let mut logs = ctx.peers.connected().iter().filter_map(|peer| ctx.peers.logs.get(peer));
+    let mut logs = ctx.peers.connected().iter().filter_map(|peer| ctx.peers.log_ends.get(peer));
     if logs.any(|last| is_ahead(*last, own) && is_ahead(*last, fork.last)) {
         return false;
     }

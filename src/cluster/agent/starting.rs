@@ -5,7 +5,7 @@
 use crate::agent::asked::RequestContent;
 use crate::agent::context::Phase;
 use crate::agent::leader::candidate::discard_unsaved;
-use crate::agent::member::feed::feed;
+use crate::agent::member::feed::append_to_feed;
 use crate::agent::origin::NewRequest;
 use crate::agent::surroundings::AgentContext;
 use crate::agent::{Agent, asked};
@@ -26,13 +26,13 @@ impl Agent {
     pub(crate) fn start(&mut self, now: Now) {
         self.ctx.now = now;
         let applied = self.ctx.applied;
-        feed(&mut self.ctx, applied, None);
+        append_to_feed(&mut self.ctx, applied, None);
         self.member.load_provisional(&mut self.ctx);
-        self.ctx.peers.members_changed(&mut self.ctx.core, &mut self.ctx.pair);
+        self.ctx.peers.on_members_changed(&mut self.ctx.core, &mut self.ctx.pair);
         let own = self.member.condition(&self.ctx);
-        self.ctx.peers.pass_time(&mut self.ctx.core, own);
+        self.ctx.peers.tick_raft(&mut self.ctx.core, own);
         self.ctx.leaderless_since = Some(now.monotonic);
-        self.ctx.pair.begin_wait(&self.ctx.core);
+        self.ctx.pair.begin_partner_wait(&self.ctx.core);
         self.ctx.campaign_if_alone();
         self.request_node_up();
     }
@@ -59,7 +59,7 @@ impl Agent {
             key: self.ctx.parameters.key,
             newest_level: self.ctx.parameters.newest_level,
         };
-        self.session.order_control(&mut self.ctx, body);
+        self.session.submit_control(&mut self.ctx, body);
         self.route_events();
     }
 
@@ -99,7 +99,7 @@ impl Agent {
             && !std::mem::replace(&mut self.ctx.origin.are_participants_known, is_known)
             && is_known
         {
-            self.session.give_all(&mut self.ctx);
+            self.session.forward_all(&mut self.ctx);
             self.route_events();
         }
     }
@@ -116,7 +116,7 @@ impl Agent {
             && !self.session.has_pending(RequestContent::updates_validators)
         {
             let body = Control::Validators(ValidatorChange::Update(update));
-            self.session.order_control(&mut self.ctx, body);
+            self.session.submit_control(&mut self.ctx, body);
             self.route_events();
         }
     }
@@ -142,7 +142,7 @@ impl Agent {
                 ));
                 let request =
                     NewRequest::for_task(self.ctx.now, Task::InitialConfiguration, content);
-                self.session.order(
+                self.session.submit(
                     &mut self.ctx,
                     NewRequest { comment: Some("loaded startup".to_owned()), ..request },
                 );
@@ -156,7 +156,7 @@ impl Agent {
     /// Goes on with the start if startup has changed nothing, because no log entry follows then.
     pub(super) fn resume_after_startup_load(&mut self) {
         if self.ctx.phase == Phase::Starting
-            && self.ctx.peers.alone
+            && self.ctx.peers.is_alone
             && self.ctx.parameters.datastores.has(Datastore::Startup)
         {
             self.try_become_ready();
@@ -177,7 +177,7 @@ impl Agent {
             Body::SessionIds { incarnation, boot: up, .. }
                 if *incarnation == own && *up == boot =>
             {
-                self.session.has_session_ids(&mut self.ctx);
+                self.session.on_session_ids_granted(&mut self.ctx);
             }
             Body::NodeUp { .. }
             | Body::NodeDown { .. }
@@ -217,13 +217,13 @@ impl Agent {
                 founds.filter(|_| self.ctx.state.cluster_identity.is_none())
             {
                 self.ctx.phase = Phase::Unfounded;
-                self.session.order_first_host_keys(&mut self.ctx);
+                self.session.submit_first_host_keys(&mut self.ctx);
                 self.route_events();
                 let body = Control::Init {
                     cluster_identity,
                     address: self.ctx.parameters.address.clone(),
                 };
-                self.session.order_control(&mut self.ctx, body);
+                self.session.submit_control(&mut self.ctx, body);
                 return self.route_events();
             }
             if self.ctx.is_unfounded() {
@@ -239,9 +239,9 @@ impl Agent {
         // them.
         self.register_participants();
         if is_new {
-            self.session.order_initial(&mut self.ctx);
+            self.session.submit_initial_configuration(&mut self.ctx);
             self.route_events();
-            self.session.give_all(&mut self.ctx);
+            self.session.forward_all(&mut self.ctx);
             self.route_events();
         }
     }
@@ -253,13 +253,13 @@ impl Agent {
             return;
         }
 
-        self.member.set_founder(self.session.take_reply(txid));
+        self.member.set_init_reply(self.session.take_reply(txid));
         self.ctx.phase = Phase::Starting;
         self.register_participants();
-        self.session.order_initial(&mut self.ctx);
+        self.session.submit_initial_configuration(&mut self.ctx);
         self.route_events();
 
-        self.session.give_all(&mut self.ctx);
+        self.session.forward_all(&mut self.ctx);
         self.route_events();
     }
 
@@ -268,7 +268,7 @@ impl Agent {
     pub(super) fn try_become_ready(&mut self) {
         if self.ctx.awaits_configuration() {
             // The founder of the cluster may have to start the application first.
-            return self.member.answer_founder(&mut self.ctx);
+            return self.member.answer_cluster_init(&mut self.ctx);
         }
 
         let undecided =
@@ -282,7 +282,7 @@ impl Agent {
         if self.ctx.phase != Phase::Starting
             || undecided
             || self.ctx.state.level < OLDEST
-            || self.ctx.peers.alone && self.ctx.head.has_in_flight()
+            || self.ctx.peers.is_alone && self.ctx.head.has_in_flight()
             || self.session.has_pending(initial)
         {
             return;
@@ -321,7 +321,7 @@ impl AgentContext {
     /// Returns whether this node listens for members, but has neither data nor a cluster.
     pub(super) fn is_unfounded(&self) -> bool {
         self.parameters.has_peer_listener
-            && self.peers.alone
+            && self.peers.is_alone
             && self.state.cluster_identity.is_none()
             && self.state.revision == Revision(0)
     }

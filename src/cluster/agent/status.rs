@@ -66,7 +66,8 @@ impl StatusInfo {
 
 impl Agent {
     pub(super) fn view(&mut self) -> View {
-        let (sessions, running) = (self.session.states(), self.member.in_force(&self.ctx));
+        let (sessions, running) =
+            (self.session.published_sessions(), self.member.effective_running(&self.ctx));
         let shares_candidate = self.ctx.shares_candidate();
         // Data of earlier YANG modules are not shown before they are converted.
         let publish = |tree: &Tree| match self.ctx.state.previous_schema {
@@ -83,7 +84,7 @@ impl Agent {
         };
         View {
             running: publish(&running),
-            has_member_applications: self.ctx.peers.devices.has_others(),
+            has_member_applications: self.ctx.peers.applications.has_others(),
             oldest_revision: self.ctx.state.oldest_revision(),
             changed_bytes: self.ctx.state.kept.newest().map_or(0, |kept| kept.weight()),
             replaced_bytes: self.ctx.info.replaced_bytes,
@@ -119,7 +120,7 @@ impl Agent {
             // Without a leader, readers may see another revision.
             versions: self
                 .member
-                .before_unconfirmed(&self.ctx)
+                .fallback_revision(&self.ctx)
                 .is_none()
                 .then(|| self.ctx.etag_versions(&self.ctx.state)),
             partial_locks: self.ctx.state.partial_locks.clone(),

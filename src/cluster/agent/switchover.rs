@@ -237,7 +237,7 @@ impl Agent {
     ) {
         let is_applied = self.ctx.applied >= last.index || !self.ctx.rules.hold(Rule::SwitchDrains);
         if is_applied && self.ctx.node.term() == last.term {
-            self.session.settle_pending(&mut self.ctx, &fault::switching());
+            self.session.finish_pending_requests(&mut self.ctx, &fault::switching());
         }
         let on_loss = self.ctx.switchover.dry_runs.on_loss_at(last.index);
         self.serve_other_models(ModelSwitchRecord { models, vacated, was_leader, on_loss });
@@ -251,7 +251,7 @@ impl Agent {
             && self.ctx.effects.fatal.is_none()
             && self.ctx.switchover.served(&self.ctx.state, self.ctx.applied).yield_to(record.models)
         {
-            self.session.answer_pending(&mut self.ctx);
+            self.session.fail_pending_as_unknown(&mut self.ctx);
             self.ctx.effects.models = Some(record);
             self.ctx.halt("the cluster uses other YANG modules from now on".to_owned());
         }

@@ -149,7 +149,7 @@ impl Agent {
                 followers,
                 absent_partner: None,
             };
-            self.session.end_for(
+            self.session.stop_for_restart(
                 &mut self.ctx,
                 NextStart::TakeOver(takeover),
                 "the takeover is prepared",
@@ -161,7 +161,7 @@ impl Agent {
     /// Lets a card lead, or take over by itself, after it has waited for its partner (P10).
     pub(super) fn start_alone_if_due(&mut self) {
         let ctx = &mut self.ctx;
-        if ctx.pair.end_wait(&ctx.core, &ctx.peers) {
+        if ctx.pair.end_partner_wait(&ctx.core, &ctx.peers) {
             ctx.campaign_if_alone();
         }
         let Some(partner) = ctx.pair.poll_absence(&mut ctx.core, &ctx.peers) else {
@@ -186,7 +186,11 @@ impl Agent {
             partner = partner.as_str(),
             "the partner is absent, so this card takes over"
         );
-        self.session.end_for(ctx, NextStart::TakeOver(takeover), "the takeover is prepared");
+        self.session.stop_for_restart(
+            ctx,
+            NextStart::TakeOver(takeover),
+            "the takeover is prepared",
+        );
     }
 
     fn own_warnings(&self) -> impl Iterator<Item = String> {
@@ -280,7 +284,7 @@ fn check_takeover_allowed(ctx: &AgentContext) -> Result<(), RequestError> {
 fn check_lost_flag(ctx: &AgentContext, member: &Member, is_lost: bool) -> Result<(), String> {
     let (name, member) = (&member.name, member.incarnation);
     let flag = shell_flag("--lost", name);
-    match (ctx.peers.reaches(ctx, member), is_lost, ctx.peers.links.reacher_of(member)) {
+    match (ctx.peers.reaches(ctx, member), is_lost, ctx.peers.links.member_reaching(member)) {
         (true, false, _) => Ok(()),
         (true, true, _) if !is_usable_voter(ctx, member) => Ok(()),
         (true, true, _) => Err(format!("{name} is not lost: it is this node, or connected to it")),
@@ -302,7 +306,7 @@ fn check_lost_flag(ctx: &AgentContext, member: &Member, is_lost: bool) -> Result
 
 fn newer_log_warning(ctx: &AgentContext, member: &Member) -> Option<String> {
     let (name, own) = (&member.name, ctx.node.last_position());
-    match ctx.peers.logs.get(&member.incarnation) {
+    match ctx.peers.log_ends.get(&member.incarnation) {
         Some(last) if !is_ahead(*last, own) => None,
         Some(_) => Some(format!(
             "{name} has a newer log than this node, so it may have acknowledged changes that are \

@@ -83,7 +83,7 @@ impl OwnValidators {
 impl AgentContext {
     /// Returns whether absent validators stop changes in this state, and can be released.
     pub(super) fn tracks_validators(&self, state: &State) -> bool {
-        state.level >= KNOWN_VALIDATORS || self.peers.alone
+        state.level >= KNOWN_VALIDATORS || self.peers.is_alone
     }
 
     /// Adds a validator of this node, or withdraws one without terms.
@@ -156,7 +156,7 @@ impl AgentContext {
         name: String,
         may_release_required: bool,
     ) -> Result<(), RequestError> {
-        if !self.peers.alone {
+        if !self.peers.is_alone {
             return Err(fault::not_upgraded("release of applications"));
         }
         self.check_release(&self.state, &name, may_release_required)?;

@@ -9,8 +9,8 @@ use super::own_edits::OwnEdit;
 use super::world::{MS, World, WorldEvent, WorldPhase};
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use quorate_model::api::hook::{
-    Attached, CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, RequiredApplication,
-    ValidatorEvent,
+    Attached, CallId, Hook, HookAnswer, HookCall, ParticipantId, ProposedChange,
+    RequiredApplication, ValidatorEvent,
 };
 use quorate_model::base::ids::{Incarnation, Revision, Term};
 use quorate_model::yang::tree::Tree;
@@ -283,7 +283,7 @@ impl World {
         n: usize,
         connection: ParticipantId,
         call: CallId,
-        change: &Proposed,
+        change: &ProposedChange,
     ) -> Result<(), Violation> {
         let application = self.applications(n).connections[&connection].application;
         let (_, tree) = self.applications(n).knows.clone().expect("a configuration");
@@ -332,7 +332,7 @@ impl World {
         &mut self,
         n: usize,
         revision: Revision,
-        change: &Proposed,
+        change: &ProposedChange,
     ) -> Result<(), Violation> {
         let known = self.applications(n).knows.replace((revision, change.after.clone()));
         let is_apart = self.may_be_apart(n) || change.is_provisional;

@@ -11,7 +11,7 @@ use super::plans::Action;
 use super::world::{MS, World, WorldPhase};
 use crate::limits::OWN_VERDICT_WAIT_MS;
 use crate::rules::Rule;
-use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, Proposed};
+use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, ProposedChange};
 use quorate_model::base::ids::Revision;
 
 /// The time after which an application looks again whether its edit has an outcome.
@@ -92,7 +92,7 @@ impl World {
         n: usize,
         id: ParticipantId,
         call: CallId,
-        change: &Proposed,
+        change: &ProposedChange,
     ) {
         let client = self.connection(n, id).edit.as_ref().map(|edit| edit.client);
         let editor = client.map(|c| &self.clients[c]).filter(|client| client.is_editing());

@@ -14,7 +14,7 @@ use crate::raft::{LogPosition, SplitMix64};
 use crate::replication::apply::Position;
 use crate::replication::entry::Decision;
 use crate::replication::state::{Member, State};
-use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
+use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, ProposedChange};
 use quorate_model::base::ids::{Digest, Incarnation, Revision, Term};
 use quorate_model::yang::tree::Tree;
 use std::collections::{BTreeSet, VecDeque};
@@ -91,7 +91,12 @@ impl Scripted {
     }
 
     /// Prepares a change, which must be made on the newest prepared one. Returns whether there is one.
-    fn prepare(&mut self, call: CallId, term: Term, change: Proposed) -> Result<bool, Violation> {
+    fn prepare(
+        &mut self,
+        call: CallId,
+        term: Term,
+        change: ProposedChange,
+    ) -> Result<bool, Violation> {
         let below = self.prepared.back();
         let fits =
             below.is_none_or(|it| self.registration.has_pipeline && it.after == change.before);
@@ -119,7 +124,7 @@ impl Scripted {
 
     /// Receives a committed change. Fails if its revision is not higher than that of the last
     /// change, or if the change was not made on the data that the participant has.
-    fn committed(&mut self, revision: Revision, change: &Proposed) -> Result<(), Violation> {
+    fn committed(&mut self, revision: Revision, change: &ProposedChange) -> Result<(), Violation> {
         let name = &self.registration.name;
         let Some((last, tree)) = &self.knows else {
             return Err(Violation::new(

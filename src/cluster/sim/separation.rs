@@ -12,7 +12,7 @@ use super::world::{MS, World, WorldPhase};
 use super::{HEALED_US, QUIET_US};
 use crate::limits::FALL_BACK_GRACE_MS;
 use crate::storage::simulated_disk::Unsynced;
-use quorate_model::api::hook::Proposed;
+use quorate_model::api::hook::ProposedChange;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::management::request::ClusterRequest;
 use quorate_model::yang::tree::Tree;
@@ -46,7 +46,11 @@ impl World {
 
     /// Takes the links of a node down after a change, if it says so. Checks that the node does not
     /// fall back too early, and that only the log ends its fallback (S28).
-    pub(super) fn links_follow(&mut self, n: usize, change: &Proposed) -> Result<(), Violation> {
+    pub(super) fn links_follow(
+        &mut self,
+        n: usize,
+        change: &ProposedChange,
+    ) -> Result<(), Violation> {
         if self.cuts_links(&change.after) {
             self.disconnect_all(n, false);
         }

@@ -9,7 +9,7 @@ use super::world::World;
 use crate::agent::OwnValidators;
 use crate::agent::event::{ReplyTo, SessionEvent};
 use quorate_model::api::hook::{
-    Attached, CallId, Hook, HookAnswer, ParticipantId, Proposed, ValidatorEvent,
+    Attached, CallId, Hook, HookAnswer, ParticipantId, ProposedChange, ValidatorEvent,
 };
 use quorate_model::base::validators::ValidatorOptions;
 use quorate_model::management::request::ClusterRequest;
@@ -92,7 +92,7 @@ impl World {
 
     /// Handles a call to the validator of a node.
     pub(super) fn call_guard(&mut self, n: usize, call: Hook) {
-        let value = |change: &Proposed| self.model.values(&change.after).remove(&SPOT);
+        let value = |change: &ProposedChange| self.model.values(&change.after).remove(&SPOT);
         let (id, value, is_amendment) = match call {
             Hook::Rewrite { id, change } => (id, value(&change), true),
             Hook::Validate { id, change } => (id, value(&change), false),

@@ -7,7 +7,7 @@ use super::{Engine, EngineError, now};
 use crate::limits::FAST_FLUSH_US;
 use crate::runtime::clock;
 use quorate_cluster::agent::input::Input;
-use quorate_cluster::agent::member::overload::Measured;
+use quorate_cluster::agent::member::overload::Measurement;
 use quorate_cluster::raft::ReadyNumber;
 use quorate_cluster::storage::{DiskError, LogError, UnsyncedRecord};
 use quorate_model::base::limits::SLOW_DISK_MS;
@@ -243,7 +243,8 @@ impl Engine {
         if bytes < SMALL_WRITE_BYTES {
             let usual_us = &mut self.flushes.usual_us;
             *usual_us = *usual_us - *usual_us / NEWEST_PART + took_us / NEWEST_PART;
-            self.agent.take_in(now(&self.peers), Input::Measured(Measured::Write(took_us / 1000)));
+            self.agent
+                .take_in(now(&self.peers), Input::Measured(Measurement::Write(took_us / 1000)));
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::runtime::progress_line;
 use crate::service::write::startup::STARTUP_FILE;
 use anyhow::Context;
 use quorate_cluster::agent::effects::NextStart;
-use quorate_cluster::agent::member::start::WAY_OUT;
+use quorate_cluster::agent::member::start::MISMATCH_ADVICE;
 use quorate_cluster::level::FeatureLevel;
 use quorate_cluster::misfits::find_mismatches;
 use quorate_cluster::misfits::find_mismatches_in_text;
@@ -520,7 +520,7 @@ impl Verification<'_> {
                      missing. Otherwise, the data may be damaged: restore a backup, or join again as \
                      a new member"
                 .to_owned(),
-            false => format!("To keep it, {WAY_OUT}"),
+            false => format!("To keep it, {MISMATCH_ADVICE}"),
         };
         for mismatch in mismatches {
             self.add_finding(format!("{name} does not fit the models: {mismatch}. {advice}"));

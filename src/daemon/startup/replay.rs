@@ -1,6 +1,6 @@
 //! Computes the replicated state from the snapshot and the log of a data directory.
 
-use quorate_cluster::agent::member::start::WAY_OUT;
+use quorate_cluster::agent::member::start::MISMATCH_ADVICE;
 use quorate_cluster::agent::replay::replay;
 use quorate_cluster::raft::RecoveredLog;
 use quorate_cluster::replication::snapshot::{SnapshotDecoder, SnapshotError};
@@ -33,7 +33,7 @@ pub(in crate::daemon) fn recovered_state(
         SnapshotError::TooNew(_) => anyhow::Error::from(error),
         SnapshotError::Unreadable(_) => anyhow::anyhow!(
             "the configuration in the snapshot of entry {index} does not fit the models: {error}. \
-             To keep it, {WAY_OUT}"
+             To keep it, {MISMATCH_ADVICE}"
         ),
     };
     let earlier = schema.earlier_models();

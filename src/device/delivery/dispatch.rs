@@ -11,7 +11,7 @@ use crate::application::delivery::{Event, FullConfig, NewRevision, Remark, Versi
 use crate::runtime::lock;
 use quorate_cluster::agent::input::Input;
 use quorate_model::api::hook::{
-    CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, RoleOrder, RoleStep,
+    CallId, Hook, HookAnswer, HookCall, ParticipantId, ProposedChange, RoleOrder, RoleStep,
 };
 use quorate_model::base::ids::Revision;
 use quorate_model::management::view::ApplicationPresence;
@@ -124,7 +124,7 @@ impl RegistryState {
         }
     }
 
-    fn commit(&mut self, revision: Revision, change: Proposed, bytes: u64) {
+    fn commit(&mut self, revision: Revision, change: ProposedChange, bytes: u64) {
         let is_stale = self.newest.as_ref().is_some_and(|newest| newest.is_stale);
         self.newest = Some(FullConfig { revision, tree: change.after.clone(), is_stale });
 
@@ -182,7 +182,7 @@ fn needs_commit(attach: &Attach, [before, after]: [&Tree; 2]) -> bool {
 fn await_copy(
     TrialRecord { record, attach, .. }: &TrialRecord,
     revision: Revision,
-    Proposed { before, after, .. }: &Proposed,
+    ProposedChange { before, after, .. }: &ProposedChange,
     receipts: Option<&mut Vec<Receipt>>,
 ) {
     if !attach.trial.as_ref().is_some_and(|trial| trial.may_be_concerned(before, after)) {

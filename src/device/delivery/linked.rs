@@ -16,7 +16,7 @@ use quorate_cluster::agent::input::Input;
 use quorate_model::api::change::{
     Author, Change, Configuration, marked_stale, new_change, new_configuration,
 };
-use quorate_model::api::hook::{CallId, HookAnswer, HookCall, ParticipantId, Proposed};
+use quorate_model::api::hook::{CallId, HookAnswer, HookCall, ParticipantId, ProposedChange};
 use quorate_model::api::participant::{Alarm, Participant, Refusal, Registration};
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::edit::Edit;
@@ -234,7 +234,7 @@ impl Worker {
     }
 
     /// Even a `prepare` that refuses ends with a `commit` or an `abort`, so each vote has a reservation.
-    fn validate(&self, phase: ChangePhase, change: &Proposed) -> Event {
+    fn validate(&self, phase: ChangePhase, change: &ProposedChange) -> Event {
         let before_after = [&change.before, &change.after];
         let change = self.change(change, Revision(0));
         let answer = match phase {
@@ -336,9 +336,9 @@ impl Worker {
         new_configuration(&self.schema, tree, revision)
     }
 
-    fn change(&self, change: &Proposed, revision: Revision) -> Change {
+    fn change(&self, change: &ProposedChange, revision: Revision) -> Change {
         let before = Revision(revision.0.saturating_sub(1));
-        let Proposed { user, session, is_provisional, .. } = change;
+        let ProposedChange { user, session, is_provisional, .. } = change;
         new_change(
             self.configuration(change.before.clone(), before),
             self.configuration(change.after.clone(), revision),
@@ -380,7 +380,9 @@ mod tests {
     use super::{Input, ParticipantThreads, Registry};
     use crate::limits::PARTICIPANT_CALLS_MAX;
     use quorate_model::api::change::{Change, Configuration};
-    use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
+    use quorate_model::api::hook::{
+        CallId, Hook, HookAnswer, HookCall, ParticipantId, ProposedChange,
+    };
     use quorate_model::api::participant::{Alarm, Participant};
     use quorate_model::base::ids::Revision;
     use quorate_model::yang::tree::{Seed, Tree};
@@ -446,7 +448,7 @@ mod tests {
         }
         let last = u64::try_from(PARTICIPANT_CALLS_MAX).unwrap() + 3;
         for revision in 1..=last {
-            let change = Proposed {
+            let change = ProposedChange {
                 is_provisional: false,
                 before: tree.clone(),
                 after: tree.clone(),

@@ -4,7 +4,7 @@ use super::record::ApplicationRecord;
 use crate::application::attach::{Attach, ChangePhase};
 use crate::application::delivery::Event;
 use crate::runtime::lock;
-use quorate_model::api::hook::{CallId, Proposed};
+use quorate_model::api::hook::{CallId, ProposedChange};
 use quorate_model::base::ids::SessionId;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -36,7 +36,7 @@ impl Mailbox {
         &self,
         phase: ChangePhase,
         call: CallId,
-        change: Proposed,
+        change: ProposedChange,
         agree: impl FnOnce() -> bool,
     ) {
         let is_foreign =
@@ -60,7 +60,7 @@ impl Mailbox {
     }
 
     /// Returns whether the application has requested a change.
-    pub(super) fn is_own(&self, change: &Proposed) -> bool {
+    pub(super) fn is_own(&self, change: &ProposedChange) -> bool {
         change.session.is_some() && *lock(&self.editing) == change.session
     }
 

@@ -12,7 +12,7 @@ use crate::application::reasons::GivenData;
 use crate::device::link::{ApplicationLink, Disconnected, OpenChange, PendingRequest};
 use crate::device::output::{Printed, Printing};
 use crate::runtime::tasks::spawn_blocking;
-use quorate_model::api::hook::{CallId, Proposed};
+use quorate_model::api::hook::{CallId, ProposedChange};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::steps::Steps;
 use quorate_model::yang::schema::Schema;
@@ -178,7 +178,7 @@ impl<'a> RequestSender<'a> {
         &self,
         phase: ChangePhase,
         call: CallId,
-        change: Proposed,
+        change: ProposedChange,
     ) -> Result<SentChange, Disconnected> {
         if !self.registration.attach.has(phase) {
             return Ok(SentChange::not_sent(ChangeSubject::Validation(phase, call)));
@@ -265,7 +265,7 @@ fn given_data(before_after: &[Tree; 2], full_sync: Option<&FullSyncExtras>) -> G
 }
 
 /// Returns the members of a request that say who has requested a change.
-fn author(Proposed { user, session, origin, .. }: &Proposed) -> String {
+fn author(ProposedChange { user, session, origin, .. }: &ProposedChange) -> String {
     let text =
         |name, text: &str| (!text.is_empty()).then(|| format!("\"{name}\":{},", json!(text)));
     let session = session.map(|session| format!("\"session\":{},", session.0));

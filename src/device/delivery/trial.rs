@@ -7,7 +7,7 @@ use crate::application::delivery::{Event, FullConfig, NewRevision, Version};
 use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{lock, memory};
 use quorate_cluster::replication::models::renumbered;
-use quorate_model::api::hook::Proposed;
+use quorate_model::api::hook::ProposedChange;
 use quorate_model::base::growth;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
@@ -119,8 +119,8 @@ fn for_offered(Version { revision, tree }: &Version, served: &Schema) -> Option<
 }
 
 /// Returns a change without an author.
-fn unsigned_change(before: Tree, after: Tree) -> Proposed {
-    Proposed {
+fn unsigned_change(before: Tree, after: Tree) -> ProposedChange {
+    ProposedChange {
         before,
         after,
         user: String::new(),

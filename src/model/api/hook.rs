@@ -39,14 +39,14 @@ pub enum Hook {
     /// participant has processed it. `stale` is true if the node has no leader.
     Start { id: CallId, revision: Revision, tree: Tree, stale: bool },
     /// The participant may add edits to the change.
-    Rewrite { id: CallId, change: Proposed },
+    Rewrite { id: CallId, change: ProposedChange },
     /// The participant may refuse the change. It reserves nothing.
-    Validate { id: CallId, change: Proposed },
+    Validate { id: CallId, change: ProposedChange },
     /// The participant may refuse the change. If it agrees, it reserves what it needs to commit.
-    Prepare { id: CallId, change: Proposed },
+    Prepare { id: CallId, change: ProposedChange },
     /// A change is durable. It may be another change than the prepared one. `bytes` is its size in the
     /// log.
-    Commit { revision: Revision, change: Proposed, bytes: u64 },
+    Commit { revision: Revision, change: ProposedChange, bytes: u64 },
     /// The change of the `Prepare` call `call_id` will not be committed. That call may be unanswered.
     /// An application or a pipeline also gets this for an unanswered `Validate` that is needless now.
     Abort { call_id: CallId },
@@ -85,7 +85,7 @@ pub enum RoleStep {
 
 /// A proposed or committed change of running.
 #[derive(Debug, Clone)]
-pub struct Proposed {
+pub struct ProposedChange {
     pub before: Tree,
     pub after: Tree,
     pub user: String,

@@ -9,7 +9,7 @@ use crate::application::delivery::{
     Version,
 };
 use crate::application::losses::Losses;
-use quorate_model::api::hook::{CallId, HookAnswer, Proposed};
+use quorate_model::api::hook::{CallId, HookAnswer, ProposedChange};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::steps::Steps;
 use quorate_model::base::time::Timestamp;
@@ -117,14 +117,14 @@ impl World {
         FullConfig { revision, tree, is_stale: false }
     }
 
-    fn change_to(&self, content: &Value) -> Proposed {
+    fn change_to(&self, content: &Value) -> ProposedChange {
         let (mut after, top) = (Tree::empty(Seed(1)), self.schema.top[0]);
         let parser = JsonParser::new(&self.schema, after.seed, ParsedContent::Configuration);
         let child = parser.value(top, &content.to_string()).unwrap();
         child.into_iter().for_each(|child| after.root.set(top, child));
 
         let (before, user, origin) = (self.newest().tree, String::new(), "".into());
-        Proposed { before, after, user, session: None, origin, is_provisional: false }
+        ProposedChange { before, after, user, session: None, origin, is_provisional: false }
     }
 
     /// Commits a change without a vote.

@@ -130,7 +130,8 @@ fn entry_for_edit(
         return Err(NoMemory.into());
     }
     let bytes = u64::try_from(step.bytes()).unwrap_or(u64::MAX);
-    if !ctx.peers.disks_have(ctx, |space: FreeSpace| bytes < space.change.max(space.removal)) {
+    if !ctx.peers.has_quorum_space(ctx, |space: FreeSpace| bytes < space.change.max(space.removal))
+    {
         return Err(fault::storage_full());
     }
 

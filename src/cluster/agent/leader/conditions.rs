@@ -74,7 +74,7 @@ pub(super) fn has_space_for(
     let bytes = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
     let is_enough =
         |space: FreeSpace| bytes < space.change || *only_removes && bytes < space.removal;
-    ends || request.test_only || ctx.peers.disks_have(ctx, is_enough)
+    ends || request.test_only || ctx.peers.has_quorum_space(ctx, is_enough)
 }
 
 /// Checks that ok is a true answer to a change without an effect.
@@ -113,7 +113,7 @@ pub(super) fn absent_member<'a>(ctx: &AgentContext, head: &'a State) -> Option<&
         // The connection to a fenced card may not have timed out yet.
         let is_fenced = !member.up && ctx.pair.partner_in_pair(ctx).is_some();
         member.incarnation != own
-            && (!ctx.peers.contact_is_fresh(member.incarnation)
+            && (!ctx.peers.is_connected_follower(member.incarnation)
                 || ctx.peers.has_diverged(member.incarnation)
                 || is_fenced)
     })

@@ -259,7 +259,7 @@ impl LeaderRole {
         let query = self.term_state.reserved_queries.remove(&txid);
         let seen = ctx.head.last_index();
         let proven = ctx.rules.hold(Rule::ProvenConclusions);
-        if (ctx.peers.alone || !proven) && seen.is_none() {
+        if (ctx.peers.is_alone || !proven) && seen.is_none() {
             return self.send_conclusion(ctx, txid, conclusion);
         }
         let after = seen.unwrap_or(ctx.applied);
@@ -308,7 +308,7 @@ impl LeaderRole {
 
     /// Asks for the read index that waiting conclusions need.
     pub(in crate::agent) fn request_leadership_proof(&mut self, ctx: &mut AgentContext) {
-        if ctx.head.state().is_none() || ctx.peers.alone {
+        if ctx.head.state().is_none() || ctx.peers.is_alone {
             return;
         }
 
@@ -333,7 +333,7 @@ impl LeaderRole {
 
     /// Sends the conclusions that depend on nothing that can be lost any more, in their order.
     pub(in crate::agent) fn release_conclusions(&mut self, ctx: &mut AgentContext) {
-        if ctx.peers.alone {
+        if ctx.peers.is_alone {
             self.term_state.held_conclusions.serve_all();
         }
         let applied = ctx.applied;
@@ -375,7 +375,7 @@ impl LeaderRole {
             return;
         }
         while let Some(ack) = self.term_state.pending_acks.first().copied()
-            && ctx.peers.awaited_for(ctx, ack).next().is_none()
+            && ctx.peers.awaited_members(ctx, ack).next().is_none()
         {
             self.send_ack(ctx, ack);
         }
@@ -396,7 +396,7 @@ impl LeaderRole {
     fn send_ack(&mut self, ctx: &mut AgentContext, ack: PendingAck) {
         self.term_state.pending_acks.remove(&ack);
         let txid = ack.txid;
-        let missing = ctx.peers.awaited_for(ctx, ack).collect();
+        let missing = ctx.peers.awaited_members(ctx, ack).collect();
         let to = txid.incarnation;
         if to == ctx.parameters.incarnation {
             ctx.role_events.push(RoleEvent::Acknowledged { txid, missing });

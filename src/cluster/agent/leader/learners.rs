@@ -30,7 +30,7 @@ impl LeaderRole {
     /// Leaves a joint configuration, or gives their votes to learners that are up and have caught
     /// up (PROTOCOL L8). Removes learners that stay silent (G3).
     pub(super) fn update_voters(&mut self, ctx: &mut AgentContext) {
-        if ctx.peers.alone || ctx.head.state().is_none() || ctx.node.has_pending_membership() {
+        if ctx.peers.is_alone || ctx.head.state().is_none() || ctx.node.has_pending_membership() {
             return;
         }
         let conf = ctx.node.conf_state();

@@ -90,7 +90,7 @@ fn locking_session<'a>(
     }
     // Space for removals is enough, because a client may lock the datastore before it removes
     // data.
-    if !ctx.peers.disks_have(ctx, |space| space.removal > 0) {
+    if !ctx.peers.has_quorum_space(ctx, |space| space.removal > 0) {
         return Err(fault::storage_full());
     }
     Ok((head, session))

@@ -34,7 +34,7 @@ impl Handover {
     /// successor, its device is still the best one.
     pub(super) fn poll(&mut self, ctx: &mut AgentContext) {
         let (own, now, term) = (ctx.parameters.incarnation, ctx.now.monotonic, ctx.node.term());
-        let Some((application, _)) = ctx.peers.devices.stuck(own).next() else {
+        let Some((application, _)) = ctx.peers.applications.stuck(own).next() else {
             self.search = None;
             return;
         };
@@ -83,7 +83,8 @@ impl SuccessorSearch {
     fn find_successor(&mut self, ctx: &AgentContext) -> Option<Incarnation> {
         let (peers, own, now) = (&ctx.peers, ctx.parameters.incarnation, ctx.now.monotonic);
         let is_better = |voter| {
-            !peers.devices.is_unsettled(voter) && peers.compare(ctx, voter, own).is_clearly_better()
+            !peers.applications.is_fitness_changing(voter)
+                && peers.compare(ctx, voter, own).is_clearly_better()
         };
         let has_better_voter = ctx.node.best_voter_of(is_better).is_some();
         self.better_voter_since = has_better_voter.then(|| self.better_voter_since.unwrap_or(now));
@@ -96,7 +97,7 @@ impl SuccessorSearch {
             if !peers.expected_unapplied(ctx, voter).is_flawless() {
                 return is_lasting;
             }
-            peers.devices.has_applied_beyond(voter, own)
+            peers.applications.has_applied_beyond(voter, own)
                 || !ctx.rules.hold(Rule::SuccessorHasApplied)
         };
         peers.best_voter(ctx, |voter| {
@@ -107,7 +108,8 @@ impl SuccessorSearch {
     fn log_reason_to_stay(&mut self, ctx: &AgentContext, application: &str) {
         let peers = &ctx.peers;
         let failed_as_leader = |voter| {
-            peers.leader_failures.expected(voter).is_some() && !peers.devices.has_trouble(voter)
+            peers.leader_failures.expected(voter).is_some()
+                && !peers.applications.has_failure(voter)
         };
         if self.has_logged_stay || self.better_voter_since.is_some() {
             return;

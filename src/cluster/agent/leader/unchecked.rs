@@ -60,7 +60,8 @@ pub(super) fn unchecked_validators<'a>(
         return names;
     }
 
-    let (schema, devices, validated) = (&*ctx.schema, &ctx.peers.devices, &participation.validated);
+    let (schema, devices, validated) =
+        (&*ctx.schema, &ctx.peers.applications, &participation.validated);
     let skipped =
         ctx.validator_instances(head).filter(|instance| !participation.has_validated(instance));
     names.extend(

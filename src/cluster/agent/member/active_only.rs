@@ -14,12 +14,12 @@ use std::collections::BTreeMap;
 /// The active-only applications that have attached in this boot, by their names.
 #[derive(Default)]
 pub(super) struct ActiveOnly {
-    all: BTreeMap<String, Instance>,
+    instances: BTreeMap<String, ActiveOnlyApplication>,
     /// True while this member has contact with a second cluster.
     is_contested: bool,
 }
 
-struct Instance {
+struct ActiveOnlyApplication {
     /// `None` while it is absent.
     connection: Option<ParticipantId>,
     deadline_ms: u64,
@@ -41,43 +41,43 @@ enum Stage {
 
 impl ActiveOnly {
     pub(super) fn attach(&mut self, connection: ParticipantId, registration: &Attached) {
-        self.all.remove(&registration.name);
+        self.instances.remove(&registration.name);
         if !registration.is_active_only {
             return;
         }
 
-        if self.all.len() >= PARTICIPANTS_MAX {
-            self.all.retain(|_, it| it.connection.is_some());
+        if self.instances.len() >= PARTICIPANTS_MAX {
+            self.instances.retain(|_, it| it.connection.is_some());
         }
-        let instance = Instance {
+        let instance = ActiveOnlyApplication {
             connection: Some(connection),
             deadline_ms: registration.deadline_ms,
             stage: Stage::New,
             repeat_at: None,
         };
-        self.all.insert(registration.name.clone(), instance);
+        self.instances.insert(registration.name.clone(), instance);
     }
 
-    fn connected_as(&mut self, connection: ParticipantId) -> Option<&mut Instance> {
-        self.all.values_mut().find(|it| it.connection == Some(connection))
+    fn by_connection(&mut self, connection: ParticipantId) -> Option<&mut ActiveOnlyApplication> {
+        self.instances.values_mut().find(|it| it.connection == Some(connection))
     }
 
     fn hooks(&self) -> BTreeMap<String, Hooks> {
-        let hooks = |it: &Instance| match it.stage {
+        let hooks = |it: &ActiveOnlyApplication| match it.stage {
             Stage::Active(_) | Stage::Releasing => Hooks::MayRun,
             Stage::New | Stage::Standby => Hooks::Rest,
         };
-        self.all.iter().map(|(name, it)| (name.clone(), hooks(it))).collect()
+        self.instances.iter().map(|(name, it)| (name.clone(), hooks(it))).collect()
     }
 }
 
-impl Instance {
+impl ActiveOnlyApplication {
     /// Takes the next step, if one is due.
-    fn step(&mut self, ctx: &AgentContext, name: &str, is_disturbed: bool) -> Option<RoleStep> {
+    fn step(&mut self, ctx: &AgentContext, name: &str, must_repeat: bool) -> Option<RoleStep> {
         let now = ctx.now.monotonic;
-        let (stage, step) = match (self.stage, ctx.peers.tenures.present) {
+        let (stage, step) = match (self.stage, ctx.peers.tenures.current) {
             (Stage::Active(known), Some(tenure)) if known.number == tenure.number => {
-                if self.repeat_at.take_if(|at| *at <= now).is_some() || is_disturbed {
+                if self.repeat_at.take_if(|at| *at <= now).is_some() || must_repeat {
                     return Some(RoleStep::Repeat);
                 }
                 let has_changed = known.term != tenure.term
@@ -106,16 +106,16 @@ impl Instance {
 
 impl MemberRole {
     /// Follows the role of this member. It is fast if no member has an active-only application.
-    pub(in crate::agent) fn look_after_active_only(&mut self, ctx: &mut AgentContext) {
-        let has_any = !self.active_only.all.is_empty();
+    pub(in crate::agent) fn update_active_only(&mut self, ctx: &mut AgentContext) {
+        let has_any = !self.active_only.instances.is_empty();
         if !has_any && ctx.peers.remote_hooks.is_unused() {
             return;
         }
 
         if has_any {
             ctx.peers.renew_tenure(&mut ctx.core, &ctx.pair);
-            for connection in self.give_orders(ctx) {
-                self.stand_by(ctx, connection);
+            for connection in self.send_role_changes(ctx) {
+                self.set_standby(ctx, connection);
             }
         }
         if !ctx.node.is_leader() {
@@ -125,32 +125,32 @@ impl MemberRole {
     }
 
     /// Returns the connections that have become standby.
-    fn give_orders(&mut self, ctx: &mut AgentContext) -> Vec<ParticipantId> {
+    fn send_role_changes(&mut self, ctx: &mut AgentContext) -> Vec<ParticipantId> {
         let now = ctx.now.monotonic;
-        let rested = ctx.peers.take_rested(now);
+        let ended_hooks = ctx.peers.take_ended_hooks(now);
         let is_contested = ctx.info.foreign_members.has_recent(now);
-        let meets_rival =
+        let is_newly_contested =
             !std::mem::replace(&mut self.active_only.is_contested, is_contested) && is_contested;
 
-        let mut retired = Vec::new();
-        for (name, it) in &mut self.active_only.all {
+        let mut deactivated = Vec::new();
+        for (name, it) in &mut self.active_only.instances {
             let Some(participant) = it.connection else { continue };
-            if meets_rival && matches!(it.stage, Stage::Active(_)) {
+            if is_newly_contested && matches!(it.stage, Stage::Active(_)) {
                 it.repeat_at = Some(now.plus_ms(it.deadline_ms));
             }
 
-            let is_late = rested.contains(name) && ctx.rules.hold(Rule::LateHookIsRepaired);
-            let Some(step) = it.step(ctx, name, is_late || meets_rival) else { continue };
+            let is_late = ended_hooks.contains(name) && ctx.rules.hold(Rule::LateHookIsRepaired);
+            let Some(step) = it.step(ctx, name, is_late || is_newly_contested) else { continue };
             if it.stage == Stage::Releasing {
                 it.repeat_at = None;
-                retired.push(participant);
+                deactivated.push(participant);
             }
 
             let (lineage, term) = (ctx.parameters.lineage, ctx.node.term());
             let call = Hook::Role(RoleOrder { lineage, term, step });
             ctx.effects.hooks.push(HookCall { participant, call });
         }
-        retired
+        deactivated
     }
 
     /// Returns when a member without others, which has no ticks, must look at its role again.
@@ -159,26 +159,26 @@ impl MemberRole {
         ctx: &AgentContext,
         now: Timestamp,
     ) -> Option<Timestamp> {
-        let ActiveOnly { all, is_contested } = &self.active_only;
-        let is_open = ctx.peers.tenures.present.is_none() || *is_contested;
-        (ctx.peers.alone && !all.is_empty() && is_open).then(|| now.plus_ms(KEEPALIVE_MS))
+        let ActiveOnly { instances: all, is_contested } = &self.active_only;
+        let is_open = ctx.peers.tenures.current.is_none() || *is_contested;
+        (ctx.peers.is_alone && !all.is_empty() && is_open).then(|| now.plus_ms(KEEPALIVE_MS))
     }
 
     /// Lets an application vote that has got the whole content of this tenure.
-    pub(in crate::agent) fn application_is_ready(
+    pub(in crate::agent) fn on_application_ready(
         &mut self,
         connection: ParticipantId,
         tenure: u64,
     ) {
-        let stage = self.active_only.connected_as(connection).map(|it| it.stage);
+        let stage = self.active_only.by_connection(connection).map(|it| it.stage);
         if matches!(stage, Some(Stage::Active(known)) if known.number == tenure) {
             self.participants.applications.end_standby(connection);
         }
     }
 
     /// Notes that the last hook of an application has returned.
-    pub(in crate::agent) fn application_has_released(&mut self, connection: ParticipantId) {
-        if let Some(it) = self.active_only.connected_as(connection)
+    pub(in crate::agent) fn on_application_released(&mut self, connection: ParticipantId) {
+        if let Some(it) = self.active_only.by_connection(connection)
             && it.stage == Stage::Releasing
         {
             it.stage = Stage::Standby;
@@ -186,8 +186,8 @@ impl MemberRole {
     }
 
     /// Notes the end of a connection. They outlast an agent that stops, so the application has ended.
-    pub(super) fn active_only_left(&mut self, connection: ParticipantId) {
-        if let Some(it) = self.active_only.connected_as(connection) {
+    pub(super) fn on_active_only_disconnected(&mut self, connection: ParticipantId) {
+        if let Some(it) = self.active_only.by_connection(connection) {
             it.connection = None;
             it.stage = Stage::Standby;
         }
@@ -195,24 +195,25 @@ impl MemberRole {
 
     /// Returns whether an application has yet to say that its last hook has returned.
     pub(in crate::agent) fn is_releasing(&self) -> bool {
-        self.active_only.all.values().any(|it| it.stage == Stage::Releasing)
+        self.active_only.instances.values().any(|it| it.stage == Stage::Releasing)
     }
 
     /// Returns whether an application is active only. Until it has attached here, the other members know that.
     pub(super) fn is_active_only(&self, ctx: &AgentContext, name: &String) -> bool {
-        self.active_only.all.contains_key(name)
-            || self.participants.applications.unseen.contains(name)
+        self.active_only.instances.contains_key(name)
+            || self.participants.applications.not_yet_attached.contains(name)
                 && ctx.peers.remote_hooks.is_active_only(name)
     }
 
     /// Returns what this member tells a second cluster (PROTOCOL T11).
-    pub(in crate::agent) fn claim(&self, ctx: &AgentContext) -> AddressClaim {
+    pub(in crate::agent) fn address_claim(&self, ctx: &AgentContext) -> AddressClaim {
         let leads = ctx.leading_term().is_some();
-        let active_since = ctx.peers.tenures.present.map(|it| it.since);
+        let active_since = ctx.peers.tenures.current.map(|it| it.since);
 
         // A card may meet its partner before its applications have attached.
-        let shares_hardware = !self.active_only.all.is_empty() || ctx.pair.may_start_alone(ctx);
+        let shares_hardware =
+            !self.active_only.instances.is_empty() || ctx.pair.may_start_alone(ctx);
         let hardware = shares_hardware.then_some(HardwareClaim { leads, active_since });
-        AddressClaim { hardware, ..ctx.peers.address.claim(leads) }
+        AddressClaim { hardware, ..ctx.peers.virtual_ip.claim(leads) }
     }
 }

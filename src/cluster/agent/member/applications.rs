@@ -26,7 +26,7 @@ pub(super) struct Applications {
     pub(super) attached: BTreeMap<u32, Application>,
     next_number: u32,
     /// The required applications that have not taken part in this boot.
-    pub(super) unseen: Vec<String>,
+    pub(super) not_yet_attached: Vec<String>,
 }
 
 /// An application that is connected, or was connected a short time ago.
@@ -34,7 +34,7 @@ pub(super) struct Application {
     pub(super) registration: Attached,
     /// Its latest connection.
     pub(super) connection: ParticipantId,
-    pub(super) presence: Attendance,
+    pub(super) status: ApplicationStatus,
     /// The unanswered calls, oldest first. The application works on one at a time.
     calls: VecDeque<CallId>,
     /// The time at which the turn of the oldest call came, or at which the connection was closed.
@@ -46,20 +46,20 @@ pub(super) struct Application {
     /// While it is standby on the leader: the time since which a vote has waited for it.
     awaited_since: Option<Timestamp>,
     /// True if a vote has waited for its whole deadline, so that it counts as absent.
-    is_given_up: bool,
+    has_wait_expired: bool,
     /// The time since which it takes part, until it has answered a change (PROTOCOL L21).
     pub(super) on_probation_since: Option<Timestamp>,
 }
 
 /// Whether an application takes part in votes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Attendance {
+pub(super) enum ApplicationStatus {
     /// It waits for its registration in the log, and for the end of votes that began without it.
-    Waiting,
+    Joining,
     Validating,
     /// It has missed the deadline of its oldest call.
-    Late,
-    Gone,
+    TimedOut,
+    Disconnected,
     /// It is active only, and has not got the whole content since its member became active.
     Standby,
     /// It works, but with other models than those of the votes (PROTOCOL K6).
@@ -74,11 +74,11 @@ impl Application {
 
     fn end_wait(&mut self) {
         self.awaited_since = None;
-        self.is_given_up = false;
+        self.has_wait_expired = false;
     }
 
     /// Records a call that it must answer.
-    pub(super) fn called(&mut self, now: Now, call: CallId) {
+    pub(super) fn record_call(&mut self, now: Now, call: CallId) {
         if self.calls.is_empty() {
             self.since = now.monotonic;
         }
@@ -87,14 +87,14 @@ impl Application {
 
     /// Returns when its oldest call times out, or when its registration ends.
     fn deadline(&self) -> Option<Timestamp> {
-        match self.presence {
-            Attendance::Gone => Some(self.since.plus_ms(VALIDATOR_AWAY_MS)),
-            Attendance::Late | Attendance::OtherModels => None,
-            Attendance::Standby => {
-                let since = self.awaited_since.filter(|_| !self.is_given_up)?;
+        match self.status {
+            ApplicationStatus::Disconnected => Some(self.since.plus_ms(VALIDATOR_AWAY_MS)),
+            ApplicationStatus::TimedOut | ApplicationStatus::OtherModels => None,
+            ApplicationStatus::Standby => {
+                let since = self.awaited_since.filter(|_| !self.has_wait_expired)?;
                 Some(since.plus_ms(self.registration.deadline_ms))
             }
-            Attendance::Waiting | Attendance::Validating => {
+            ApplicationStatus::Joining | ApplicationStatus::Validating => {
                 self.calls.front().map(|_| self.since.plus_ms(self.allowed_ms()))
             }
         }
@@ -114,11 +114,11 @@ impl Application {
 
 impl Applications {
     pub(super) fn new(required: Vec<(String, RequiredData)>) -> Self {
-        let unseen = required.iter().map(|(name, _)| name.clone()).collect();
+        let not_yet_attached = required.iter().map(|(name, _)| name.clone()).collect();
         let required: BTreeMap<u32, _> = (FIRST_APPLICATION..).zip(required).collect();
         let last = required.keys().next_back();
         let next_number = last.map_or(FIRST_APPLICATION, |last| last.saturating_add(1));
-        Self { required, attached: BTreeMap::new(), next_number, unseen }
+        Self { required, attached: BTreeMap::new(), next_number, not_yet_attached }
     }
 
     /// Returns the earliest deadline of an application.
@@ -128,7 +128,8 @@ impl Applications {
 
     /// Returns the applications for whose vote a change waits, each with its oldest call.
     pub(super) fn awaited(&self) -> impl Iterator<Item = (&str, CallId)> {
-        let validating = self.attached.values().filter(|it| it.presence == Attendance::Validating);
+        let validating =
+            self.attached.values().filter(|it| it.status == ApplicationStatus::Validating);
         validating.filter_map(|it| Some((&*it.registration.name, *it.calls.front()?)))
     }
 
@@ -143,7 +144,7 @@ impl Applications {
     pub(super) fn missing(&self) -> impl Iterator<Item = &(String, RequiredData)> {
         self.required.values().filter(|(name, _)| {
             let mut validating =
-                self.attached.values().filter(|it| it.presence == Attendance::Validating);
+                self.attached.values().filter(|it| it.status == ApplicationStatus::Validating);
             !validating.any(|it| it.registration.name == *name)
         })
     }
@@ -154,7 +155,7 @@ impl Applications {
         let mut is_awaited = false;
         for (number, it) in &mut self.attached {
             let Attached { name, is_on_trial: has_other_models, .. } = &it.registration;
-            if it.presence != Attendance::Standby || it.is_given_up || *has_other_models {
+            if it.status != ApplicationStatus::Standby || it.has_wait_expired || *has_other_models {
                 continue;
             }
 
@@ -170,7 +171,7 @@ impl Applications {
 
     pub(super) fn has_other_models(&self, name: &str) -> bool {
         let mut all = self.attached.values();
-        all.any(|it| it.registration.name == name && it.presence == Attendance::OtherModels)
+        all.any(|it| it.registration.name == name && it.status == ApplicationStatus::OtherModels)
     }
 
     /// Gives the applications their whole deadline again, because this member does not lead.
@@ -179,8 +180,8 @@ impl Applications {
     }
 
     pub(super) fn end_standby(&mut self, connection: ParticipantId) {
-        if let Some(it) = self.connected_as(connection) {
-            it.presence = Attendance::Waiting;
+        if let Some(it) = self.by_connection(connection) {
+            it.status = ApplicationStatus::Joining;
             it.end_wait();
         }
     }
@@ -196,7 +197,7 @@ impl Applications {
     pub(super) fn validating_among(&self, numbers: &[u32]) -> impl Iterator<Item = String> {
         let attached = numbers.iter().filter_map(|number| self.attached.get(number));
         attached
-            .filter(|it| it.presence == Attendance::Validating)
+            .filter(|it| it.status == ApplicationStatus::Validating)
             .map(|it| it.registration.name.clone())
     }
 
@@ -216,14 +217,14 @@ impl Applications {
         it.is_quick = now.monotonic.ms_since(it.since) <= VALIDATOR_QUICK_MS
             && (it.is_quick || awaited == Some(call));
         it.since = now.monotonic;
-        if it.presence == Attendance::Late {
-            it.presence = Attendance::Waiting;
+        if it.status == ApplicationStatus::TimedOut {
+            it.status = ApplicationStatus::Joining;
         }
     }
 
-    fn connected_as(&mut self, connection: ParticipantId) -> Option<&mut Application> {
+    fn by_connection(&mut self, connection: ParticipantId) -> Option<&mut Application> {
         let mut all = self.attached.values_mut();
-        all.find(|it| it.connection == connection && it.presence != Attendance::Gone)
+        all.find(|it| it.connection == connection && it.status != ApplicationStatus::Disconnected)
     }
 
     /// Adds an application. It keeps its number if it comes back with the same registration.
@@ -233,25 +234,25 @@ impl Applications {
         self.next_number = self.next_number.max(number.saturating_add(1));
         self.attached.retain(|_, it| it.registration.name != registration.name);
         if self.attached.len() >= PARTICIPANTS_MAX {
-            self.attached.retain(|_, it| it.presence != Attendance::Gone);
+            self.attached.retain(|_, it| it.status != ApplicationStatus::Disconnected);
         }
 
-        let mut presence = Attendance::Waiting;
+        let mut status = ApplicationStatus::Joining;
         if registration.is_active_only {
-            presence = Attendance::Standby;
-            self.unseen.retain(|name| *name != registration.name);
+            status = ApplicationStatus::Standby;
+            self.not_yet_attached.retain(|name| *name != registration.name);
         }
         let (calls, since) = (VecDeque::new(), now.monotonic);
         let application = Application {
             registration,
             connection,
-            presence,
+            status,
             calls,
             since,
             is_quick: false,
             is_applying: false,
             awaited_since: None,
-            is_given_up: false,
+            has_wait_expired: false,
             on_probation_since: None,
         };
         self.attached.insert(number, application);
@@ -265,23 +266,25 @@ impl MemberRole {
         let is_ready = |name: &String| {
             let mut named =
                 applications.attached.values().filter(|it| it.registration.name == *name);
-            named.any(|it| matches!(it.presence, Attendance::Standby | Attendance::OtherModels))
+            named.any(|it| {
+                matches!(it.status, ApplicationStatus::Standby | ApplicationStatus::OtherModels)
+            })
         };
         applications.missing().any(|(name, _)| !is_ready(name))
     }
 
     /// Takes an application out of the votes, because this member is no longer active.
-    pub(super) fn stand_by(&mut self, ctx: &mut AgentContext, connection: ParticipantId) {
+    pub(super) fn set_standby(&mut self, ctx: &mut AgentContext, connection: ParticipantId) {
         let mut all = self.participants.applications.attached.iter_mut();
         let Some((&number, it)) = all.find(|(_, it)| it.connection == connection) else { return };
 
-        it.presence = Attendance::Standby;
+        it.status = ApplicationStatus::Standby;
         it.calls.clear();
         self.withdraw_all(ctx, |request| request.validators.contains(&number));
     }
 
     /// Adds an application, in place of an earlier connection with its name.
-    pub(in crate::agent) fn application_came(
+    pub(in crate::agent) fn on_application_attached(
         &mut self,
         ctx: &mut AgentContext,
         connection: ParticipantId,
@@ -294,51 +297,48 @@ impl MemberRole {
     }
 
     /// Handles the end of the connection of an application.
-    pub(in crate::agent) fn application_left(
+    pub(in crate::agent) fn on_application_disconnected(
         &mut self,
         ctx: &mut AgentContext,
         connection: ParticipantId,
     ) {
-        self.active_only_left(connection);
+        self.on_active_only_disconnected(connection);
         self.disconnect(ctx, |known| known.connection == connection);
     }
 
     /// Notes that an application is busy with a commit, so that its votes have to wait.
-    pub(in crate::agent) fn application_applies(&mut self, connection: ParticipantId) {
-        if let Some(it) = self.participants.applications.connected_as(connection) {
+    pub(in crate::agent) fn on_application_applying(&mut self, connection: ParticipantId) {
+        if let Some(it) = self.participants.applications.by_connection(connection) {
             it.is_applying = true;
         }
     }
 
     /// Notes that an application has answered a change.
-    pub(in crate::agent) fn application_has_proved(&mut self, connection: ParticipantId) {
-        if let Some(application) = self.participants.applications.connected_as(connection) {
+    pub(in crate::agent) fn end_probation(&mut self, connection: ParticipantId) {
+        if let Some(application) = self.participants.applications.by_connection(connection) {
             application.on_probation_since = None;
         }
     }
 
     /// Begins the time for the vote that has waited for this commit.
-    pub(in crate::agent) fn application_has_applied(
-        &mut self,
-        now: Now,
-        connection: ParticipantId,
-    ) {
-        if let Some(it) = self.participants.applications.connected_as(connection) {
+    pub(in crate::agent) fn on_application_applied(&mut self, now: Now, connection: ParticipantId) {
+        if let Some(it) = self.participants.applications.by_connection(connection) {
             it.is_applying = false;
             it.since = now.monotonic;
         }
     }
 
-    fn disconnect(&mut self, ctx: &mut AgentContext, is_it: impl Fn(&Application) -> bool) {
+    fn disconnect(&mut self, ctx: &mut AgentContext, is_match: impl Fn(&Application) -> bool) {
         let mut all = self.participants.applications.attached.iter_mut();
-        let Some((&number, it)) = all.find(|(_, it)| it.presence != Attendance::Gone && is_it(it))
+        let Some((&number, it)) =
+            all.find(|(_, it)| it.status != ApplicationStatus::Disconnected && is_match(it))
         else {
             return;
         };
-        (it.presence, it.since) = (Attendance::Gone, ctx.now.monotonic);
+        (it.status, it.since) = (ApplicationStatus::Disconnected, ctx.now.monotonic);
         it.calls.clear();
         if ctx.rules.hold(Rule::DeadIsNo) {
-            self.refuse_for(ctx, number, "it disconnected before it answered");
+            self.refuse_on_behalf_of(ctx, number, "it disconnected before it answered");
         } else {
             self.participants.forget_calls_to(number);
         }
@@ -346,29 +346,34 @@ impl MemberRole {
 
     /// Lets the applications vote whose registration is applied, unless a vote that concerns them
     /// has begun without them (PROTOCOL M7).
-    pub(super) fn admit_newcomers(&mut self, ctx: &mut AgentContext) {
+    pub(super) fn admit_joining_applications(&mut self, ctx: &mut AgentContext) {
         let participants = &self.participants;
         let waits = |number: u32| {
-            !is_in_log(ctx, number)
+            !is_registered(ctx, number)
                 || !ctx.is_logged_validator(participants.name_of(number))
-                || participants.has_begun_with(number) && ctx.rules.hold(Rule::NewcomersWait)
+                || participants.has_started_validation(number)
+                    && ctx.rules.hold(Rule::NewcomersWait)
         };
         let all = participants.applications.attached.iter();
         let admitted: Vec<u32> = all
             .filter(|(number, it)| {
-                it.presence == Attendance::Waiting && !(it.is_validator() && waits(**number))
+                it.status == ApplicationStatus::Joining && !(it.is_validator() && waits(**number))
             })
             .map(|(number, _)| *number)
             .collect();
         for number in admitted {
-            let Applications { attached, unseen, .. } = &mut self.participants.applications;
+            let Applications { attached, not_yet_attached, .. } =
+                &mut self.participants.applications;
             let Some(it) = attached.get_mut(&number) else {
                 unreachable!("an admitted application is attached")
             };
-            unseen.retain(|name| *name != it.registration.name);
+            not_yet_attached.retain(|name| *name != it.registration.name);
             let has_other_models = it.registration.is_on_trial;
-            it.presence =
-                if has_other_models { Attendance::OtherModels } else { Attendance::Validating };
+            it.status = if has_other_models {
+                ApplicationStatus::OtherModels
+            } else {
+                ApplicationStatus::Validating
+            };
             it.on_probation_since = Some(ctx.now.monotonic);
             ctx.view_is_stale = true;
             ctx.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Validating });
@@ -379,7 +384,7 @@ impl MemberRole {
     }
 
     /// Handles applications that have missed a deadline, or have been gone for long.
-    pub(super) fn application_deadlines(&mut self, ctx: &mut AgentContext) {
+    pub(super) fn expire_applications(&mut self, ctx: &mut AgentContext) {
         let now = ctx.now.monotonic;
         let is_due = |it: &Application| it.deadline().is_some_and(|due| now >= due);
         loop {
@@ -388,15 +393,15 @@ impl MemberRole {
                 return;
             };
             if let Some(&of) = it.calls.front() {
-                it.presence = Attendance::Late;
+                it.status = ApplicationStatus::TimedOut;
                 let reason = format!("it did not answer within {} ms", it.allowed_ms());
                 let call =
                     HookCall { participant: it.connection, call: Hook::Late { call_id: of } };
                 ctx.effects.hooks.push(call);
                 ctx.report_validator(&it.registration.name, false);
-                self.refuse_for(ctx, number, &reason);
-            } else if it.presence == Attendance::Standby {
-                it.is_given_up = true;
+                self.refuse_on_behalf_of(ctx, number, &reason);
+            } else if it.status == ApplicationStatus::Standby {
+                it.has_wait_expired = true;
                 ctx.report_validator(&it.registration.name, false);
             } else {
                 attached.remove(&number);
@@ -407,7 +412,7 @@ impl MemberRole {
 }
 
 /// Returns whether the applied log lists this number for this boot.
-pub(super) fn is_in_log(ctx: &AgentContext, number: u32) -> bool {
+pub(super) fn is_registered(ctx: &AgentContext, number: u32) -> bool {
     ctx.state.member(ctx.parameters.incarnation).is_some_and(|record| {
         record.boot == ctx.parameters.boot
             && record.participants.iter().any(|participant| participant.number == number)

@@ -2,13 +2,13 @@
 
 use crate::agent::evaluated::{DecodedEntry, PrecomputedResult};
 use crate::agent::member::MemberRole;
-use crate::agent::member::feed::feed;
-use crate::agent::member::start::unreadable;
+use crate::agent::member::feed::append_to_feed;
+use crate::agent::member::start::unreadable_entry_error;
 use crate::agent::surroundings::AgentContext;
 use crate::raft::SnapshotMeta;
 use crate::replication::apply::{Applied, Effect, Knowledge, Position, apply};
 use crate::replication::entry::{Body, Entry};
-use quorate_model::api::hook::Proposed;
+use quorate_model::api::hook::ProposedChange;
 use quorate_model::base::ids::{LogIndex, Revision};
 use quorate_model::datastore::running::Running;
 use quorate_model::yang::tree::Tree;
@@ -28,17 +28,17 @@ impl MemberRole {
         ctx: &mut AgentContext,
         meta: &SnapshotMeta,
     ) -> Option<Revision> {
-        let received = self.incoming.take_if(|received| received.meta == *meta)?;
+        let received = self.incoming_snapshot.take_if(|received| received.meta == *meta)?;
         let previous = std::mem::replace(&mut ctx.state, received.state);
         ctx.track_level_raise(&previous);
         ctx.previews.clear();
-        feed(ctx, meta.position.index, None);
+        append_to_feed(ctx, meta.position.index, None);
         self.end_divergence(ctx);
         ctx.applied = meta.position.index;
         self.last_snapshot_index = meta.position.index;
         ctx.applied_term = meta.position.term;
         ctx.node.advance_applied(meta.position.index);
-        self.end_prepared_before(ctx, meta.position.term);
+        self.abort_prepared_before(ctx, meta.position.term);
         ctx.info.snapshot_index = meta.position.index;
         ctx.info.join_progress = None;
         ctx.info.headroom = Default::default();
@@ -50,7 +50,7 @@ impl MemberRole {
                 ctx.peers.forget_peer(ctx.now, member.incarnation);
             }
         }
-        ctx.peers.members_changed(&mut ctx.core, &mut ctx.pair);
+        ctx.peers.on_members_changed(&mut ctx.core, &mut ctx.pair);
         Some(previous.revision)
     }
 
@@ -63,7 +63,7 @@ impl MemberRole {
         bytes: &[u8],
         mut read: Option<DecodedEntry>,
     ) -> Option<AppliedEntry> {
-        let is_settled = self.settled.is_some();
+        let has_majority_digest = self.majority_digest.is_some();
         let known = ctx.head.take_in_flight(position).or_else(|| ctx.previews.take(position));
         let (entry, state, applied) = match known {
             Some(ours) => {
@@ -71,12 +71,12 @@ impl MemberRole {
                 (ours.entry, ours.state, ours.applied)
             }
             None => {
-                let result = read.as_mut().and_then(|read| result_of(ctx, read));
+                let result = read.as_mut().and_then(|read| precomputed_result(ctx, read));
                 let entry = read.map_or_else(|| Entry::decode(bytes), |read| Ok(read.entry));
                 let entry = match entry {
                     Ok(entry) => entry,
                     Err(error) => {
-                        stop(ctx, position.index, &error.to_string());
+                        stop_at_entry(ctx, position.index, &error.to_string());
                         return None;
                     }
                 };
@@ -85,7 +85,7 @@ impl MemberRole {
                 let knowledge = Knowledge {
                     schema: &ctx.schema,
                     result: result.as_ref(),
-                    settled: self.settled.take(),
+                    settled: self.majority_digest.take(),
                     rules: ctx.rules,
                 };
                 let (state, applied) = apply(&ctx.state, position, &entry, knowledge);
@@ -93,37 +93,46 @@ impl MemberRole {
             }
         };
         let before = std::mem::replace(&mut ctx.state, state);
-        feed(ctx, position.index, Some((&before, &entry.body, bytes.len())));
+        append_to_feed(ctx, position.index, Some((&before, &entry.body, bytes.len())));
         match applied {
             Applied::Done(effect) => {
                 ctx.track_candidate_losses(&before, &entry.body);
                 return Some(AppliedEntry { entry, effect: Some(effect) });
             }
             Applied::Void | Applied::Known => return Some(AppliedEntry { entry, effect: None }),
-            Applied::Diverged { expected, found } if ctx.peers.alone => {
+            Applied::Diverged { expected, found } if ctx.peers.is_alone => {
                 let why = format!("it states the digest {expected}, but the data have {found}");
-                stop(ctx, position.index, &why);
+                stop_at_entry(ctx, position.index, &why);
             }
-            Applied::Diverged { expected, .. } if is_foreign(ctx, &entry) => {
+            Applied::Diverged { expected, .. } if needs_other_models(ctx, &entry) => {
                 let reason = format!("its digest {expected} is computed with those models");
                 self.on_unknown_models(ctx, position.index, &reason);
             }
             Applied::Diverged { expected, found } => {
                 self.diverge(ctx, position.index, expected, found);
             }
-            Applied::Unreadable(reason) if !ctx.peers.alone && is_foreign(ctx, &entry) => {
+            Applied::Unreadable(reason)
+                if !ctx.peers.is_alone && needs_other_models(ctx, &entry) =>
+            {
                 self.on_unknown_models(ctx, position.index, &reason);
             }
-            Applied::Unreadable(reason) if is_foreign(ctx, &entry) => {
-                ctx.halt(unreadable(position.index, &reason));
+            Applied::Unreadable(reason) if needs_other_models(ctx, &entry) => {
+                ctx.halt(unreadable_entry_error(position.index, &reason));
             }
-            Applied::Unreadable(reason) => match (&entry.body, ctx.peers.alone || is_settled) {
-                // Digests are cached, so a damaged value can pass the check of the digest.
-                (Body::Decision(decision), false) => {
-                    self.diverge(ctx, position.index, decision.result_digest, decision.base_digest);
+            Applied::Unreadable(reason) => {
+                match (&entry.body, ctx.peers.is_alone || has_majority_digest) {
+                    // Digests are cached, so a damaged value can pass the check of the digest.
+                    (Body::Decision(decision), false) => {
+                        self.diverge(
+                            ctx,
+                            position.index,
+                            decision.result_digest,
+                            decision.base_digest,
+                        );
+                    }
+                    _ => stop_at_entry(ctx, position.index, &reason),
                 }
-                _ => stop(ctx, position.index, &reason),
-            },
+            }
         }
         None
     }
@@ -132,9 +141,9 @@ impl MemberRole {
     pub(super) fn validated_result(&self, ctx: &AgentContext, body: &Body) -> Option<Tree> {
         let Body::Decision(decision) = body else { return None };
         let after = self.participants.validated_running(decision.request.txid)?;
-        let fits = ctx.state.previous_schema.is_none()
+        let is_match = ctx.state.previous_schema.is_none()
             && after.digest(&ctx.schema) == decision.result_digest;
-        fits.then(|| after.view(decision.member()))
+        is_match.then(|| after.view(decision.member()))
     }
 
     /// Tells the participants about the revision that an entry has made.
@@ -148,7 +157,7 @@ impl MemberRole {
         ctx.core.info.headroom.record_change(&ctx.core.state);
         ctx.info.replaced_bytes += ctx.state.kept.newest().map_or(0, |kept| kept.weight());
         let (user, session) = author(body);
-        let change = Proposed {
+        let change = ProposedChange {
             before: before.view(ctx.own_name()),
             after: self.with_provisional(ctx, ctx.own_view()),
             is_provisional: false,
@@ -162,7 +171,7 @@ impl MemberRole {
 
 /// Returns the view that a long entry leads to, if the entry was already applied to the same
 /// data when it arrived.
-fn result_of(ctx: &mut AgentContext, read: &mut DecodedEntry) -> Option<Tree> {
+fn precomputed_result(ctx: &mut AgentContext, read: &mut DecodedEntry) -> Option<Tree> {
     let PrecomputedResult { before, after, index } = read.precomputed.take()?;
     if ctx.state.running.digest(&ctx.schema) != before {
         return None;
@@ -175,7 +184,7 @@ fn result_of(ctx: &mut AgentContext, read: &mut DecodedEntry) -> Option<Tree> {
 }
 
 /// Returns whether the entry was made under YANG modules that this node does not have.
-fn is_foreign(ctx: &AgentContext, entry: &Entry) -> bool {
+fn needs_other_models(ctx: &AgentContext, entry: &Entry) -> bool {
     let own = ctx.schema.schema_id;
     let begins = matches!(entry.body, Body::Schema { schema_id, .. } if schema_id != own);
     begins || ctx.state.previous_schema.is_none() && ctx.state.schema_id != own
@@ -183,7 +192,7 @@ fn is_foreign(ctx: &AgentContext, entry: &Entry) -> bool {
 
 /// Ends this node because it cannot apply the entry at `index`. This entry and all later ones
 /// stay in the log unchanged.
-fn stop(ctx: &mut AgentContext, index: LogIndex, why: &str) {
+fn stop_at_entry(ctx: &mut AgentContext, index: LogIndex, why: &str) {
     ctx.halt(format!("log entry {index} cannot be applied: {why}"));
 }
 

@@ -19,7 +19,7 @@ impl MemberRole {
         request: &ValidationRequest,
     ) -> bool {
         let policy = request.scope.policy;
-        if !self.unseen_applications().contains(name) || !allows_stand_ins(ctx, policy) {
+        if !self.unattached_applications().contains(name) || !allows_substitutes(ctx, policy) {
             return false;
         }
 
@@ -33,7 +33,7 @@ impl MemberRole {
     pub(super) fn is_new_learner_without(&self, ctx: &AgentContext, name: &String) -> bool {
         ctx.parameters.seeds.count > 0
             && ctx.state.role_of(ctx.parameters.incarnation).stays_learner
-            && self.unseen_applications().contains(name)
+            && self.unattached_applications().contains(name)
     }
 
     /// Returns the required applications whose absence blocks no change of shared data.
@@ -44,12 +44,12 @@ impl MemberRole {
     ) -> Vec<String> {
         let is_excused = |name: &&String| {
             self.is_new_learner_without(ctx, name)
-                || allows_stand_ins(ctx, ctx.state.policy) && runs_elsewhere(ctx, reports, name)
+                || allows_substitutes(ctx, ctx.state.policy) && runs_elsewhere(ctx, reports, name)
         };
         let required = self.participants.applications.required.values().map(|(name, _)| name);
         let standby =
             required.filter(|name| !ctx.node.is_leader() && self.is_active_only(ctx, name));
-        self.unseen_applications().iter().filter(is_excused).chain(standby).cloned().collect()
+        self.unattached_applications().iter().filter(is_excused).chain(standby).cloned().collect()
     }
 
     /// Returns the required applications because of which clients should use another member.
@@ -58,20 +58,22 @@ impl MemberRole {
         ctx: &AgentContext,
         reports: &KnownReports,
     ) -> Vec<String> {
-        self.unseen_applications()
+        self.unattached_applications()
             .iter()
             .filter(|name| runs_elsewhere(ctx, reports, name))
             .cloned()
             .collect()
     }
 
-    fn unseen_applications(&self) -> &[String] {
-        &self.participants.applications.unseen
+    fn unattached_applications(&self) -> &[String] {
+        &self.participants.applications.not_yet_attached
     }
 }
 
-fn allows_stand_ins(ctx: &AgentContext, policy: Policy) -> bool {
-    policy != Policy::FullySynchronous && !ctx.peers.alone && ctx.rules.hold(Rule::StartersAbstain)
+fn allows_substitutes(ctx: &AgentContext, policy: Policy) -> bool {
+    policy != Policy::FullySynchronous
+        && !ctx.peers.is_alone
+        && ctx.rules.hold(Rule::StartersAbstain)
 }
 
 /// The reports can be late, so no vote depends on this.

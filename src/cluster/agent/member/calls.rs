@@ -6,9 +6,9 @@
 
 use crate::agent::fault::{APPLICATION_AWAITS_MODELS, APPLICATION_AWAY, release_advice};
 use crate::agent::member::MemberRole;
-use crate::agent::member::applications::{Attendance, is_in_log};
+use crate::agent::member::applications::{ApplicationStatus, is_registered};
 use crate::agent::member::participants::{
-    Answering, CallKind, OpenCall, Pace, Participants, SlotId, ValidationStage,
+    CallKind, OpenCall, Pace, Participants, SlotId, Validation, ValidationStage,
 };
 use crate::agent::member::questions::send_verdict;
 use crate::agent::notice::RoleEvent;
@@ -16,17 +16,17 @@ use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, VALIDATOR_QUICK_MS};
 use crate::replication::message::{DetailedRefusal, PrepareKind, Verdict};
 use crate::rules::Rule;
-use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, Proposed};
+use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, ProposedChange};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Now;
 use std::collections::VecDeque;
 
 impl Participants {
     /// Returns the calls for a question, in their order.
-    fn calls_for(&self, answering: &Answering) -> VecDeque<(CallKind, u32)> {
-        let prepare_kind = answering.request.kind;
+    fn calls_for(&self, validation: &Validation) -> VecDeque<(CallKind, u32)> {
+        let prepare_kind = validation.request.kind;
         let mut calls = Vec::new();
-        for &validator in &answering.validators {
+        for &validator in &validation.validators {
             let application = self.applications.attached.get(&validator).map(|it| &it.registration);
             let application = application.map(|it| (it.priority, it.validates, it.prepares));
             let linked = || self.linked(validator).map(|it| (it.priority, true, true));
@@ -51,16 +51,17 @@ impl Participants {
 
     /// Returns whether the next call for a question, or its answer if no call is left, must wait
     /// for the question below it.
-    fn waits_for_below(&self, answering: &Answering) -> bool {
-        let below = self.below(answering).filter(|below| below.progress != ValidationStage::Agreed);
-        let Some(below) = below else { return false };
-        answering.queued_calls.front().is_none_or(|call| {
+    fn waits_for_parent(&self, validation: &Validation) -> bool {
+        let parent =
+            self.parent_of(validation).filter(|parent| parent.stage != ValidationStage::Accepted);
+        let Some(parent) = parent else { return false };
+        validation.queued_calls.front().is_none_or(|call| {
             // Calls for later changes must not delay the first change beyond the leader's timeout.
             let application = self.applications.attached.get(&call.1);
             let is_slow =
-                |presence, is_quick: bool| presence == Attendance::Validating && !is_quick;
-            below.queued_calls.contains(call)
-                || application.is_some_and(|it| is_slow(it.presence, it.is_quick))
+                |presence, is_quick: bool| presence == ApplicationStatus::Validating && !is_quick;
+            parent.queued_calls.contains(call)
+                || application.is_some_and(|it| is_slow(it.status, it.is_quick))
                 || self.linked(call.1).is_some()
                     && !self.paces.get(&call.1).is_some_and(|it| it.is_quick)
         })
@@ -78,46 +79,46 @@ impl Participants {
 impl MemberRole {
     /// Makes all calls that are due, and answers the questions for which none is left.
     pub(in crate::agent) fn advance_validations(&mut self, ctx: &mut AgentContext) {
-        self.admit_newcomers(ctx);
-        let all = self.participants.answering.iter();
+        self.admit_joining_applications(ctx);
+        let all = self.participants.validations.iter();
         let idle =
-            all.filter(|(_, it)| it.progress != ValidationStage::Agreed && it.open_call.is_none());
+            all.filter(|(_, it)| it.stage != ValidationStage::Accepted && it.open_call.is_none());
         let idle: Vec<SlotId> = idle.map(|(slot, _)| *slot).collect();
-        let count = self.participants.answering.len();
+        let count = self.participants.validations.len();
         for slot in idle {
-            while self.take_step(ctx, slot) {}
+            while self.step_validation(ctx, slot) {}
         }
-        if self.participants.answering.len() < count {
+        if self.participants.validations.len() < count {
             // A voter may have waited for the end of these questions.
             self.advance_validations(ctx);
         }
     }
 
     /// Takes the next step for a question. Returns whether another one may follow at once.
-    fn take_step(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
+    fn step_validation(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
         let participants = &self.participants;
-        let Some(answering) = participants.answering.get(&slot) else { return false };
-        if answering.progress == ValidationStage::NotBegun {
-            return self.may_begin(ctx, answering)
+        let Some(validation) = participants.validations.get(&slot) else { return false };
+        if validation.stage == ValidationStage::NotStarted {
+            return self.may_begin(ctx, validation)
                 && !self.awaits_activation(ctx, slot)
                 && self.begin_calls(ctx, slot);
         }
-        if participants.waits_for_below(answering) {
+        if participants.waits_for_parent(validation) {
             return false;
         }
-        let Some(answering) = self.participants.answering.get_mut(&slot) else {
+        let Some(validation) = self.participants.validations.get_mut(&slot) else {
             unreachable!("the question was just read")
         };
-        if let Some((kind, validator)) = answering.queued_calls.pop_front() {
+        if let Some((kind, validator)) = validation.queued_calls.pop_front() {
             return !self.call_validator(ctx, slot, kind, validator)
                 && !self.refuse_for_missing(ctx, slot);
         }
-        answering.progress = ValidationStage::Agreed;
-        answering.until = ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS);
-        let (leader, request) = (answering.leader, answering.request.id());
-        let verdict = answering.agreement(ctx);
+        validation.stage = ValidationStage::Accepted;
+        validation.lease_end = ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS);
+        let (leader, request) = (validation.leader, validation.request.id());
+        let verdict = validation.accept_verdict(ctx);
         if request.kind != PrepareKind::Prepare {
-            self.participants.answering.remove(&slot);
+            self.participants.validations.remove(&slot);
         }
         send_verdict(ctx, leader, request, verdict);
         false
@@ -125,12 +126,12 @@ impl MemberRole {
 
     /// Returns false if a voter is about to take part. A linked one starts, or the log says soon
     /// that it is starting. An application waits for the end of earlier votes.
-    fn may_begin(&self, ctx: &AgentContext, answering: &Answering) -> bool {
+    fn may_begin(&self, ctx: &AgentContext, validation: &Validation) -> bool {
         let participants = &self.participants;
-        let comes = |validator: &u32| match participants.applications.attached.get(validator) {
+        let is_joining = |validator: &u32| match participants.applications.attached.get(validator) {
             Some(it) => {
-                it.presence == Attendance::Waiting
-                    && is_in_log(ctx, *validator)
+                it.status == ApplicationStatus::Joining
+                    && is_registered(ctx, *validator)
                     && ctx.is_logged_validator(&it.registration.name)
             }
             None => {
@@ -138,14 +139,14 @@ impl MemberRole {
             }
         };
         participants
-            .below(answering)
-            .is_none_or(|below| below.progress != ValidationStage::NotBegun)
-            && !answering.validators.iter().any(comes)
+            .parent_of(validation)
+            .is_none_or(|parent| parent.stage != ValidationStage::NotStarted)
+            && !validation.validators.iter().any(is_joining)
     }
 
     fn awaits_activation(&mut self, ctx: &AgentContext, slot: SlotId) -> bool {
-        let Participants { answering, applications, .. } = &mut self.participants;
-        answering.get(&slot).is_some_and(|it| {
+        let Participants { validations, applications, .. } = &mut self.participants;
+        validations.get(&slot).is_some_and(|it| {
             it.leader == ctx.parameters.incarnation
                 && applications.await_standby(ctx.now, &it.validators)
         })
@@ -154,16 +155,16 @@ impl MemberRole {
     /// Returns false if the change is refused at once.
     fn begin_calls(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
         let participants = &mut self.participants;
-        let calls = participants.answering.get(&slot).map(|it| participants.calls_for(it));
-        if let Some((answering, calls)) = participants.answering.get_mut(&slot).zip(calls) {
-            (answering.progress, answering.queued_calls) = (ValidationStage::Calling, calls);
+        let calls = participants.validations.get(&slot).map(|it| participants.calls_for(it));
+        if let Some((validation, calls)) = participants.validations.get_mut(&slot).zip(calls) {
+            (validation.stage, validation.queued_calls) = (ValidationStage::Calling, calls);
             let applications = &participants.applications;
-            answering.required_validators.present =
-                applications.present_among(&answering.validators);
-            answering
+            validation.required_validators.present =
+                applications.present_among(&validation.validators);
+            validation
                 .required_validators
                 .present
-                .extend(applications.validating_among(&answering.validators));
+                .extend(applications.validating_among(&validation.validators));
         }
         !self.refuse_for_missing(ctx, slot)
     }
@@ -172,10 +173,10 @@ impl MemberRole {
     /// initial configuration and startup, which have no session, need none.
     fn refuse_for_missing(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
         let participants = &self.participants;
-        let Some(Answering { request, leader, .. }) = participants.answering.get(&slot) else {
+        let Some(Validation { request, leader, .. }) = participants.validations.get(&slot) else {
             unreachable!("only open questions are refused")
         };
-        let is_first = ctx.state.revision == Revision(0) || ctx.peers.alone && !ctx.is_serving;
+        let is_first = ctx.state.revision == Revision(0) || ctx.peers.is_alone && !ctx.is_serving;
         if is_first && request.session.is_none() || !ctx.rules.hold(Rule::RequiredBlocks) {
             return false;
         }
@@ -204,8 +205,8 @@ impl MemberRole {
             starting.push(name.clone());
         }
 
-        if let Some(answering) = self.participants.answering.get_mut(&slot) {
-            answering.required_validators.starting.extend(starting);
+        if let Some(validation) = self.participants.validations.get_mut(&slot) {
+            validation.required_validators.starting.extend(starting);
         }
         false
     }
@@ -218,32 +219,32 @@ impl MemberRole {
         kind: CallKind,
         validator: u32,
     ) -> bool {
-        if self.skips_released(ctx, slot, validator) {
+        if self.should_skip_released(ctx, slot, validator) {
             return false;
         }
 
         let participants = &mut self.participants;
-        let id = participants.next_call();
+        let id = participants.next_call_id();
         let linked = participants.linked(validator).map(|it| it.id);
         let participant = match participants.applications.attached.get_mut(&validator) {
-            Some(application) if application.presence == Attendance::Validating => {
-                application.called(ctx.now, id);
+            Some(application) if application.status == ApplicationStatus::Validating => {
+                application.record_call(ctx.now, id);
                 Some(application.connection)
             }
             Some(_) | None => linked,
         };
-        let Some(answering) = participants.answering.get_mut(&slot) else {
+        let Some(validation) = participants.validations.get_mut(&slot) else {
             unreachable!("voters are called only for open questions")
         };
         let Some(participant) = participant else {
             if let Some(gone) = participants.applications.attached.get(&validator) {
-                answering.required_validators.present.remove(&gone.registration.name);
+                validation.required_validators.present.remove(&gone.registration.name);
             }
             return false;
         };
-        let request = &answering.request;
+        let request = &validation.request;
         let origin = ctx.state.member(request.scope.txid.incarnation);
-        let change = Proposed {
+        let change = ProposedChange {
             before: request.before.clone(),
             after: request.after.clone(),
             user: request.user.clone(),
@@ -255,32 +256,32 @@ impl MemberRole {
             CallKind::Rewrite => Hook::Rewrite { id, change },
             CallKind::Validate => Hook::Validate { id, change },
             CallKind::Prepare => {
-                answering.prepared.push((participant, id));
+                validation.prepared.push((participant, id));
                 Hook::Prepare { id, change }
             }
         };
-        answering.open_call = Some(OpenCall { id, validator, made_at: ctx.now.monotonic });
+        validation.open_call = Some(OpenCall { id, validator, made_at: ctx.now.monotonic });
         ctx.effects.hooks.push(HookCall { participant, call });
         true
     }
 
     /// Handles the answer of a participant.
-    pub(in crate::agent) fn participant_answered(
+    pub(in crate::agent) fn on_participant_answer(
         &mut self,
         ctx: &mut AgentContext,
         call: CallId,
         answer: HookAnswer,
     ) {
         let participants = &mut self.participants;
-        let answered = participants.answering.iter_mut().find_map(|(slot, answering)| {
-            let open = answering.open_call.take_if(|open| open.id == call)?;
-            answering.until = ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS);
+        let answered = participants.validations.iter_mut().find_map(|(slot, validation)| {
+            let open = validation.open_call.take_if(|open| open.id == call)?;
+            validation.lease_end = ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS);
             Some((*slot, open))
         });
         participants.applications.record_answer(ctx.now, call, answered.map(|_| call));
         if let Some((slot, open @ OpenCall { validator, .. })) = answered {
             participants.record_pace(ctx.now, open);
-            if participants.failures.late_linked.remove(&validator) {
+            if participants.failures.timed_out_linked.remove(&validator) {
                 ctx.role_events.push(RoleEvent::LinkedRecovered);
             }
             let name = || participants.name_of(validator).to_owned();
@@ -311,16 +312,16 @@ impl MemberRole {
 
     /// Handles timeouts. A participant that does not answer in time has refused. If calls for other
     /// changes have used up the time of a question, or if no decision arrives, the member withdraws.
-    pub(in crate::agent) fn participant_deadline(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn expire_calls(&mut self, ctx: &mut AgentContext) {
         let now = ctx.now.monotonic;
         let is_due = |deadline: Option<_>| deadline.is_some_and(|due| now >= due);
         if !is_due(self.participants.deadline()) {
             return;
         }
-        self.application_deadlines(ctx);
+        self.expire_applications(ctx);
         loop {
             let participants = &self.participants;
-            let mut all = participants.answering.iter();
+            let mut all = participants.validations.iter();
             let Some((&slot, due)) = all.find(|(_, it)| is_due(participants.deadline_of(it)))
             else {
                 return self.advance_validations(ctx);
@@ -331,8 +332,8 @@ impl MemberRole {
                 {
                     let waited = participants.linked(validator).map_or(0, |it| it.deadline_ms);
                     self.participants.paces.remove(&validator);
-                    self.participants.failures.late_linked.insert(validator);
-                    self.refuse_for(
+                    self.participants.failures.timed_out_linked.insert(validator);
+                    self.refuse_on_behalf_of(
                         ctx,
                         validator,
                         &format!("it did not answer within {waited} ms"),
@@ -344,7 +345,12 @@ impl MemberRole {
     }
 
     /// Refuses the changes that wait for an answer of this voter, in its name, unless it is released.
-    pub(super) fn refuse_for(&mut self, ctx: &mut AgentContext, validator: u32, reason: &str) {
+    pub(super) fn refuse_on_behalf_of(
+        &mut self,
+        ctx: &mut AgentContext,
+        validator: u32,
+        reason: &str,
+    ) {
         if ctx.is_released_here(self.participants.name_of(validator)) {
             return self.retry_without_released(ctx, validator);
         }
@@ -355,8 +361,9 @@ impl MemberRole {
             reason += &release_advice(&name);
         }
 
-        let waits = |it: &Answering| it.open_call.is_some_and(|call| call.validator == validator);
-        while let Some((&slot, _)) = self.participants.answering.iter().find(|(_, it)| waits(it)) {
+        let waits = |it: &Validation| it.open_call.is_some_and(|call| call.validator == validator);
+        while let Some((&slot, _)) = self.participants.validations.iter().find(|(_, it)| waits(it))
+        {
             let verdict = Verdict::No { participant: name.clone(), reason: reason.clone() };
             self.finish_validation(ctx, slot, verdict);
         }

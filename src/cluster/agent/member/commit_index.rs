@@ -27,13 +27,13 @@ impl MemberRole {
         let is_due =
             |since: Timestamp| is_urgent || ctx.now.monotonic.ms_since(since) >= COMMIT_INDEX_MS;
         if self.commit_index.in_memory_since.is_some_and(is_due) {
-            ctx.effects.committed = self.unwritten_commit_index(ctx);
+            ctx.effects.committed = self.take_unwritten_commit_index(ctx);
         }
     }
 
     /// Returns the commit index if it is only in memory. A node that runs alone writes it, too: if the
     /// newest part of its log is missing at the next start, the commit index shows this.
-    pub(in crate::agent) fn unwritten_commit_index(
+    pub(in crate::agent) fn take_unwritten_commit_index(
         &mut self,
         ctx: &AgentContext,
     ) -> Option<LogPosition> {
@@ -66,7 +66,7 @@ impl MemberRole {
     }
 
     /// Makes the next write of the commit index urgent, because a member was removed.
-    pub(in crate::agent) fn hurry_commit_index(&mut self) {
+    pub(in crate::agent) fn mark_commit_index_urgent(&mut self) {
         self.commit_index.is_urgent = true;
     }
 }

@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 impl MemberRole {
     /// Keeps the entry for later if the others do not know yet that this node was removed. Returns
     /// whether the entry was kept.
-    pub(in crate::agent) fn stays_for_others(
+    pub(in crate::agent) fn hold_if_removed(
         &mut self,
         ctx: &AgentContext,
         committed: &EntryToApply,
@@ -26,33 +26,36 @@ impl MemberRole {
             &committed.entry,
             CommittedEntry::Membership(MembershipChange::Simple { role, .. }) if *role == own
         );
-        let begins =
-            removes_own && ctx.node.is_leader() && !another_voter_has(ctx, committed.index);
-        if !begins && self.departure.is_empty() {
+        let begins = removes_own
+            && ctx.node.is_leader()
+            && !is_applied_by_another_voter(ctx, committed.index);
+        if !begins && self.held_after_removal.is_empty() {
             return false;
         }
-        self.departure.push_back(committed.clone());
+        self.held_after_removal.push_back(committed.clone());
         true
     }
 
     /// Returns the kept entries, to be applied, once another voter has applied the removal. Call it
     /// after each event.
-    pub(in crate::agent) fn take_departure(
+    pub(in crate::agent) fn take_held_after_removal(
         &mut self,
         ctx: &AgentContext,
     ) -> VecDeque<EntryToApply> {
-        let is_known =
-            self.departure.front().is_some_and(|first| another_voter_has(ctx, first.index));
-        if is_known { std::mem::take(&mut self.departure) } else { VecDeque::new() }
+        let is_known = self
+            .held_after_removal
+            .front()
+            .is_some_and(|first| is_applied_by_another_voter(ctx, first.index));
+        if is_known { std::mem::take(&mut self.held_after_removal) } else { VecDeque::new() }
     }
 
     /// Returns true if this node has been removed, and is waiting until another voter knows of it.
     pub(in crate::agent) fn is_departing(&self) -> bool {
-        !self.departure.is_empty()
+        !self.held_after_removal.is_empty()
     }
 }
 
-fn another_voter_has(ctx: &AgentContext, index: LogIndex) -> bool {
+fn is_applied_by_another_voter(ctx: &AgentContext, index: LogIndex) -> bool {
     let voters = ctx.node.conf_state().voters;
     let own = ctx.parameters.incarnation;
     voters.iter().any(|voter| *voter != own && ctx.peers.applied_by(*voter) >= index)

@@ -17,7 +17,7 @@
 use crate::agent::effects::{DivergedData, ToPeer};
 use crate::agent::member::MemberRole;
 use crate::agent::notice::RoleEvent;
-use crate::agent::peers::claims::{Claim, ReceivedDivergence};
+use crate::agent::peers::claims::{DivergenceReport, ReceivedDivergence};
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{DIVERGED_AGAIN_MS, DIVERGED_COUNTS_MS, REBUILD_PAUSE_MS};
 use crate::logging;
@@ -30,11 +30,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The state of a member that has diverged.
 pub(super) struct Divergence {
-    claim: Claim,
+    report: DivergenceReport,
     /// The committed entries that are not applied yet, beginning with the one that differs.
     held: VecDeque<EntryToApply>,
     /// The time of the next report to the other members.
-    say_at: Timestamp,
+    next_report_at: Timestamp,
     /// The modules of this member, if the entry was made under others that it does not have.
     own_schema_id: Option<Digest>,
     /// True if a snapshot may replace the data of this member.
@@ -65,7 +65,7 @@ impl MemberRole {
             found,
             running: ctx.state.view(ctx.parameters.incarnation).clone(),
         });
-        self.hold_from(ctx, Claim { index, found }, None);
+        self.hold_entries_from(ctx, DivergenceReport { index, found }, None);
     }
 
     /// Handles an entry at `index` that was made under YANG modules that this member does not have.
@@ -83,17 +83,22 @@ impl MemberRole {
              If no member has the modules of the entry, start all members with them"
         );
         let found = ctx.state.running.digest(ctx.state.models(&ctx.schema));
-        self.hold_from(ctx, Claim { index, found }, Some(ctx.schema.schema_id));
+        self.hold_entries_from(ctx, DivergenceReport { index, found }, Some(ctx.schema.schema_id));
     }
 
     /// Applies no entries from now on, until a snapshot or the other members have settled the data.
-    fn hold_from(&mut self, ctx: &mut AgentContext, claim: Claim, own_schema_id: Option<Digest>) {
+    fn hold_entries_from(
+        &mut self,
+        ctx: &mut AgentContext,
+        report: DivergenceReport,
+        own_schema_id: Option<Digest>,
+    ) {
         self.abort_prepared(ctx);
-        ctx.role_events.push(RoleEvent::Diverged(claim.index));
+        ctx.role_events.push(RoleEvent::Diverged(report.index));
         self.divergence = Some(Divergence {
-            claim,
+            report,
             held: VecDeque::new(),
-            say_at: ctx.now.monotonic,
+            next_report_at: ctx.now.monotonic,
             own_schema_id,
             may_resync: false,
         });
@@ -107,15 +112,15 @@ impl MemberRole {
         &self,
         ctx: &mut AgentContext,
         from: Incarnation,
-        claim: Claim,
+        report: DivergenceReport,
     ) {
         // A member that repeats the claim of the majority is in service again. Do not treat it as
         // diverged.
-        let is_diverged = self.passed.is_none_or(|(passed, _)| passed != claim);
-        let received = ReceivedDivergence { claim, at: ctx.now.monotonic, is_diverged };
-        let previous = ctx.peers.claims.insert(from, received);
-        if previous.is_none_or(|known| known.claim != claim) {
-            let Claim { index, found } = claim;
+        let is_diverged = self.accepted_divergence.is_none_or(|(accepted, _)| accepted != report);
+        let received = ReceivedDivergence { report, at: ctx.now.monotonic, is_diverged };
+        let previous = ctx.peers.divergence_reports.insert(from, received);
+        if previous.is_none_or(|known| known.report != report) {
+            let DivergenceReport { index, found } = report;
             logging::error!(
                 member = %from,
                 %index,
@@ -126,95 +131,97 @@ impl MemberRole {
     }
 
     /// Tells a diverged member how to go on, if this member knows that.
-    pub(in crate::agent) fn answer_claim(
+    pub(in crate::agent) fn answer_divergence_report(
         &mut self,
         ctx: &mut AgentContext,
         from: Incarnation,
-        claim: Claim,
+        report: DivergenceReport,
     ) {
         if self.divergence.is_none()
-            && let Some((passed, said)) = self.passed
-            && passed == claim
-            && ctx.now.monotonic.ms_since(said) >= DIVERGED_AGAIN_MS / 2
+            && let Some((accepted, reported_at)) = self.accepted_divergence
+            && accepted == report
+            && ctx.now.monotonic.ms_since(reported_at) >= DIVERGED_AGAIN_MS / 2
         {
             // The member does not know yet that others have found the same data. Members with other
             // data may not know it either, so repeat the report to all.
-            self.passed = Some((claim, ctx.now.monotonic));
-            say_claim(ctx, claim);
+            self.accepted_divergence = Some((report, ctx.now.monotonic));
+            broadcast_report(ctx, report);
         }
         let decides = ctx.leading_term().is_some() && self.divergence.is_none();
-        if decides && claim.index <= ctx.applied && self.log_prevails(ctx, claim.index) {
-            let message = PeerMessage::Rebuild { index: claim.index };
+        if decides && report.index <= ctx.applied && self.is_log_right(ctx, report.index) {
+            let message = PeerMessage::Rebuild { index: report.index };
             ctx.effects.sends.push(ToPeer { to: from, message });
         }
     }
 
     /// Allows a snapshot to replace the data, because the leader has confirmed that the log is right.
-    pub(in crate::agent) fn may_rebuild(
+    pub(in crate::agent) fn on_resync_allowed(
         &mut self,
         ctx: &mut AgentContext,
         from: Incarnation,
         index: LogIndex,
     ) {
-        let again = |at: Timestamp| ctx.now.monotonic.ms_since(at) >= REBUILD_PAUSE_MS;
+        let may_repeat = |at: Timestamp| ctx.now.monotonic.ms_since(at) >= REBUILD_PAUSE_MS;
         if ctx.node.leader() == Some(from)
-            && self.rebuilt_at.is_none_or(again)
-            && let Some(own) = self.divergence.as_mut().filter(|own| own.claim.index == index)
+            && self.resynced_at.is_none_or(may_repeat)
+            && let Some(own) = self.divergence.as_mut().filter(|own| own.report.index == index)
         {
             own.may_resync = true;
-            self.resync(ctx);
+            self.request_resync(ctx);
         }
     }
 
     /// Requests a snapshot if it may replace the data. Call it again until the snapshot has come.
-    pub(in crate::agent) fn resync(&self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn request_resync(&self, ctx: &mut AgentContext) {
         if let Some(own) = &self.divergence
             && own.may_resync
             && ctx.node.request_snapshot()
         {
-            logging::info!(index = %own.claim.index, "resync: getting the data from the leader");
+            logging::info!(index = %own.report.index, "resync: getting the data from the leader");
         }
     }
 
     /// Compares the data of this member with the reports of the others. If a majority has diverged
     /// in the same way, returns the entries that were held back. The caller applies them, and then
-    /// calls `held_entries_applied`.
-    pub(in crate::agent) fn compare_claims(
+    /// calls `on_held_entries_applied`.
+    pub(in crate::agent) fn compare_divergence_reports(
         &mut self,
         ctx: &mut AgentContext,
     ) -> Option<VecDeque<EntryToApply>> {
         if self.divergence.as_ref().is_some_and(|own| own.own_schema_id.is_some()) {
-            self.say_divergence(ctx);
+            self.report_divergence(ctx);
             return None;
         }
 
-        let own = self.divergence.as_ref().map(|own| own.claim);
-        match (own, self.claim_of_majority(ctx)) {
-            (Some(own), Some(claim)) if own == claim => return self.go_on_with(ctx, claim),
+        let own = self.divergence.as_ref().map(|own| own.report);
+        match (own, self.majority_report(ctx)) {
+            (Some(own), Some(report)) if own == report => {
+                return self.accept_majority_data(ctx, report);
+            }
             // A majority has found other data than this member. This cannot happen for entries that
             // came in a snapshot, because their data are those of the others.
-            (None, Some(claim))
-                if claim.index <= ctx.applied
-                    && claim.index > self.last_snapshot_index
-                    && self.passed.is_none_or(|(passed, _)| passed != claim) =>
+            (None, Some(report))
+                if report.index <= ctx.applied
+                    && report.index > self.last_snapshot_index
+                    && self.accepted_divergence.is_none_or(|(accepted, _)| accepted != report) =>
             {
                 let found = ctx.state.running.digest(ctx.state.models(&ctx.schema));
-                self.diverge(ctx, claim.index, claim.found, found);
+                self.diverge(ctx, report.index, report.found, found);
             }
-            (Some(_) | None, _) => self.say_divergence(ctx),
+            (Some(_) | None, _) => self.report_divergence(ctx),
         }
         None
     }
 
-    fn say_divergence(&mut self, ctx: &mut AgentContext) {
+    fn report_divergence(&mut self, ctx: &mut AgentContext) {
         let Some(own) = &mut self.divergence else { return };
-        if ctx.now.monotonic < own.say_at {
+        if ctx.now.monotonic < own.next_report_at {
             return;
         }
-        own.say_at = ctx.now.monotonic.plus_ms(DIVERGED_AGAIN_MS);
+        own.next_report_at = ctx.now.monotonic.plus_ms(DIVERGED_AGAIN_MS);
         if own.own_schema_id.is_none() {
-            let claim = own.claim;
-            say_claim(ctx, claim);
+            let report = own.report;
+            broadcast_report(ctx, report);
         }
         if let Some(to) = ctx.best_successor().filter(|_| ctx.node.is_leader()) {
             logging::warn!(%to, "transferring leadership, because this member cannot apply the log");
@@ -224,75 +231,79 @@ impl MemberRole {
     }
 
     /// Makes a diverged leader transfer leadership at once, because another member can lead now.
-    pub(in crate::agent) fn may_give_leadership_away(&mut self, ctx: &AgentContext) {
+    pub(in crate::agent) fn expedite_handover(&mut self, ctx: &AgentContext) {
         if ctx.node.is_leader()
             && let Some(own) = &mut self.divergence
         {
-            own.say_at = ctx.now.monotonic;
+            own.next_report_at = ctx.now.monotonic;
         }
     }
 
     /// Continues with the data of this member, because a majority has the same data, although the
     /// log states others.
-    fn go_on_with(
+    fn accept_majority_data(
         &mut self,
         ctx: &mut AgentContext,
-        claim: Claim,
+        report: DivergenceReport,
     ) -> Option<VecDeque<EntryToApply>> {
         let held = self.divergence.take()?.held;
         logging::error!(
-            index = %claim.index,
-            digest = %claim.found,
+            index = %report.index,
+            digest = %report.found,
             "digest mismatch, but a majority has the same data: continuing with the data of the \
              majority"
         );
         ctx.is_diverged = false;
-        ctx.peers.claims.clear();
+        ctx.peers.divergence_reports.clear();
         // The other members need the report of this one to see the majority. It may not have been
         // sent yet.
-        say_claim(ctx, claim);
-        self.passed = Some((claim, ctx.now.monotonic));
-        self.settled = Some(claim.found);
+        broadcast_report(ctx, report);
+        self.accepted_divergence = Some((report, ctx.now.monotonic));
+        self.majority_digest = Some(report.found);
         Some(held)
     }
 
-    /// Completes the return to service that `compare_claims` has begun.
-    pub(in crate::agent) fn held_entries_applied(&mut self, ctx: &mut AgentContext) {
-        self.settled = None;
+    /// Completes the return to service that `compare_divergence_reports` has begun.
+    pub(in crate::agent) fn on_held_entries_applied(&mut self, ctx: &mut AgentContext) {
+        self.majority_digest = None;
         ctx.view_is_stale = true;
         // With a snapshot, a restart does not apply this entry again.
         ctx.effects.snapshot_wanted = true;
     }
 
     /// Returns the report in which more than half of the voters agree.
-    fn claim_of_majority(&self, ctx: &AgentContext) -> Option<Claim> {
-        if ctx.peers.claims.is_empty() {
+    fn majority_report(&self, ctx: &AgentContext) -> Option<DivergenceReport> {
+        if ctx.peers.divergence_reports.is_empty() {
             return None;
         }
-        let mut groups: BTreeMap<Claim, BTreeSet<Incarnation>> = BTreeMap::new();
-        for (member, claim) in self.all_claims(ctx) {
-            groups.entry(claim).or_default().insert(member);
+        let mut groups: BTreeMap<DivergenceReport, BTreeSet<Incarnation>> = BTreeMap::new();
+        for (member, report) in self.all_reports(ctx) {
+            groups.entry(report).or_default().insert(member);
         }
-        groups.into_iter().find(|(_, group)| is_majority(ctx, group)).map(|(claim, _)| claim)
+        groups.into_iter().find(|(_, group)| is_majority(ctx, group)).map(|(report, _)| report)
     }
 
-    fn all_claims(&self, ctx: &AgentContext) -> impl Iterator<Item = (Incarnation, Claim)> {
+    fn all_reports(
+        &self,
+        ctx: &AgentContext,
+    ) -> impl Iterator<Item = (Incarnation, DivergenceReport)> {
         let own = self.divergence.as_ref().filter(|own| own.own_schema_id.is_none());
-        let own = own.map(|own| (ctx.parameters.incarnation, own.claim));
+        let own = own.map(|own| (ctx.parameters.incarnation, own.report));
         let counts = move |received: &ReceivedDivergence| {
             ctx.now.monotonic.ms_since(received.at) < DIVERGED_COUNTS_MS
         };
-        let others = ctx.peers.claims.iter().filter(move |(_, received)| counts(received));
-        others.map(|(member, received)| (*member, received.claim)).chain(own)
+        let others =
+            ctx.peers.divergence_reports.iter().filter(move |(_, received)| counts(received));
+        others.map(|(member, received)| (*member, received.report)).chain(own)
     }
 
     /// Returns whether the log is right at `index`: more than half of the voters have the data that
     /// it states, or all voters have reported, and no larger group agrees on other data.
-    fn log_prevails(&self, ctx: &AgentContext, index: LogIndex) -> bool {
-        let received: BTreeMap<Incarnation, Claim> = self.all_claims(ctx).collect();
-        let claims: BTreeMap<Incarnation, Claim> = received
+    fn is_log_right(&self, ctx: &AgentContext, index: LogIndex) -> bool {
+        let received: BTreeMap<Incarnation, DivergenceReport> = self.all_reports(ctx).collect();
+        let reports: BTreeMap<Incarnation, DivergenceReport> = received
             .iter()
-            .map(|(it, claim)| (*it, *claim))
+            .map(|(it, report)| (*it, *report))
             .filter(|(_, it)| it.index == index)
             .collect();
         let voters = ctx.node.conf_state().voters;
@@ -303,23 +314,24 @@ impl MemberRole {
                     && ctx.peers.visible_index(ctx, *member) >= index
         };
         let agree: BTreeSet<Incarnation> = voters.iter().copied().filter(agrees).collect();
-        let silent = voters.iter().any(|it| !agree.contains(it) && !claims.contains_key(it));
-        let group_size = |claim: &Claim| claims.values().filter(|other| *other == claim).count();
-        let greatest = claims.values().map(group_size).max().unwrap_or(0);
+        let silent = voters.iter().any(|it| !agree.contains(it) && !reports.contains_key(it));
+        let group_size =
+            |report: &DivergenceReport| reports.values().filter(|other| *other == report).count();
+        let greatest = reports.values().map(group_size).max().unwrap_or(0);
         is_majority(ctx, &agree) || !silent && agree.len() >= greatest
     }
 
     /// Ends the divergence after a snapshot has replaced the data, if there was one.
     pub(super) fn end_divergence(&mut self, ctx: &mut AgentContext) {
-        let Some(Divergence { claim, .. }) = self.divergence.take() else { return };
-        logging::warn!(index = %claim.index, "resync complete, serving reads again");
+        let Some(Divergence { report, .. }) = self.divergence.take() else { return };
+        logging::warn!(index = %report.index, "resync complete, serving reads again");
         ctx.is_diverged = false;
-        ctx.peers.claims.clear();
-        self.rebuilt_at = Some(ctx.now.monotonic);
+        ctx.peers.divergence_reports.clear();
+        self.resynced_at = Some(ctx.now.monotonic);
     }
 
     /// Keeps the entry for later if this member has diverged. Returns whether the entry was kept.
-    pub(in crate::agent) fn holds_back(&mut self, committed: &EntryToApply) -> bool {
+    pub(in crate::agent) fn hold_if_diverged(&mut self, committed: &EntryToApply) -> bool {
         match &mut self.divergence {
             Some(divergence) => {
                 if let (Some(own), CommittedEntry::Data(bytes)) =
@@ -337,7 +349,7 @@ impl MemberRole {
     }
 }
 
-fn say_claim(ctx: &mut AgentContext, Claim { index, found }: Claim) {
+fn broadcast_report(ctx: &mut AgentContext, DivergenceReport { index, found }: DivergenceReport) {
     for to in ctx.peers.connected().clone() {
         let message = PeerMessage::Diverged { index, found };
         ctx.effects.sends.push(ToPeer { to, message });

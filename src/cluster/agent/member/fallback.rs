@@ -10,7 +10,7 @@ use crate::limits::FALL_BACK_GRACE_MS;
 use crate::logging;
 use crate::replication::confirmed::ConfirmedCommit;
 use crate::rules::Rule;
-use quorate_model::api::hook::Proposed;
+use quorate_model::api::hook::ProposedChange;
 use quorate_model::base::ids::Revision;
 use quorate_model::yang::tree::Tree;
 
@@ -28,18 +28,18 @@ impl MemberRole {
         let (generation, revision) = (pending.generation, pending.base_revision.0);
         let base = pending.base.view(ctx.own_name());
         let Some(delivered) = &mut self.participants.delivered else { return };
-        match (ctx.leaderless_since, delivered.without) {
+        match (ctx.leaderless_since, delivered.omitted_commit) {
             (Some(_), None) if is_due && ctx.rules.hold(Rule::FallsBack) => {
                 logging::warn!(
                     revision,
                     "falling back: there is no leader, and the last commit was not confirmed in time"
                 );
-                delivered.without = Some(generation);
+                delivered.omitted_commit = Some(generation);
                 self.use_provisionally(ctx, base);
             }
             // The planted bug: contact with a leader ends the fallback.
             (None, Some(_)) if !ctx.rules.hold(Rule::ComesBack) => {
-                delivered.without = None;
+                delivered.omitted_commit = None;
                 self.use_provisionally(ctx, ctx.own_view());
             }
             _ => {}
@@ -51,25 +51,25 @@ impl MemberRole {
         let (user, origin) = Default::default();
         self.notify_unlogged_change(
             ctx,
-            Proposed { before, after, user, session: None, origin, is_provisional: true },
+            ProposedChange { before, after, user, session: None, origin, is_provisional: true },
         );
         ctx.view_is_stale = true;
     }
 
     /// Returns the pending confirmed commit, if the participants do not use it.
-    fn left_out<'a>(&self, ctx: &'a AgentContext) -> Option<&'a ConfirmedCommit> {
-        let without = self.participants.delivered.as_ref()?.without?;
+    fn omitted_commit<'a>(&self, ctx: &'a AgentContext) -> Option<&'a ConfirmedCommit> {
+        let without = self.participants.delivered.as_ref()?.omitted_commit?;
         ctx.state.confirmed.as_ref().filter(|pending| pending.generation == without)
     }
 
     /// Returns the revision that the participants use instead of an unconfirmed commit.
-    pub(in crate::agent) fn before_unconfirmed(&self, ctx: &AgentContext) -> Option<Revision> {
-        self.left_out(ctx).map(|pending| pending.base_revision)
+    pub(in crate::agent) fn fallback_revision(&self, ctx: &AgentContext) -> Option<Revision> {
+        self.omitted_commit(ctx).map(|pending| pending.base_revision)
     }
 
     /// Returns the view that the participants use, apart from a provisional change.
     pub(super) fn view_in_use(&self, ctx: &AgentContext) -> Tree {
-        self.left_out(ctx)
+        self.omitted_commit(ctx)
             .map_or_else(|| ctx.own_view(), |pending| pending.base.view(ctx.own_name()))
     }
 }

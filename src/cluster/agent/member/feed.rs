@@ -14,7 +14,7 @@ const FED_DIFF_BYTES_MAX: usize = 1 << 10;
 
 /// Adds an item to the feed if the commit history has grown. `cause` is the entry that has led to the
 /// state, with the state before it and its size. It is `None` after a snapshot.
-pub(in crate::agent) fn feed(
+pub(in crate::agent) fn append_to_feed(
     ctx: &mut AgentContext,
     index: LogIndex,
     cause: Option<(&State, &Body, usize)>,

@@ -27,7 +27,7 @@ pub(super) struct LongEntries {
     ///
     /// Invariant: at most `LONG_ENTRIES_READ_MAX`, and only one if they exceed the share of the
     /// budget. Others are read again when they are applied.
-    read: VecDeque<(EntryPayload, DecodedEntry)>,
+    decoded: VecDeque<(EntryPayload, DecodedEntry)>,
 }
 
 /// A Raft frame, with the bytes of its long entries.
@@ -57,27 +57,27 @@ impl RaftFrame {
 
 impl LongEntries {
     fn keep(&mut self, payload: EntryPayload, entry: DecodedEntry, bytes_max: usize) {
-        self.read.push_back((payload, entry));
-        while self.read.len() > LONG_ENTRIES_READ_MAX
-            || self.read.len() > 1 && self.read_bytes() > bytes_max
+        self.decoded.push_back((payload, entry));
+        while self.decoded.len() > LONG_ENTRIES_READ_MAX
+            || self.decoded.len() > 1 && self.decoded_bytes() > bytes_max
         {
-            self.read.pop_front();
+            self.decoded.pop_front();
         }
     }
 
-    fn read_bytes(&self) -> usize {
-        self.read.iter().map(|(payload, _)| payload.len()).sum()
+    fn decoded_bytes(&self) -> usize {
+        self.decoded.iter().map(|(payload, _)| payload.len()).sum()
     }
 
     /// Removes and returns an entry, if it was read before.
     pub(super) fn take(&mut self, payload: &EntryPayload) -> Option<DecodedEntry> {
-        let index = self.read.iter().position(|(read, _)| read.is(payload))?;
-        self.read.remove(index).map(|(_, entry)| entry)
+        let index = self.decoded.iter().position(|(read, _)| read.is(payload))?;
+        self.decoded.remove(index).map(|(_, entry)| entry)
     }
 
     /// Drops all entries that were read. After a change of the leader, they may never be applied.
     pub(super) fn forget(&mut self) {
-        self.read.clear();
+        self.decoded.clear();
     }
 
     #[cfg(test)]
@@ -97,12 +97,12 @@ impl MemberRole {
     }
 
     /// Returns whether a long entry of this member is being read.
-    pub(in crate::agent) fn is_reading_from(&self, member: Incarnation) -> bool {
+    pub(in crate::agent) fn is_decoding_from(&self, member: Incarnation) -> bool {
         self.long_entries.arriving.contains_key(&member)
     }
 
     /// Handles a Raft frame, now or when the long entries before it were read.
-    pub(in crate::agent) fn frame_came(
+    pub(in crate::agent) fn on_raft_frame(
         &mut self,
         ctx: &mut AgentContext,
         from: Incarnation,
@@ -111,7 +111,7 @@ impl MemberRole {
     ) {
         let waits = self.long_entries.arriving.contains_key(&from);
         if frame.large.is_empty() && (!waits || lane == Lane::Prompt) {
-            return self.consensus_came(ctx, from, &frame.bytes, frame.large);
+            return self.step_raft(ctx, from, &frame.bytes, frame.large);
         }
         let frames = self.long_entries.arriving.entry(from).or_default();
         let waiting = frames.iter().map(RaftFrame::len).fold(frame.len(), usize::saturating_add);
@@ -124,12 +124,12 @@ impl MemberRole {
         }
         frames.push_back(frame);
         if !waits {
-            self.go_on_with_frames(ctx, from);
+            self.process_waiting_frames(ctx, from);
         }
     }
 
     /// Handles the waiting frames of a member up to the next long entry.
-    fn go_on_with_frames(&mut self, ctx: &mut AgentContext, from: Incarnation) {
+    fn process_waiting_frames(&mut self, ctx: &mut AgentContext, from: Incarnation) {
         while let Some(frames) = self.long_entries.arriving.get_mut(&from)
             && let Some(first) = frames.front()
         {
@@ -139,14 +139,14 @@ impl MemberRole {
                 return decode_in_background(ctx, from, payloads);
             }
             if let Some(RaftFrame { bytes, large }) = frames.pop_front() {
-                self.consensus_came(ctx, from, &bytes, large);
+                self.step_raft(ctx, from, &bytes, large);
             }
         }
         self.long_entries.arriving.remove(&from);
     }
 
     /// Handles a frame whose long entries were read.
-    pub(in crate::agent) fn long_entry_was_read(
+    pub(in crate::agent) fn on_long_entry_decoded(
         &mut self,
         ctx: &mut AgentContext,
         from: Incarnation,
@@ -162,7 +162,7 @@ impl MemberRole {
                     let bytes_max = ctx.parameters.memory.member_queue();
                     self.long_entries.keep(last.clone(), *read, bytes_max);
                 }
-                self.consensus_came(ctx, from, &bytes, large);
+                self.step_raft(ctx, from, &bytes, large);
             }
             Outcome::DecodedEntry(Err(reason)) => logging::error!(
                 %from,
@@ -176,7 +176,7 @@ impl MemberRole {
             | Outcome::DecodedRequest(_)
             | Outcome::Errors(_) => {}
         }
-        self.go_on_with_frames(ctx, from);
+        self.process_waiting_frames(ctx, from);
     }
 }
 

@@ -33,11 +33,11 @@ use crate::agent::member::commit_index::CommitIndex;
 use crate::agent::member::divergence::Divergence;
 use crate::agent::member::long_entries::LongEntries;
 use crate::agent::member::overload::Overload;
-use crate::agent::member::own_data::OwnData;
+use crate::agent::member::own_data::LocalData;
 use crate::agent::member::participants::Participants;
 use crate::agent::member::start::Conversion;
-use crate::agent::member::writes::Writes;
-use crate::agent::peers::claims::Claim;
+use crate::agent::member::writes::LogWrites;
+use crate::agent::peers::claims::DivergenceReport;
 use crate::limits::RAFT_LARGE_BYTES;
 use crate::raft::{EntryPayload, EntryToApply};
 use crate::replication::entry::Entry;
@@ -51,40 +51,40 @@ pub(super) struct MemberRole {
     participants: Participants,
     active_only: ActiveOnly,
     /// The `cluster-init` that founded the cluster here. It is answered when NETCONF opens.
-    founder: Option<ReplyTo>,
-    own_data: OwnData,
+    init_reply: Option<ReplyTo>,
+    local_data: LocalData,
     divergence: Option<Divergence>,
     /// The committed removal of this node and the entries after it. They are applied when another
     /// voter knows of the removal (PROTOCOL A8).
-    departure: VecDeque<EntryToApply>,
+    held_after_removal: VecDeque<EntryToApply>,
     /// The time of the last resync of this member.
-    rebuilt_at: Option<Timestamp>,
+    resynced_at: Option<Timestamp>,
     /// The time since which the disk of this member has had no room for the next log entry. On the
     /// leader, this is about the disks of the others. Each attempt to help with a snapshot sets it
     /// to the current time.
-    short_since: Option<Timestamp>,
+    low_space_since: Option<Timestamp>,
     /// The last time at which this member had no room for the next log entry. `None` after it has
     /// had room for a while.
     last_out_of_space: Option<Timestamp>,
     /// The time at which a quarantined member sends its next request to be replaced.
-    say_quarantined_at: Timestamp,
+    next_quarantine_report: Timestamp,
     /// The time at which this quarantined node ends after its removal.
-    ends_at: Option<Timestamp>,
+    stop_at: Option<Timestamp>,
     /// The index of the last snapshot that was received since the start. Up to this index, this
     /// member has the data of the others.
     last_snapshot_index: LogIndex,
     /// The last data that differ from the log, but with which this member and a majority have
     /// continued, and the time at which this member last reported them.
-    passed: Option<(Claim, Timestamp)>,
+    accepted_divergence: Option<(DivergenceReport, Timestamp)>,
     long_entries: LongEntries,
-    writes: Writes,
+    writes: LogWrites,
     /// The last log entry that could not be decoded, with the member that sent it.
     refused_entry: Option<(Incarnation, LogIndex)>,
     /// The digest that a majority has found, if the next entry to apply states another one. The
     /// entry is applied nevertheless.
-    settled: Option<Digest>,
+    majority_digest: Option<Digest>,
     /// A snapshot that was received and will replace the state.
-    incoming: Option<SnapshotContent>,
+    incoming_snapshot: Option<SnapshotContent>,
     conversion: Option<Conversion>,
     commit_index: CommitIndex,
     overload: Overload,
@@ -95,22 +95,22 @@ impl MemberRole {
         Self {
             participants,
             active_only: ActiveOnly::default(),
-            founder: None,
-            own_data: OwnData::default(),
+            init_reply: None,
+            local_data: LocalData::default(),
             divergence: None,
-            departure: VecDeque::new(),
-            rebuilt_at: None,
-            short_since: None,
+            held_after_removal: VecDeque::new(),
+            resynced_at: None,
+            low_space_since: None,
             last_out_of_space: None,
-            say_quarantined_at: Timestamp::default(),
-            ends_at: None,
+            next_quarantine_report: Timestamp::default(),
+            stop_at: None,
             last_snapshot_index: LogIndex(0),
-            passed: None,
+            accepted_divergence: None,
             long_entries: LongEntries::default(),
-            writes: Writes::default(),
+            writes: LogWrites::default(),
             refused_entry: None,
-            settled: None,
-            incoming: None,
+            majority_digest: None,
+            incoming_snapshot: None,
             conversion,
             commit_index: CommitIndex::default(),
             overload: Overload::new(),
@@ -118,8 +118,8 @@ impl MemberRole {
     }
 
     /// Keeps a received snapshot until Raft installs it.
-    pub(super) fn received_snapshot(&mut self, snapshot: SnapshotContent) {
-        self.incoming = Some(snapshot);
+    pub(super) fn on_snapshot_received(&mut self, snapshot: SnapshotContent) {
+        self.incoming_snapshot = Some(snapshot);
     }
 
     pub(super) fn forget_long_entry(&mut self) {
@@ -137,8 +137,8 @@ impl MemberRole {
     }
 
     /// Returns the time at which a quarantined member sends its next request to be replaced.
-    pub(super) fn say_quarantined_at(&self) -> Timestamp {
-        self.say_quarantined_at
+    pub(super) fn next_quarantine_report(&self) -> Timestamp {
+        self.next_quarantine_report
     }
 
     /// Returns the time at which the current call to a participant, or a prepared change, times
@@ -151,16 +151,16 @@ impl MemberRole {
     /// which they have prepared a change.
     #[cfg(any(test, feature = "sim"))]
     pub(super) fn asked_in(&self) -> Option<quorate_model::base::ids::Term> {
-        self.participants.answering.keys().next_back().map(|(term, _)| *term)
+        self.participants.validations.keys().next_back().map(|(term, _)| *term)
     }
 
     /// Returns whether an application is connected, but does not vote yet.
-    pub(super) fn has_newcomers(&self) -> bool {
+    pub(super) fn has_joining_applications(&self) -> bool {
         self.participants
             .applications
             .attached
             .values()
-            .any(|it| it.presence == applications::Attendance::Waiting)
+            .any(|it| it.status == applications::ApplicationStatus::Joining)
     }
 
     /// Returns the applications for whose vote a change waits, each with its oldest call.
@@ -176,7 +176,7 @@ impl MemberRole {
 
     /// Returns whether the participants use a change that is not in the log.
     pub(super) fn is_provisional(&self) -> bool {
-        self.own_data.is_provisional()
+        self.local_data.is_provisional()
     }
 
     /// Returns whether the participants have got a configuration in this boot.
@@ -185,7 +185,7 @@ impl MemberRole {
     }
 
     /// Returns a long entry as it was read when it arrived, or else decodes it without a copy.
-    pub(super) fn take_read_entry(&mut self, payload: &EntryPayload) -> Option<DecodedEntry> {
+    pub(super) fn take_decoded_entry(&mut self, payload: &EntryPayload) -> Option<DecodedEntry> {
         if payload.len() <= RAFT_LARGE_BYTES {
             return None;
         }
@@ -196,8 +196,8 @@ impl MemberRole {
     }
 
     /// Keeps the `cluster-init` that has founded the cluster, until NETCONF opens.
-    pub(super) fn set_founder(&mut self, reply: Option<ReplyTo>) {
-        self.founder = reply;
+    pub(super) fn set_init_reply(&mut self, reply: Option<ReplyTo>) {
+        self.init_reply = reply;
     }
 }
 

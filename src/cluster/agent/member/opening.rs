@@ -29,22 +29,22 @@ use std::collections::BTreeMap;
 const START_TIMEOUT_MS: u64 = PARTICIPANT_START_TIMEOUT_S * 1000;
 
 /// The configuration that the participants have got.
-pub(in crate::agent) struct Delivered {
+pub(in crate::agent) struct DeliveredConfig {
     at: Timestamp,
     /// The configuration that the participants use, or will use when they have processed all calls.
     pub(in crate::agent) tree: Tree,
     /// The `generation` of the pending confirmed commit, if `tree` leaves this commit out, because
     /// the member cannot know whether it was confirmed.
-    pub(super) without: Option<LogIndex>,
+    pub(super) omitted_commit: Option<LogIndex>,
     /// The participants that have not processed the full configuration yet.
     starting: BTreeMap<CallId, ParticipantId>,
 }
 
-impl Delivered {
+impl DeliveredConfig {
     /// Records that the participants get a new revision. Returns the configuration that they have
     /// used until then.
-    pub(in crate::agent) fn follow(&mut self, tree: &Tree) -> Tree {
-        self.without = None;
+    pub(in crate::agent) fn replace(&mut self, tree: &Tree) -> Tree {
+        self.omitted_commit = None;
         std::mem::replace(&mut self.tree, tree.clone())
     }
 
@@ -60,9 +60,9 @@ impl MemberRole {
     /// confirmed commit, as after the restart of a single node (RFC 6241, 8.4.1).
     pub(in crate::agent) fn start_participants(&mut self, ctx: &mut AgentContext) {
         self.withdraw_all(ctx, |_| true);
-        let stale = goes_on_without_leader(ctx);
+        let stale = starts_without_leader(ctx);
         let pending = ctx.state.confirmed.as_ref().filter(|_| stale);
-        let without = pending.map(|pending| pending.generation);
+        let omitted_commit = pending.map(|pending| pending.generation);
         let (revision, tree) = match pending {
             Some(pending) => (pending.base_revision, pending.base.view(ctx.own_name())),
             None => (ctx.state.revision, ctx.own_view()),
@@ -70,7 +70,7 @@ impl MemberRole {
         let tree = self.with_provisional(ctx, tree);
         let mut starting = BTreeMap::new();
         for participant in self.participants.ids() {
-            let id = self.participants.next_call();
+            let id = self.participants.next_call_id();
             starting.insert(id, participant);
             let call = Hook::Start { id, revision, tree: tree.clone(), stale };
             ctx.effects.hooks.push(HookCall { participant, call });
@@ -79,7 +79,7 @@ impl MemberRole {
         let call = Hook::Start { id: CallId(0), revision, tree: tree.clone(), stale };
         ctx.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
         self.participants.delivered =
-            Some(Delivered { at: ctx.now.monotonic, tree, without, starting });
+            Some(DeliveredConfig { at: ctx.now.monotonic, tree, omitted_commit, starting });
         ctx.origin.are_participants_known = false;
         ctx.role_events.push(RoleEvent::ParticipantsChanged);
     }
@@ -87,21 +87,25 @@ impl MemberRole {
     /// Handles a snapshot that has replaced the state. The participants get the full configuration
     /// again if the snapshot has changed the data, or if the confirmed commit that was left out is
     /// no longer pending.
-    pub(in crate::agent) fn participants_follow_snapshot(
+    pub(in crate::agent) fn resync_participants(
         &mut self,
         ctx: &mut AgentContext,
         has_other_data: bool,
     ) {
         let Some(delivered) = &self.participants.delivered else { return };
         let pending = ctx.state.confirmed.as_ref().map(|pending| pending.generation);
-        let is_decided = delivered.without.is_some() && delivered.without != pending;
-        if is_decided || delivered.without.is_none() && has_other_data {
+        let is_decided = delivered.omitted_commit.is_some() && delivered.omitted_commit != pending;
+        if is_decided || delivered.omitted_commit.is_none() && has_other_data {
             self.start_participants(ctx);
         }
     }
 
     /// Handles the answer to a call, if that call has started a participant.
-    pub(in crate::agent) fn participant_started(&mut self, ctx: &mut AgentContext, call: CallId) {
+    pub(in crate::agent) fn on_participant_started(
+        &mut self,
+        ctx: &mut AgentContext,
+        call: CallId,
+    ) {
         let delivered = self.participants.delivered.as_mut();
         if delivered.and_then(|delivered| delivered.starting.remove(&call)).is_some() {
             ctx.role_events.push(RoleEvent::ParticipantsChanged);
@@ -110,7 +114,7 @@ impl MemberRole {
 
     /// Returns running as readers see it. Without a leader, this is the configuration that the
     /// participants use.
-    pub(in crate::agent) fn in_force(&self, ctx: &AgentContext) -> Tree {
+    pub(in crate::agent) fn effective_running(&self, ctx: &AgentContext) -> Tree {
         match ctx.leaderless_since {
             Some(_) => self.with_provisional(ctx, self.view_in_use(ctx)),
             None => ctx.own_view(),
@@ -123,8 +127,8 @@ impl MemberRole {
         if ctx.is_serving {
             return;
         }
-        let goes_on_without_leader = goes_on_without_leader(ctx);
-        if self.participants.delivered.is_none() && goes_on_without_leader {
+        let starts_without_leader = starts_without_leader(ctx);
+        if self.participants.delivered.is_none() && starts_without_leader {
             let revision = ctx.state.revision.0;
             logging::warn!(
                 revision,
@@ -135,9 +139,9 @@ impl MemberRole {
         }
         let Some(delivered) = &self.participants.delivered else { return };
         let is_late = ctx.now.monotonic.ms_since(delivered.at) >= START_TIMEOUT_MS;
-        let is_up = goes_on_without_leader || ctx.phase == Phase::Ready;
+        let is_up = starts_without_leader || ctx.phase == Phase::Ready;
         let has_started = delivered.starting.is_empty()
-            && (goes_on_without_leader || ctx.origin.are_participants_known);
+            && (starts_without_leader || ctx.origin.are_participants_known);
         let may_open = is_up && (has_started || is_late);
         if !may_open || ctx.parameters.seeds.awaits_other_seeds(&ctx.state, &ctx.node.conf_state())
         {
@@ -163,12 +167,12 @@ impl MemberRole {
         ctx.is_serving = true;
         ctx.effects.ready = true;
         ctx.view_is_stale = true;
-        self.answer_founder(ctx);
+        self.answer_cluster_init(ctx);
     }
 
     /// Answers the `cluster-init` that has founded the cluster here, if it still waits.
-    pub(in crate::agent) fn answer_founder(&mut self, ctx: &mut AgentContext) {
-        if let Some(reply) = self.founder.take() {
+    pub(in crate::agent) fn answer_cluster_init(&mut self, ctx: &mut AgentContext) {
+        if let Some(reply) = self.init_reply.take() {
             ctx.answer(reply, Answer::Ok);
         }
     }
@@ -183,7 +187,7 @@ impl MemberRole {
 }
 
 /// Returns whether there has been no leader for so long that this member goes on without one.
-fn goes_on_without_leader(ctx: &AgentContext) -> bool {
+fn starts_without_leader(ctx: &AgentContext) -> bool {
     let is_long = |since: Timestamp| ctx.now.monotonic.ms_since(since) >= START_WAIT_MS;
     ctx.leaderless_since.is_some_and(is_long)
             && ctx.is_operating()

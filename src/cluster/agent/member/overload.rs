@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 /// A measurement by the daemon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Measured {
+pub enum Measurement {
     /// Milliseconds that a durable write took.
     Write(u64),
     /// Milliseconds by which the agent's thread was late for its next tick.
@@ -38,30 +38,30 @@ pub(in crate::agent) struct Slowness {
 
 /// The maximum value that counts for a single measurement, as a multiple of the limit. So two slow
 /// measurements in a row raise the average above the limit, and one does not.
-const MEASURED_LIMITS_MAX: u64 = 5;
+const SAMPLE_FACTOR_MAX: u64 = 5;
 /// The weight of the newest measurement in an average: 8 means an eighth.
-const NEWEST_PART: u64 = 8;
+const SMOOTHING_DIVISOR: u64 = 8;
 
 /// A moving average of milliseconds.
 #[derive(Debug)]
-struct Average {
+struct MovingAverage {
     limit: u64,
-    /// `NEWEST_PART` times the average.
+    /// `SMOOTHING_DIVISOR` times the average.
     sum: u64,
     /// True if the average was over its limit, and has not been down to half of the limit since.
     is_over: bool,
 }
 
-impl Average {
+impl MovingAverage {
     fn new(limit: u64) -> Self {
         Self { limit, sum: 0, is_over: false }
     }
 
-    fn take(&mut self, measured: u64) {
-        let measured = measured.min(self.limit.saturating_mul(MEASURED_LIMITS_MAX));
-        let forgotten = self.sum.div_ceil(NEWEST_PART);
+    fn add(&mut self, measured: u64) {
+        let measured = measured.min(self.limit.saturating_mul(SAMPLE_FACTOR_MAX));
+        let forgotten = self.sum.div_ceil(SMOOTHING_DIVISOR);
         self.sum = self.sum.saturating_sub(forgotten).saturating_add(measured);
-        let average = self.sum / NEWEST_PART;
+        let average = self.sum / SMOOTHING_DIVISOR;
         self.is_over = average > if self.is_over { self.limit / 2 } else { self.limit };
     }
 }
@@ -69,30 +69,30 @@ impl Average {
 /// The reasons why this node should not lead, and the state of its attempts to transfer leadership.
 #[derive(Debug)]
 pub(super) struct Overload {
-    disk: Average,
-    thread: Average,
+    disk: MovingAverage,
+    thread: MovingAverage,
     /// One bit for each of the last wake-ups of the thread, which is set if it was late.
     late_wake_ups: u32,
     throttled_until: Timestamp,
     /// True if this node has tried to transfer leadership in this term.
-    offered: bool,
+    has_tried_transfer: bool,
     /// True if this node has found no other voter that is fit to lead, and has logged this.
     has_no_successor: bool,
     /// True if the process was asked to end.
-    ends: bool,
+    is_stopping: bool,
 }
 
 impl Overload {
     pub(in crate::agent) fn new() -> Self {
-        let (disk, thread) = (Average::new(SLOW_DISK_MS), Average::new(SLOW_THREAD_MS));
+        let (disk, thread) = (MovingAverage::new(SLOW_DISK_MS), MovingAverage::new(SLOW_THREAD_MS));
         Self {
             disk,
             thread,
             late_wake_ups: 0,
             throttled_until: Timestamp(0),
-            offered: false,
+            has_tried_transfer: false,
             has_no_successor: false,
-            ends: false,
+            is_stopping: false,
         }
     }
 
@@ -107,38 +107,44 @@ impl Overload {
 
     /// Forgets the earlier attempts to transfer leadership.
     pub(in crate::agent) fn forget_transfers(&mut self) {
-        (self.offered, self.has_no_successor) = (false, false);
+        (self.has_tried_transfer, self.has_no_successor) = (false, false);
     }
 }
 
 impl MemberRole {
     /// Returns whether the process was asked to end.
-    pub(in crate::agent) fn is_about_to_end(&self) -> bool {
-        self.overload.ends
+    pub(in crate::agent) fn is_stopping(&self) -> bool {
+        self.overload.is_stopping
     }
 
     /// Adds a measurement by the daemon.
-    pub(in crate::agent) fn measured(&mut self, ctx: &mut AgentContext, measured: Measured) {
-        let (was, slowness) = (self.is_overloaded(ctx), self.slowness());
+    pub(in crate::agent) fn record_measurement(
+        &mut self,
+        ctx: &mut AgentContext,
+        measured: Measurement,
+    ) {
+        let (was_overloaded, slowness) = (self.is_overloaded(ctx), self.slowness());
         match measured {
-            Measured::Write(ms) => {
-                self.overload.disk.take(ms);
+            Measurement::Write(ms) => {
+                self.overload.disk.add(ms);
                 if let Some(fence_after_ms) = ctx.parameters.seeds.fence_after_ms {
-                    ctx.pair.disk_speed.flushed(ctx.now.monotonic, ms, fence_after_ms);
+                    ctx.pair.disk_speed.record_flush(ctx.now.monotonic, ms, fence_after_ms);
                 }
             }
-            Measured::Lateness(ms) => {
-                self.overload.thread.take(ms);
+            Measurement::Lateness(ms) => {
+                self.overload.thread.add(ms);
                 let is_throttled = self.overload.is_throttled(ctx.now.monotonic, ms);
                 // The other members are probably just as late, and an election would not help.
                 ctx.node.stretch_timeouts(if is_throttled { THROTTLED_ELECTION_TICKS } else { 0 });
             }
         }
         ctx.view_is_stale |= self.slowness() != slowness;
-        match self.why_strained(ctx) {
-            _ if ctx.peers.alone => {}
-            Some(why) if !was => logging::warn!("this node is {why}, so it should not lead now"),
-            None if was => logging::info!("this node is fast enough to lead again"),
+        match self.overload_reason(ctx) {
+            _ if ctx.peers.is_alone => {}
+            Some(why) if !was_overloaded => {
+                logging::warn!("this node is {why}, so it should not lead now")
+            }
+            None if was_overloaded => logging::info!("this node is fast enough to lead again"),
             Some(_) | None => {}
         }
     }
@@ -150,25 +156,25 @@ impl MemberRole {
     }
 
     /// Records that the process was asked to end. From now on, this node should not lead.
-    pub(in crate::agent) fn prepare_to_end(&mut self) {
+    pub(in crate::agent) fn prepare_to_stop(&mut self) {
         // A leader that found no successor earlier must search again when it shuts down.
         self.overload.forget_transfers();
-        self.overload.ends = true;
+        self.overload.is_stopping = true;
     }
 
     /// Returns whether the process can end without a transfer of leadership: this node does not
     /// lead, or no other voter can take over.
-    pub(in crate::agent) fn may_end(&self, ctx: &AgentContext) -> bool {
-        ctx.peers.alone || !ctx.node.is_leader() || self.overload.has_no_successor
+    pub(in crate::agent) fn may_stop(&self, ctx: &AgentContext) -> bool {
+        ctx.peers.is_alone || !ctx.node.is_leader() || self.overload.has_no_successor
     }
 
     /// Returns whether this node should not lead.
     fn is_overloaded(&self, ctx: &AgentContext) -> bool {
-        self.why_strained(ctx).is_some()
+        self.overload_reason(ctx).is_some()
     }
 
-    fn why_strained(&self, ctx: &AgentContext) -> Option<&'static str> {
-        if self.overload.ends {
+    fn overload_reason(&self, ctx: &AgentContext) -> Option<&'static str> {
+        if self.overload.is_stopping {
             Some("about to end")
         } else if ctx.is_witness(ctx.parameters.incarnation) {
             Some("a witness")
@@ -199,20 +205,20 @@ impl MemberRole {
             ctx.peers.vip_problem(ctx).is_some() || ctx.peers.has_no_addresses(ctx);
         let least_ms = if misses_addresses { 3 * KEEPALIVE_MS } else { LEAD_AT_LEAST_MS };
         let partner = ctx.pair.successor(ctx, &ctx.peers);
-        let is_urgent = self.overload.ends || partner.is_some();
+        let is_urgent = self.overload.is_stopping || partner.is_some();
         let is_new = led_ms < least_ms && !is_urgent && ctx.parameters.may_lead;
         // A long evaluation slows any throttled member down, and a successor would begin it anew.
         let is_at_work = ctx.now.monotonic < self.overload.throttled_until
             && ctx.evaluations.purposes().next().is_some()
             && !is_urgent;
-        let idle = ctx.peers.alone || !self.is_overloaded(ctx) || is_new || is_at_work;
+        let idle = ctx.peers.is_alone || !self.is_overloaded(ctx) || is_new || is_at_work;
         if idle
             || ctx.node.transferring_to().is_some()
             || ctx.pair.awaits_successor(ctx, &ctx.peers)
         {
             return false;
         }
-        if self.overload.offered {
+        if self.overload.has_tried_transfer {
             logging::warn!(
                 "the transfer of leadership failed: this node steps down, and the voters elect a \
                  leader"
@@ -226,17 +232,17 @@ impl MemberRole {
             .peers
             .best_voter(ctx, is_fit)
             .or(partner)
-            .or_else(|| ctx.peers.take_last_resort(&ctx.core));
-        let why = self.why_strained(ctx).unwrap_or_default();
+            .or_else(|| ctx.peers.take_fallback_successor(&ctx.core));
+        let why = self.overload_reason(ctx).unwrap_or_default();
         if let Some(best) = best
             && ctx.node.transfer_leader(best).is_ok()
         {
-            if self.overload.ends || !ctx.parameters.may_lead {
+            if self.overload.is_stopping || !ctx.parameters.may_lead {
                 logging::info!(to = best.0, "this node is {why}: leadership is handed over");
             } else {
                 logging::warn!(to = best.0, "this node is {why}: leadership is handed over");
             }
-            self.overload.offered = true;
+            self.overload.has_tried_transfer = true;
         } else if !std::mem::replace(&mut self.overload.has_no_successor, true) {
             logging::warn!(
                 "this node is {why}, but remains the leader, because no other voter is fit to lead"
@@ -248,7 +254,7 @@ impl MemberRole {
     /// Returns what this member can do now, for its contact with the others.
     pub(in crate::agent) fn condition(&self, ctx: &AgentContext) -> MemberCondition {
         MemberCondition {
-            writes_long: self.writes_long(),
+            has_long_write: self.has_long_write(),
             is_overloaded: self.is_overloaded(ctx),
             is_slow: self.overload.disk.is_over || self.overload.thread.is_over,
             may_answer_reads: self.may_answer_reads(),

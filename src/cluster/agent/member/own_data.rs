@@ -18,7 +18,7 @@ use crate::logging;
 use crate::replication::confirmed::CommitParameters;
 use crate::replication::entry::Task;
 use crate::rules::Rule;
-use quorate_model::api::hook::Proposed;
+use quorate_model::api::hook::ProposedChange;
 use quorate_model::base::ids::{Lineage, Revision, SessionKey};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::Timestamp;
@@ -39,8 +39,8 @@ const CHANGED_BY_OTHERS: &str = "the cluster has changed these data in the meant
 
 /// The state of the node-local data of this member.
 #[derive(Default)]
-pub(super) struct OwnData {
-    provisional: Option<Provisional>,
+pub(super) struct LocalData {
+    provisional: Option<ProvisionalChange>,
     /// The reason why the last provisional change was taken back.
     refusal: Option<String>,
     validity: Validity,
@@ -49,31 +49,31 @@ pub(super) struct OwnData {
 }
 
 /// A change that the participants use, although it is not in the log.
-struct Provisional {
+struct ProvisionalChange {
     user: SmolStr,
     /// Its sides are node-local data of this member, or whole views if it has `back_to`.
     change: Overlay,
     /// The revision to which an operator has made this member fall back.
-    back_to: Option<Revision>,
-    proposal: Proposal,
+    fallback_revision: Option<Revision>,
+    proposal: ProposalState,
 }
 
 /// How far the cluster has come with a provisional change.
 #[derive(Clone)]
-enum Proposal {
+enum ProposalState {
     Due,
-    Open,
+    Proposed,
     /// The leader has reported a conflict. Another member may have requested the same rollback.
     InConflict,
     /// More edits have followed since it was proposed. This is the view before them.
-    Overtaken(Tree),
+    Superseded(Tree),
 }
 
 /// The state of the last provisional change in the form for the disk. A digest follows it there.
 #[derive(Serialize, Deserialize)]
 enum ProvisionalRecord {
     InUse { lineage: Lineage, user: SmolStr, before_after: [Vec<u8>; 2] },
-    TakenBack(String),
+    Reverted(String),
     FallenBack { lineage: Lineage, user: SmolStr, before_after: [Vec<u8>; 2], to: Revision },
 }
 
@@ -87,7 +87,7 @@ struct Validity {
     error: Option<String>,
 }
 
-impl OwnData {
+impl LocalData {
     pub(in crate::agent) fn is_provisional(&self) -> bool {
         self.provisional.is_some()
     }
@@ -104,7 +104,7 @@ impl ProvisionalRecord {
             .split_last_chunk::<32>()
             .filter(|(bytes, digest)| Sha256::digest(bytes)[..] == digest[..]);
         let record = verified.and_then(|(bytes, _)| postcard::from_bytes(bytes).ok());
-        record.unwrap_or_else(|| Self::TakenBack("its file is damaged".to_owned()))
+        record.unwrap_or_else(|| Self::Reverted("its file is damaged".to_owned()))
     }
 }
 
@@ -114,8 +114,8 @@ impl MemberRole {
         let bytes = std::mem::take(&mut ctx.parameters.provisional);
         let (lineage, user, before_after, back_to) = match ProvisionalRecord::decode(&bytes) {
             _ if bytes.is_empty() => return,
-            ProvisionalRecord::TakenBack(reason) => {
-                return self.own_data.refusal = Some(reason);
+            ProvisionalRecord::Reverted(reason) => {
+                return self.local_data.refusal = Some(reason);
             }
             ProvisionalRecord::InUse { lineage, user, before_after } => {
                 (lineage, user, before_after, None)
@@ -143,8 +143,12 @@ impl MemberRole {
         match before_after.map(read) {
             [Ok(before), Ok(after)] => {
                 let change = Overlay::new(&ctx.schema, [before, after]);
-                self.own_data.provisional =
-                    Some(Provisional { user, change, back_to, proposal: Proposal::Due });
+                self.local_data.provisional = Some(ProvisionalChange {
+                    user,
+                    change,
+                    fallback_revision: back_to,
+                    proposal: ProposalState::Due,
+                });
             }
             [Err(reason), _] | [_, Err(reason)] => {
                 self.end_provisional(
@@ -157,17 +161,18 @@ impl MemberRole {
 
     /// Returns a view of this member with its provisional change.
     pub(in crate::agent) fn with_provisional(&self, ctx: &AgentContext, view: Tree) -> Tree {
-        match self.own_data.provisional.as_ref().filter(|_| ctx.state.previous_schema.is_none()) {
+        match self.local_data.provisional.as_ref().filter(|_| ctx.state.previous_schema.is_none()) {
             Some(provisional) => provisional.change.applied(&ctx.schema, view),
             None => view,
         }
     }
 
     /// Returns what operators are told about the node-local data of this member.
-    pub(in crate::agent) fn own_data_state(&self, ctx: &AgentContext) -> OwnDataState {
-        let OwnData { provisional, refusal, validity, .. } = &self.own_data;
+    pub(in crate::agent) fn local_data_state(&self, ctx: &AgentContext) -> OwnDataState {
+        let LocalData { provisional, refusal, validity, .. } = &self.local_data;
         let invalid = validity.error.clone().filter(|_| !is_own_view_valid(ctx));
-        let back_to = provisional.as_ref().and_then(|it| it.back_to).map(|revision| revision.0);
+        let back_to =
+            provisional.as_ref().and_then(|it| it.fallback_revision).map(|revision| revision.0);
         OwnDataState {
             is_provisional: provisional.is_some(),
             back_to,
@@ -236,11 +241,14 @@ impl MemberRole {
         back_to: Option<Revision>,
     ) {
         let mut views = ChangeView::new(&ctx.state, ctx.own_name());
-        views.running =
-            views.running.with_view(&views.member, self.in_force(ctx), ctx.rules.local_owner());
+        views.running = views.running.with_view(
+            &views.member,
+            self.effective_running(ctx),
+            ctx.rules.local_owner(),
+        );
         let evaluation = ctx.evaluation_on(ctx.state.revision, views, subject);
         match evaluation.run(&Steps::only(ctx.parameters.inline_steps_max)) {
-            Ok(outcome) => self.provisional_was_evaluated(ctx, from, back_to, outcome),
+            Ok(outcome) => self.on_provisional_evaluated(ctx, from, back_to, outcome),
             Err(Stopped) => {
                 ctx.evaluate_in_background(
                     EvaluationPurpose::Provisional { from, back_to },
@@ -251,7 +259,7 @@ impl MemberRole {
     }
 
     /// Lets the participants use a provisional change, if it is valid.
-    pub(in crate::agent) fn provisional_was_evaluated(
+    pub(in crate::agent) fn on_provisional_evaluated(
         &mut self,
         ctx: &mut AgentContext,
         RequestSender { reply, session }: RequestSender,
@@ -260,9 +268,9 @@ impl MemberRole {
     ) {
         let answer = match outcome {
             Outcome::Change(it)
-                if ctx.leaderless_since.is_some() && it.before == self.in_force(ctx) =>
+                if ctx.leaderless_since.is_some() && it.before == self.effective_running(ctx) =>
             {
-                self.take_provisional(ctx, session, back_to, &it)
+                self.adopt_provisional(ctx, session, back_to, &it)
             }
             Outcome::Errors(errors) => Answer::Errors(errors),
             Outcome::Change(_)
@@ -276,7 +284,7 @@ impl MemberRole {
         ctx.answer(reply, answer);
     }
 
-    fn take_provisional(
+    fn adopt_provisional(
         &mut self,
         ctx: &mut AgentContext,
         session: SessionKey,
@@ -284,13 +292,13 @@ impl MemberRole {
         evaluated: &EvaluatedChange,
     ) -> Answer {
         let EvaluatedChange { before, after, views, .. } = evaluated;
-        if evaluated.difference.is_empty() && !self.own_data.is_provisional() {
+        if evaluated.difference.is_empty() && !self.local_data.is_provisional() {
             self.end_provisional(ctx, None);
             return Answer::Ok;
         }
-        let earlier = self.own_data.provisional.as_ref();
-        let back_to = back_to.or(earlier.and_then(|it| it.back_to));
-        let side = |view: Tree| match back_to {
+        let earlier = self.local_data.provisional.as_ref();
+        let back_to = back_to.or(earlier.and_then(|it| it.fallback_revision));
+        let scoped = |view: Tree| match back_to {
             Some(_) => view,
             None => views
                 .running
@@ -302,13 +310,17 @@ impl MemberRole {
         let base =
             open.map_or_else(|| before.clone(), |it| it.change.undone(&ctx.schema, before.clone()));
         let proposal = match earlier.map(|it| it.proposal.clone()) {
-            Some(Proposal::Open) => Proposal::Overtaken(before.clone()),
-            other => other.unwrap_or(Proposal::Due),
+            Some(ProposalState::Proposed) => ProposalState::Superseded(before.clone()),
+            other => other.unwrap_or(ProposalState::Due),
         };
-        let change = Overlay::new(&ctx.schema, [side(base), side(after.clone())]);
-        let provisional =
-            Provisional { user: ctx.origin.user(session.id), change, back_to, proposal };
-        if !store(ctx, &record_of(ctx, &provisional)) {
+        let change = Overlay::new(&ctx.schema, [scoped(base), scoped(after.clone())]);
+        let provisional = ProvisionalChange {
+            user: ctx.origin.user(session.id),
+            change,
+            fallback_revision: back_to,
+            proposal,
+        };
+        if !store_record(ctx, &to_record(ctx, &provisional)) {
             return Answer::Errors(vec![fault::storage_full()]);
         }
         let user = provisional.user.to_string();
@@ -317,12 +329,12 @@ impl MemberRole {
             back_to = back_to.map(|revision| revision.0),
             "configuration changed provisionally: the change is proposed when there is a leader"
         );
-        (self.own_data.provisional, self.own_data.refusal) = (Some(provisional), None);
+        (self.local_data.provisional, self.local_data.refusal) = (Some(provisional), None);
         ctx.view_is_stale = true;
         let (before, after, origin) = (before.clone(), after.clone(), views.member.clone());
         self.notify_unlogged_change(
             ctx,
-            Proposed {
+            ProposedChange {
                 before,
                 after,
                 user,
@@ -334,14 +346,14 @@ impl MemberRole {
         Answer::Provisional
     }
 
-    /// Returns when `look_after_own_data` has something to do.
-    pub(in crate::agent) fn own_data_due(&self, ctx: &AgentContext) -> Option<Timestamp> {
-        let OwnData { provisional, validity, not_before, .. } = &self.own_data;
+    /// Returns when `poll_local_data` has something to do.
+    pub(in crate::agent) fn local_data_due(&self, ctx: &AgentContext) -> Option<Timestamp> {
+        let LocalData { provisional, validity, not_before, .. } = &self.local_data;
         let has_work = match provisional {
             Some(provisional) => {
-                matches!(provisional.proposal, Proposal::Due | Proposal::InConflict)
+                matches!(provisional.proposal, ProposalState::Due | ProposalState::InConflict)
                     && ctx.node.leader().is_some()
-                    && !self.has_newcomers()
+                    && !self.has_joining_applications()
             }
             // Changes of others keep a valid view valid.
             None => {
@@ -355,15 +367,15 @@ impl MemberRole {
     }
 
     /// Proposes the provisional change, or checks the view of this member.
-    pub(in crate::agent) fn look_after_own_data(&mut self, ctx: &mut AgentContext) {
-        if self.own_data_due(ctx).is_none_or(|due| ctx.now.monotonic < due) {
+    pub(in crate::agent) fn poll_local_data(&mut self, ctx: &mut AgentContext) {
+        if self.local_data_due(ctx).is_none_or(|due| ctx.now.monotonic < due) {
             return;
         }
-        self.own_data.not_before = ctx.now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
-        if self.own_data.is_provisional() {
+        self.local_data.not_before = ctx.now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
+        if self.local_data.is_provisional() {
             return self.propose_provisional(ctx);
         }
-        (self.own_data.validity.revision, self.own_data.validity.is_checking) =
+        (self.local_data.validity.revision, self.local_data.validity.is_checking) =
             (ctx.state.revision, true);
         let change = Arc::new(RequestedChange::Validate(ValidatedContent::Tree(
             ctx.own_view(),
@@ -378,7 +390,7 @@ impl MemberRole {
     }
 
     /// Handles the result of checking the view of this member.
-    pub(in crate::agent) fn own_view_was_checked(
+    pub(in crate::agent) fn on_own_view_checked(
         &mut self,
         ctx: &mut AgentContext,
         outcome: &Outcome,
@@ -388,19 +400,20 @@ impl MemberRole {
         } else {
             None
         };
-        if error.is_some() && self.own_data.validity.error.is_none() {
+        if error.is_some() && self.local_data.validity.error.is_none() {
             logging::warn!(
                 "the configuration of this member is not valid yet: see `quorate cluster status`"
             );
         }
-        (self.own_data.validity.error, self.own_data.validity.is_checking) = (error, false);
-        self.own_data.not_before = ctx.now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
+        (self.local_data.validity.error, self.local_data.validity.is_checking) = (error, false);
+        self.local_data.not_before = ctx.now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
         ctx.view_is_stale = true;
     }
 
     fn propose_provisional(&mut self, ctx: &mut AgentContext) {
         let view = ctx.own_view();
-        let Some(Provisional { user, change, back_to, proposal }) = &mut self.own_data.provisional
+        let Some(ProvisionalChange { user, change, fallback_revision: back_to, proposal }) =
+            &mut self.local_data.provisional
         else {
             unreachable!("there is a provisional change")
         };
@@ -412,38 +425,38 @@ impl MemberRole {
         {
             return self.end_provisional(ctx, None);
         }
-        if matches!(proposal, Proposal::InConflict)
+        if matches!(proposal, ProposalState::InConflict)
             && candidate.rebase(&ctx.schema, ctx.state.revision, &view).is_err()
         {
             return self.end_provisional(ctx, Some(CHANGED_BY_OTHERS.to_owned()));
         }
-        *proposal = Proposal::Open;
+        *proposal = ProposalState::Proposed;
         let parameters = CommitParameters { confirmed: None, persist_id: None };
         let change = RequestedChange::Candidate {
             candidate: Box::new(candidate),
             parameters,
             confirms: false,
         };
-        let mut order =
+        let mut new_request =
             NewRequest::for_task(ctx.now, Task::Provisional, RequestContent::from_change(change));
-        order.identity.user = user.clone();
-        order.comment = Some(match back_to {
+        new_request.identity.user = user.clone();
+        new_request.comment = Some(match back_to {
             Some(revision) => format!("rollback to revision {revision}, made without a leader"),
             None => "provisional change, made without a leader".to_owned(),
         });
-        ctx.role_events.push(RoleEvent::ProvisionalDue(Box::new(order)));
+        ctx.role_events.push(RoleEvent::ProvisionalDue(Box::new(new_request)));
     }
 
     /// Handles the outcome of the proposal.
-    pub(in crate::agent) fn provisional_was_decided(
+    pub(in crate::agent) fn on_provisional_decided(
         &mut self,
         ctx: &mut AgentContext,
         outcome: Result<(), Vec<RequestError>>,
     ) {
-        let Some(provisional) = &mut self.own_data.provisional else { return };
-        match (std::mem::replace(&mut provisional.proposal, Proposal::Due), outcome) {
-            (Proposal::Overtaken(mut committed), Ok(())) => {
-                if provisional.back_to.is_none() {
+        let Some(provisional) = &mut self.local_data.provisional else { return };
+        match (std::mem::replace(&mut provisional.proposal, ProposalState::Due), outcome) {
+            (ProposalState::Superseded(mut committed), Ok(())) => {
+                if provisional.fallback_revision.is_none() {
                     let name = ctx.state.name_of(ctx.parameters.incarnation);
                     committed = ctx
                         .state
@@ -455,20 +468,22 @@ impl MemberRole {
                     &ctx.schema,
                     [committed, provisional.change.before_after()[1].clone()],
                 );
-                let record = self.own_data.provisional.as_ref().map(|it| record_of(ctx, it));
+                let record = self.local_data.provisional.as_ref().map(|it| to_record(ctx, it));
                 // Without space, the older record stays, which is only worse after a crash.
                 if let Some(record) = record {
-                    store(ctx, &record);
+                    store_record(ctx, &record);
                 }
             }
-            (Proposal::Overtaken(_), Err(_)) => {}
+            (ProposalState::Superseded(_), Err(_)) => {}
             (_, Ok(())) => {
                 logging::info!("the cluster has accepted the provisional change");
                 self.end_provisional(ctx, None);
             }
             (_, Err(errors)) if errors.iter().any(fault::is_transient) => {}
-            (_, Err(errors)) if provisional.back_to.is_some() && errors.iter().any(is_conflict) => {
-                provisional.proposal = Proposal::InConflict;
+            (_, Err(errors))
+                if provisional.fallback_revision.is_some() && errors.iter().any(is_conflict) =>
+            {
+                provisional.proposal = ProposalState::InConflict;
             }
             (_, Err(mut errors)) => {
                 let conflicts = errors.iter_mut().filter(|it| is_conflict(it));
@@ -482,7 +497,7 @@ impl MemberRole {
 
     /// Forgets why a provisional change was taken back, because a session has changed the same data since.
     pub(in crate::agent) fn forget_refusal(&mut self, ctx: &mut AgentContext) {
-        if self.own_data.refusal.is_some() {
+        if self.local_data.refusal.is_some() {
             self.end_provisional(ctx, None);
         }
     }
@@ -494,35 +509,42 @@ impl MemberRole {
         ctx.effects.provisional = Some(Vec::new());
         if let Some(reason) = &refusal {
             logging::error!("the provisional change is taken back: see `quorate cluster status`");
-            store(ctx, &ProvisionalRecord::TakenBack(reason.clone()));
+            store_record(ctx, &ProvisionalRecord::Reverted(reason.clone()));
         }
-        (self.own_data.provisional, self.own_data.refusal) = (None, refusal);
+        (self.local_data.provisional, self.local_data.refusal) = (None, refusal);
         ctx.view_is_stale = true;
         if before != after && ctx.rules.hold(Rule::ProvisionalEnds) {
             let (user, origin) = Default::default();
             self.notify_unlogged_change(
                 ctx,
-                Proposed { before, after, user, session: None, origin, is_provisional: false },
+                ProposedChange {
+                    before,
+                    after,
+                    user,
+                    session: None,
+                    origin,
+                    is_provisional: false,
+                },
             );
         }
     }
 }
 
-fn record_of(ctx: &AgentContext, provisional: &Provisional) -> ProvisionalRecord {
-    let before_after = provisional.change.before_after().each_ref().map(|side| {
+fn to_record(ctx: &AgentContext, provisional: &ProvisionalChange) -> ProvisionalRecord {
+    let before_after = provisional.change.before_after().each_ref().map(|scoped| {
         let mut bytes = Vec::new();
-        encode_tree(side, &*ctx.schema, &mut |chunk| bytes.extend_from_slice(chunk));
+        encode_tree(scoped, &*ctx.schema, &mut |chunk| bytes.extend_from_slice(chunk));
         bytes
     });
     let (lineage, user) = (ctx.parameters.lineage, provisional.user.clone());
-    match provisional.back_to {
+    match provisional.fallback_revision {
         Some(to) => ProvisionalRecord::FallenBack { lineage, user, before_after, to },
         None => ProvisionalRecord::InUse { lineage, user, before_after },
     }
 }
 
 /// Writes the record to the disk. Returns false if there is no space for it.
-fn store(ctx: &mut AgentContext, record: &ProvisionalRecord) -> bool {
+fn store_record(ctx: &mut AgentContext, record: &ProvisionalRecord) -> bool {
     let bytes = record.encode();
     let has_space = u64::try_from(bytes.len()).is_ok_and(|bytes| bytes < ctx.free_space.change);
     if has_space {

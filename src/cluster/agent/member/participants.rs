@@ -4,7 +4,7 @@
 
 use crate::agent::member::MemberRole;
 use crate::agent::member::applications::Applications;
-use crate::agent::member::opening::Delivered;
+use crate::agent::member::opening::DeliveredConfig;
 use crate::agent::member::questions::send_verdict;
 use crate::agent::member::releases::Failures;
 use crate::agent::question::{
@@ -16,7 +16,7 @@ use crate::replication::message::{PrepareKind, Verdict};
 use crate::replication::state::{FIRST_PIPELINED, RegisteredParticipant};
 use crate::replication::turnout::RequiredValidators;
 use crate::rules::Rule;
-use quorate_model::api::hook::{CallId, Hook, HookCall, ParticipantId, Proposed};
+use quorate_model::api::hook::{CallId, Hook, HookCall, ParticipantId, ProposedChange};
 use quorate_model::base::ids::{Incarnation, Revision, Term, TxId};
 use quorate_model::base::time::Timestamp;
 use quorate_model::datastore::running::Running;
@@ -37,11 +37,11 @@ pub(in crate::agent) struct Participants {
     pub(super) applications: Applications,
     pub(super) failures: Failures,
     /// `None` until the participants have got the configuration.
-    pub(in crate::agent) delivered: Option<Delivered>,
-    pub(super) answering: BTreeMap<SlotId, Answering>,
+    pub(in crate::agent) delivered: Option<DeliveredConfig>,
+    pub(super) validations: BTreeMap<SlotId, Validation>,
     /// The questions whose base revision is not applied here yet, oldest first.
-    pub(super) early: VecDeque<ReceivedValidation>,
-    next_call: u64,
+    pub(super) early_requests: VecDeque<ReceivedValidation>,
+    next_call_id: u64,
 }
 
 /// The term of a leader, and the number of one of its slots.
@@ -81,24 +81,24 @@ pub(super) struct Pace {
 
 /// A question that the participants are answering, or a change that they have prepared and that
 /// waits for the decision.
-pub(super) struct Answering {
+pub(super) struct Validation {
     pub(super) leader: Incarnation,
     pub(super) request: ValidationRequest,
     /// The numbers of the participants that the change concerns.
     pub(super) validators: Vec<u32>,
-    pub(super) progress: ValidationStage,
+    pub(super) stage: ValidationStage,
     pub(super) required_validators: RequiredValidators,
     pub(super) queued_calls: VecDeque<(CallKind, u32)>,
     pub(super) open_call: Option<OpenCall>,
     /// The calls of `Prepare`, including an unanswered one.
     pub(super) prepared: Vec<(ParticipantId, CallId)>,
     /// The time at which the change is released if nothing happens.
-    pub(super) until: Timestamp,
+    pub(super) lease_end: Timestamp,
 }
 
-impl Answering {
+impl Validation {
     /// Returns the answer after all participants have agreed.
-    pub(super) fn agreement(&self, ctx: &AgentContext) -> Verdict {
+    pub(super) fn accept_verdict(&self, ctx: &AgentContext) -> Verdict {
         // An earlier leader would count the turnout as that of the vote.
         let is_rewrite = matches!(self.request.kind, PrepareKind::Rewrite { .. });
         if is_rewrite && !ctx.tracks_validators(&ctx.state)
@@ -114,9 +114,9 @@ impl Answering {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ValidationStage {
     /// A voter is about to take part, and the question waits for it.
-    NotBegun,
+    NotStarted,
     Calling,
-    Agreed,
+    Accepted,
 }
 
 /// The kind of a call to a participant in a vote.
@@ -142,7 +142,7 @@ impl Participants {
     ) -> Self {
         linked.sort_by_key(|participant| (participant.priority, participant.id));
         let applications = Applications::new(required);
-        let (answering, early) = (BTreeMap::new(), VecDeque::new());
+        let (validations, early_requests) = (BTreeMap::new(), VecDeque::new());
         let paces = BTreeMap::new();
         Self {
             linked,
@@ -150,30 +150,30 @@ impl Participants {
             applications,
             failures: Failures::default(),
             delivered: None,
-            answering,
-            early,
-            next_call: 1,
+            validations,
+            early_requests,
+            next_call_id: 1,
         }
     }
 
     /// Returns when the next call, prepared change or registration times out.
     pub(in crate::agent) fn deadline(&self) -> Option<Timestamp> {
-        let validation_deadlines = self.answering.values().filter_map(|it| self.deadline_of(it));
+        let validation_deadlines = self.validations.values().filter_map(|it| self.deadline_of(it));
         validation_deadlines.chain(self.applications.deadline()).min()
     }
 
     /// Returns when a question times out. A stacked one lasts as long as the one below it.
-    pub(super) fn deadline_of(&self, answering: &Answering) -> Option<Timestamp> {
-        let due = answering.request.deadline;
-        if answering.progress != ValidationStage::Agreed {
-            let call_deadline = answering.open_call.and_then(|call| self.deadline_of_call(call));
+    pub(super) fn deadline_of(&self, validation: &Validation) -> Option<Timestamp> {
+        let due = validation.request.deadline;
+        if validation.stage != ValidationStage::Accepted {
+            let call_deadline = validation.open_call.and_then(|call| self.deadline_of_call(call));
             return Some(call_deadline.map_or(due, |until| until.min(due)));
         }
         // The lease lasts at least as long as the leader may wait for other members.
-        let lease = answering.until.max(due.plus_ms(PREPARE_TIMEOUT_MS));
-        match answering.open_call {
+        let lease = validation.lease_end.max(due.plus_ms(PREPARE_TIMEOUT_MS));
+        match validation.open_call {
             Some(call) => self.deadline_of_call(call),
-            None => self.below(answering).is_none().then_some(lease),
+            None => self.parent_of(validation).is_none().then_some(lease),
         }
     }
 
@@ -188,8 +188,8 @@ impl Participants {
     }
 
     /// Returns the undecided question on whose result this one is made.
-    pub(super) fn below(&self, answering: &Answering) -> Option<&Answering> {
-        self.answering.get(&answering.request.parent_slot()?)
+    pub(super) fn parent_of(&self, validation: &Validation) -> Option<&Validation> {
+        self.validations.get(&validation.request.parent_slot()?)
     }
 
     pub(super) fn linked(&self, number: u32) -> Option<&LocalParticipant> {
@@ -219,9 +219,9 @@ impl Participants {
     }
 
     /// Returns the id for the next call.
-    pub(super) fn next_call(&mut self) -> CallId {
-        let id = CallId(self.next_call);
-        self.next_call = id.0.saturating_add(1);
+    pub(super) fn next_call_id(&mut self) -> CallId {
+        let id = CallId(self.next_call_id);
+        self.next_call_id = id.0.saturating_add(1);
         id
     }
 
@@ -231,20 +231,20 @@ impl Participants {
     }
 
     /// Returns whether an undecided vote that concerns this voter has begun.
-    pub(super) fn has_begun_with(&self, validator: u32) -> bool {
-        let mut all = self.answering.values();
-        all.any(|it| it.progress != ValidationStage::NotBegun && it.validators.contains(&validator))
+    pub(super) fn has_started_validation(&self, validator: u32) -> bool {
+        let mut all = self.validations.values();
+        all.any(|it| it.stage != ValidationStage::NotStarted && it.validators.contains(&validator))
     }
 
     /// Lets votes go on without the answers of this voter.
     pub(super) fn forget_calls_to(&mut self, validator: u32) {
-        for answering in self.answering.values_mut() {
-            answering.open_call.take_if(|call| call.validator == validator);
+        for validation in self.validations.values_mut() {
+            validation.open_call.take_if(|call| call.validator == validator);
         }
     }
 
     /// Returns the numbers of the participants that changes at these paths concern.
-    pub(super) fn concerned(&self, changed: &[KeyPath]) -> Vec<u32> {
+    pub(super) fn affected_at(&self, changed: &[KeyPath]) -> Vec<u32> {
         let linked = self.linked.iter().map(|it| (it.number(), &*it.paths));
         let all = linked.chain(self.applications.paths());
         all.filter(|(_, paths)| paths_overlap(paths, changed)).map(|(number, _)| number).collect()
@@ -252,52 +252,55 @@ impl Participants {
 
     /// Returns the numbers of the participants that a change concerns. If none of them has paths, the
     /// trees need not be compared.
-    fn concerned_by(&self, Proposed { before, after, .. }: &Proposed) -> Vec<u32> {
-        let all_want_all = self.linked.iter().all(|it| it.paths.is_empty())
+    fn affected_by(&self, ProposedChange { before, after, .. }: &ProposedChange) -> Vec<u32> {
+        let is_unfiltered = self.linked.iter().all(|it| it.paths.is_empty())
             && self.applications.paths().all(|(_, paths)| paths.is_empty());
-        if all_want_all && before.root.known_different(&after.root) {
-            return self.concerned(&[KeyPath(Vec::new())]);
+        if is_unfiltered && before.root.known_different(&after.root) {
+            return self.affected_at(&[KeyPath(Vec::new())]);
         }
-        self.concerned(&changed_paths(before, after))
+        self.affected_at(&changed_paths(before, after))
     }
 
     /// Returns whether two trees look the same to these voters.
-    pub(super) fn look_alike(&self, validators: &[u32], one: &Tree, other: &Tree) -> bool {
+    pub(super) fn is_same_for(&self, validators: &[u32], one: &Tree, other: &Tree) -> bool {
         one == other
-            || !self.concerned(&changed_paths(one, other)).iter().any(|it| validators.contains(it))
+            || !self
+                .affected_at(&changed_paths(one, other))
+                .iter()
+                .any(|it| validators.contains(it))
     }
 
     /// Returns the data after the change of this transaction, if a vote on it is open.
     pub(super) fn validated_running(&self, txid: TxId) -> Option<&Running> {
-        let mut requests = self.answering.values().map(|it| &it.request);
+        let mut requests = self.validations.values().map(|it| &it.request);
         let request = requests.find(|it| it.scope.txid == txid);
         request.map(|it| &it.result)
     }
 
     /// Returns the vote that has led to a revision with the content `after`.
     fn validation_for(&self, txid: Option<TxId>, after: &Tree) -> Option<SlotId> {
-        let is_it = |it: &Answering| {
+        let is_match = |it: &Validation| {
             Some(it.request.scope.txid) == txid
                 && it.request.kind == PrepareKind::Prepare
-                && self.below(it).is_none()
-                && self.look_alike(&it.validators, &it.request.after, after)
+                && self.parent_of(it).is_none()
+                && self.is_same_for(&it.validators, &it.request.after, after)
         };
-        self.answering.iter().find(|(_, it)| is_it(it)).map(|(slot, _)| *slot)
+        self.validations.iter().find(|(_, it)| is_match(it)).map(|(slot, _)| *slot)
     }
 
     /// Returns the unanswered call of `Validate` to an application or into a pipeline. If its change is
     /// released, the voter must be spared this call, which would delay the next vote.
-    fn open_validation(&self, answering: &Answering) -> Option<(ParticipantId, CallId)> {
-        let call = answering.open_call?;
+    fn open_validate_call(&self, validation: &Validation) -> Option<(ParticipantId, CallId)> {
+        let call = validation.open_call?;
         let application = self.applications.attached.get(&call.validator).map(|it| it.connection);
         let linked = self.linked(call.validator).filter(|it| it.has_pipeline).map(|it| it.id);
-        let is_prepare = answering.prepared.iter().any(|(_, id)| *id == call.id);
+        let is_prepare = validation.prepared.iter().any(|(_, id)| *id == call.id);
         application.or(linked).filter(|_| !is_prepare).map(|validator| (validator, call.id))
     }
 
     /// Returns the question that is stacked on this one.
-    fn above(&self, slot: SlotId) -> Option<SlotId> {
-        let mut later = self.answering.range(slot..);
+    fn stacked_on(&self, slot: SlotId) -> Option<SlotId> {
+        let mut later = self.validations.range(slot..);
         later.find(|(_, it)| it.request.parent_slot() == Some(slot)).map(|(above, _)| *above)
     }
 }
@@ -348,8 +351,13 @@ impl MemberRole {
     }
 
     /// Handles the end of a vote without a decision.
-    pub(in crate::agent) fn slot_aborted(&mut self, ctx: &mut AgentContext, term: Term, slot: u64) {
-        self.participants.early.retain(|it| it.slot() != (term, slot));
+    pub(in crate::agent) fn on_slot_aborted(
+        &mut self,
+        ctx: &mut AgentContext,
+        term: Term,
+        slot: u64,
+    ) {
+        self.participants.early_requests.retain(|it| it.slot() != (term, slot));
         self.release_validation(ctx, (term, slot));
         self.advance_validations(ctx);
     }
@@ -360,18 +368,18 @@ impl MemberRole {
         &mut self,
         ctx: &mut AgentContext,
         slot: SlotId,
-    ) -> Vec<Answering> {
+    ) -> Vec<Validation> {
         let participants = &mut self.participants;
         let mut stack: Vec<SlotId> =
-            std::iter::successors(Some(slot), |slot| participants.above(*slot)).collect();
+            std::iter::successors(Some(slot), |slot| participants.stacked_on(*slot)).collect();
         if ctx.rules.hold(Rule::NewestAbortsFirst) {
             stack.reverse();
         }
-        let released: Vec<Answering> =
-            stack.iter().filter_map(|slot| participants.answering.remove(slot)).collect();
+        let released: Vec<Validation> =
+            stack.iter().filter_map(|slot| participants.validations.remove(slot)).collect();
         for it in &released {
             let calls =
-                participants.open_validation(it).into_iter().chain(it.prepared.iter().copied());
+                participants.open_validate_call(it).into_iter().chain(it.prepared.iter().copied());
             let abort =
                 |(participant, of)| HookCall { participant, call: Hook::Abort { call_id: of } };
             ctx.effects.hooks.extend(calls.map(abort));
@@ -391,27 +399,27 @@ impl MemberRole {
     pub(super) fn withdraw_all(
         &mut self,
         ctx: &mut AgentContext,
-        is_void: impl Fn(&Answering) -> bool,
+        is_void: impl Fn(&Validation) -> bool,
     ) {
-        let all = self.participants.answering.iter();
+        let all = self.participants.validations.iter();
         let void: Vec<SlotId> = all.filter(|(_, it)| is_void(it)).map(|(slot, _)| *slot).collect();
         void.into_iter().for_each(|slot| self.withdraw(ctx, slot));
     }
 
     /// Releases what was prepared for a leader of an earlier term, because an entry of `term` is
     /// applied. No decision of the earlier leader can follow (PROTOCOL M1, S5).
-    pub(in crate::agent) fn end_prepared_before(&mut self, ctx: &mut AgentContext, term: Term) {
-        while let Some(&slot) = self.participants.answering.keys().next()
+    pub(in crate::agent) fn abort_prepared_before(&mut self, ctx: &mut AgentContext, term: Term) {
+        while let Some(&slot) = self.participants.validations.keys().next()
             && slot.0 < term
             && ctx.rules.hold(Rule::PreparedEnds)
         {
-            self.slot_aborted(ctx, slot.0, slot.1);
+            self.on_slot_aborted(ctx, slot.0, slot.1);
         }
     }
 
     /// Releases everything that the participants have prepared.
     pub(in crate::agent) fn abort_prepared(&mut self, ctx: &mut AgentContext) {
-        while let Some(&slot) = self.participants.answering.keys().next() {
+        while let Some(&slot) = self.participants.validations.keys().next() {
             self.release_validation(ctx, slot);
         }
     }
@@ -422,48 +430,52 @@ impl MemberRole {
         &mut self,
         ctx: &mut AgentContext,
         txid: Option<TxId>,
-        mut change: Proposed,
+        mut change: ProposedChange,
     ) {
         if let Some(delivered) = &mut self.participants.delivered {
-            change.before = delivered.follow(&change.after);
+            change.before = delivered.replace(&change.after);
         }
         let participants = &self.participants;
         // The participants have voted on running, but they use other data.
-        let is_provisional = self.own_data.is_provisional();
+        let is_provisional = self.local_data.is_provisional();
         let validation_slot =
             participants.validation_for(txid, &change.after).filter(|_| !is_provisional);
-        let overtakes = validation_slot.is_none() && !participants.answering.is_empty();
-        let mut concerned = Vec::new();
+        let overtakes = validation_slot.is_none() && !participants.validations.is_empty();
+        let mut affected = Vec::new();
         if overtakes || !participants.linked.is_empty() {
-            concerned = participants.concerned_by(&change);
+            affected = participants.affected_by(&change);
         }
         match validation_slot {
-            Some(slot) => self.on_validation_committed(ctx, slot, &mut concerned),
+            Some(slot) => self.on_validation_committed(ctx, slot, &mut affected),
             None => self.withdraw_all(ctx, |it| {
                 Some(it.request.scope.txid) == txid
-                    || it.validators.iter().any(|validator| concerned.contains(validator))
+                    || it.validators.iter().any(|validator| affected.contains(validator))
             }),
         }
-        self.deliver_commit(ctx, concerned, change);
+        self.deliver_commit(ctx, affected, change);
     }
 
     /// Gives the participants a change that makes no revision. They release what they have prepared.
-    pub(super) fn notify_unlogged_change(&mut self, ctx: &mut AgentContext, mut change: Proposed) {
+    pub(super) fn notify_unlogged_change(
+        &mut self,
+        ctx: &mut AgentContext,
+        mut change: ProposedChange,
+    ) {
         self.withdraw_all(ctx, |_| true);
         let Some(delivered) = &mut self.participants.delivered else { return };
         change.before = std::mem::replace(&mut delivered.tree, change.after.clone());
-        let concerned = self.participants.concerned_by(&change);
-        self.deliver_commit(ctx, concerned, change);
+        let affected = self.participants.affected_by(&change);
+        self.deliver_commit(ctx, affected, change);
     }
 
-    fn deliver_commit(&self, ctx: &mut AgentContext, concerned: Vec<u32>, change: Proposed) {
+    fn deliver_commit(&self, ctx: &mut AgentContext, affected: Vec<u32>, change: ProposedChange) {
         let participants = &self.participants;
         if participants.delivered.is_none() {
             return;
         }
         let revision: Revision = ctx.state.revision;
         let bytes = ctx.state.kept.newest().map_or(0, |kept| kept.weight());
-        for linked in concerned.into_iter().filter_map(|number| participants.linked(number)) {
+        for linked in affected.into_iter().filter_map(|number| participants.linked(number)) {
             let call = Hook::Commit { revision, change: change.clone(), bytes };
             ctx.effects.hooks.push(HookCall { participant: linked.id, call });
         }
@@ -477,17 +489,17 @@ impl MemberRole {
         &mut self,
         ctx: &mut AgentContext,
         slot: SlotId,
-        concerned: &mut Vec<u32>,
+        affected: &mut Vec<u32>,
     ) {
         let participants = &mut self.participants;
-        let above = participants.above(slot);
-        let Some(decided) = participants.answering.remove(&slot) else {
+        let above = participants.stacked_on(slot);
+        let Some(decided) = participants.validations.remove(&slot) else {
             unreachable!("the decided vote is open")
         };
-        if let Some(next) = above.and_then(|above| participants.answering.get_mut(&above)) {
-            next.until = ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS);
+        if let Some(next) = above.and_then(|above| participants.validations.get_mut(&above)) {
+            next.lease_end = ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS);
         }
-        if let Some(above) = above.filter(|_| decided.progress != ValidationStage::Agreed) {
+        if let Some(above) = above.filter(|_| decided.stage != ValidationStage::Accepted) {
             self.withdraw(ctx, above);
         }
         for (participant, of) in decided.prepared {
@@ -500,7 +512,7 @@ impl MemberRole {
                 ctx.effects
                     .hooks
                     .push(HookCall { participant, call: Hook::Decided { call_id: of } });
-                concerned.extend(Some(linked.number()).filter(|it| !concerned.contains(it)));
+                affected.extend(Some(linked.number()).filter(|it| !affected.contains(it)));
             }
         }
     }

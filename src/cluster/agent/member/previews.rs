@@ -25,7 +25,7 @@ use std::collections::VecDeque;
 pub(in crate::agent) struct Previews {
     entries: VecDeque<InFlight>,
     /// An entry that has no preview. Nor have later ones, until it is applied.
-    obstacle: LogIndex,
+    blocked_at: LogIndex,
 }
 
 impl Previews {
@@ -61,7 +61,7 @@ impl MemberRole {
             return;
         }
 
-        while ctx.previews.obstacle <= ctx.applied && ctx.previews.entries.len() < PREVIEWS_MAX {
+        while ctx.previews.blocked_at <= ctx.applied && ctx.previews.entries.len() < PREVIEWS_MAX {
             let last = ctx.previews.last().map_or(ctx.applied, |last| last.index);
             if last >= ctx.node.last_index() {
                 return;
@@ -70,7 +70,7 @@ impl MemberRole {
             let next = LogIndex(last.0.saturating_add(1));
             match self.preview(ctx, next) {
                 Some(preview) => ctx.previews.entries.push_back(preview),
-                None => ctx.previews.obstacle = next,
+                None => ctx.previews.blocked_at = next,
             }
         }
     }
@@ -99,8 +99,8 @@ impl MemberRole {
         }
 
         let (state, applied) = apply(before, position, &entry, knowledge);
-        let fits = matches!(applied, Applied::Done(_) | Applied::Void | Applied::Known);
-        let is_usable = fits
+        let is_applied = matches!(applied, Applied::Done(_) | Applied::Void | Applied::Known);
+        let is_usable = is_applied
             && !changes_timer(ctx, before, &state)
             && !changes_access(ctx, &before.running, &state.running);
         is_usable.then_some(InFlight { position, entry, state, applied })

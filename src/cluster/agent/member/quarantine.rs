@@ -26,29 +26,29 @@ impl MemberRole {
     /// Handles the removal of this quarantined member: the node ends, and joins again at its next
     /// start. If it was quarantined already when it started, it ends after a pause, because a
     /// supervisor does not restart a service any more if it ends too often.
-    pub(in crate::agent) fn end_after_removal(&mut self, ctx: &AgentContext) {
+    pub(in crate::agent) fn stop_after_removal(&mut self, ctx: &AgentContext) {
         if ctx.parameters.keeps_data {
             return;
         }
 
         let pause_ms = if ctx.parameters.was_quarantined { REJOIN_PAUSE_MS } else { 0 };
-        self.ends_at.get_or_insert(ctx.now.monotonic.plus_ms(pause_ms));
+        self.stop_at.get_or_insert(ctx.now.monotonic.plus_ms(pause_ms));
     }
 
     /// Asks the connected members for the removal of this member, again and again. Ends the node
     /// after the removal.
-    pub(in crate::agent) fn say_quarantined(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn report_quarantine(&mut self, ctx: &mut AgentContext) {
         if ctx.phase != Phase::Quarantined {
             return;
         }
-        if self.ends_at.is_some_and(|at| at <= ctx.now.monotonic) {
+        if self.stop_at.is_some_and(|at| at <= ctx.now.monotonic) {
             let why = "this quarantined member was removed: start it again, and it joins by itself";
             return ctx.halt(why.to_owned());
         }
-        if ctx.now.monotonic < self.say_quarantined_at {
+        if ctx.now.monotonic < self.next_quarantine_report {
             return;
         }
-        self.say_quarantined_at = ctx.now.monotonic.plus_ms(QUARANTINED_AGAIN_MS);
+        self.next_quarantine_report = ctx.now.monotonic.plus_ms(QUARANTINED_AGAIN_MS);
         let token = secret_digest(&ctx.parameters.rejoin_secret);
         for to in ctx.peers.connected().clone() {
             ctx.effects.sends.push(ToPeer { to, message: PeerMessage::Quarantined { token } });

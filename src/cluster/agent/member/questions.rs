@@ -3,7 +3,7 @@
 
 use crate::agent::effects::ToPeer;
 use crate::agent::member::MemberRole;
-use crate::agent::member::participants::{Answering, ValidationStage};
+use crate::agent::member::participants::{Validation, ValidationStage};
 use crate::agent::question::{ReceivedValidation, ValidationId, ValidationRequest};
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREPARE_LEASE_MS, TX_QUEUE_MAX};
@@ -18,7 +18,7 @@ use std::collections::VecDeque;
 
 impl MemberRole {
     /// Handles a question of the leader to the participants of this member.
-    pub(in crate::agent) fn prepare(
+    pub(in crate::agent) fn on_validation_request(
         &mut self,
         ctx: &mut AgentContext,
         arrived: ReceivedValidation,
@@ -30,7 +30,7 @@ impl MemberRole {
                 let verdict = default_verdict(policy, arrived.prepare.kind, "its disk is full");
                 return send_verdict(ctx, arrived.leader, arrived.id(), verdict);
             }
-            let early = &mut self.participants.early;
+            let early = &mut self.participants.early_requests;
             if early.len() >= TX_QUEUE_MAX {
                 early.pop_front();
             }
@@ -45,20 +45,20 @@ impl MemberRole {
 
     /// Handles the questions that wait for their base revision, and the voters that wait for their
     /// registration. To be called after an entry or a snapshot is applied.
-    pub(in crate::agent) fn prepare_early(&mut self, ctx: &mut AgentContext) {
-        for arrived in std::mem::take(&mut self.participants.early) {
-            self.prepare(ctx, arrived);
+    pub(in crate::agent) fn retry_early_requests(&mut self, ctx: &mut AgentContext) {
+        for arrived in std::mem::take(&mut self.participants.early_requests) {
+            self.on_validation_request(ctx, arrived);
         }
         self.advance_validations(ctx);
     }
 
     /// Returns whether the data on which the change is made will be known here later.
     fn is_early(&self, ctx: &AgentContext, arrived: &ReceivedValidation) -> bool {
-        let early = &self.participants.early;
-        let comes = |below| early.iter().rev().any(|it| it.slot() == below);
+        let early = &self.participants.early_requests;
+        let is_queued = |parent| early.iter().rev().any(|it| it.slot() == parent);
         arrived.prepare.term >= ctx.node.term()
             && ctx.state.revision < arrived.prepare.base
-            && arrived.parent_slot().is_none_or(comes)
+            && arrived.parent_slot().is_none_or(is_queued)
     }
 
     /// Returns the question with the data before and after the change, or the answer if the
@@ -73,7 +73,11 @@ impl MemberRole {
         let ReceivedValidation { prepare, scope, deadline: due, result, member, .. } = arrived;
         let Prepare { term, slot, base, base_digest, diff, user, session, kind, .. } = *prepare;
         if running.digest(&ctx.schema) != base_digest {
-            return Err(if is_stacked { Verdict::Stale } else { on_other_data(ctx, kind) });
+            return Err(if is_stacked {
+                Verdict::Stale
+            } else {
+                verdict_on_digest_mismatch(ctx, kind)
+            });
         }
         let result = match result {
             Some(result) => result,
@@ -82,7 +86,7 @@ impl MemberRole {
                 .map_err(|reason| Verdict::No { participant: String::new(), reason })?,
         };
         let is_current =
-            base == ctx.state.revision && !is_stacked && !self.own_data.is_provisional();
+            base == ctx.state.revision && !is_stacked && !self.local_data.is_provisional();
         let before = match &self.participants.delivered {
             Some(delivered) if is_current => delivered.tree.clone(),
             Some(_) | None => running.view(ctx.own_name()),
@@ -114,20 +118,20 @@ impl MemberRole {
         if term < ctx.node.term() {
             return None;
         }
-        if let Some(below) =
-            arrived.parent_slot().and_then(|below| participants.answering.get(&below))
+        if let Some(parent) =
+            arrived.parent_slot().and_then(|parent| participants.validations.get(&parent))
         {
-            return Some(&below.request.result);
+            return Some(&parent.request.result);
         }
         let running = &ctx.state.running;
         if base == ctx.state.revision {
             return Some(running);
         }
         let validators = &arrived.scope.validators;
-        let looks_alike = |kept: &&Running| {
-            participants.look_alike(validators, &kept.view(ctx.own_name()), &ctx.own_view())
+        let is_same = |kept: &&Running| {
+            participants.is_same_for(validators, &kept.view(ctx.own_name()), &ctx.own_view())
         };
-        ctx.state.running_at(base).filter(looks_alike)
+        ctx.state.running_at(base).filter(is_same)
     }
 
     /// Begins to ask the participants of this member. They release what they have prepared before,
@@ -139,16 +143,16 @@ impl MemberRole {
         request: ValidationRequest,
     ) {
         let (id, slot) = (request.id(), (request.term, request.slot));
-        let answering = &self.participants.answering;
-        if let Some(known) = answering.get(&slot).filter(|known| known.request.id() == id) {
-            if known.progress == ValidationStage::Agreed {
-                send_verdict(ctx, leader, id, known.agreement(ctx));
+        let validations = &self.participants.validations;
+        if let Some(known) = validations.get(&slot).filter(|known| known.request.id() == id) {
+            if known.stage == ValidationStage::Accepted {
+                send_verdict(ctx, leader, id, known.accept_verdict(ctx));
             }
             return;
         }
         let validators = request.scope.validators.clone();
         let is_ordered = ctx.rules.hold(Rule::VotesInOrder);
-        let is_rival = |it: &Answering| {
+        let conflicts = |it: &Validation| {
             let other = (it.request.term, it.request.slot);
             let is_below = request.parent_slot().is_some_and(|it| other.0 == it.0 && other <= it);
             // The leader has begun this vote again. Its `SlotAbort` can be lost, and the voters can differ.
@@ -159,22 +163,22 @@ impl MemberRole {
                         || is_ordered
                             && it.validators.iter().any(|validator| validators.contains(validator)))
         };
-        if answering.iter().any(|(other, it)| *other > slot && is_rival(it)) {
+        if validations.iter().any(|(other, it)| *other > slot && conflicts(it)) {
             return;
         }
-        self.withdraw_all(ctx, is_rival);
-        let answering = Answering {
+        self.withdraw_all(ctx, conflicts);
+        let validation = Validation {
             leader,
             request,
             validators,
-            progress: ValidationStage::NotBegun,
+            stage: ValidationStage::NotStarted,
             required_validators: RequiredValidators::default(),
             queued_calls: VecDeque::new(),
             open_call: None,
             prepared: Vec::new(),
-            until: ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS),
+            lease_end: ctx.now.monotonic.plus_ms(PREPARE_LEASE_MS),
         };
-        self.participants.answering.insert(slot, answering);
+        self.participants.validations.insert(slot, validation);
         self.advance_validations(ctx);
     }
 }
@@ -185,7 +189,7 @@ impl MemberRole {
 /// all members can see whether this member or the leader has the wrong data (PROTOCOL F36). So
 /// this member agrees, to get the change into the log. It refuses if the policy requires the
 /// agreement of every member, or if the change is only validated and never gets into the log.
-fn on_other_data(ctx: &AgentContext, kind: PrepareKind) -> Verdict {
+fn verdict_on_digest_mismatch(ctx: &AgentContext, kind: PrepareKind) -> Verdict {
     let reason = "this member has other data than the leader";
     logging::error!(
         revision = ctx.state.revision.0,

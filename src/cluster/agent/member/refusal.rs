@@ -11,18 +11,18 @@ use quorate_model::base::ids::Incarnation;
 
 impl MemberRole {
     /// Handles a Raft frame, with the bytes of its long entries, which could be decoded.
-    pub(in crate::agent) fn consensus_came(
+    pub(in crate::agent) fn step_raft(
         &mut self,
         ctx: &mut AgentContext,
         from: Incarnation,
         frame: &[u8],
         large: Vec<EntryPayload>,
     ) {
-        let lacked = ctx.node.lacks_space();
+        let was_full = ctx.node.lacks_space();
         let result = ctx.node.step(from, frame, large);
-        ctx.view_is_stale |= ctx.node.lacks_space() != lacked;
-        if ctx.node.lacks_space() && !lacked {
-            self.prepare_early(ctx);
+        ctx.view_is_stale |= ctx.node.lacks_space() != was_full;
+        if ctx.node.lacks_space() && !was_full {
+            self.retry_early_requests(ctx);
         }
         match result {
             Ok(()) => {}
@@ -33,7 +33,7 @@ impl MemberRole {
                 ctx.role_events.push(RoleEvent::LogConflict(error.to_string()));
             }
             Err(error @ StepError::OtherHistory { .. }) => {
-                Peers::peer_refused(&mut ctx.core, from, error.to_string());
+                Peers::record_refusal(&mut ctx.core, from, error.to_string());
             }
             Err(StepError::Unreadable { from, index, reason }) => {
                 // The leader sends the entry again and again, but the refusal is logged only once.

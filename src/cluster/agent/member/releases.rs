@@ -2,8 +2,8 @@
 //! they work again (PROTOCOL L21).
 
 use crate::agent::member::MemberRole;
-use crate::agent::member::applications::Attendance;
-use crate::agent::member::participants::{Answering, SlotId};
+use crate::agent::member::applications::ApplicationStatus;
+use crate::agent::member::participants::{SlotId, Validation};
 use crate::agent::surroundings::AgentContext;
 use crate::level::KNOWN_VALIDATORS;
 use crate::limits::{PROBATION_MS, TX_QUEUE_MAX};
@@ -18,14 +18,14 @@ use std::sync::Arc;
 #[derive(Default)]
 pub(super) struct Failures {
     /// The linked participants whose last call has timed out, by their numbers.
-    pub(super) late_linked: BTreeSet<u32>,
+    pub(super) timed_out_linked: BTreeSet<u32>,
     /// The changes at which a released participant has crashed or hung, with its name, oldest first.
     fatal_changes: VecDeque<(TxId, String)>,
 }
 
 impl MemberRole {
     /// Returns whether a question goes on without a released participant, which would only fail again.
-    pub(super) fn skips_released(
+    pub(super) fn should_skip_released(
         &mut self,
         ctx: &AgentContext,
         slot: SlotId,
@@ -37,17 +37,17 @@ impl MemberRole {
         }
 
         let name = participants.name_of(validator).to_owned();
-        let Some(answering) = participants.answering.get_mut(&slot) else { return false };
-        let txid = answering.request.scope.txid;
+        let Some(validation) = participants.validations.get_mut(&slot) else { return false };
+        let txid = validation.request.scope.txid;
         let mut fatal_changes = participants.failures.fatal_changes.iter();
         let is_fatal = fatal_changes.any(|(fatal, failed)| *fatal == txid && *failed == name);
 
         // The leader names a released participant that the turnout lacks, also a linked one.
         let is_linked = participants.linked.iter().any(|linked| linked.number() == validator);
         if is_fatal {
-            answering.required_validators.present.remove(&name);
+            validation.required_validators.present.remove(&name);
         } else if is_linked {
-            answering.required_validators.present.insert(name);
+            validation.required_validators.present.insert(name);
         }
         is_fatal
     }
@@ -56,13 +56,13 @@ impl MemberRole {
     /// changes then skip it.
     pub(super) fn retry_without_released(&mut self, ctx: &mut AgentContext, validator: u32) {
         let name = self.participants.name_of(validator).to_owned();
-        let waits = |answering: &Answering| {
-            answering.open_call.is_some_and(|call| call.validator == validator)
+        let waits = |validation: &Validation| {
+            validation.open_call.is_some_and(|call| call.validator == validator)
         };
 
         // It has not seen the changes behind the oldest one.
-        let oldest = self.participants.answering.values().find(|answering| waits(answering));
-        let txid = oldest.map(|answering| answering.request.scope.txid);
+        let oldest = self.participants.validations.values().find(|validation| waits(validation));
+        let txid = oldest.map(|validation| validation.request.scope.txid);
 
         let fatal_changes = &mut self.participants.failures.fatal_changes;
         if fatal_changes.len() >= TX_QUEUE_MAX {
@@ -134,14 +134,14 @@ impl MemberRole {
         let participants = &self.participants;
         if let Some(linked) = participants.linked.iter().find(|linked| linked.name == name) {
             return participants.has_started(linked.id)
-                && !participants.failures.late_linked.contains(&linked.number());
+                && !participants.failures.timed_out_linked.contains(&linked.number());
         }
 
         let applications = &participants.applications;
         let mut connected = applications
             .attached
             .values()
-            .filter(|application| application.presence != Attendance::Gone);
+            .filter(|application| application.status != ApplicationStatus::Disconnected);
         let Some(attached) = connected.find(|application| application.registration.name == name)
         else {
             let is_required = applications.required.values().any(|(required, _)| required == name);
@@ -149,19 +149,20 @@ impl MemberRole {
         };
 
         let is_over = |since: Timestamp| ctx.now.monotonic.ms_since(since) >= PROBATION_MS;
-        match attached.presence {
-            Attendance::Validating => attached.on_probation_since.is_none_or(is_over),
+        match attached.status {
+            ApplicationStatus::Validating => attached.on_probation_since.is_none_or(is_over),
             // It cannot vote here, so the copy on the active member decides.
-            Attendance::Standby => {
+            ApplicationStatus::Standby => {
                 let leader = ctx.node.leader().and_then(|leader| ctx.state.member(leader));
                 leader.is_some_and(|leader| {
                     ctx.state.validators.can_release(leader, name)
                         && !ctx.is_released(&ctx.state, leader.incarnation, name)
                 })
             }
-            Attendance::Waiting | Attendance::Late | Attendance::Gone | Attendance::OtherModels => {
-                false
-            }
+            ApplicationStatus::Joining
+            | ApplicationStatus::TimedOut
+            | ApplicationStatus::Disconnected
+            | ApplicationStatus::OtherModels => false,
         }
     }
 }

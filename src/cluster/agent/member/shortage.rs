@@ -16,16 +16,16 @@ use quorate_model::base::ids::Incarnation;
 impl MemberRole {
     /// Logs when this member begins to fall behind for lack of disk space, and when it has had room
     /// again for a while. On a nearly full disk, only the short entries fit, and both would alternate.
-    fn log_shortage(&mut self, ctx: &AgentContext) {
-        let lacked_at = &mut self.last_out_of_space;
+    fn log_low_space(&mut self, ctx: &AgentContext) {
+        let last_full = &mut self.last_out_of_space;
         if ctx.node.lacks_space() {
-            if lacked_at.replace(ctx.now.monotonic).is_none() {
+            if last_full.replace(ctx.now.monotonic).is_none() {
                 logging::error!(
                     "disk full: this member cannot store new log entries, and falls behind until \
                      there is space"
                 );
             }
-        } else if lacked_at.take_if(|at| ctx.now.monotonic.ms_since(*at) >= SHORTAGE_MS).is_some() {
+        } else if last_full.take_if(|at| ctx.now.monotonic.ms_since(*at) >= SHORTAGE_MS).is_some() {
             logging::info!("the disk has space again: this member catches up");
         }
     }
@@ -33,19 +33,19 @@ impl MemberRole {
     /// Helps a member whose disk is not full, but has had no room for the next entry for a while. A
     /// snapshot may be smaller than the missing entries, so the member requests one, and the leader
     /// takes a new one.
-    pub(in crate::agent) fn look_after_shortage(&mut self, ctx: &mut AgentContext) {
-        self.log_shortage(ctx);
+    pub(in crate::agent) fn poll_low_space(&mut self, ctx: &mut AgentContext) {
+        self.log_low_space(ctx);
         let leads = ctx.node.is_leader();
         let is_short = match leads {
-            true => has_short_member(ctx),
+            true => has_member_low_on_space(ctx),
             // A diverged member requests a snapshot when it may.
             false => ctx.node.lacks_space() && !ctx.free_space.is_full() && !ctx.is_diverged,
         };
         if !is_short {
-            self.short_since = None;
+            self.low_space_since = None;
             return;
         }
-        let since = *self.short_since.get_or_insert(ctx.now.monotonic);
+        let since = *self.low_space_since.get_or_insert(ctx.now.monotonic);
         if ctx.now.monotonic.ms_since(since) < SHORTAGE_MS {
             return;
         }
@@ -57,11 +57,11 @@ impl MemberRole {
                  which may be smaller"
             );
         }
-        self.short_since = Some(ctx.now.monotonic);
+        self.low_space_since = Some(ctx.now.monotonic);
     }
 }
 
-fn has_short_member(ctx: &AgentContext) -> bool {
+fn has_member_low_on_space(ctx: &AgentContext) -> bool {
     let is_short = |member: &Member| {
         ctx.peers.low_free_space(member.incarnation).is_some_and(|space| !space.is_full())
     };

@@ -12,7 +12,7 @@ use quorate_model::yang::tree::{Tree, encode_tree};
 const MISMATCHES_SHOWN: usize = 8;
 
 /// The advice for an operator if the stored data do not fit the new YANG modules.
-pub const WAY_OUT: &str = "start with the earlier models, change the data that do not fit, \
+pub const MISMATCH_ADVICE: &str = "start with the earlier models, change the data that do not fit, \
      and start with these models again";
 
 /// Stored data that were written under other YANG modules, converted to the modules of this node.
@@ -26,9 +26,9 @@ pub struct Conversion {
 }
 
 /// Returns the error for a log entry or a snapshot with nodes that the YANG modules do not have.
-pub(crate) fn unreadable(index: LogIndex, reason: &str) -> String {
+pub(crate) fn unreadable_entry_error(index: LogIndex, reason: &str) -> String {
     format!(
-        "log entry {index} does not fit the models: {reason}. To keep the stored data, {WAY_OUT}"
+        "log entry {index} does not fit the models: {reason}. To keep the stored data, {MISMATCH_ADVICE}"
     )
 }
 
@@ -41,7 +41,7 @@ fn mismatch_error(mismatches: &[String]) -> String {
     };
     let shown = shown.join("; ");
     format!(
-        "the stored configuration does not fit the models: {shown}{more}. To keep it, {WAY_OUT}"
+        "the stored configuration does not fit the models: {shown}{more}. To keep it, {MISMATCH_ADVICE}"
     )
 }
 
@@ -54,7 +54,7 @@ impl MemberRole {
             return None;
         }
 
-        match self.new_data(ctx) {
+        match self.converted_data(ctx) {
             Ok(data) => Some(Body::Schema { schema_id: ctx.schema.schema_id, data }),
             Err(why) => {
                 // The conversion is outdated, so the next start has a better one.
@@ -91,15 +91,17 @@ impl MemberRole {
     ///
     /// # Errors
     /// Returns the reason why this node cannot convert the data.
-    fn new_data(&self, ctx: &AgentContext) -> Result<Option<Box<NewData>>, String> {
+    fn converted_data(&self, ctx: &AgentContext) -> Result<Option<Box<NewData>>, String> {
         let (state, own) = (&ctx.state, &ctx.schema);
         match &self.conversion {
             // Before the first revision, running is empty. It is not checked, because the modules
             // may have mandatory nodes.
             _ if state.revision == Revision(0) => Ok(None),
-            None if state.previous_schema.is_none() => check_fit(ctx),
-            Some(made) if made.source_digest == state.running.digest(state.models(own)) => {
-                Ok(made.data.as_ref().map(|(running, comment)| {
+            None if state.previous_schema.is_none() => check_stored_data(ctx),
+            Some(conversion)
+                if conversion.source_digest == state.running.digest(state.models(own)) =>
+            {
+                Ok(conversion.data.as_ref().map(|(running, comment)| {
                     let mut tree = Vec::new();
                     let mut keep = |chunk: &[u8]| tree.extend_from_slice(chunk);
                     encode_tree(&running.shared, &**own, &mut keep);
@@ -118,7 +120,7 @@ impl MemberRole {
 
 /// Checks whether stored data that could be read without earlier YANG modules are valid under
 /// the modules of this node.
-fn check_fit(ctx: &AgentContext) -> Result<Option<Box<NewData>>, String> {
+fn check_stored_data(ctx: &AgentContext) -> Result<Option<Box<NewData>>, String> {
     let restored = ctx.state.confirmed.as_ref();
     let restored = restored.map(|pending| (pending.base_revision, &pending.base));
     let mismatches: Vec<String> = [Some((ctx.state.revision, &ctx.state.running)), restored]

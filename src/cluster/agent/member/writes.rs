@@ -18,23 +18,23 @@ use std::collections::VecDeque;
 
 /// The writes that are not durable yet.
 #[derive(Debug, Default)]
-pub(super) struct Writes {
+pub(super) struct LogWrites {
     /// The last write that needs a flush and is not long.
     last_short: ReadyNumber,
     /// True if the next effects can depend on a write among them.
     is_awaited: bool,
     long: Option<ReadyNumber>,
     /// The Raft messages that promise a write, with its number, in their order.
-    promises: VecDeque<(ReadyNumber, Outgoing)>,
+    held_messages: VecDeque<(ReadyNumber, Outgoing)>,
 }
 
 impl MemberRole {
     /// Writes to the log, and then sends the messages that promise this write.
-    pub(in crate::agent) fn write(
+    pub(in crate::agent) fn write_log(
         &mut self,
         ctx: &mut AgentContext,
         persist: Persist,
-        promises: Vec<Outgoing>,
+        held_messages: Vec<Outgoing>,
     ) {
         let Persist { number, sync, is_long, .. } = persist;
         // The commit index must not be only in memory for as long as this write takes.
@@ -57,30 +57,31 @@ impl MemberRole {
         } else {
             (writes.is_awaited, Rule::DurableBeforeSends)
         };
-        writes.promises.extend(promises.into_iter().map(|message| (number, message)));
+        writes.held_messages.extend(held_messages.into_iter().map(|message| (number, message)));
         if is_flushed_first || !ctx.rules.hold(rule) {
-            writes
-                .promises
-                .drain(..)
-                .for_each(|(_, message)| ctx.peers.consensus(&mut ctx.core, message, false));
+            writes.held_messages.drain(..).for_each(|(_, message)| {
+                ctx.peers.send_raft_message(&mut ctx.core, message, false)
+            });
         }
     }
 
     /// Notes that all writes up to `number` are durable.
-    pub(in crate::agent) fn persisted(&mut self, ctx: &mut AgentContext, number: ReadyNumber) {
+    pub(in crate::agent) fn on_persisted(&mut self, ctx: &mut AgentContext, number: ReadyNumber) {
         ctx.node.persisted(number);
         self.writes.long.take_if(|long| *long <= number);
 
-        let promises = &mut self.writes.promises;
-        let count = promises.partition_point(|(write, _)| ctx.node.is_persisted(*write));
-        let kept = promises.drain(..count);
+        let held_messages = &mut self.writes.held_messages;
+        let count = held_messages.partition_point(|(write, _)| ctx.node.is_persisted(*write));
+        let ready = held_messages.drain(..count);
         if ctx.is_operating() {
-            kept.for_each(|(_, message)| ctx.peers.consensus(&mut ctx.core, message, false));
+            ready.for_each(|(_, message)| {
+                ctx.peers.send_raft_message(&mut ctx.core, message, false)
+            });
         }
     }
 
     /// Returns whether a long write is not durable yet.
-    pub(in crate::agent) fn writes_long(&self) -> bool {
+    pub(in crate::agent) fn has_long_write(&self) -> bool {
         self.writes.long.is_some()
     }
 
@@ -97,7 +98,7 @@ impl MemberRole {
         let mut effects = std::mem::take(&mut ctx.effects);
         effects.flush = self.writes.flush_for(ctx, &effects);
 
-        if self.writes_long() && !ctx.node.has_durable_term() {
+        if self.has_long_write() && !ctx.node.has_durable_term() {
             effects.sends.retain(|send| !is_repeated(&send.message));
             ctx.effects.sends = std::mem::take(&mut effects.sends);
         }
@@ -105,7 +106,7 @@ impl MemberRole {
     }
 }
 
-impl Writes {
+impl LogWrites {
     /// Returns how the short writes become durable with these effects.
     fn flush_for(&mut self, ctx: &AgentContext, effects: &Effects) -> Option<Flush> {
         let is_awaited = std::mem::take(&mut self.is_awaited);

@@ -36,7 +36,7 @@ impl Pairing {
     }
 
     /// Arms this card, if the applied entry names its present boot (P2).
-    pub(in crate::agent) fn arm_by(&mut self, core: &Core, change: &MemberChange) {
+    pub(in crate::agent) fn arm_if_named(&mut self, core: &Core, change: &MemberChange) {
         let own = (core.parameters.incarnation, core.parameters.boot);
         let arms = match change {
             MemberChange::Paired { boots } => {
@@ -56,7 +56,7 @@ impl Pairing {
 
     /// Arms a leader that is the only voter. It stays armed when it gives its partner a vote (P2).
     pub(in crate::agent) fn arm_if_alone(&mut self, core: &Core) {
-        if Self::decides_alone(core) {
+        if Self::leads_alone(core) {
             self.arming = Arming::Armed;
         }
     }
@@ -90,7 +90,7 @@ impl Pairing {
     }
 
     /// Extends the timeout of this card before and after the start with new models (P7).
-    pub(super) fn follow_switch(&mut self, core: &mut Core) {
+    pub(super) fn track_model_switch(&mut self, core: &mut Core) {
         let is_announced = self.reports.last_card().is_some_and(|card| card.switches);
         let is_near = is_announced || core.switchover.is_ordered();
         if is_near && self.arming == Arming::Armed && core.rules.hold(Rule::SwitchIsAwaited) {
@@ -112,8 +112,8 @@ impl Pairing {
     /// cannot have missed a change.
     pub(in crate::agent) fn kept_arming(&self, core: &Core, now: Timestamp) -> Option<KeptArming> {
         let is_armed = self.arming != Arming::Disarmed;
-        let is_settled = core.node.pending_snapshot().is_none() && !core.is_diverged;
-        (is_armed && is_settled).then_some(KeptArming { applied: core.applied, ended_at: now })
+        let is_consistent = core.node.pending_snapshot().is_none() && !core.is_diverged;
+        (is_armed && is_consistent).then_some(KeptArming { applied: core.applied, ended_at: now })
     }
 
     /// Returns whether a connected partner is not armed yet, so that it would not survive a crash

@@ -20,7 +20,7 @@ pub(super) struct VoteBackOff {
 
 impl VoteBackOff {
     /// Records a fence of a partner that was still connected, and returns the delay.
-    pub(super) fn stalled(&mut self, now: Timestamp) -> u64 {
+    pub(super) fn record_stall(&mut self, now: Timestamp) -> u64 {
         let is_recent = self.ends_at.take().is_some_and(|end| now.ms_since(end) < STALL_COUNTS_MS);
         let was_slow = std::mem::take(&mut self.was_slow);
 
@@ -34,17 +34,17 @@ impl VoteBackOff {
         *self.delay_ms.insert(delay_ms)
     }
 
-    pub(super) fn partner_is_slow(&mut self) {
+    pub(super) fn record_slow_partner(&mut self) {
         self.was_slow = true;
     }
 
-    pub(super) fn partner_is_back(&mut self, now: Timestamp) {
+    pub(super) fn on_partner_connected(&mut self, now: Timestamp) {
         if let Some(delay_ms) = self.delay_ms {
             self.ends_at.get_or_insert(now.plus_ms(delay_ms));
         }
     }
 
-    pub(super) fn lasts(&self, now: Timestamp) -> bool {
+    pub(super) fn is_active(&self, now: Timestamp) -> bool {
         self.ends_at.is_some_and(|end| now < end)
     }
 }
@@ -66,14 +66,14 @@ mod tests {
         let mut back = Timestamp(0);
         for at_s in stalls_s {
             if card == Card::Slow {
-                back_off.partner_is_slow();
+                back_off.record_slow_partner();
             }
-            back_off.stalled(Timestamp(at_s * 1000));
+            back_off.record_stall(Timestamp(at_s * 1000));
             back = Timestamp(at_s * 1000 + 60_000);
-            back_off.partner_is_back(back);
+            back_off.on_partner_connected(back);
         }
 
-        assert_eq!((0..).find(|ms| !back_off.lasts(back.plus_ms(*ms))), Some(delay_ms));
+        assert_eq!((0..).find(|ms| !back_off.is_active(back.plus_ms(*ms))), Some(delay_ms));
     }
 
     #[test]

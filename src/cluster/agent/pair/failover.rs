@@ -23,13 +23,13 @@ const SILENCE_AT_ONCE_MS: u64 = TICKS_AT_ONCE * TICK_MS;
 #[derive(Debug, Default)]
 pub(super) struct Failover {
     stage: FailoverStage,
-    looked_at: Timestamp,
+    polled_at: Timestamp,
     silent_ms: u64,
     /// The failures of the fence since the last message of the partner.
     failures: u32,
     retry_at: Timestamp,
     /// The boot of the partner that has ended, until the log gets its `NodeDown`.
-    pub(super) lost: Option<(Incarnation, u64)>,
+    pub(super) ended_boot: Option<(Incarnation, u64)>,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -47,7 +47,7 @@ enum FailoverStage {
 impl Failover {
     /// Records a sign that the partner takes part.
     pub(super) fn reset_silence(&mut self, now: Timestamp) {
-        self.looked_at = now;
+        self.polled_at = now;
         self.silent_ms = 0;
         self.failures = 0;
         self.end_pause();
@@ -57,7 +57,7 @@ impl Failover {
         self.retry_at = Timestamp::default();
     }
 
-    pub(super) fn is_under_way(&self) -> bool {
+    pub(super) fn is_in_progress(&self) -> bool {
         self.stage != FailoverStage::Watching
     }
 
@@ -76,8 +76,8 @@ impl Failover {
 impl Pairing {
     /// Returns whether this card exchanges nothing with its partner. Otherwise, the partner could
     /// start again and be armed before the result of the fence arrives.
-    pub(in crate::agent) fn keeps_silence(&self, core: &Core) -> bool {
-        self.failover.is_under_way() && core.rules.hold(Rule::FenceInSilence)
+    pub(in crate::agent) fn is_muted(&self, core: &Core) -> bool {
+        self.failover.is_in_progress() && core.rules.hold(Rule::FenceInSilence)
     }
 
     /// Returns whether this card leads again soon, if its partner stays silent.
@@ -91,8 +91,8 @@ impl Pairing {
     pub(in crate::agent) fn is_idle(&self, core: &Core) -> bool {
         let failover = &self.failover;
         let is_silent = failover.silent_ms > PAIR_REPORT_MS && !core.node.is_only_voter();
-        let is_busy = is_silent || failover.is_under_way() || self.test.is_some();
-        self.partner_in_pair(core).is_none() || !is_busy && !self.stops
+        let is_busy = is_silent || failover.is_in_progress() || self.fence_test.is_some();
+        self.partner_in_pair(core).is_none() || !is_busy && !self.is_stopping
     }
 
     /// Records a sign that the partner takes part. A card that goes on after a long silence on the
@@ -100,8 +100,8 @@ impl Pairing {
     pub(super) fn on_partner_alive(&mut self, core: &Core) {
         let now = core.now.monotonic;
         let long_ms = Self::fence_after_ms(core).saturating_mul(SLOW_FLUSH_PERCENT) / 100;
-        if self.failover.silent_ms >= long_ms && self.reports.has_spoken {
-            self.back_off.partner_is_slow();
+        if self.failover.silent_ms >= long_ms && self.reports.has_reported {
+            self.back_off.record_slow_partner();
         }
 
         self.failover.reset_silence(now);
@@ -109,7 +109,7 @@ impl Pairing {
 
     /// Returns the boot of the partner that was fenced or has stopped, once.
     pub(in crate::agent) fn take_ended_boot(&mut self) -> Option<(Incarnation, u64)> {
-        self.failover.lost.take()
+        self.failover.ended_boot.take()
     }
 
     pub(super) fn poll_failover(
@@ -120,10 +120,10 @@ impl Pairing {
     ) {
         let now = core.now.monotonic;
         let failover = &mut self.failover;
-        let passed_ms = now.ms_since(std::mem::replace(&mut failover.looked_at, now));
+        let passed_ms = now.ms_since(std::mem::replace(&mut failover.polled_at, now));
 
         // Raft rests during a long write.
-        if own.writes_long {
+        if own.has_long_write {
             return;
         }
         failover.silent_ms = failover.silent_ms.saturating_add(passed_ms.min(SILENCE_AT_ONCE_MS));
@@ -134,7 +134,7 @@ impl Pairing {
                 self.fence_when_due(core, peers);
             }
             FailoverStage::Fencing(began) => self.await_fence(core, peers, began),
-            FailoverStage::Fenced => self.go_on_alone(core, peers),
+            FailoverStage::Fenced => self.become_only_voter(core, peers),
             FailoverStage::Applying(_) => self.finish_failover(core),
         }
     }
@@ -163,11 +163,11 @@ impl Pairing {
             .saturating_add(self.extra_timeout_ms());
         let failover = &self.failover;
         let is_due = failover.silent_ms >= wait_ms && core.now.monotonic >= failover.retry_at;
-        if !is_due || core.node.is_only_voter() || self.stops {
+        if !is_due || core.node.is_only_voter() || self.is_stopping {
             return;
         }
 
-        if self.may_go_alone(core) && Self::is_healthy(core) && self.fence.is_free() {
+        if self.may_go_alone(core) && Self::is_healthy(core) && self.fence.can_run() {
             logging::warn!(
                 partner = core.state.name_of(partner),
                 "the partner is silent, fencing it"
@@ -177,7 +177,7 @@ impl Pairing {
 
             // A partner that has crashed has closed its connection.
             if peers.connected().contains(&partner) && self.failover.failures == 0 {
-                let delay_s = self.back_off.stalled(core.now.monotonic) / 1000;
+                let delay_s = self.back_off.record_stall(core.now.monotonic) / 1000;
                 if delay_s > 0 {
                     logging::warn!(
                         delay_s,
@@ -194,7 +194,7 @@ impl Pairing {
             Some(Ok(())) => {
                 self.fence.record_success();
                 self.failover.stage = FailoverStage::Fenced;
-                self.go_on_alone(core, peers);
+                self.become_only_voter(core, peers);
             }
             Some(Err(why)) => {
                 logging::error!(
@@ -207,7 +207,7 @@ impl Pairing {
     }
 
     /// Makes this card the only voter, as soon as its log is durable.
-    fn go_on_alone(&mut self, core: &mut Core, peers: &mut Peers) {
+    fn become_only_voter(&mut self, core: &mut Core, peers: &mut Peers) {
         // Entries that had arrived before the silence may have disarmed this card since.
         let Some(partner) =
             self.partner.filter(|_| self.may_go_alone(core) && Self::is_healthy(core))
@@ -216,7 +216,7 @@ impl Pairing {
         };
         let Some(term) = core.node.term_to_force() else { return };
 
-        let change = match Self::change_without(core, partner, term) {
+        let change = match Self::demotion_entry(core, partner, term) {
             Ok(change) => change,
             Err(why) => return core.halt(why),
         };
@@ -237,7 +237,7 @@ impl Pairing {
     }
 
     /// Returns the entry that takes the vote of the partner.
-    fn change_without(
+    fn demotion_entry(
         core: &mut Core,
         partner: Incarnation,
         term: Term,
@@ -269,9 +269,9 @@ impl Pairing {
 
         // The log has had no news of the partner since the fence began.
         let partner = self.partner.and_then(|partner| core.state.member(partner));
-        let lost = partner.map(|member| (member.incarnation, member.boot.counter));
-        self.reports.fenced_boot = lost.map(|(_, boot)| boot);
-        self.failover = Failover { lost, ..Failover::default() };
+        let ended_boot = partner.map(|member| (member.incarnation, member.boot.counter));
+        self.reports.fenced_boot = ended_boot.map(|(_, boot)| boot);
+        self.failover = Failover { ended_boot, ..Failover::default() };
     }
 
     pub(super) fn fence_after_ms(core: &Core) -> u64 {

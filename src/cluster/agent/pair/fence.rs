@@ -14,7 +14,7 @@ use smol_str::SmolStr;
 #[derive(Debug, Default)]
 pub(super) struct Fence {
     /// True while `quorate attend` is connected.
-    is_attended: bool,
+    has_helper: bool,
     /// `None` while `quorate attend` is not connected, or has no fence.
     timeout_ms: Option<u64>,
     attempts: u64,
@@ -27,7 +27,7 @@ pub(super) struct Fence {
 
 #[derive(Debug)]
 struct FenceRun {
-    order: FenceOrder,
+    start: FenceOrder,
     deadline: Timestamp,
     outcome: Option<Result<(), SmolStr>>,
 }
@@ -35,7 +35,7 @@ struct FenceRun {
 impl Fence {
     pub(super) fn health(&self) -> FenceHealth {
         match (self.timeout_ms, &self.failure) {
-            (None, _) if !self.is_attended => FenceHealth::Unattended,
+            (None, _) if !self.has_helper => FenceHealth::Unattended,
             (None, _) => FenceHealth::Missing,
             (Some(_), Some(_)) => FenceHealth::Failed,
             (Some(_), None) => FenceHealth::Ready,
@@ -43,7 +43,7 @@ impl Fence {
     }
 
     /// Returns whether a run can begin.
-    pub(super) fn is_free(&self) -> bool {
+    pub(super) fn can_run(&self) -> bool {
         self.timeout_ms.is_some() && self.run.is_none()
     }
 
@@ -69,8 +69,8 @@ impl Fence {
     }
 
     /// Orders a run. The program must be free.
-    pub(super) fn order(&mut self, core: &Core, partner: Incarnation, program: PartnerProgram) {
-        debug_assert!(self.is_free(), "a program runs only once at a time");
+    pub(super) fn start(&mut self, core: &Core, partner: Incarnation, program: PartnerProgram) {
+        debug_assert!(self.can_run(), "a program runs only once at a time");
 
         self.attempts = self.attempts.saturating_add(1);
         let order = FenceOrder {
@@ -82,7 +82,7 @@ impl Fence {
 
         let wait_ms = self.timeout_ms.unwrap_or_default().saturating_add(FENCE_RESULT_MS);
         let deadline = core.now.monotonic.plus_ms(wait_ms);
-        self.run = Some(FenceRun { order, deadline, outcome: None });
+        self.run = Some(FenceRun { start: order, deadline, outcome: None });
     }
 
     /// Ends the run without a result.
@@ -91,7 +91,7 @@ impl Fence {
     }
 
     /// Takes the result out of a report. Returns the order, if it is still open.
-    pub(super) fn follow(&mut self, report: Option<&FenceReport>) -> Option<FenceOrder> {
+    pub(super) fn on_report(&mut self, report: Option<&FenceReport>) -> Option<FenceOrder> {
         self.timeout_ms = report.map(|report| report.timeout_ms);
         let run = self.run.as_mut().filter(|run| run.outcome.is_none())?;
 
@@ -100,11 +100,11 @@ impl Fence {
             return None;
         };
         match &report.last {
-            Some(result) if result.id == run.order.id => {
+            Some(result) if result.id == run.start.id => {
                 run.outcome = Some(result.outcome.clone().map_err(SmolStr::from));
                 None
             }
-            Some(_) | None => Some(run.order.clone()),
+            Some(_) | None => Some(run.start.clone()),
         }
     }
 }
@@ -115,8 +115,8 @@ impl Pairing {
         &mut self,
         report: Option<&HelperReport>,
     ) -> Option<FenceOrder> {
-        self.fence.is_attended = report.is_some();
-        let check = self.lone_start.follow(report.and_then(|report| report.absence.as_ref()));
+        self.fence.has_helper = report.is_some();
+        let check = self.lone_start.on_report(report.and_then(|report| report.absence.as_ref()));
         let report = report.and_then(|report| report.fence.as_ref());
 
         // An operator who has repaired the fence starts `quorate attend` again.
@@ -125,12 +125,12 @@ impl Pairing {
             self.failover.end_pause();
         }
 
-        self.fence.follow(report).or(check)
+        self.fence.on_report(report).or(check)
     }
 
     /// Orders a run. The fence must be free.
     pub(super) fn run_fence(&mut self, core: &Core, partner: Incarnation) {
-        self.fence.order(core, partner, PartnerProgram::Fence);
+        self.fence.start(core, partner, PartnerProgram::Fence);
     }
 
     pub(super) fn was_last_leader(core: &Core) -> bool {

@@ -25,11 +25,11 @@ enum FenceTestStage {
     /// The partner has until this time to give up its vote.
     AwaitingDemotion(Timestamp),
     /// The fence runs, and must end this boot of the partner.
-    Runs {
+    Running {
         boot: u64,
     },
     /// The partner has until this time to say that it still runs.
-    Listens(Timestamp),
+    Listening(Timestamp),
     Passed,
 }
 
@@ -50,26 +50,26 @@ impl Pairing {
             ));
         };
 
-        if self.test.is_some() || partner.tests_fence || self.failover.is_under_way() {
+        if self.fence_test.is_some() || partner.tests_fence || self.failover.is_in_progress() {
             return Err(fault::in_use("a fence runs already".to_owned()));
         }
-        if !self.fence.is_free() {
+        if !self.fence.can_run() {
             return Err(fault::operation_failed(
                 "this card has no fence: run `quorate attend` with QUORATE_FENCE",
             ));
         }
 
         let until = core.now.monotonic.plus_ms(FENCE_TEST_VOTE_MS);
-        self.test = Some(FenceTest { reply, stage: FenceTestStage::AwaitingDemotion(until) });
+        self.fence_test = Some(FenceTest { reply, stage: FenceTestStage::AwaitingDemotion(until) });
         Ok(())
     }
 
     pub(super) fn poll_fence_test(&mut self, core: &mut Core, peers: &Peers) {
-        let Some(FenceTest { reply, stage }) = self.test.take() else { return };
+        let Some(FenceTest { reply, stage }) = self.fence_test.take() else { return };
 
         match self.next_test_stage(core, peers, stage) {
             Ok(FenceTestStage::Passed) => core.answer(reply, Answer::Ok),
-            Ok(stage) => self.test = Some(FenceTest { reply, stage }),
+            Ok(stage) => self.fence_test = Some(FenceTest { reply, stage }),
             Err(why) => core.answer(reply, Answer::Errors(vec![fault::operation_failed(why)])),
         }
     }
@@ -88,22 +88,22 @@ impl Pairing {
             FenceTestStage::AwaitingDemotion(_) => {
                 Ok(self.run_test_when_alone(core, peers).unwrap_or(stage))
             }
-            FenceTestStage::Runs { boot } => {
+            FenceTestStage::Running { boot } => {
                 let Some(outcome) = self.fence.take_outcome(now) else { return Ok(stage) };
                 outcome.map_err(|why| format!("the fence has failed: {why}"))?;
 
                 // Only a report from now on shows that the partner has survived this run.
                 self.reports.received = None;
                 self.reports.fenced_boot = Some(boot);
-                Ok(FenceTestStage::Listens(
+                Ok(FenceTestStage::Listening(
                     now.plus_ms(Self::fence_after_ms(core).saturating_mul(2)),
                 ))
             }
-            FenceTestStage::Listens(until) => match &self.fence.failure {
+            FenceTestStage::Listening(until) => match &self.fence.failure {
                 Some(why) => Err(format!("the fence is not safe: {why}")),
                 None if now >= until => {
                     self.fence.record_success();
-                    self.lose_tested_boot();
+                    self.end_tested_boot();
                     Ok(FenceTestStage::Passed)
                 }
                 None => Ok(stage),
@@ -115,18 +115,17 @@ impl Pairing {
     fn run_test_when_alone(&mut self, core: &Core, peers: &Peers) -> Option<FenceTestStage> {
         let partner = self.partner.filter(|partner| peers.reaches(core, *partner))?;
         let boot = self.reports.received?.serial.boot;
-        if !Self::decides_alone(core) || core.node.has_pending_membership() || !self.fence.is_free()
-        {
+        if !Self::leads_alone(core) || core.node.has_pending_membership() || !self.fence.can_run() {
             return None;
         }
 
         logging::warn!(partner = core.state.name_of(partner), "fencing the partner for a test");
         self.run_fence(core, partner);
-        Some(FenceTestStage::Runs { boot })
+        Some(FenceTestStage::Running { boot })
     }
 
     /// Releases the locks of the sessions that the test has ended.
-    fn lose_tested_boot(&mut self) {
-        self.failover.lost = self.partner.zip(self.reports.fenced_boot);
+    fn end_tested_boot(&mut self) {
+        self.failover.ended_boot = self.partner.zip(self.reports.fenced_boot);
     }
 }

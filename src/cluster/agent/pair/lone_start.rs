@@ -21,29 +21,29 @@ pub(super) struct LoneStart {
     /// `None` while `quorate attend` is not connected, or has no absence check.
     wait_ms: Option<u64>,
     /// Until then, or until it meets its partner, this card does not stand for election.
-    rests_until: Option<Timestamp>,
+    wait_until: Option<Timestamp>,
     pub(super) check: Fence,
     check_at: Timestamp,
 }
 
 impl LoneStart {
     /// Takes the result out of a report. Returns the order, if it is still open.
-    pub(super) fn follow(&mut self, report: Option<&AbsenceReport>) -> Option<FenceOrder> {
+    pub(super) fn on_report(&mut self, report: Option<&AbsenceReport>) -> Option<FenceOrder> {
         self.wait_ms = report.map(|report| report.wait_ms);
-        self.check.follow(report.map(|report| &report.check))
+        self.check.on_report(report.map(|report| &report.check))
     }
 }
 
 impl Pairing {
     /// Begins the wait of a card that may have been the only voter.
-    pub(in crate::agent) fn begin_wait(&mut self, core: &Core) {
+    pub(in crate::agent) fn begin_partner_wait(&mut self, core: &Core) {
         let wait_ms = core.parameters.seeds.partner_wait_ms;
-        self.lone_start.rests_until = wait_ms.map(|ms| core.now.monotonic.plus_ms(ms));
+        self.lone_start.wait_until = wait_ms.map(|ms| core.now.monotonic.plus_ms(ms));
     }
 
     /// Returns whether this card must not lead yet, because its partner may have started alone.
     pub(in crate::agent) fn awaits_partner(&self) -> bool {
-        self.lone_start.rests_until.is_some()
+        self.lone_start.wait_until.is_some()
     }
 
     /// Returns whether this card has an absence check, as far as it knows.
@@ -52,15 +52,15 @@ impl Pairing {
     }
 
     /// Returns when a card without other members, which has no ticks, must look again.
-    pub(in crate::agent) fn wait_due(&self, now: Timestamp) -> Option<Timestamp> {
-        self.lone_start.rests_until.map(|_| now.plus_ms(KEEPALIVE_MS))
+    pub(in crate::agent) fn partner_wait_due(&self, now: Timestamp) -> Option<Timestamp> {
+        self.lone_start.wait_until.map(|_| now.plus_ms(KEEPALIVE_MS))
     }
 
     /// Ends the wait when that is due. Returns whether it has just ended.
-    pub(in crate::agent) fn end_wait(&mut self, core: &Core, peers: &Peers) -> bool {
+    pub(in crate::agent) fn end_partner_wait(&mut self, core: &Core, peers: &Peers) -> bool {
         let now = core.now.monotonic;
         let has_met = !peers.connected().is_empty() || core.info.foreign_members.has_recent(now);
-        self.lone_start.rests_until.take_if(|end| has_met || now >= *end).is_some()
+        self.lone_start.wait_until.take_if(|end| has_met || now >= *end).is_some()
     }
 
     /// Runs the absence check when it is due. Returns the name of the partner once it has succeeded.
@@ -96,10 +96,10 @@ impl Pairing {
                 }
             }
             Some(Ok(()) | Err(_)) => return Some(name),
-            None if check.is_free() && now >= *check_at => {
+            None if check.can_run() && now >= *check_at => {
                 *check_at = now.plus_ms(ABSENCE_CHECK_PAUSE_MS);
                 if has_caught_up(core) || !core.rules.hold(Rule::LaggardWaits) {
-                    check.order(core, partner, PartnerProgram::AbsenceCheck);
+                    check.start(core, partner, PartnerProgram::AbsenceCheck);
                 }
             }
             None => {}
@@ -119,7 +119,7 @@ impl Pairing {
         let is_stranded = core.leaderless_ms() >= wait_ms
             && !core.node.is_only_voter()
             && !self.may_go_alone(core);
-        let is_able = core.is_operating() && Self::is_healthy(core) && !self.stops;
+        let is_able = core.is_operating() && Self::is_healthy(core) && !self.is_stopping;
         (is_stranded && is_able && !has_sign_of_life).then_some(partner)
     }
 }

@@ -24,7 +24,7 @@ use crate::agent::pair::failover::Failover;
 use crate::agent::pair::fence::Fence;
 use crate::agent::pair::fence_test::FenceTest;
 use crate::agent::pair::lone_start::LoneStart;
-use crate::agent::pair::reports::ReportExchange;
+use crate::agent::pair::reports::PairReports;
 use crate::agent::pair::slow_disk::DiskSpeed;
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::rules::Rule;
@@ -45,16 +45,16 @@ pub(super) struct Pairing {
     /// True if a required application of this card is away.
     is_application_missing: bool,
     /// True if the process was asked to end.
-    stops: bool,
+    is_stopping: bool,
     /// The last time at which the disk was full.
     full_at: Option<Timestamp>,
     pub(super) disk_speed: DiskSpeed,
     back_off: VoteBackOff,
-    reports: ReportExchange,
+    reports: PairReports,
     fence: Fence,
     failover: Failover,
     lone_start: LoneStart,
-    test: Option<FenceTest>,
+    fence_test: Option<FenceTest>,
     /// The state that readers have got last.
     published: Option<PairState>,
 }
@@ -64,8 +64,8 @@ impl Pairing {
         self.partner
     }
 
-    pub(super) fn prepare_to_end(&mut self) {
-        self.stops = true;
+    pub(super) fn prepare_to_stop(&mut self) {
+        self.is_stopping = true;
     }
 
     /// Returns the other card, if this member has the setting `pair`.
@@ -79,7 +79,7 @@ impl Pairing {
     }
 
     /// Handles a change of the members or of their votes.
-    pub(super) fn follow_partner(&mut self, core: &Core) {
+    pub(super) fn update_partner(&mut self, core: &Core) {
         let partner = other_member(core);
         if partner != self.partner {
             self.partner = partner;
@@ -95,7 +95,7 @@ impl Pairing {
 
     /// Returns whether this card leads as the only voter. The votes alone do not say that, because
     /// a card passes through earlier ones while it applies its log.
-    pub(super) fn decides_alone(core: &Core) -> bool {
+    pub(super) fn leads_alone(core: &Core) -> bool {
         core.leading_term().is_some() && core.node.is_only_voter()
     }
 
@@ -112,7 +112,7 @@ impl Pairing {
             self.full_at = Some(core.now.monotonic);
         }
         self.is_application_missing = own.is_application_missing;
-        self.follow_switch(core);
+        self.track_model_switch(core);
         self.poll_fence_test(core, peers);
         self.poll_failover(core, peers, own);
     }

@@ -17,13 +17,13 @@ use quorate_model::base::time::Timestamp;
 
 /// The reports of both cards.
 #[derive(Debug, Default)]
-pub(super) struct ReportExchange {
+pub(super) struct PairReports {
     sent: Option<PairReport>,
     repeat_at: Timestamp,
     /// The time at which the partner has last connected.
     pub(super) connected_at: Timestamp,
     /// True if it has sent a report since then.
-    pub(super) has_spoken: bool,
+    pub(super) has_reported: bool,
     pub(super) received: Option<PairReport>,
     /// The first report since which this card has decided alone.
     alone_since: Option<Serial>,
@@ -34,7 +34,7 @@ pub(super) struct ReportExchange {
     pub(super) has_survived_fence: bool,
 }
 
-impl ReportExchange {
+impl PairReports {
     pub(super) fn forget_partner(&mut self) {
         *self = Self { sent: self.sent, ..Self::default() };
     }
@@ -45,7 +45,7 @@ impl ReportExchange {
     }
 
     /// Returns the next report, if the state is new or a repetition is due.
-    fn next(&mut self, now: Timestamp, boot: u64, card: CardState) -> Option<PairReport> {
+    fn next_report(&mut self, now: Timestamp, boot: u64, card: CardState) -> Option<PairReport> {
         if now < self.repeat_at && self.sent.is_some_and(|sent| sent.card == card) {
             return None;
         }
@@ -74,10 +74,10 @@ impl Pairing {
     }
 
     /// Handles a new connection: the next report is sent at once.
-    pub(in crate::agent) fn meet_partner(&mut self, core: &Core) {
-        self.back_off.partner_is_back(core.now.monotonic);
+    pub(in crate::agent) fn on_partner_connected(&mut self, core: &Core) {
+        self.back_off.on_partner_connected(core.now.monotonic);
         self.reports.connected_at = core.now.monotonic;
-        self.reports.has_spoken = false;
+        self.reports.has_reported = false;
         self.reports.repeat_at = core.now.monotonic;
     }
 
@@ -87,7 +87,7 @@ impl Pairing {
     }
 
     /// Returns whether a message may reach the roles, and notes it as a sign of life.
-    pub(in crate::agent) fn admits(
+    pub(in crate::agent) fn admit_message(
         &mut self,
         core: &Core,
         from: Incarnation,
@@ -98,7 +98,7 @@ impl Pairing {
         {
             return true;
         }
-        if self.keeps_silence(core) {
+        if self.is_muted(core) {
             return false;
         }
 
@@ -135,13 +135,13 @@ impl Pairing {
             return;
         }
 
-        self.reports.has_spoken = true;
+        self.reports.has_reported = true;
         if report.card.yields == Some(YieldReason::Disk) {
-            self.back_off.partner_is_slow();
+            self.back_off.record_slow_partner();
         }
 
         // A report from before this card was alone proves nothing.
-        let is_alone = Self::decides_alone(core);
+        let is_alone = Self::leads_alone(core);
         let reports = &mut self.reports;
         let is_later = reports.alone_since.is_some() && report.last_seen >= reports.alone_since;
         if is_alone && report.card.decides_alone && is_later && !reports.is_split {
@@ -159,9 +159,9 @@ impl Pairing {
     }
 
     /// Adds the report to the messages of this step, or drops them during a fence.
-    pub(in crate::agent) fn speak_to_partner(&mut self, core: &mut Core, peers: &Peers) {
+    pub(in crate::agent) fn send_report(&mut self, core: &mut Core, peers: &Peers) {
         let Some(to) = self.partner_in_pair(core) else { return };
-        if self.keeps_silence(core) {
+        if self.is_muted(core) {
             core.effects.early_sends.clear();
             core.effects.sends.retain(|send| matches!(send.message, PeerMessage::Hello { .. }));
             return;
@@ -171,7 +171,8 @@ impl Pairing {
         }
 
         let card = self.own_card(core, peers);
-        let report = self.reports.next(core.now.monotonic, core.parameters.boot.counter, card);
+        let report =
+            self.reports.next_report(core.now.monotonic, core.parameters.boot.counter, card);
         if let Some(report) = report.filter(|_| peers.reaches(core, to)) {
             core.effects.sends.push(ToPeer { to, message: PeerMessage::Pair(report) });
         }
@@ -185,10 +186,10 @@ impl Pairing {
             lacks_application: self.is_application_missing,
             lacks_interface: peers.vip_problem(core) == Some(HelperProblem::NoInterface),
             yields: self.yield_reason(core, peers),
-            decides_alone: Self::decides_alone(core),
+            decides_alone: Self::leads_alone(core),
             lets_partner_stop: self.lets_partner_stop(core, peers),
             switches: core.switchover.is_decided(),
-            tests_fence: self.test.is_some(),
+            tests_fence: self.fence_test.is_some(),
             fenced_boot: self.reports.fenced_boot,
             has_survived_fence: self.reports.has_survived_fence,
         }

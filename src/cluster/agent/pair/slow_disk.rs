@@ -15,7 +15,12 @@ pub(in crate::agent) struct DiskSpeed {
 
 impl DiskSpeed {
     /// Takes the time of a flush. A single slow one has no effect, unless it is the first of this boot.
-    pub(in crate::agent) fn flushed(&mut self, now: Timestamp, took_ms: u64, fence_after_ms: u64) {
+    pub(in crate::agent) fn record_flush(
+        &mut self,
+        now: Timestamp,
+        took_ms: u64,
+        fence_after_ms: u64,
+    ) {
         let is_slow = took_ms >= fence_after_ms.saturating_mul(SLOW_FLUSH_PERCENT) / 100;
         if is_slow && (!self.was_last_fast || self.is_slow()) {
             self.slow_at = Some(now);
@@ -49,7 +54,7 @@ mod tests {
     fn check(flushes: &[(u64, u64)], is_slow: bool) {
         let mut speed = DiskSpeed::default();
         for (at_s, took_ms) in flushes {
-            speed.flushed(Timestamp(at_s * 1000), *took_ms, 500);
+            speed.record_flush(Timestamp(at_s * 1000), *took_ms, 500);
         }
 
         assert_eq!(speed.is_slow(), is_slow);

@@ -14,7 +14,7 @@ use smol_str::SmolStr;
 impl Pairing {
     /// Asks for a new view if the state of the pair has changed.
     pub(in crate::agent) fn update_state(&mut self, core: &mut Core, peers: &Peers) {
-        let state = core.parameters.seeds.is_pair().then(|| self.present_state(core, peers));
+        let state = core.parameters.seeds.is_pair().then(|| self.current_state(core, peers));
         core.view_is_stale |= state != self.published;
         self.published = state;
     }
@@ -24,11 +24,11 @@ impl Pairing {
         self.published.clone()
     }
 
-    fn present_state(&self, core: &Core, peers: &Peers) -> PairState {
+    fn current_state(&self, core: &Core, peers: &Peers) -> PairState {
         let own = core.parameters.incarnation;
         let leader = core.node.leader().filter(|_| core.is_operating());
         let role = match leader {
-            _ if self.failover.is_under_way() => CardRole::Fencing,
+            _ if self.failover.is_in_progress() => CardRole::Fencing,
             Some(leader) if leader == own => CardRole::Active,
             Some(_) => CardRole::Standby,
             None => CardRole::Waiting,
@@ -78,9 +78,10 @@ impl Pairing {
             return Err(FailoverObstacle::Split);
         }
 
-        let is_there =
-            |partner: &Incarnation| peers.reaches(core, *partner) && !self.failover.is_under_way();
-        let partner = self.partner.filter(is_there).ok_or(FailoverObstacle::NoPartner)?;
+        let is_reachable = |partner: &Incarnation| {
+            peers.reaches(core, *partner) && !self.failover.is_in_progress()
+        };
+        let partner = self.partner.filter(is_reachable).ok_or(FailoverObstacle::NoPartner)?;
         let own = core.parameters.incarnation;
         if let Some(learner) = core.node.conf_state().learners.first() {
             let card = if *learner == own {

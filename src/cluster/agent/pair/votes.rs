@@ -14,7 +14,7 @@ impl Pairing {
 
         // A disk that is nearly full must not move the vote with each change.
         let is_full = self.full_at.is_some_and(|at| core.now.monotonic.ms_since(at) < SHORTAGE_MS);
-        if self.stops {
+        if self.is_stopping {
             Some(YieldReason::Stop)
         } else if is_full || self.disk_speed.is_slow() {
             Some(YieldReason::Disk)
@@ -38,8 +38,8 @@ impl Pairing {
 
         // A card that must give up its own vote has no better successor.
         let backs_off =
-            self.back_off.lasts(core.now.monotonic) && self.yield_reason(core, peers).is_none();
-        is_unproven || backs_off || self.partner_yields(core, peers) || self.test.is_some()
+            self.back_off.is_active(core.now.monotonic) && self.yield_reason(core, peers).is_none();
+        is_unproven || backs_off || self.partner_yields(core, peers) || self.fence_test.is_some()
     }
 
     /// Returns the partner, if this leader must hand over to it in order to give up its vote. That
@@ -79,7 +79,7 @@ impl Pairing {
         let stops = self
             .partner_card(core, peers)
             .is_some_and(|card| card.yields == Some(YieldReason::Stop));
-        stops && Self::decides_alone(core) && !core.node.has_pending_membership()
+        stops && Self::leads_alone(core) && !core.node.has_pending_membership()
     }
 
     /// Handles the end of a connection. The locks of a card that has stopped need not wait for the
@@ -91,7 +91,8 @@ impl Pairing {
         peer: Incarnation,
     ) {
         if self.partner == Some(peer) && self.lets_partner_stop(core, peers) {
-            self.failover.lost = self.reports.received.map(|report| (peer, report.serial.boot));
+            self.failover.ended_boot =
+                self.reports.received.map(|report| (peer, report.serial.boot));
         }
     }
 }

@@ -6,14 +6,14 @@ use quorate_model::base::time::Timestamp;
 
 /// The report of a member that its data differ from what an entry states.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::agent) struct Claim {
+pub(in crate::agent) struct DivergenceReport {
     pub(in crate::agent) index: LogIndex,
     pub(in crate::agent) found: Digest,
 }
 
 /// The last report of another member.
 pub(in crate::agent) struct ReceivedDivergence {
-    pub(in crate::agent) claim: Claim,
+    pub(in crate::agent) report: DivergenceReport,
     pub(in crate::agent) at: Timestamp,
     /// True if the member is still diverged. False if it has continued with the data of a majority.
     pub(in crate::agent) is_diverged: bool,
@@ -22,12 +22,14 @@ pub(in crate::agent) struct ReceivedDivergence {
 impl Peers {
     /// Returns whether the member has reported that it diverged, and is not in service again.
     pub(in crate::agent) fn has_diverged(&self, member: Incarnation) -> bool {
-        self.claims.get(&member).is_some_and(|received| received.is_diverged)
+        self.divergence_reports.get(&member).is_some_and(|received| received.is_diverged)
     }
 
     /// Records that another member serves clients. Returns whether it was diverged until now.
-    pub(in crate::agent) fn serves_again(&mut self, member: Incarnation) -> bool {
-        self.claims.get_mut(&member).is_some_and(|claim| std::mem::take(&mut claim.is_diverged))
+    pub(in crate::agent) fn clear_diverged(&mut self, member: Incarnation) -> bool {
+        self.divergence_reports
+            .get_mut(&member)
+            .is_some_and(|report| std::mem::take(&mut report.is_diverged))
     }
 }
 
@@ -39,14 +41,14 @@ mod tests {
     fn a_member_serves_again_only_once() {
         let mut peers = Peers::new(None);
         let other = Incarnation(2);
-        assert!(!peers.serves_again(other));
-        let claim = Claim { index: LogIndex(7), found: Digest::default() };
+        assert!(!peers.clear_diverged(other));
+        let report = DivergenceReport { index: LogIndex(7), found: Digest::default() };
         peers
-            .claims
-            .insert(other, ReceivedDivergence { claim, at: Timestamp(0), is_diverged: true });
+            .divergence_reports
+            .insert(other, ReceivedDivergence { report, at: Timestamp(0), is_diverged: true });
         assert!(peers.has_diverged(other));
-        assert!(peers.serves_again(other));
-        assert!(!peers.serves_again(other));
+        assert!(peers.clear_diverged(other));
+        assert!(!peers.clear_diverged(other));
         assert!(!peers.has_diverged(other));
     }
 }

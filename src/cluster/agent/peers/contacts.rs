@@ -4,7 +4,7 @@
 use crate::agent::Agent;
 use crate::agent::asked::PendingAck;
 use crate::agent::context::Core;
-use crate::agent::peers::{Contact, Peers, lease_is_over_at};
+use crate::agent::peers::{FollowerState, Peers, lease_expiry};
 use crate::replication::state::{Member, State};
 use crate::rules::Rule;
 use quorate_model::base::ids::{Incarnation, LogIndex};
@@ -18,7 +18,8 @@ impl Agent {
     pub(in crate::agent) fn ack_due(&self, now: Now) -> Option<Timestamp> {
         self.ctx.leading_term()?;
         let last = self.leader.next_ack_deadline()?;
-        let due = self.ctx.peers.contacts.values().map(|contact| lease_is_over_at(contact.leased));
+        let due =
+            self.ctx.peers.followers.values().map(|follower| lease_expiry(follower.leased_at));
         due.filter(|due| *due > now.monotonic).min().map_or(Some(last), |due| Some(due.min(last)))
     }
 }
@@ -35,27 +36,27 @@ impl Peers {
         if !core.node.is_leader() || core.state.member(from).is_none() {
             return false;
         }
-        let contact = self.contacts.entry(from).or_default();
-        contact.applied = contact.applied.max(index);
+        let follower = self.followers.entry(from).or_default();
+        follower.applied = follower.applied.max(index);
         true
     }
 
     /// Returns whether no other node can answer reads: there is no other member, and none was
     /// removed a moment ago.
-    pub(in crate::agent) fn reads_alone(&self, core: &Core) -> bool {
-        self.alone && counted(core, self).next().is_none()
+    pub(in crate::agent) fn is_only_reader(&self, core: &Core) -> bool {
+        self.is_alone && members_to_await(core, self).next().is_none()
     }
 
     /// Returns the last entry that is applied on all members for which commits wait.
     pub(in crate::agent) fn applied_by_all(&self, core: &Core) -> LogIndex {
-        let applied = counted(core, self).map(|(_, contact)| contact.applied);
+        let applied = members_to_await(core, self).map(|(_, follower)| follower.applied);
         applied.min().unwrap_or(LogIndex(u64::MAX))
     }
 
     /// Returns the members for which the ok of a commit still waits. This leader can be among them,
     /// because the others may commit an entry before its own disk has it. The origin never is, because
     /// it answers only when it has applied the commit.
-    pub(in crate::agent) fn awaited_for(
+    pub(in crate::agent) fn awaited_members(
         &self,
         core: &Core,
         ack: PendingAck,
@@ -63,23 +64,23 @@ impl Peers {
         let is_own_late = core.applied < ack.index && core.rules.hold(Rule::LeaderShowsToo);
         let own = is_own_late.then_some(core.parameters.incarnation);
 
-        let others = counted(core, self).map(|(member, _)| member);
+        let others = members_to_await(core, self).map(|(member, _)| member);
         let late = others.filter(move |member| self.visible_index(core, *member) < ack.index);
         late.chain(own).filter(move |member| *member != ack.txid.incarnation)
     }
 
     /// Returns the last entry that each new read on a member shows, as far as the policy believes it.
     pub(in crate::agent) fn visible_index(&self, core: &Core, member: Incarnation) -> LogIndex {
-        let Some(contact) = self.contacts.get(&member) else { return LogIndex(0) };
+        let Some(follower) = self.followers.get(&member) else { return LogIndex(0) };
         match core.state.policy {
-            Policy::Synchronous => contact.applied.max(contact.received),
-            Policy::Majority | Policy::FullySynchronous => contact.applied,
+            Policy::Synchronous => follower.applied.max(follower.receipt_index),
+            Policy::Majority | Policy::FullySynchronous => follower.applied,
         }
     }
 
     /// Prepares the contacts when this node begins to lead. Every member may still hold a lease
     /// from the earlier leader.
-    pub(in crate::agent) fn begin_contacts(&mut self, core: &Core) {
+    pub(in crate::agent) fn init_followers(&mut self, core: &Core) {
         let own = core.parameters.incarnation;
         let leased = if core.rules.hold(Rule::OldLeasesCount) {
             core.now.monotonic
@@ -89,22 +90,22 @@ impl Peers {
         let others = core.state.members.iter().filter(|member| member.incarnation != own);
         for member in others {
             // Keep what the member has reported since the election.
-            let contact = self.contacts.entry(member.incarnation).or_default();
-            contact.last_seen = contact.last_seen.max(core.head.elected_at());
-            contact.leased = leased;
+            let follower = self.followers.entry(member.incarnation).or_default();
+            follower.last_seen = follower.last_seen.max(core.head.elected_at());
+            follower.leased_at = leased;
         }
         for (member, at) in &self.removed {
-            if core.now.monotonic < lease_is_over_at(*at) {
-                self.contacts.entry(*member).or_default().leased = leased;
+            if core.now.monotonic < lease_expiry(*at) {
+                self.followers.entry(*member).or_default().leased_at = leased;
             }
         }
         self.keepalive_at = core.now.monotonic;
     }
 
     /// Records that a member has started a boot. This counts like a keepalive.
-    pub(in crate::agent) fn begin_contact(&mut self, core: &Core, member: Incarnation) {
+    pub(in crate::agent) fn record_boot(&mut self, core: &Core, member: Incarnation) {
         if core.node.is_leader() && member != core.parameters.incarnation {
-            self.contacts.entry(member).or_default().last_seen = core.now.monotonic;
+            self.followers.entry(member).or_default().last_seen = core.now.monotonic;
         }
     }
 
@@ -116,7 +117,7 @@ impl Peers {
         now: Now,
         generation: LogIndex,
     ) -> u64 {
-        let reported = self.contacts.values().filter_map(|contact| contact.confirmed);
+        let reported = self.followers.values().filter_map(|follower| follower.confirmed_age);
         let own = core.confirmed_age(now);
         let any = !core.rules.hold(Rule::AgeOfGeneration);
         let ages = reported
@@ -143,14 +144,17 @@ impl Peers {
 
 /// Returns the other members for which commits wait under the policy: those that may answer
 /// reads, or all.
-fn counted<'p>(core: &Core, peers: &'p Peers) -> impl Iterator<Item = (Incarnation, &'p Contact)> {
+fn members_to_await<'p>(
+    core: &Core,
+    peers: &'p Peers,
+) -> impl Iterator<Item = (Incarnation, &'p FollowerState)> {
     let strict = core.state.policy == Policy::FullySynchronous;
-    let counts = move |(member, contact): &(&Incarnation, &Contact)| {
+    let counts = move |(member, follower): &(&Incarnation, &FollowerState)| {
         // A removed member may still hold a lease.
         strict && core.state.member(**member).is_some()
-            || core.now.monotonic < lease_is_over_at(contact.leased)
+            || core.now.monotonic < lease_expiry(follower.leased_at)
     };
-    peers.contacts.iter().filter(counts).map(|(member, contact)| (*member, contact))
+    peers.followers.iter().filter(counts).map(|(member, follower)| (*member, follower))
 }
 
 impl Peers {
@@ -181,7 +185,7 @@ impl Peers {
         member: Incarnation,
         generation: LogIndex,
     ) -> bool {
-        let reported = self.contacts.get(&member).and_then(|contact| contact.confirmed);
+        let reported = self.followers.get(&member).and_then(|follower| follower.confirmed_age);
         reported.is_some_and(|(reported_generation, _)| reported_generation == generation)
     }
 }

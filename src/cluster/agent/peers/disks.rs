@@ -2,7 +2,7 @@
 //! majority of the voters.
 
 use crate::agent::context::Core;
-use crate::agent::peers::Contact;
+use crate::agent::peers::FollowerState;
 use crate::agent::peers::Peers;
 use crate::replication::message::FreeSpace;
 use quorate_model::base::ids::Incarnation;
@@ -13,32 +13,32 @@ impl Peers {
     /// have reported it to the leader.
     pub(in crate::agent) fn disks_full(&self, core: &Core) -> BTreeSet<Incarnation> {
         let own = core.parameters.incarnation;
-        let contacts = self.contacts.iter().filter(|(_, contact)| contact.free_space.is_full());
-        let known = contacts.map(|(member, _)| *member);
+        let followers = self.followers.iter().filter(|(_, follower)| follower.free_space.is_full());
+        let known = followers.map(|(member, _)| *member);
         let reported = self.disks_full.iter().copied().filter(|_| !core.node.is_leader());
         let others = known.chain(reported).filter(|member| *member != own);
         others
-            .chain((core.free_space.is_full() || Self::falls_behind(core)).then_some(own))
+            .chain((core.free_space.is_full() || Self::is_out_of_space(core)).then_some(own))
             .collect()
     }
 
     /// Returns whether this member has no room for the entries of its leader. Without a leader, no
     /// entry arrives that would show that there is room again.
-    pub(in crate::agent) fn falls_behind(core: &Core) -> bool {
+    pub(in crate::agent) fn is_out_of_space(core: &Core) -> bool {
         core.node.lacks_space() && core.node.leader().is_some()
     }
 
     /// Returns whether this node, which leads, and a majority of the voters have enough space on
     /// their disks. A member that is away does not make up for a full disk.
-    pub(in crate::agent) fn disks_have(
+    pub(in crate::agent) fn has_quorum_space(
         &self,
         core: &Core,
         is_enough: impl Fn(FreeSpace) -> bool,
     ) -> bool {
         let own = core.parameters.incarnation;
-        let has_space = |voter| match self.contacts.get(&voter) {
+        let has_space = |voter| match self.followers.get(&voter) {
             _ if voter == own => is_enough(core.free_space),
-            Some(contact) => is_enough(contact.free_space),
+            Some(follower) => is_enough(follower.free_space),
             None => true,
         };
         let conf = core.node.conf_state();
@@ -62,18 +62,18 @@ impl Peers {
     /// Notes whether a majority is connected, but cannot store anything because of full disks. Only
     /// the leader knows this for certain: the others know neither its connections, nor whether a full
     /// disk still takes short entries.
-    pub(super) fn poll_disks(&mut self, core: &Core) {
+    pub(super) fn update_stuck_since(&mut self, core: &Core) {
         let conf = core.node.conf_state();
         let full = self.disks_full(core);
-        let stores = |voter| match self.contacts.get(&voter) {
+        let stores = |voter| match self.followers.get(&voter) {
             _ if voter == core.parameters.incarnation => !core.node.lacks_space(),
             // A member may also fall behind because it writes a large change.
-            Some(Contact { free_space, .. }) => {
+            Some(FollowerState { free_space, .. }) => {
                 self.reaches(core, voter) && !(free_space.is_short && free_space.is_full())
             }
             None => self.reaches(core, voter) && (core.node.is_leader() || !full.contains(&voter)),
         };
-        let is_stuck = !self.alone
+        let is_stuck = !self.is_alone
             && !full.is_empty()
             && conf.is_majority(|voter| self.reaches(core, voter))
             && !conf.is_majority(stores);

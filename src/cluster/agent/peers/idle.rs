@@ -17,7 +17,7 @@ impl Peers {
             && core.state.confirmed.is_none()
             && !core.is_diverged
             && !core.switchover.is_in_progress();
-        let is_fit = !own.writes_long && !own.is_slow;
+        let is_fit = !own.has_long_write && !own.is_slow;
 
         let has_steady_leader = if core.node.is_leader() {
             core.leading_term().is_some() && core.node.transferring_to().is_none()
@@ -34,15 +34,15 @@ impl Peers {
 
     /// Returns when Raft or the leases need the next look.
     pub(in crate::agent) fn tick_due(&self, core: &Core) -> Option<Timestamp> {
-        if self.alone {
+        if self.is_alone {
             return None;
         }
 
-        let next_tick = self.ticked.plus_ms(TICK_MS);
+        let next_tick = self.ticked_at.plus_ms(TICK_MS);
         Some(match (self.is_idle, core.node.is_leader()) {
             (false, _) => next_tick,
             (true, true) => {
-                self.ticked.plus_ms(core.node.ticks_to_heartbeat(IDLE_HEARTBEAT_TICKS) * TICK_MS)
+                self.ticked_at.plus_ms(core.node.ticks_to_heartbeat(IDLE_HEARTBEAT_TICKS) * TICK_MS)
             }
             // The heartbeat of the leader usually comes first.
             (true, false) => self.keepalive_at.max(next_tick),
@@ -50,16 +50,19 @@ impl Peers {
     }
 
     /// Passes the elapsed time to Raft, in ticks.
-    pub(in crate::agent) fn pass_time(&mut self, core: &mut Core, own: MemberCondition) {
-        if self.alone || own.writes_long {
-            self.ticked = core.now.monotonic;
+    pub(in crate::agent) fn tick_raft(&mut self, core: &mut Core, own: MemberCondition) {
+        if self.is_alone || own.has_long_write {
+            self.ticked_at = core.now.monotonic;
             return self.answer_waiting_keepalives(core);
         }
 
-        let passed = core.now.monotonic.ms_since(self.ticked) / TICK_MS;
+        let passed = core.now.monotonic.ms_since(self.ticked_at) / TICK_MS;
         let ticks = passed.min(TICKS_AT_ONCE);
-        self.ticked =
-            if passed > ticks { core.now.monotonic } else { self.ticked.plus_ms(ticks * TICK_MS) };
+        self.ticked_at = if passed > ticks {
+            core.now.monotonic
+        } else {
+            self.ticked_at.plus_ms(ticks * TICK_MS)
+        };
 
         let has_heartbeat = ticks >= core.node.ticks_to_heartbeat(IDLE_HEARTBEAT_TICKS);
         for _ in 0..ticks {
@@ -82,10 +85,10 @@ impl Peers {
         }
 
         if core.node.has_timeout_beyond(TICKS_AT_ONCE) {
-            self.pass_time(core, own);
+            self.tick_raft(core, own);
         }
         if core.node.leader() == Some(from) {
-            self.join_heartbeat(core);
+            self.align_keepalive(core);
         }
     }
 }

@@ -23,9 +23,10 @@ const LEASE_BEYOND_HEARTBEAT_MS: u64 = KEEPALIVE_MS * 3 / 2;
 
 impl Peers {
     /// Asks the leader for a read lease, and reports the state of this member to it.
-    pub(super) fn keep_alive(&mut self, core: &mut Core, own: MemberCondition) {
-        let speaks = core.phase == Phase::Ready || core.node.lacks_space();
-        if self.alone || !speaks || core.is_diverged || core.now.monotonic < self.keepalive_at {
+    pub(super) fn send_keepalive(&mut self, core: &mut Core, own: MemberCondition) {
+        let may_send = core.phase == Phase::Ready || core.node.lacks_space();
+        if self.is_alone || !may_send || core.is_diverged || core.now.monotonic < self.keepalive_at
+        {
             return;
         }
 
@@ -41,13 +42,13 @@ impl Peers {
         // During a long write, this member cannot catch up. So it could not use a lease, but the
         // others would wait for it.
         let cannot_read =
-            own.writes_long && self.catch_up.is_some_and(|index| core.applied < index);
+            own.has_long_write && self.catch_up.is_some_and(|index| core.applied < index);
         let term = core.node.term();
         let keepalive = Keepalive {
             sent: core.now.monotonic,
             applied: core.applied,
             confirmed: core.confirmed_age(core.now),
-            overloaded: own.is_overloaded || own.writes_long,
+            overloaded: own.is_overloaded || own.has_long_write,
             free_space: FreeSpace {
                 is_short: core.node.lacks_space() || cannot_read,
                 ..core.free_space
@@ -58,7 +59,7 @@ impl Peers {
     }
 
     /// Sends the keepalive of an idle member now, because a message of its leader has woken it.
-    pub(super) fn join_heartbeat(&mut self, core: &Core) {
+    pub(super) fn align_keepalive(&mut self, core: &Core) {
         if core.now.monotonic.ms_since(self.keepalive_sent) >= IDLE_HEARTBEAT_MIN_MS {
             self.keepalive_at = core.now.monotonic;
         }
@@ -76,8 +77,8 @@ impl Peers {
         }
 
         // A new leader needs to know of full disks even if it cannot commit its first entry.
-        let contact = self.contacts.entry(from).or_default();
-        (contact.last_seen, contact.free_space) = (core.now.monotonic, keepalive.free_space);
+        let follower = self.followers.entry(from).or_default();
+        (follower.last_seen, follower.free_space) = (core.now.monotonic, keepalive.free_space);
         let term = core.node.term();
         if core.leading_term().is_none() {
             let disks_full: Vec<Incarnation> = self.disks_full(core).into_iter().collect();
@@ -91,14 +92,14 @@ impl Peers {
             return false;
         }
 
-        let contact = self.contacts.entry(from).or_default();
-        contact.applied = contact.applied.max(keepalive.applied);
-        contact.confirmed = keepalive.confirmed;
-        contact.overloaded = keepalive.overloaded;
+        let follower = self.followers.entry(from).or_default();
+        follower.applied = follower.applied.max(keepalive.applied);
+        follower.confirmed_age = keepalive.confirmed;
+        follower.is_overloaded = keepalive.overloaded;
         if let Some((in_term, at)) = keepalive.last_seen
             && in_term == term
         {
-            contact.answered = contact.answered.max(Some(at));
+            follower.answered_at = follower.answered_at.max(Some(at));
         }
         true
     }
@@ -113,20 +114,21 @@ impl Peers {
     ) {
         let now = core.now.monotonic;
         let gets_lease = !keepalive.free_space.is_short && !is_behind;
-        let Some(contact) = self.contacts.get_mut(&from) else { return };
+        let Some(follower) = self.followers.get_mut(&from) else { return };
 
         // Even after an immediate answer, the next heartbeat has one: its time proves the next lease.
         let joins_heartbeat = self.is_idle && gets_lease && keepalive.applied >= core.applied;
-        contact.waiting = joins_heartbeat.then_some((keepalive.sent, now));
-        if !joins_heartbeat || contact.lease_end.ms_since(now) < LEASE_BEYOND_HEARTBEAT_MS {
+        follower.deferred_keepalive = joins_heartbeat.then_some((keepalive.sent, now));
+        if !joins_heartbeat || follower.lease_end.ms_since(now) < LEASE_BEYOND_HEARTBEAT_MS {
             self.send_lease(core, from, (keepalive.sent, now), gets_lease);
         }
     }
 
     /// Answers the keepalives that have waited for this heartbeat.
     pub(super) fn answer_waiting_keepalives(&mut self, core: &mut Core) {
-        let contacts = self.contacts.iter_mut();
-        let waiting = contacts.filter_map(|(member, one)| Some((*member, one.waiting.take()?)));
+        let followers = self.followers.iter_mut();
+        let waiting = followers
+            .filter_map(|(member, follower)| Some((*member, follower.deferred_keepalive.take()?)));
         for (member, times) in Vec::from_iter(waiting) {
             if core.leading_term().is_some() && core.state.member(member).is_some() {
                 self.send_lease(core, member, times, true);
@@ -142,16 +144,16 @@ impl Peers {
         (sent, arrived): (Timestamp, Timestamp),
         gets_lease: bool,
     ) {
-        let proven = self.proven(core).filter(|_| gets_lease);
+        let proven = self.leadership_proven_at(core).filter(|_| gets_lease);
         let until = proven.map_or(Timestamp::default(), |proven| proven.plus_ms(LEASE_MS));
         let valid_for_ms =
             if core.rules.hold(Rule::LeaseIsProven) { until.ms_since(arrived) } else { LEASE_MS };
         if valid_for_ms > 0
-            && let Some(contact) = self.contacts.get_mut(&from)
+            && let Some(follower) = self.followers.get_mut(&from)
         {
             // The member never counts more than `LEASE_MS` from `sent`.
-            contact.leased = contact.leased.max(arrived);
-            contact.lease_end = until;
+            follower.leased_at = follower.leased_at.max(arrived);
+            follower.lease_end = until;
         }
 
         let answer = KeepaliveOk {
@@ -181,7 +183,7 @@ impl Peers {
             .max(Some((ok.term, ok.at)));
         if core.node.lacks_space() {
             if ok.commit > core.node.last_index() {
-                core.view_is_stale |= self.missed.replace(ok.commit).is_none();
+                core.view_is_stale |= self.missed_commit.replace(ok.commit).is_none();
             }
             return;
         }
@@ -197,20 +199,20 @@ impl Peers {
 
         // After the end of the last lease, changes may have been committed without waiting for this
         // member.
-        let is_new = self.leased_in != ok.term || core.now.monotonic >= self.lease_end;
+        let is_new = self.lease_term != ok.term || core.now.monotonic >= self.lease_end;
         if is_new && core.rules.hold(Rule::CatchUpFirst) {
             self.catch_up = Some(ok.commit);
         }
 
-        self.leased_in = ok.term;
-        self.receipts.leased_in(ok.term);
+        self.lease_term = ok.term;
+        self.receipts.on_lease(ok.term);
         let end = ok.sent.plus_ms(ok.valid_for_ms.min(LEASE_MS));
         self.lease_end = self.lease_end.max(end);
     }
 
     /// Returns Q, the latest time for which it is certain that no other leader was elected before
     /// it. Returns `None` until a majority has answered in this term.
-    pub(super) fn proven(&self, core: &Core) -> Option<Timestamp> {
+    pub(super) fn leadership_proven_at(&self, core: &Core) -> Option<Timestamp> {
         let conf = core.node.conf_state();
         let own = core.parameters.incarnation;
         let majority_time = |voters: &[Incarnation]| {
@@ -220,7 +222,7 @@ impl Peers {
                     if *voter == own {
                         return Some(Timestamp(u64::MAX));
                     }
-                    self.contacts.get(voter).and_then(|contact| contact.answered)
+                    self.followers.get(voter).and_then(|follower| follower.answered_at)
                 })
                 .collect();
             answered.sort_unstable_by(|a, b| b.cmp(a));
@@ -240,12 +242,13 @@ impl Peers {
             return Lease::Until(Timestamp::default());
         }
 
-        if self.alone {
+        if self.is_alone {
             return Lease::Unlimited;
         }
 
         if core.leading_term().is_some() {
-            let proven = self.proven(core).map(|proven| proven.min(core.now.monotonic));
+            let proven =
+                self.leadership_proven_at(core).map(|proven| proven.min(core.now.monotonic));
             let end = proven.map_or(Timestamp::default(), |proven| proven.plus_ms(LEASE_MS));
             return Lease::Until(end.max(self.lease_end));
         }

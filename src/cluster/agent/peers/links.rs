@@ -40,9 +40,9 @@ pub(in crate::agent) struct KnownLinks {
     /// The links that are missing in this way now, or again and again.
     broken: Vec<[Incarnation; 2]>,
     /// The time since when a voter that is fit to lead is better connected than this leader.
-    outdone_since: Option<Timestamp>,
+    better_voter_since: Option<Timestamp>,
     /// The members with which this one exchanges neither reports nor signs of life.
-    resting: BTreeSet<Incarnation>,
+    idle_peers: BTreeSet<Incarnation>,
 }
 
 #[derive(Debug)]
@@ -86,7 +86,7 @@ impl KnownLinks {
     }
 
     /// Returns a member that has lately reported a connection to `member`.
-    pub(in crate::agent) fn reacher_of(&self, member: Incarnation) -> Option<Incarnation> {
+    pub(in crate::agent) fn member_reaching(&self, member: Incarnation) -> Option<Incarnation> {
         let mut reports = self.reports.iter();
         reports.find(|(_, report)| report.reached.contains(&member)).map(|(from, _)| *from)
     }
@@ -98,23 +98,27 @@ impl KnownLinks {
 
     /// Lets the link between two learners rest while a voter reaches both (PROTOCOL G4). Returns the members at the
     /// ends of such links, if they have changed.
-    fn rest(&mut self, own: Incarnation, state: &State) -> Option<BTreeSet<Incarnation>> {
+    fn update_idle_peers(
+        &mut self,
+        own: Incarnation,
+        state: &State,
+    ) -> Option<BTreeSet<Incarnation>> {
         let is_learner = |it: &Incarnation| state.role_of(*it).stays_learner;
         // A node that has not started does not know its role.
         let has_started =
             |it: &Incarnation| state.member(*it).is_some_and(|it| !it.has_not_started());
-        let may_rest = is_learner(&own) && has_started(&own);
+        let may_idle = is_learner(&own) && has_started(&own);
         let voter_reports = self.reports.iter().filter(|(from, report)| {
-            may_rest && !is_learner(from) && report.reached.contains(&own)
+            may_idle && !is_learner(from) && report.reached.contains(&own)
         });
-        let resting = voter_reports
+        let idle = voter_reports
             .flat_map(|(_, report)| &report.reached)
             .copied()
             .filter(is_learner)
             .filter(has_started)
             .collect();
-        (std::mem::replace(&mut self.resting, resting) != self.resting)
-            .then(|| self.resting.clone())
+        (std::mem::replace(&mut self.idle_peers, idle) != self.idle_peers)
+            .then(|| self.idle_peers.clone())
     }
 
     /// Finds the broken links between these members. Returns whether they have changed.
@@ -170,30 +174,33 @@ impl Peers {
         let reached: BTreeSet<_> =
             members.iter().copied().filter(|it| self.reaches(core, *it)).collect();
         for to in reached.iter().copied().filter(|to| *to != own) {
-            if !self.links.resting.contains(&to) {
+            if !self.links.idle_peers.contains(&to) {
                 core.effects
                     .sends
                     .push(ToPeer { to, message: PeerMessage::Reaches(reached.clone()) });
             }
             // For a takeover, the members must know who has the longest log.
             if core.leaderless_ms() >= LOG_REPORT_AFTER_MS {
-                Self::say_hello(core, to);
+                Self::send_hello(core, to);
             }
         }
         self.links.record_report(core.now, own, reached);
         core.view_is_stale |= self.links.update(core.now.monotonic, &members);
-        if let Some(resting) = self.links.rest(own, &core.state) {
-            core.effects.idle_peers = Some(resting);
+        if let Some(idle) = self.links.update_idle_peers(own, &core.state) {
+            core.effects.idle_peers = Some(idle);
         }
-        let silent =
-            members.iter().copied().filter(|it| self.links.reacher_of(*it).is_none()).collect();
+        let silent = members
+            .iter()
+            .copied()
+            .filter(|it| self.links.member_reaching(*it).is_none())
+            .collect();
         if !core.parameters.compared_settings.is_empty() {
             let repeats = self.may_repeat(core, self.links.settings_repeated_at);
             if repeats && core.rules.hold(Rule::SettingsAgain) {
                 self.links.settings_repeated_at = core.now.monotonic;
-                self.settings.repeat();
+                self.settings.resend_to_next();
             }
-            let mut common = self.own_statements(core, condition);
+            let mut common = self.own_settings(core, condition);
             self.settings.record_member_info(core, own, &common);
             common.extend(self.capacities(core, &members));
             core.view_is_stale |= self.settings.update(
@@ -209,29 +216,31 @@ impl Peers {
             core.effects.sends.push(ToPeer { to, message: PeerMessage::Prefers(preference) });
         }
         if core.rules.hold(Rule::BestConnectedLeads) {
-            hand_over_if_outdone(core, self);
+            hand_over_to_better_voter(core, self);
         }
         Some(silent)
     }
 
     /// Returns the settings of this member, with the facts that change while it runs.
-    fn own_statements(&self, core: &Core, condition: MemberCondition) -> CommonSettings {
+    fn own_settings(&self, core: &Core, condition: MemberCondition) -> CommonSettings {
         let parameters = &core.parameters;
         let mut all = parameters.compared_settings.clone();
 
         let may_lead =
             parameters.may_lead && !core.state.role_of(parameters.incarnation).stays_learner;
-        let addresses = self.address.configured(parameters.needs_vip_helper).filter(|_| may_lead);
+        let addresses =
+            self.virtual_ip.configured(parameters.needs_vip_helper).filter(|_| may_lead);
         all.extend(addresses.map(|list| (ADDRESSES.to_owned(), list)));
 
         let known = decode_member_info(&all);
-        let is_ready = core.phase == Phase::Ready && !core.is_diverged && !Self::falls_behind(core);
+        let is_ready =
+            core.phase == Phase::Ready && !core.is_diverged && !Self::is_out_of_space(core);
         let is_fit = is_ready && core.node.is_voter() && !condition.is_overloaded;
         all.extend(encode_member_info(MemberInfo {
             is_caught_up: is_ready && known.site.is_some(),
-            given_addresses: self.address.given(),
+            given_addresses: self.virtual_ip.explicit_addresses(),
             can_hold_addresses: is_fit && known.addresses.is_some(),
-            misses_addresses: self.address.are_missed(core),
+            misses_addresses: self.virtual_ip.is_missing_addresses(core),
             ..known
         }));
         all
@@ -257,11 +266,11 @@ impl Peers {
     }
 }
 
-fn hand_over_if_outdone(core: &mut Core, peers: &mut Peers) {
-    let since = peers.links.outdone_since.take().unwrap_or(core.now.monotonic);
+fn hand_over_to_better_voter(core: &mut Core, peers: &mut Peers) {
+    let since = peers.links.better_voter_since.take().unwrap_or(core.now.monotonic);
     let Some(to) = better_connected_voter(core, peers) else { return };
     if core.now.monotonic.ms_since(since) < BROKEN_LINK_MS {
-        peers.links.outdone_since = Some(since);
+        peers.links.better_voter_since = Some(since);
     } else if core.node.transferring_to().is_none() && core.node.transfer_leader(to).is_ok() {
         if peers.preferences.effective(core.now.monotonic, to) > core.parameters.preference {
             return logging::info!(
@@ -303,7 +312,7 @@ fn better_connected_voter(core: &Core, peers: &Peers) -> Option<Incarnation> {
         peers.is_fit_to_lead(*voter, lately)
             && peers.can_store(core, *voter)
             && !peers.has_diverged(*voter)
-            && peers.serves_as_well(core, *voter)
+            && peers.is_equally_healthy(core, *voter)
     };
     let best = voters.iter().copied().filter(is_fit).max_by_key(links)?;
     (links(&best) > links(&core.parameters.incarnation)).then_some(best)

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub(super) struct Receipts {
     /// The last receipt of this member, until a later leader has given it a lease.
-    given: Option<LogPosition>,
+    last_sent: Option<LogPosition>,
     /// The time until which this member expects further reads without a session.
     read_until: Timestamp,
     /// For each member: a message with a new commit index, and the time at which it is due.
@@ -31,12 +31,12 @@ pub(super) struct Receipts {
 impl Receipts {
     /// Ends the promise if this lease comes from a later leader. Such a lease counts only when
     /// everything is applied that the earlier one can have answered with ok.
-    pub(super) fn leased_in(&mut self, term: Term) {
-        self.given.take_if(|given| given.term < term);
+    pub(super) fn on_lease(&mut self, term: Term) {
+        self.last_sent.take_if(|given| given.term < term);
     }
 
     /// Drops a deferred message, because newer entries bring the commit index to the member.
-    pub(super) fn entries_go_to(&mut self, member: Incarnation) {
+    pub(super) fn drop_deferred(&mut self, member: Incarnation) {
         self.deferred.remove(&member);
     }
 }
@@ -49,17 +49,17 @@ impl Peers {
 
     /// Sends a receipt for the new entries that have a preview, if this member may. The lease must be
     /// published first.
-    pub(super) fn give_receipt(&mut self, core: &mut Core, own: MemberCondition) {
+    pub(super) fn send_receipt(&mut self, core: &mut Core, own: MemberCondition) {
         let Some(Position { index, term }) = core.previews.last() else { return };
-        let is_new = index > self.said_applied && term == core.node.term();
+        let is_new = index > self.reported_applied && term == core.node.term();
         let Some(to) = core.node.leader().filter(|_| is_new && self.gives_receipts(core, own))
         else {
             return;
         };
 
         let last = LogPosition { index, term };
-        self.receipts.given = Some(last);
-        self.said_applied = index;
+        self.receipts.last_sent = Some(last);
+        self.reported_applied = index;
         core.effects.sends.push(ToPeer { to, message: PeerMessage::Received(last) });
     }
 
@@ -72,14 +72,14 @@ impl Peers {
         let has_lease = core.phase == Phase::Ready
             && own.may_answer_reads
             && core.now.monotonic < self.lease_end;
-        let applies_soon = !own.writes_long && !own.is_slow && !core.switchover.is_in_progress();
+        let applies_soon = !own.has_long_write && !own.is_slow && !core.switchover.is_in_progress();
         !core.node.is_leader() && has_no_clients && is_synchronous && has_lease && applies_soon
     }
 
     /// Returns what readers get in place of the lease, while a receipt covers entries that are not
     /// applied here.
     pub(super) fn lease_behind_receipt(&self, core: &Core) -> Option<Lease> {
-        let received = self.receipts.given?.index;
+        let received = self.receipts.last_sent?.index;
         let is_behind = core.applied < received
             && core.now.monotonic < self.lease_end
             && core.rules.hold(Rule::ReceiptHoldsReads);
@@ -98,14 +98,16 @@ impl Peers {
             return false;
         }
 
-        let contact = self.contacts.entry(from).or_default();
-        contact.received = contact.received.max(last.index);
+        let follower = self.followers.entry(from).or_default();
+        follower.receipt_index = follower.receipt_index.max(last.index);
         true
     }
 
     /// Returns whether the member gives receipts, so that no ok waits until it learns of a commit.
     pub(super) fn has_receipt_of(&self, member: Incarnation) -> bool {
-        self.contacts.get(&member).is_some_and(|contact| contact.received > contact.applied)
+        self.followers
+            .get(&member)
+            .is_some_and(|follower| follower.receipt_index > follower.applied)
     }
 
     /// Keeps a message with a new commit index for a moment. The next entries often make it needless,

@@ -18,7 +18,7 @@ impl Peers {
 
     /// Records that the member runs, but does not work with this node. `why` is the reason, in one
     /// line.
-    pub(in crate::agent) fn peer_refused(core: &mut Core, peer: Incarnation, why: String) {
+    pub(in crate::agent) fn record_refusal(core: &mut Core, peer: Incarnation, why: String) {
         if core.state.member(peer).is_some() {
             let why = with_names(core, why);
             core.info.refused.insert(peer, (why, core.now.monotonic));
@@ -28,8 +28,8 @@ impl Peers {
 
     /// Records that a node with a certificate of this cluster was refused, because this node does
     /// not know its key.
-    pub(in crate::agent) fn stranger_came(&mut self, core: &mut Core, stranger: Incarnation) {
-        if self.alone && !self.are_all_strangers() {
+    pub(in crate::agent) fn on_unknown_member(&mut self, core: &mut Core, stranger: Incarnation) {
+        if self.is_alone && !self.sees_only_unknown_members() {
             logging::warn!(
                 %stranger,
                 "a node with a certificate of this cluster tried to connect as a member, but this \
@@ -44,7 +44,7 @@ impl Peers {
     }
 
     /// Tells a member that it was removed, because it gets no more log entries.
-    pub(in crate::agent) fn say_goodbye(core: &mut Core, to: Incarnation) {
+    pub(in crate::agent) fn send_removed(core: &mut Core, to: Incarnation) {
         let message = crate::replication::message::PeerMessage::Removed;
         core.effects.sends.push(ToPeer { to, message });
     }
@@ -52,7 +52,7 @@ impl Peers {
     /// Handles the claim of another member that the disk of this one is an older copy. After a
     /// majority of several voters has accepted this boot of the member, its log is the valid one: if
     /// it contradicts that of the other member, that one must give way.
-    pub(in crate::agent) fn accused(core: &mut Core, why: &str) {
+    pub(in crate::agent) fn on_stale_disk_claim(core: &mut Core, why: &str) {
         let own = core.state.member(core.parameters.incarnation);
         let is_accepted = own.is_some_and(|own| own.up && own.boot == core.parameters.boot);
         if is_accepted && core.node.conf_state().voters.len() > 1 {

@@ -27,8 +27,8 @@ pub(super) const ABSENT_CAPACITY: &str = "memory of an absent member";
 pub(in crate::agent) struct SettingsExchange {
     own: CommonSettings,
     sent_to: BTreeSet<Incarnation>,
-    /// The member that `repeat` has chosen last.
-    repeated: Option<Incarnation>,
+    /// The member that `resend_to_next` has chosen last.
+    last_resent: Option<Incarnation>,
     others: BTreeMap<Incarnation, CommonSettings>,
     differences: Arc<BTreeMap<Incarnation, SettingDifferences>>,
     /// Those of this member, too. They are kept while a member is away.
@@ -136,9 +136,9 @@ impl SettingsExchange {
     }
 
     /// Tells one member after the other again, because a message can be lost.
-    pub(super) fn repeat(&mut self) {
-        self.repeated = self.sent_to.iter().copied().find(|it| Some(*it) > self.repeated);
-        self.sent_to.retain(|it| Some(*it) != self.repeated);
+    pub(super) fn resend_to_next(&mut self) {
+        self.last_resent = self.sent_to.iter().copied().find(|it| Some(*it) > self.last_resent);
+        self.sent_to.retain(|it| Some(*it) != self.last_resent);
     }
 
     /// Returns the members that differ, with the settings and both values.

@@ -12,8 +12,8 @@ use quorate_model::base::policy::Policy;
 impl Peers {
     /// Notes whether a member gives receipts. One that does needs no `Stored`, which would only wake it.
     pub(in crate::agent) fn track_receipt_use(&mut self, from: Incarnation, message: &PeerMessage) {
-        let Some(contact) = self.contacts.get_mut(&from) else { return };
-        contact.gives_receipts = match message {
+        let Some(follower) = self.followers.get_mut(&from) else { return };
+        follower.gives_receipts = match message {
             PeerMessage::Received(_) => true,
             PeerMessage::Applied { .. } => false,
             _ if message.is_request() => false,
@@ -35,9 +35,9 @@ impl Peers {
             && core.head.state().is_none_or(|head| head.confirmed.is_none());
 
         for to in core.node.conf_state().voters {
-            let Some(contact) = self.contacts.get_mut(&to) else { continue };
-            if to != core.parameters.incarnation && !(has_receipts && contact.gives_receipts) {
-                contact.stored = durable.index;
+            let Some(follower) = self.followers.get_mut(&to) else { continue };
+            if to != core.parameters.incarnation && !(has_receipts && follower.gives_receipts) {
+                follower.announced_index = durable.index;
                 core.node.announce(durable);
                 core.effects.sends.push(ToPeer { to, message: PeerMessage::Stored(durable) });
             }
@@ -46,16 +46,16 @@ impl Peers {
 
     /// Returns whether a member learns the present commit index without a message for it.
     pub(super) fn commits_by_itself(&self, core: &Core, member: Incarnation) -> bool {
-        self.contacts
+        self.followers
             .get(&member)
-            .is_some_and(|it| it.stored >= core.node.committed().max(LogIndex(1)))
+            .is_some_and(|it| it.announced_index >= core.node.committed().max(LogIndex(1)))
     }
 
     /// Returns whether this leader may lack an acknowledgement, for which that message also asks.
     pub(super) fn may_miss_ack(&self, core: &Core, member: Incarnation) -> bool {
         let known = match core.rules.hold(Rule::CommitAsksForAck) {
             true => core.node.matched(member),
-            false => self.contacts.get(&member).map(|contact| contact.applied),
+            false => self.followers.get(&member).map(|follower| follower.applied),
         };
         known < Some(core.node.last_index())
     }

@@ -23,11 +23,11 @@ impl Peers {
         rivals.retain(|it| *it != own && may_lead(*it) && self.reaches(core, *it));
 
         let is_fit = |voter| self.is_fit_now(core, voter);
-        let is_outdone = |voter| {
+        let has_better_rival = |voter| {
             let mut able = rivals.iter().filter(|rival| is_fit(**rival) || !is_fit(voter));
             able.any(|rival| *rival != voter && self.compare(core, *rival, voter).is_preferable())
         };
-        core.node.best_voter_of(|it| may_lead(it) && !is_outdone(it)).or(Some(best_log))
+        core.node.best_voter_of(|it| may_lead(it) && !has_better_rival(it)).or(Some(best_log))
     }
 
     /// Returns whether a member has just said that it is fit to lead, and has not diverged.
@@ -37,15 +37,17 @@ impl Peers {
     }
 
     /// Returns whether a move to this voter, for its links or its preference, costs the device nothing.
-    pub(super) fn serves_as_well(&self, core: &Core, voter: Incarnation) -> bool {
-        if self.devices.is_unsettled(voter) || self.leader_failures.expected(voter).is_some() {
+    pub(super) fn is_equally_healthy(&self, core: &Core, voter: Incarnation) -> bool {
+        if self.applications.is_fitness_changing(voter)
+            || self.leader_failures.expected(voter).is_some()
+        {
             return false;
         }
 
         // While the own application restarts, any other one looks better than it is.
         let own = core.parameters.incarnation;
-        !self.devices.has_trouble(voter)
-            || !self.devices.unapplied(own).is_out()
+        !self.applications.has_failure(voter)
+            || !self.applications.unapplied(own).is_out()
                 && self.compare(core, voter, own).loses == Shortfall::None
     }
 
@@ -70,7 +72,7 @@ impl Peers {
         core: &Core,
         member: Incarnation,
     ) -> DeviceBacklog {
-        let mut unapplied = self.devices.unapplied(member);
+        let mut unapplied = self.applications.unapplied(member);
         let is_follower = member != core.parameters.incarnation;
         if let Some(expected) = self.leader_failures.expected(member).filter(|_| is_follower) {
             unapplied.add(expected);

@@ -1,6 +1,6 @@
 //! Decides whether this member is active (PROTOCOL AO1).
 
-use super::address::{address_permit_ms, is_barred};
+use super::address::{address_permit_ms, is_permit_denied};
 use crate::agent::context::Core;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
@@ -24,7 +24,7 @@ pub(in crate::agent) struct Tenure {
 /// The present tenure of this member, if it has one.
 #[derive(Debug, Default)]
 pub(in crate::agent) struct Tenures {
-    pub(in crate::agent) present: Option<Tenure>,
+    pub(in crate::agent) current: Option<Tenure>,
     count: u64,
     /// A request for a permit can send questions to the voters, so they are spaced out.
     next_request_at: Timestamp,
@@ -38,9 +38,9 @@ impl Peers {
         pair: &Pairing,
     ) -> Option<Tenure> {
         let (now, term) = (core.now.monotonic, core.node.term());
-        let earlier = self.tenures.present;
+        let earlier = self.tenures.current;
 
-        self.tenures.present = match (self.permit_end(core, pair), earlier) {
+        self.tenures.current = match (self.permit_end(core, pair), earlier) {
             // The active card of a pair keeps its permit while its fence raises the term (VA7).
             (Some(until), Some(tenure)) if tenure.term == term || now < tenure.until => {
                 Some(Tenure { term, until, ..tenure })
@@ -50,31 +50,31 @@ impl Peers {
                 Some(Tenure { number: self.tenures.count, since: now, term, until })
             }
             (None, _) => earlier.filter(|tenure| {
-                core.leading_term() == Some(tenure.term) && !is_barred(core, self, pair)
+                core.leading_term() == Some(tenure.term) && !is_permit_denied(core, self, pair)
             }),
         };
 
         let number = |tenure: Option<Tenure>| tenure.map(|it| it.number);
-        core.view_is_stale |= number(earlier) != number(self.tenures.present);
-        self.tenures.present
+        core.view_is_stale |= number(earlier) != number(self.tenures.current);
+        self.tenures.current
     }
 
     fn permit_end(&mut self, core: &mut Core, pair: &Pairing) -> Option<Timestamp> {
         let now = core.now.monotonic;
-        if self.alone && !core.parameters.has_peer_listener {
+        if self.is_alone && !core.parameters.has_peer_listener {
             return Some(FOREVER);
         }
 
         let awaits_seeds =
             core.parameters.seeds.awaits_other_seeds(&core.state, &core.node.conf_state());
-        if awaits_seeds || self.tenures.present.is_none() && now < self.tenures.next_request_at {
+        if awaits_seeds || self.tenures.current.is_none() && now < self.tenures.next_request_at {
             return None;
         }
         self.tenures.next_request_at = now.plus_ms(ATTEND_REPORT_MS);
 
         match address_permit_ms(core, self, pair) {
             0 => None,
-            _ if self.alone => Some(FOREVER),
+            _ if self.is_alone => Some(FOREVER),
             permit_ms => Some(now.plus_ms(permit_ms)),
         }
     }

@@ -4,7 +4,7 @@
 //! nothing. Each member watches the reports of the leader, and remembers what it was stuck with.
 
 use crate::agent::context::Core;
-use crate::agent::sharing::KnownDevices;
+use crate::agent::sharing::ApplicationReports;
 use crate::limits::{LEAD_AT_LEAST_MS, LEADER_PROVEN_MS};
 use crate::rules::Rule;
 use quorate_model::base::ids::{Digest, Incarnation, Revision, Term};
@@ -18,11 +18,11 @@ use std::collections::BTreeMap;
 /// The members that were stuck while they led.
 #[derive(Debug, Default)]
 pub(in crate::agent) struct LeaderFailures {
-    tried: BTreeMap<Incarnation, LeaderFailure>,
+    by_member: BTreeMap<Incarnation, LeaderFailure>,
     /// The present term, and the time since which this node knows its leader.
-    office: (Term, Timestamp),
+    current_term: (Term, Timestamp),
     /// The last time at which that leader had any trouble.
-    troubled_at: Timestamp,
+    last_failure_at: Timestamp,
     /// The revision at which the failed paths were last compared.
     compared_at: Revision,
     /// After a change that may have removed the cause, the leader has until then to show that.
@@ -34,9 +34,9 @@ struct LeaderFailure {
     term: Term,
     unapplied: DeviceBacklog,
     /// The digests of the configuration at the paths of `unapplied`.
-    contents: Vec<Option<Digest>>,
+    path_digests: Vec<Option<Digest>>,
     /// Its trouble in the term before.
-    earlier: Option<DeviceBacklog>,
+    previous: Option<DeviceBacklog>,
     /// The lacks of a successor that has done better. The member may have been repaired, so it counts as
     /// that good until its next try.
     successor_unapplied: Option<DeviceBacklog>,
@@ -45,7 +45,7 @@ struct LeaderFailure {
 impl LeaderFailures {
     /// Returns the trouble that a member is expected to have again as the leader.
     pub(in crate::agent) fn expected(&self, member: Incarnation) -> Option<&DeviceBacklog> {
-        self.tried.get(&member).map(LeaderFailure::expected).filter(|it| !it.is_flawless())
+        self.by_member.get(&member).map(LeaderFailure::expected).filter(|it| !it.is_flawless())
     }
 
     pub(in crate::agent) fn is_paused(&self, now: Timestamp) -> bool {
@@ -54,69 +54,80 @@ impl LeaderFailures {
 
     /// Gives each member another try, because an operator has asked for it.
     pub(in crate::agent) fn forget(&mut self, now: Timestamp) {
-        self.tried.clear();
+        self.by_member.clear();
         self.pause_end = now.plus_ms(LEAD_AT_LEAST_MS);
     }
 
     /// Follows the reports of the leader. It is fast if no member has been stuck.
-    pub(in crate::agent) fn look(&mut self, core: &Core, devices: &KnownDevices) {
+    pub(in crate::agent) fn update(&mut self, core: &Core, applications: &ApplicationReports) {
         let (now, term) = (core.now.monotonic, core.node.term());
         let Some(leader) = core.node.leader() else { return };
-        if self.office.0 != term {
-            (self.office, self.troubled_at) = ((term, now), now);
+        if self.current_term.0 != term {
+            (self.current_term, self.last_failure_at) = ((term, now), now);
         }
-        if devices.has_trouble(leader) {
-            self.troubled_at = now;
+        if applications.has_failure(leader) {
+            self.last_failure_at = now;
         }
 
-        let is_stuck = devices.stuck(leader).next().is_some();
-        if !is_stuck && self.tried.is_empty() || !core.rules.hold(Rule::UselessMovesEnd) {
+        let is_stuck = applications.stuck(leader).next().is_some();
+        if !is_stuck && self.by_member.is_empty() || !core.rules.hold(Rule::UselessMovesEnd) {
             return;
         }
 
         self.drop_outdated(core);
-        let unapplied = devices.unapplied(leader);
-        if now.ms_since(self.office.1) >= LEADER_PROVEN_MS {
-            let others = self.tried.iter_mut().filter(|(member, _)| **member != leader);
+        let unapplied = applications.unapplied(leader);
+        if now.ms_since(self.current_term.1) >= LEADER_PROVEN_MS {
+            let others = self.by_member.iter_mut().filter(|(member, _)| **member != leader);
             others.for_each(|(_, it)| it.compare_with_successor(&unapplied));
         }
 
         if is_stuck {
             self.record(core, leader, unapplied);
-        } else if now.ms_since(self.troubled_at) >= LEADER_PROVEN_MS
-            && self.tried.remove(&leader).is_some_and(|own| own.term == term)
+        } else if now.ms_since(self.last_failure_at) >= LEADER_PROVEN_MS
+            && self.by_member.remove(&leader).is_some_and(|own| own.term == term)
         {
             // The trouble has ended where it was, so its cause is gone for all.
-            self.tried.clear();
+            self.by_member.clear();
         }
     }
 
     fn record(&mut self, core: &Core, leader: Incarnation, unapplied: DeviceBacklog) {
-        let term = self.office.0;
-        if self.tried.get(&leader).is_some_and(|it| it.term == term && it.unapplied == unapplied) {
+        let term = self.current_term.0;
+        if self
+            .by_member
+            .get(&leader)
+            .is_some_and(|it| it.term == term && it.unapplied == unapplied)
+        {
             return;
         }
 
-        let last = self.tried.remove(&leader);
-        let earlier =
-            last.and_then(|it| if it.term == term { it.earlier } else { Some(it.unapplied) });
-        let contents = contents(core, leader, &unapplied);
-        self.tried.insert(
+        let last = self.by_member.remove(&leader);
+        let previous =
+            last.and_then(|it| if it.term == term { it.previous } else { Some(it.unapplied) });
+        let digests = path_digests(core, leader, &unapplied);
+        self.by_member.insert(
             leader,
-            LeaderFailure { term, unapplied, contents, earlier, successor_unapplied: None },
+            LeaderFailure {
+                term,
+                unapplied,
+                path_digests: digests,
+                previous,
+                successor_unapplied: None,
+            },
         );
     }
 
     /// Drops the trials of former members, and those at whose paths the configuration has changed.
     fn drop_outdated(&mut self, core: &Core) {
-        self.tried.retain(|member, _| core.state.member(*member).is_some());
+        self.by_member.retain(|member, _| core.state.member(*member).is_some());
         if std::mem::replace(&mut self.compared_at, core.state.revision) == core.state.revision {
             return;
         }
 
-        let count = self.tried.len();
-        self.tried.retain(|member, it| contents(core, *member, &it.unapplied) == it.contents);
-        if self.tried.len() < count {
+        let count = self.by_member.len();
+        self.by_member
+            .retain(|member, it| path_digests(core, *member, &it.unapplied) == it.path_digests);
+        if self.by_member.len() < count {
             self.pause_end = core.now.monotonic.plus_ms(LEAD_AT_LEAST_MS);
         }
     }
@@ -132,17 +143,21 @@ impl LeaderFailure {
         let is_less = |one: &DeviceBacklog, other: &DeviceBacklog| {
             compare(one.into(), other.into()).is_clearly_better()
         };
-        let is_relapse = self
-            .earlier
+        let is_repeated = self
+            .previous
             .as_ref()
             .is_some_and(|it| !is_less(it, &self.unapplied) && !is_less(&self.unapplied, it));
-        if !is_relapse && is_less(leader, self.expected()) {
+        if !is_repeated && is_less(leader, self.expected()) {
             self.successor_unapplied = Some(leader.clone());
         }
     }
 }
 
-fn contents(core: &Core, member: Incarnation, unapplied: &DeviceBacklog) -> Vec<Option<Digest>> {
+fn path_digests(
+    core: &Core,
+    member: Incarnation,
+    unapplied: &DeviceBacklog,
+) -> Vec<Option<Digest>> {
     let (schema, view) = (core.state.models(&core.schema), core.state.view(member));
     let content =
         |path| Some(digest_at(schema, &view, &key_path(schema, &path_text::parse(schema, path)?)));

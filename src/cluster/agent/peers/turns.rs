@@ -20,7 +20,7 @@ pub(in crate::agent) struct RemoteHooks {
     /// They are kept while their member is away, because its applications can outlast its agent.
     others: BTreeMap<Incarnation, ReceivedReport>,
     /// The applications whose hooks have come to rest on another member since the last look.
-    rested: BTreeSet<String>,
+    ended: BTreeSet<String>,
     /// The boot of the partner that the fence has ended. Its connection may still look open.
     fenced: Option<(Incarnation, u64)>,
 }
@@ -30,7 +30,7 @@ struct ReceivedReport {
     report: ActivityReport,
     at: Timestamp,
     /// The applications whose hooks may have run, and have not been reported at rest since.
-    unsettled: BTreeSet<String>,
+    maybe_running: BTreeSet<String>,
 }
 
 impl RemoteHooks {
@@ -57,9 +57,9 @@ impl RemoteHooks {
 
         for (name, hooks) in &report.hooks {
             if *hooks == Hooks::MayRun {
-                received.unsettled.insert(name.clone());
+                received.maybe_running.insert(name.clone());
             } else {
-                self.rested.extend(received.unsettled.take(name));
+                self.ended.extend(received.maybe_running.take(name));
             }
         }
 
@@ -75,22 +75,22 @@ impl Peers {
         self.remote_hooks.fenced = self.boots.get(&partner).map(|boot| (partner, *boot));
         if let Some(received) = self.remote_hooks.others.get_mut(&partner) {
             received.report.hooks.values_mut().for_each(|hooks| *hooks = Hooks::Rest);
-            self.remote_hooks.rested.append(&mut received.unsettled);
+            self.remote_hooks.ended.append(&mut received.maybe_running);
         }
     }
 
     /// Returns the applications whose hooks have ended on another member since the last call. A member
     /// that has left during its last hook never says so, and counts as at rest after a while.
-    pub(in crate::agent) fn take_rested(&mut self, now: Timestamp) -> BTreeSet<String> {
-        let RemoteHooks { others, rested, .. } = &mut self.remote_hooks;
+    pub(in crate::agent) fn take_ended_hooks(&mut self, now: Timestamp) -> BTreeSet<String> {
+        let RemoteHooks { others, ended, .. } = &mut self.remote_hooks;
         for (member, received) in others {
             let has_left = !self.connected.contains(member) && !received.report.is_active;
             if has_left && now.ms_since(received.at) >= PARTICIPANT_DEADLINE_MS {
                 received.report.hooks.values_mut().for_each(|hooks| *hooks = Hooks::Rest);
-                rested.append(&mut received.unsettled);
+                ended.append(&mut received.maybe_running);
             }
         }
-        std::mem::take(rested)
+        std::mem::take(ended)
     }
 
     /// Returns whether this leader must wait before an application begins. A member that has vanished
@@ -107,7 +107,7 @@ impl Peers {
             received.report.hooks.get(name) == Some(&Hooks::MayRun)
                 && (self.connected.contains(member) || has_just_left)
         };
-        let is_unheard = |member: &Incarnation| {
+        let has_not_reported = |member: &Incarnation| {
             let received = self.remote_hooks.others.get(member);
             let is_fenced = self.remote_hooks.fenced.is_some_and(|(fenced, boot)| {
                 fenced == *member && self.boots.get(member) == Some(&boot)
@@ -117,7 +117,8 @@ impl Peers {
                 && received.is_none_or(|it| it.report.term < core.node.term())
         };
 
-        self.remote_hooks.others.iter().any(has_open_hook) || self.connected.iter().any(is_unheard)
+        self.remote_hooks.others.iter().any(has_open_hook)
+            || self.connected.iter().any(has_not_reported)
     }
 
     /// Sends the report of this member to those that may not know it.
@@ -127,7 +128,7 @@ impl Peers {
         hooks: BTreeMap<String, Hooks>,
     ) {
         let (now, term) = (core.now.monotonic, core.node.term());
-        let is_active = self.tenures.present.is_some();
+        let is_active = self.tenures.current.is_some();
         let repeats = now.ms_since(self.remote_hooks.sent_at) >= LINKS_REPORT_MS
             && self.may_repeat(core, self.remote_hooks.sent_at);
         let receivers = BTreeSet::from_iter(self.started_members(&core.state));

@@ -39,9 +39,9 @@ impl SessionRole {
         }
 
         // No session has the id 0, so this entry has no other effect. Every release can apply it.
-        let nobody =
+        let no_session =
             SessionKey { incarnation: txid.incarnation, boot: txid.boot, id: SessionId(0) };
-        let content = RequestContent::SessionEnd(nobody);
-        self.order(ctx, NewRequest::for_task(ctx.now, Task::SessionEnd, content));
+        let content = RequestContent::SessionEnd(no_session);
+        self.submit(ctx, NewRequest::for_task(ctx.now, Task::SessionEnd, content));
     }
 }

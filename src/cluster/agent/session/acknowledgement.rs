@@ -6,7 +6,7 @@ use crate::agent::fault;
 use crate::agent::notice::RoleEvent;
 use crate::agent::session::SessionRole;
 use crate::agent::session::candidate::ConfirmedCommitEnd;
-use crate::agent::session::pending::{Pending, PendingStage};
+use crate::agent::session::pending::{PendingRequest, PendingStage};
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{ACK_REPORT_MS, ACK_TIMEOUT_MS, NO_LEADER_WAIT_MS};
 use crate::logging;
@@ -21,14 +21,14 @@ use quorate_model::management::error::RequestError;
 impl SessionRole {
     /// Finishes a committed request of this node. If it is about data, a lock, the candidate of the cluster
     /// or logins, the answer waits until the members that the policy names have applied it (PROTOCOL N3).
-    pub(in crate::agent) fn committed(
+    pub(in crate::agent) fn on_request_committed(
         &mut self,
         ctx: &mut AgentContext,
         txid: TxId,
         index: LogIndex,
-        about_data: bool,
+        changes_data: bool,
     ) {
-        let waits = !ctx.peers.reads_alone(ctx)
+        let waits = !ctx.peers.is_only_reader(ctx)
             && ctx.state.policy != Policy::Majority
             && ctx.rules.hold(Rule::MembersBeforeOk);
         let Some(pending) = self.pending.get_mut(&txid) else { return };
@@ -45,13 +45,13 @@ impl SessionRole {
             RequestContent::SessionEnd(_) => pending.reply.is_some() && ctx.shares_candidate(),
             _ => false,
         };
-        let about_logins =
+        let changes_logins =
             pending.request.content.changes_logins() && ctx.rules.hold(Rule::SignOutEverywhere);
         if !waits
             || pending.is_acknowledged
-            || !about_data && !is_lock && !is_shared && !about_logins
+            || !changes_data && !is_lock && !is_shared && !changes_logins
         {
-            return self.succeed(ctx, txid);
+            return self.finish_ok(ctx, txid);
         }
 
         let is_leader_committed =
@@ -81,17 +81,17 @@ impl SessionRole {
 
     /// Answers the requests that were applied at `index` or later with `outcome-unknown`. This
     /// member has diverged, so the other members may have another result.
-    pub(in crate::agent) fn doubt_applied(&mut self, ctx: &mut AgentContext, index: LogIndex) {
-        let is_doubtful = |pending: &Pending| matches!(pending.stage, PendingStage::Applied(applied, _) if applied >= index);
-        let doubtful = self.pending.iter().filter(|(_, own)| is_doubtful(own));
-        for txid in doubtful.map(|(txid, _)| *txid).collect::<Vec<TxId>>() {
-            self.fail(ctx, txid, vec![fault::outcome_unknown(txid)]);
+    pub(in crate::agent) fn fail_applied_since(&mut self, ctx: &mut AgentContext, index: LogIndex) {
+        let is_affected = |pending: &PendingRequest| matches!(pending.stage, PendingStage::Applied(applied, _) if applied >= index);
+        let affected = self.pending.iter().filter(|(_, own)| is_affected(own));
+        for txid in affected.map(|(txid, _)| *txid).collect::<Vec<TxId>>() {
+            self.finish_with_errors(ctx, txid, vec![fault::outcome_unknown(txid)]);
         }
     }
 
     /// Answers the requests of sessions when the last entry that can concern them is applied on all members. Those
     /// that it does not contain get `error`.
-    pub(in crate::agent) fn settle_pending(
+    pub(in crate::agent) fn finish_pending_requests(
         &mut self,
         ctx: &mut AgentContext,
         error: &RequestError,
@@ -101,13 +101,15 @@ impl SessionRole {
                 continue;
             };
             match pending.stage {
-                PendingStage::Applied(..) => self.succeed(ctx, txid),
-                _ if pending.request.content.switches_models(&ctx.state) => self.succeed(ctx, txid),
+                PendingStage::Applied(..) => self.finish_ok(ctx, txid),
+                _ if pending.request.content.switches_models(&ctx.state) => {
+                    self.finish_ok(ctx, txid)
+                }
                 // A named change may have taken place before.
-                PendingStage::Open | PendingStage::Unchanged(_)
+                PendingStage::Undecided | PendingStage::Unchanged(_)
                     if pending.request.header.transaction.is_some() => {}
-                PendingStage::Open | PendingStage::Unchanged(_) => {
-                    self.fail(ctx, txid, vec![error.clone()])
+                PendingStage::Undecided | PendingStage::Unchanged(_) => {
+                    self.finish_with_errors(ctx, txid, vec![error.clone()])
                 }
             }
         }
@@ -116,7 +118,7 @@ impl SessionRole {
     /// Finishes a commit of this node: all members for which the policy waits have applied it, or
     /// the waiting time is over. `missing` are the members that have not applied it, or `None` if
     /// the leader has not reported them.
-    pub(in crate::agent) fn acknowledged(
+    pub(in crate::agent) fn on_ack_report(
         &mut self,
         ctx: &mut AgentContext,
         txid: TxId,
@@ -129,7 +131,7 @@ impl SessionRole {
         }
 
         if missing == Some(&[]) {
-            return self.succeed(ctx, txid);
+            return self.finish_ok(ctx, txid);
         }
 
         // A leader that has not committed the change still shows the data from before it.
@@ -138,29 +140,33 @@ impl SessionRole {
                 || ctx.now.monotonic.ms_since(since) >= ACK_TIMEOUT_MS - ACK_REPORT_MS
         };
         if pending.leader_committed_at.is_some_and(has_waited) {
-            degraded(ctx, txid, missing);
-            self.succeed(ctx, txid);
+            report_degraded_ack(ctx, txid, missing);
+            self.finish_ok(ctx, txid);
         } else if missing.is_none() {
-            self.fail(ctx, txid, vec![fault::outcome_unknown(txid)]);
+            self.finish_with_errors(ctx, txid, vec![fault::outcome_unknown(txid)]);
         }
     }
 
     /// Finishes the requests that a snapshot shows to be committed. `previous` is the revision before it.
-    pub(in crate::agent) fn finish_decided(&mut self, ctx: &mut AgentContext, previous: Revision) {
+    pub(in crate::agent) fn finish_committed_in_snapshot(
+        &mut self,
+        ctx: &mut AgentContext,
+        previous: Revision,
+    ) {
         let own = self.pending_ids();
         let decided = |txid: &TxId| {
             ctx.state.outcomes.contains_key(txid) || ctx.state.applied_requests.contains(txid)
         };
         let decided: Vec<TxId> = own.into_iter().filter(decided).collect();
         let candidate = decided.iter().any(|txid| self.commits_candidate(*txid));
-        self.candidate_follows(ctx, candidate);
+        self.sync_candidate(ctx, candidate);
         self.undo_ended_commit_in_candidate(ctx, ConfirmedCommitEnd::Unknown);
         for txid in decided {
             let revision = ctx.state.outcomes.get(&txid).copied();
             if let Some(revision) = revision.filter(|revision| *revision > previous) {
                 self.log_commit(ctx, revision, Some(txid));
             }
-            self.committed(ctx, txid, ctx.applied, revision.is_some());
+            self.on_request_committed(ctx, txid, ctx.applied, revision.is_some());
         }
     }
 }
@@ -181,7 +187,7 @@ pub(super) fn await_ack(ctx: &mut AgentContext, ack: PendingAck) {
 /// Reports to operators that some members have not applied a commit in time (PROTOCOL F21). The
 /// client gets ok nevertheless: the change is committed, and NETCONF has no ok with a warning
 /// (RFC 6241, 4.3 and 4.4).
-fn degraded(ctx: &mut AgentContext, txid: TxId, missing: Option<&[Incarnation]>) {
+fn report_degraded_ack(ctx: &mut AgentContext, txid: TxId, missing: Option<&[Incarnation]>) {
     let name = |member: &Incarnation| {
         let known = ctx.state.member(*member);
         known.map_or_else(|| member.to_string(), |known| known.name.to_string())

@@ -34,7 +34,7 @@ struct AuditedChange<'a> {
 impl SessionRole {
     /// Logs the new revision, if this member is its origin. The leader logs it if there is no origin, or
     /// if the origin is away or far behind. Entries that are applied again after a start are not logged.
-    pub(in crate::agent) fn audit(
+    pub(in crate::agent) fn audit_commit(
         &mut self,
         ctx: &mut AgentContext,
         index: LogIndex,
@@ -46,21 +46,25 @@ impl SessionRole {
         let own = (ctx.parameters.incarnation, ctx.parameters.boot.counter);
         let is_origin = txid.is_some_and(|txid| (txid.incarnation, txid.boot) == own);
         // A member can be elected before it is ready. Only a single one leads while it repeats its log.
-        let leads = ctx.node.is_leader() && (ctx.phase == Phase::Ready || !ctx.peers.alone);
+        let leads = ctx.node.is_leader() && (ctx.phase == Phase::Ready || !ctx.peers.is_alone);
         if !is_origin && !leads {
             return;
         }
 
-        if let Some(txid) = txid.filter(|txid| ctx.peers.has_origin_of(*txid)) {
-            unlogged_by(ctx, txid.incarnation).push_back(UnloggedChange { index, revision, txid });
-            return self.audit_for(ctx, txid.incarnation, UNLOGGED_CHANGES_MAX);
+        if let Some(txid) = txid.filter(|txid| ctx.peers.is_origin_connected(*txid)) {
+            unaudited_changes(ctx, txid.incarnation).push_back(UnloggedChange {
+                index,
+                revision,
+                txid,
+            });
+            return self.audit_for_origin(ctx, txid.incarnation, UNLOGGED_CHANGES_MAX);
         }
 
         let change = matches!(body, Body::Decision(_)).then(|| AuditedChange {
             before: &before.shared,
-            hidden_data: txid.and_then(|txid| self.fate_of_hidden_data(ctx, txid, before)),
+            hidden_data: txid.and_then(|txid| self.hidden_data_effect(ctx, txid, before)),
         });
-        self.log_commit_after(ctx, change, revision, txid);
+        self.write_audit_line(ctx, change, revision, txid);
         if let Body::Level { .. } = body {
             logging::warn!(
                 "access control is in force now: users without `admin = true` can read, but cannot \
@@ -84,15 +88,15 @@ impl SessionRole {
 
     /// Logs the changes of an origin that is lost or far behind, except for the newest `kept` ones. If
     /// the origin logs one of them, too, that change has two lines.
-    pub(in crate::agent) fn audit_for(
+    pub(in crate::agent) fn audit_for_origin(
         &self,
         ctx: &mut AgentContext,
         origin: Incarnation,
         kept: usize,
     ) {
-        while unlogged_by(ctx, origin).len() > kept
+        while unaudited_changes(ctx, origin).len() > kept
             && let Some(UnloggedChange { revision, txid, .. }) =
-                unlogged_by(ctx, origin).pop_front()
+                unaudited_changes(ctx, origin).pop_front()
         {
             self.log_commit(ctx, revision, Some(txid));
         }
@@ -100,12 +104,12 @@ impl SessionRole {
 
     /// Writes the line for a committed change. It contains no values other than keys.
     pub(super) fn log_commit(&self, ctx: &AgentContext, revision: Revision, txid: Option<TxId>) {
-        self.log_commit_after(ctx, None, revision, txid);
+        self.write_audit_line(ctx, None, revision, txid);
     }
 
     /// Says whether the newest change has deleted data that its user may not read. Only its origin knows
     /// the user's groups.
-    fn fate_of_hidden_data(
+    fn hidden_data_effect(
         &self,
         ctx: &mut AgentContext,
         txid: TxId,
@@ -135,7 +139,7 @@ impl SessionRole {
         None
     }
 
-    fn log_commit_after(
+    fn write_audit_line(
         &self,
         ctx: &AgentContext,
         change: Option<AuditedChange<'_>>,
@@ -216,9 +220,9 @@ fn warn_of_lost_access(ctx: &AgentContext, before: &Running) {
     }
 }
 
-fn unlogged_by(ctx: &mut AgentContext, origin: Incarnation) -> &mut VecDeque<UnloggedChange> {
+fn unaudited_changes(ctx: &mut AgentContext, origin: Incarnation) -> &mut VecDeque<UnloggedChange> {
     let applied = ctx.peers.applied_by(origin);
-    let changes = ctx.peers.unlogged.entry(origin).or_default();
+    let changes = ctx.peers.unaudited.entry(origin).or_default();
     changes.drain(..changes.partition_point(|change| change.index <= applied));
     changes
 }

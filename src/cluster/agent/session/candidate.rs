@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 /// The candidate and its lock.
 ///
-/// Invariant: while `busy` is true, a commit or a costly edit of the candidate is undecided. Then
+/// Invariant: while `is_busy` is true, a commit or a costly edit of the candidate is undecided. Then
 /// nothing changes the candidate, and requests wait in order. Each session has at most one open
 /// request, so there are never more waiting requests than sessions.
 pub(in crate::agent) struct NodeCandidate {
@@ -39,13 +39,13 @@ pub(in crate::agent) struct NodeCandidate {
     /// The confirmed commit that was pending after the last revision.
     confirmed_commit: Option<PendingCommitId>,
     /// A rollback during the evaluation of an edit, whose result may still contain the undone commit.
-    undoing: Option<Undoing>,
+    rollback: Option<Undoing>,
     lock: Option<(SessionKey, Blocker)>,
     /// The session that has made the last edit.
     editor: Option<SessionKey>,
     editors: Editors,
     old_base: OldBaseMonitor,
-    busy: bool,
+    is_busy: bool,
     waiting: VecDeque<(RequestSender, Request)>,
 }
 
@@ -53,7 +53,7 @@ pub(in crate::agent) struct NodeCandidate {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::agent) enum ConfirmedCommitEnd {
     Confirmed,
-    Undone,
+    RolledBack,
     /// A snapshot has replaced the entry that ended it.
     Unknown,
 }
@@ -64,12 +64,12 @@ impl NodeCandidate {
             candidate: Candidate::new(revision, running),
             rollback_state: RollbackState::Common,
             confirmed_commit: None,
-            undoing: None,
+            rollback: None,
             lock: None,
             editor: None,
             editors: Editors::default(),
             old_base: OldBaseMonitor::default(),
-            busy: false,
+            is_busy: false,
             waiting: VecDeque::new(),
         }
     }
@@ -90,10 +90,10 @@ impl NodeCandidate {
     }
 
     /// Takes the result of an edit.
-    fn take_edit(&mut self, ctx: &AgentContext, session: SessionKey, edited: Candidate) {
+    fn store_edit(&mut self, ctx: &AgentContext, session: SessionKey, edited: Candidate) {
         // An edit that has begun on running has replaced earlier ones that changed nothing.
         let visible = self.rollback_state.visible_to(&self.candidate, Some(session));
-        if visible.base_revision() != edited.base_revision() && self.undoing.is_none() {
+        if visible.base_revision() != edited.base_revision() && self.rollback.is_none() {
             self.rollback_state = RollbackState::Common;
             self.editors = Editors::default();
         }
@@ -101,14 +101,14 @@ impl NodeCandidate {
         let (user, member) = (ctx.origin.user(session.id), ctx.own_name().into());
         self.editors.add(Editor { session, user, member, at: ctx.now.wall });
 
-        let commit = self.undoing.as_ref().map(|it| it.commit);
+        let commit = self.rollback.as_ref().map(|it| it.commit);
         let commit = commit.or(ctx.state.confirmed.as_ref().map(PendingCommitId::from_pending));
         self.candidate = edited;
         self.editor = Some(session);
         self.rollback_state.record_edit(&ctx.schema, &self.candidate, session, commit);
 
-        if let Some(undoing) = &self.undoing {
-            self.rollback_state.undo(&ctx.schema, &mut self.candidate, undoing);
+        if let Some(rollback) = &self.rollback {
+            self.rollback_state.undo(&ctx.schema, &mut self.candidate, rollback);
         }
     }
 
@@ -118,7 +118,7 @@ impl NodeCandidate {
     }
 
     /// Returns an error if another session has locked the candidate (RFC 6241, 7.5 and 8.3.4.2).
-    fn free_for(&self, session: SessionKey) -> Result<(), Vec<RequestError>> {
+    fn check_lock(&self, session: SessionKey) -> Result<(), Vec<RequestError>> {
         match &self.lock {
             Some((held_by, holder)) if *held_by != session => {
                 Err(vec![fault::locked_by("candidate", holder)])
@@ -131,20 +131,20 @@ impl NodeCandidate {
 impl SessionRole {
     /// Begins the oldest request that waits for the candidate. Returns false if none can begin. Call
     /// it only between two steps, because within a step an entry may be only partly applied.
-    pub(in crate::agent) fn begin_waiting_request(&mut self, ctx: &mut AgentContext) -> bool {
-        let free = self.candidate.as_mut().filter(|own| !own.busy);
+    pub(in crate::agent) fn dispatch_waiting_request(&mut self, ctx: &mut AgentContext) -> bool {
+        let free = self.candidate.as_mut().filter(|own| !own.is_busy);
         let Some((from, request)) = free.and_then(|own| own.waiting.pop_front()) else {
             return false;
         };
-        self.begin_request(ctx, from, request);
+        self.dispatch_or_refuse(ctx, from, request);
         true
     }
 
     /// Empties the candidate if it has gone out of use (PROTOCOL Q8), or keeps too much of an old
     /// revision in memory (Q7). A commit that is under way ends first.
-    pub(in crate::agent) fn look_after_candidate(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn discard_stale_candidate(&mut self, ctx: &mut AgentContext) {
         let is_in_use = |own: &NodeCandidate| {
-            !own.busy && (own.lock.is_some() || !own.candidate.footprint().is_empty())
+            !own.is_busy && (own.lock.is_some() || !own.candidate.footprint().is_empty())
         };
         let Some(own) = self.candidate.as_mut().filter(|own| is_in_use(own)) else { return };
 
@@ -172,7 +172,7 @@ impl SessionRole {
 
     /// Updates the candidate to the new revision of running, if it is unmodified or if its changes
     /// were just committed.
-    pub(in crate::agent) fn candidate_follows(&mut self, ctx: &AgentContext, committed: bool) {
+    pub(in crate::agent) fn sync_candidate(&mut self, ctx: &AgentContext, committed: bool) {
         let Some(own) = &mut self.candidate else { return };
 
         // Without the lock, nothing shows that a candidate without changes is still in use.
@@ -201,7 +201,7 @@ impl SessionRole {
         let Some(commit) = earlier.filter(has_ended) else { return };
         match end {
             ConfirmedCommitEnd::Confirmed => return,
-            ConfirmedCommitEnd::Undone => {}
+            ConfirmedCommitEnd::RolledBack => {}
             // The edits alone fit running in both cases.
             ConfirmedCommitEnd::Unknown if own.rollback_state.author().is_none() => {
                 own.rollback_state = RollbackState::Common
@@ -209,17 +209,21 @@ impl SessionRole {
             ConfirmedCommitEnd::Unknown => {}
         }
 
-        let undoing = Undoing { commit, revision: ctx.state.revision, running: ctx.own_view() };
-        own.rollback_state.undo(&ctx.schema, &mut own.candidate, &undoing);
-        if own.busy {
-            own.undoing.get_or_insert(undoing);
+        let rollback = Undoing { commit, revision: ctx.state.revision, running: ctx.own_view() };
+        own.rollback_state.undo(&ctx.schema, &mut own.candidate, &rollback);
+        if own.is_busy {
+            own.rollback.get_or_insert(rollback);
         }
     }
 
     /// Handles a commit that changed nothing, because the candidate is equal to running on the
     /// head. Discards the changes before the commit is answered. A named commit may have taken
     /// place earlier: then changes that were made since stay in the candidate.
-    pub(super) fn candidate_unchanged(&mut self, ctx: &mut AgentContext, is_named: bool) {
+    pub(super) fn on_unchanged_commit(
+        &mut self,
+        ctx: &mut AgentContext,
+        has_idempotency_key: bool,
+    ) {
         let revision = ctx.state.revision;
         let running = &ctx.own_view();
         let has_changes = self.candidate.as_ref().is_some_and(|own| {
@@ -230,7 +234,7 @@ impl SessionRole {
             );
             result.as_ref() != Ok(running)
         });
-        if !(is_named && has_changes) {
+        if !(has_idempotency_key && has_changes) {
             self.discard(ctx);
         }
     }
@@ -245,7 +249,7 @@ impl SessionRole {
         edit: Edit,
     ) -> Result<(), Vec<RequestError>> {
         let own = self.node_candidate()?;
-        own.free_for(session)?;
+        own.check_lock(session)?;
         let mut candidate =
             Box::new(own.rollback_state.visible_to(&own.candidate, Some(session)).clone());
         // A session must not inherit the edits of another one that have changed nothing.
@@ -269,7 +273,7 @@ impl SessionRole {
         evaluation.requester = ctx.rights_cache.requester(&self.identity_of(session));
         match evaluation.run(&Steps::only(ctx.parameters.inline_steps_max)) {
             Ok(outcome) => {
-                self.take_candidate(ctx, RequestSender { reply, session }, outcome, is_kept)
+                self.finish_candidate_edit(ctx, RequestSender { reply, session }, outcome, is_kept)
             }
             Err(Stopped) => {
                 self.set_candidate_busy();
@@ -282,7 +286,7 @@ impl SessionRole {
 
     /// Handles the result of an edit that was evaluated on a thread of its own. The requests that
     /// waited for it can continue.
-    pub(in crate::agent) fn candidate_edited(
+    pub(in crate::agent) fn on_candidate_edited(
         &mut self,
         ctx: &mut AgentContext,
         from: RequestSender,
@@ -290,11 +294,11 @@ impl SessionRole {
         is_kept: bool,
     ) {
         let is_open = self.open.contains_key(&from.session.id);
-        self.take_candidate(ctx, from, outcome, is_kept && is_open);
-        self.candidate_resolved();
+        self.finish_candidate_edit(ctx, from, outcome, is_kept && is_open);
+        self.clear_candidate_busy();
     }
 
-    fn take_candidate(
+    fn finish_candidate_edit(
         &mut self,
         ctx: &mut AgentContext,
         RequestSender { reply, session }: RequestSender,
@@ -313,10 +317,10 @@ impl SessionRole {
                 }
                 let is_reader = rights.is_some_and(|rights| rights.are_read_only());
                 if let Some(own) = self.candidate.as_mut().filter(|_| is_kept && !is_reader) {
-                    own.take_edit(ctx, session, *edited);
+                    own.store_edit(ctx, session, *edited);
                     ctx.candidate_losses.own_edits.edited();
                     // Running may have changed during a long evaluation.
-                    self.candidate_follows(ctx, false);
+                    self.sync_candidate(ctx, false);
                     ctx.view_is_stale = true;
                 }
                 Answer::Ok
@@ -336,7 +340,7 @@ impl SessionRole {
         ctx: &mut AgentContext,
         from: RequestSender,
     ) -> Result<(), Vec<RequestError>> {
-        self.node_candidate()?.free_for(from.session)?;
+        self.node_candidate()?.check_lock(from.session)?;
         self.discard(ctx);
         ctx.answer(from.reply, Answer::Ok);
         Ok(())
@@ -436,15 +440,22 @@ impl SessionRole {
         self.candidate.as_mut().ok_or_else(no_candidate)
     }
 
-    pub(super) fn candidate_free_for(&self, session: SessionKey) -> Result<(), Vec<RequestError>> {
-        self.candidate.as_ref().ok_or_else(no_candidate)?.free_for(session)
+    pub(super) fn check_candidate_lock(
+        &self,
+        session: SessionKey,
+    ) -> Result<(), Vec<RequestError>> {
+        self.candidate.as_ref().ok_or_else(no_candidate)?.check_lock(session)
     }
 
     /// Queues the request if the candidate is busy or other requests wait for it. Returns whether
     /// the request was queued.
-    pub(super) fn candidate_must_wait(&mut self, from: RequestSender, request: &Request) -> bool {
+    pub(super) fn queue_if_candidate_busy(
+        &mut self,
+        from: RequestSender,
+        request: &Request,
+    ) -> bool {
         match &mut self.candidate {
-            Some(own) if own.busy || !own.waiting.is_empty() => {
+            Some(own) if own.is_busy || !own.waiting.is_empty() => {
                 own.waiting.push_back((from, request.clone()));
                 true
             }
@@ -454,21 +465,21 @@ impl SessionRole {
 
     pub(super) fn set_candidate_busy(&mut self) {
         if let Some(own) = &mut self.candidate {
-            own.busy = true;
+            own.is_busy = true;
         }
     }
 
     /// Ends the wait for the outcome of a commit. The waiting requests continue at the end of this
     /// step.
-    pub(super) fn candidate_resolved(&mut self) {
+    pub(super) fn clear_candidate_busy(&mut self) {
         if let Some(own) = &mut self.candidate {
-            own.busy = false;
-            own.undoing = None;
+            own.is_busy = false;
+            own.rollback = None;
         }
     }
 
     /// Returns the candidate that a session would commit.
-    pub(super) fn candidate_of(
+    pub(super) fn candidate_to_commit(
         &self,
         ctx: &AgentContext,
         session: SessionKey,

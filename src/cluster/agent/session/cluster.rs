@@ -8,8 +8,8 @@ use crate::agent::event::{Admission, Answer, Entropy, JoinRequest, ReplyTo, Requ
 use crate::agent::fault;
 use crate::agent::notice::RoleEvent;
 use crate::agent::origin::NewRequest;
-use crate::agent::session::requests::not_ready;
-use crate::agent::session::{Leaving, SessionRole};
+use crate::agent::session::requests::not_ready_error;
+use crate::agent::session::{LeaveReason, SessionRole};
 use crate::agent::surroundings::AgentContext;
 use crate::level::KNOWN_VALIDATORS;
 use crate::replication::entry::{Author, LayoutChange, Switch, Task};
@@ -29,27 +29,27 @@ use sha2::Digest as _;
 use std::sync::Arc;
 
 impl SessionRole {
-    fn removal_of(
+    fn removal_request(
         &mut self,
         ctx: &AgentContext,
         name: Option<String>,
     ) -> Result<Control, RequestError> {
         let member = known_member(ctx, name.as_ref().unwrap_or(&ctx.parameters.name))?;
         if member == ctx.parameters.incarnation {
-            self.leaving.get_or_insert(Leaving::ForGood);
+            self.leaving.get_or_insert(LeaveReason::Permanent);
         }
         Ok(Control::Remove(member))
     }
 
     /// Handles an operation of the cluster module.
-    pub(in crate::agent) fn cluster_request(
+    pub(in crate::agent) fn handle_cluster_request(
         &mut self,
         ctx: &mut AgentContext,
         from: RequestSender,
         request: ClusterRequest,
-        fresh: Entropy,
+        entropy: Entropy,
     ) {
-        match self.try_cluster_request(ctx, from, request, fresh) {
+        match self.dispatch_cluster_request(ctx, from, request, entropy) {
             Ok(Some(answer)) => ctx.answer(from.reply, answer),
             Ok(None) => {}
             Err(error) => ctx.answer(from.reply, Answer::Errors(vec![error])),
@@ -62,12 +62,12 @@ impl SessionRole {
         ctx: &mut AgentContext,
         name: String,
         address: String,
-        fresh: Entropy,
+        entropy: Entropy,
     ) -> Result<Control, RequestError> {
-        let authority = fresh
+        let authority = entropy
             .authority
             .ok_or_else(|| fault::operation_failed("no certificate authority was created"))?;
-        self.order_first_host_keys(ctx);
+        self.submit_first_host_keys(ctx);
 
         let address = if address.is_empty() { ctx.parameters.address.clone() } else { address };
         Ok(Control::Init { cluster_identity: ClusterIdentity { name, authority }, address })
@@ -75,22 +75,22 @@ impl SessionRole {
 
     /// Returns the answer, unless it comes later.
     #[expect(clippy::too_many_lines, reason = "one short arm for each operation")]
-    fn try_cluster_request(
+    fn dispatch_cluster_request(
         &mut self,
         ctx: &mut AgentContext,
         from: RequestSender,
         request: ClusterRequest,
-        fresh: Entropy,
+        entropy: Entropy,
     ) -> Result<Option<Answer>, RequestError> {
-        self.may_operate(ctx, from, &request)?;
+        self.check_cluster_request(ctx, from, &request)?;
         let body = match request {
             ClusterRequest::Init { name, address } => {
-                self.init_request(ctx, name, address, fresh)?
+                self.init_request(ctx, name, address, entropy)?
             }
             ClusterRequest::Token { valid_for_s, is_learner } => {
-                Control::token(self.new_token(ctx.now, fresh.random, valid_for_s), is_learner)
+                Control::token(self.new_token(ctx.now, entropy.random, valid_for_s), is_learner)
             }
-            ClusterRequest::Remove { member } => self.removal_of(ctx, member)?,
+            ClusterRequest::Remove { member } => self.removal_request(ctx, member)?,
             ClusterRequest::TransferLeadership { to } => transfer_request(ctx, to)?,
             ClusterRequest::SetPolicy { policy } => Control::Policy(policy),
             ClusterRequest::SetLayout { paths } => Control::Layout(LayoutChange::Paths(paths)),
@@ -124,26 +124,26 @@ impl SessionRole {
                 return Err(fault::not_founded());
             }
             ClusterRequest::SetHostKeys { .. } => Control::HostKeys(
-                fresh.host_keys.unwrap_or_else(|| Arc::clone(&ctx.parameters.host_keys)),
+                entropy.host_keys.unwrap_or_else(|| Arc::clone(&ctx.parameters.host_keys)),
             ),
             ClusterRequest::EndLogins { user } => Control::Logins(WebLoginChange::EndAllOf(user)),
             ClusterRequest::ReplaceCookieKey => {
-                Control::Logins(WebLoginChange::ReplaceKey(CookieSecret(fresh.random)))
+                Control::Logins(WebLoginChange::ReplaceKey(CookieSecret(entropy.random)))
             }
             // A card replaces its former self when it joins again (G2).
             ClusterRequest::FactoryReset
-                if ctx.peers.alone || ctx.pair.is_partner_absent(ctx, &ctx.peers) =>
+                if ctx.peers.is_alone || ctx.pair.is_partner_absent(ctx, &ctx.peers) =>
             {
                 self.reset_to_factory(ctx);
                 return Ok(Some(Answer::Ok));
             }
             ClusterRequest::FactoryReset => {
-                self.leaving = Some(Leaving::ForReset);
+                self.leaving = Some(LeaveReason::FactoryReset);
                 Control::Remove(ctx.parameters.incarnation)
             }
             ClusterRequest::Outcome { transaction } => {
                 let user = self.identity_of(from.session).user;
-                return outcome_of(ctx, &user, &transaction).map(Some);
+                return transaction_outcome(ctx, &user, &transaction).map(Some);
             }
             ClusterRequest::TestFence => {
                 return ctx.pair.test_fence(&ctx.core, &ctx.peers, from.reply).map(|()| None);
@@ -159,7 +159,7 @@ impl SessionRole {
                     reply: from.reply,
                     lost,
                     operator,
-                    random: fresh.random,
+                    random: entropy.random,
                 });
                 return Ok(None);
             }
@@ -175,12 +175,15 @@ impl SessionRole {
                 let content =
                     RequestContent::from_change(RequestedChange::Restore(Revision(revision)));
                 let comment = Some(format!("rollback to revision {revision}"));
-                self.order(ctx, NewRequest { comment, ..self.order_of(ctx, from, content) });
+                self.submit(
+                    ctx,
+                    NewRequest { comment, ..self.session_request(ctx, from, content) },
+                );
                 return Ok(None);
             }
         };
         let content = RequestContent::Control(Box::new(body));
-        self.order(ctx, self.order_of(ctx, from, content));
+        self.submit(ctx, self.session_request(ctx, from, content));
         Ok(None)
     }
 
@@ -192,17 +195,17 @@ impl SessionRole {
         change: WebLoginChange,
     ) {
         if !ctx.is_serving || !ctx.is_operating() {
-            let error = not_ready(ctx);
+            let error = not_ready_error(ctx);
             return ctx.answer(reply, Answer::Errors(vec![error]));
         }
 
         let content = RequestContent::Control(Box::new(Control::Logins(change)));
-        let order = NewRequest::for_task(ctx.now, Task::SessionEnd, content);
-        self.order(ctx, NewRequest { reply: Some(reply), ..order });
+        let new_request = NewRequest::for_task(ctx.now, Task::SessionEnd, content);
+        self.submit(ctx, NewRequest { reply: Some(reply), ..new_request });
     }
 
     /// Checks that this session may use the operation now. The session has checked the access rules.
-    fn may_operate(
+    fn check_cluster_request(
         &self,
         ctx: &AgentContext,
         from: RequestSender,
@@ -232,7 +235,7 @@ impl SessionRole {
     }
 
     /// Handles the request of a node to join the cluster.
-    pub(in crate::agent) fn join_request(
+    pub(in crate::agent) fn handle_join_request(
         &mut self,
         ctx: &mut AgentContext,
         reply: ReplyTo,
@@ -246,17 +249,17 @@ impl SessionRole {
         let token = secret_digest(&secret);
         let applicant = Applicant { token, name, address, schema_id, key, newest_level };
         let body = Control::Join(applicant);
-        let mut order = NewRequest::for_task(
+        let mut new_request = NewRequest::for_task(
             ctx.now,
             Task::Membership,
             RequestContent::Control(Box::new(body)),
         );
-        order.reply = Some(reply);
-        self.order(ctx, order);
+        new_request.reply = Some(reply);
+        self.submit(ctx, new_request);
     }
 
     /// Requests a token for a node that knows the secret of the cluster.
-    pub(in crate::agent) fn invite(
+    pub(in crate::agent) fn handle_invite_request(
         &mut self,
         ctx: &mut AgentContext,
         reply: ReplyTo,
@@ -273,18 +276,18 @@ impl SessionRole {
         } else {
             let body =
                 Control::Invite(self.new_token(ctx.now, secret, JOIN_TOKEN_DEFAULT_S), invitee);
-            let order = NewRequest::for_task(
+            let new_request = NewRequest::for_task(
                 ctx.now,
                 Task::Membership,
                 RequestContent::Control(Box::new(body)),
             );
-            return self.order(ctx, NewRequest { reply: Some(reply), ..order });
+            return self.submit(ctx, NewRequest { reply: Some(reply), ..new_request });
         };
         ctx.answer(reply, Answer::Refused(refusal.to_owned()));
     }
 
     /// Returns the answer to a committed request of this node.
-    pub(super) fn answer_of(&mut self, ctx: &AgentContext, request: &LeaderRequest) -> Answer {
+    pub(super) fn success_answer(&mut self, ctx: &AgentContext, request: &LeaderRequest) -> Answer {
         if request.header.author == Author::Agent(Task::InitialConfiguration)
             && !ctx.state.outcomes.contains_key(&request.txid())
         {
@@ -364,8 +367,8 @@ impl SessionRole {
 }
 
 fn transfer_request(ctx: &AgentContext, to: Option<String>) -> Result<Control, RequestError> {
-    let named = to.map(|name| known_member(ctx, &name)).transpose()?;
-    match named.or_else(|| next_leader(ctx)) {
+    let target = to.map(|name| known_member(ctx, &name)).transpose()?;
+    match target.or_else(|| next_leader(ctx)) {
         Some(member) => Ok(Control::Transfer(member)),
         None => Err(fault::operation_failed("no other voter can become the leader")),
     }
@@ -402,7 +405,7 @@ fn known_member(ctx: &AgentContext, name: &str) -> Result<Incarnation, RequestEr
 }
 
 /// Returns the outcome of a transaction, as far as this node has applied the log.
-fn outcome_of(
+fn transaction_outcome(
     ctx: &AgentContext,
     user: &str,
     transaction: &TransactionName,
@@ -437,10 +440,10 @@ fn outcome_of(
             Ok(other(if closed { "never-or-forgotten" } else { "open" }))
         }
         TransactionName::Message { session, message_id } => {
-            let is_it = |line: &crate::replication::state::Committed| {
+            let is_match = |line: &crate::replication::state::Committed| {
                 line.session == Some(*session) && line.message_id.as_deref() == Some(message_id)
             };
-            Ok(found(&is_it).map_or_else(|| other("open-or-never"), committed))
+            Ok(found(&is_match).map_or_else(|| other("open-or-never"), committed))
         }
         TransactionName::Client(name) => {
             Ok(match ctx.state.names.find(user, name).map(|change| change.revision) {

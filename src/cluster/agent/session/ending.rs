@@ -13,13 +13,13 @@ use quorate_model::base::time::Timestamp;
 impl SessionRole {
     /// Ends this node because it was removed from the cluster. If a client of this node has
     /// requested the removal, answers it first.
-    pub(in crate::agent) fn was_removed(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn on_removed(&mut self, ctx: &mut AgentContext) {
         let own = Control::Remove(ctx.parameters.incarnation);
-        let is_it = |content: &RequestContent| matches!(content, RequestContent::Control(body) if **body == own);
-        let leaving = self.pending_with(is_it);
-        if ctx.parameters.seeds.count > 0 && ctx.is_operating() && !self.wants_to_leave() {
+        let is_match = |content: &RequestContent| matches!(content, RequestContent::Control(body) if **body == own);
+        let leaving = self.pending_matching(is_match);
+        if ctx.parameters.seeds.count > 0 && ctx.is_operating() && !self.is_leaving() {
             let next = NextStart::JoinAgain(ctx.parameters.incarnation);
-            return self.end_for(
+            return self.stop_for_restart(
                 ctx,
                 next,
                 "this node was removed, and its return through the seeds is prepared",
@@ -27,10 +27,10 @@ impl SessionRole {
         }
 
         for txid in leaving {
-            self.succeed(ctx, txid);
+            self.finish_ok(ctx, txid);
         }
 
-        if self.leaves_for_reset() {
+        if self.is_leaving_for_reset() {
             return self.reset_to_factory(ctx);
         }
 
@@ -46,23 +46,27 @@ impl SessionRole {
 
     /// Ends the agent, so that the next start deletes all data.
     pub(super) fn reset_to_factory(&mut self, ctx: &mut AgentContext) {
-        self.end_for(ctx, NextStart::FactoryReset, "the return to factory settings is prepared");
+        self.stop_for_restart(
+            ctx,
+            NextStart::FactoryReset,
+            "the return to factory settings is prepared",
+        );
     }
 
-    pub(in crate::agent) fn end_for(
+    pub(in crate::agent) fn stop_for_restart(
         &mut self,
         ctx: &mut AgentContext,
         next: NextStart,
         what: &str,
     ) {
-        self.answer_pending(ctx);
+        self.fail_pending_as_unknown(ctx);
         ctx.effects.next_start = Some(next);
         ctx.halt(format!("{what}: the next start of the agent completes it"));
     }
 
     /// Answers all open requests, because this node learns of no further decisions.
     pub(in crate::agent) fn answer_open_requests(&mut self, ctx: &mut AgentContext) {
-        self.answer_pending(ctx);
+        self.fail_pending_as_unknown(ctx);
         let error = fault::not_ready();
         self.refuse_waiting(ctx, &error, |_| true);
         self.refuse_kills(ctx, &error);

@@ -25,7 +25,7 @@ use quorate_model::management::error::RequestError;
 /// A request to end a session of another member, while that member is asked whether the session is
 /// open.
 #[derive(Debug)]
-pub(super) struct Kill {
+pub(super) struct PendingKill {
     session: SessionKey,
     by: RequestSender,
     /// The time until which the request waits for the answer of the member.
@@ -66,7 +66,7 @@ impl SessionRole {
         let is_remote = |session: &SessionKey| session.incarnation != ctx.parameters.incarnation;
         let session = known.filter(is_remote).ok_or_else(|| fault::no_session(target))?;
         let until = ctx.now.monotonic.plus_ms(SESSION_QUERY_MS);
-        let kill = Kill { session, by, until };
+        let kill = PendingKill { session, by, until };
         let to = session.incarnation;
         if ctx.peers.connected().contains(&to) {
             let message = PeerMessage::SessionQuery { session };
@@ -80,8 +80,8 @@ impl SessionRole {
 
     /// Continues without an answer from the member of the session: requests the end of the session,
     /// or refuses the request if the session has an early id.
-    fn kill_without_answer(&mut self, ctx: &mut AgentContext, kill: &Kill) {
-        let Kill { session, by, .. } = kill;
+    fn kill_without_answer(&mut self, ctx: &mut AgentContext, kill: &PendingKill) {
+        let PendingKill { session, by, .. } = kill;
         if session.id.0 < FIRST_EARLY_ID {
             return self.request_session_end(ctx, kill);
         }
@@ -93,13 +93,14 @@ impl SessionRole {
         ctx.answer(by.reply, Answer::Errors(vec![error]));
     }
 
-    fn request_session_end(&mut self, ctx: &mut AgentContext, kill: &Kill) {
-        let order = self.order_of(ctx, kill.by, RequestContent::SessionEnd(kill.session));
-        self.order(ctx, order);
+    fn request_session_end(&mut self, ctx: &mut AgentContext, kill: &PendingKill) {
+        let new_request =
+            self.session_request(ctx, kill.by, RequestContent::SessionEnd(kill.session));
+        self.submit(ctx, new_request);
     }
 
     /// Answers another member that asks whether a session of this member is open.
-    pub(in crate::agent) fn session_queried(
+    pub(in crate::agent) fn on_session_query(
         &self,
         ctx: &mut AgentContext,
         from: Incarnation,
@@ -124,7 +125,7 @@ impl SessionRole {
     }
 
     /// Handles the answer of the member `from`, which says whether one of its sessions is open.
-    pub(in crate::agent) fn session_is(
+    pub(in crate::agent) fn on_session_query_reply(
         &mut self,
         ctx: &mut AgentContext,
         from: Incarnation,
@@ -134,7 +135,7 @@ impl SessionRole {
         if session.incarnation != from {
             return;
         }
-        let answered: Vec<Kill> =
+        let answered: Vec<PendingKill> =
             self.kills.extract_if(.., |kill| kill.session == session).collect();
         for kill in answered {
             if open {
@@ -147,15 +148,19 @@ impl SessionRole {
     }
 
     /// Continues without an answer from `member`, because the connection to it is lost.
-    pub(in crate::agent) fn kill_without(&mut self, ctx: &mut AgentContext, member: Incarnation) {
-        let unanswered: Vec<Kill> =
+    pub(in crate::agent) fn continue_kills_without(
+        &mut self,
+        ctx: &mut AgentContext,
+        member: Incarnation,
+    ) {
+        let unanswered: Vec<PendingKill> =
             self.kills.extract_if(.., |kill| kill.session.incarnation == member).collect();
         unanswered.iter().for_each(|kill| self.kill_without_answer(ctx, kill));
     }
 
     /// Continues without the answers that have not arrived in time.
-    pub(in crate::agent) fn look_after_kills(&mut self, ctx: &mut AgentContext) {
-        let unanswered: Vec<Kill> =
+    pub(in crate::agent) fn expire_kills(&mut self, ctx: &mut AgentContext) {
+        let unanswered: Vec<PendingKill> =
             self.kills.extract_if(.., |kill| kill.until <= ctx.now.monotonic).collect();
         unanswered.iter().for_each(|kill| self.kill_without_answer(ctx, kill));
     }
@@ -167,7 +172,7 @@ impl SessionRole {
         }
     }
 
-    /// Returns when `look_after_kills` has something to do.
+    /// Returns when `expire_kills` has something to do.
     pub(in crate::agent) fn kill_due(&self) -> Option<Timestamp> {
         self.kills.iter().map(|kill| kill.until).min()
     }

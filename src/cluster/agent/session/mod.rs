@@ -21,8 +21,8 @@ use self::abandoned::AbandonedRequest;
 use crate::agent::access::RequestSource;
 use crate::agent::asked::RequestContent;
 use crate::agent::session::candidate::NodeCandidate;
-use crate::agent::session::kill::Kill;
-use crate::agent::session::pending::Pending;
+use crate::agent::session::kill::PendingKill;
+use crate::agent::session::pending::PendingRequest;
 use crate::agent::session::reads::Reads;
 use crate::agent::session::sessions::{EarlyIds, OpenSession};
 use crate::agent::session::undone::UndoneCommits;
@@ -41,10 +41,10 @@ pub(super) struct SessionRole {
     /// True if this node has requested more session-ids from the log.
     ids_requested: bool,
     early_ids: EarlyIds,
-    kills: Vec<Kill>,
+    kills: Vec<PendingKill>,
     reads: Reads,
     candidate: Option<NodeCandidate>,
-    pending: BTreeMap<TxId, Pending>,
+    pending: BTreeMap<TxId, PendingRequest>,
     /// Pending requests that change nothing. They wait until this node has applied the data with
     /// which the leader has compared them.
     unchanged: Vec<TxId>,
@@ -54,7 +54,7 @@ pub(super) struct SessionRole {
     /// The secrets of join tokens that this node is creating.
     token_secrets: BTreeMap<Digest, [u8; 16]>,
     /// Set if this member has requested its removal. The answer can come before the removal is applied here.
-    leaving: Option<Leaving>,
+    leaving: Option<LeaveReason>,
     /// The sessions in the published view, which are computed again if `is_changed`.
     published: Arc<Vec<SessionState>>,
     is_changed: bool,
@@ -62,10 +62,10 @@ pub(super) struct SessionRole {
 
 /// The purpose of a member's own removal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Leaving {
-    ForGood,
+enum LeaveReason {
+    Permanent,
     /// It returns to factory settings.
-    ForReset,
+    FactoryReset,
 }
 
 impl SessionRole {
@@ -92,18 +92,18 @@ impl SessionRole {
     }
 
     /// Returns the open sessions as readers see them.
-    pub(super) fn states(&mut self) -> Arc<Vec<SessionState>> {
+    pub(super) fn published_sessions(&mut self) -> Arc<Vec<SessionState>> {
         if std::mem::take(&mut self.is_changed) {
             self.published = Arc::new(self.open.iter().map(|(id, open)| open.state(*id)).collect());
         }
         Arc::clone(&self.published)
     }
 
-    pub(super) fn leaves_for_reset(&self) -> bool {
-        self.leaving == Some(Leaving::ForReset)
+    pub(super) fn is_leaving_for_reset(&self) -> bool {
+        self.leaving == Some(LeaveReason::FactoryReset)
     }
 
-    pub(super) fn wants_to_leave(&self) -> bool {
+    pub(super) fn is_leaving(&self) -> bool {
         self.leaving.is_some()
     }
 
@@ -117,7 +117,7 @@ impl SessionRole {
     }
 
     /// Returns the pending requests for whose content `is_match` returns true.
-    pub(super) fn pending_with(&self, is_match: impl Fn(&RequestContent) -> bool) -> Vec<TxId> {
+    pub(super) fn pending_matching(&self, is_match: impl Fn(&RequestContent) -> bool) -> Vec<TxId> {
         let found = self.pending.iter().filter(|(_, pending)| is_match(&pending.request.content));
         found.map(|(txid, _)| *txid).collect()
     }
@@ -133,7 +133,7 @@ impl SessionRole {
 
     /// Returns whether this pending request commits the candidate.
     pub(super) fn commits_candidate(&self, txid: TxId) -> bool {
-        self.pending.get(&txid).is_some_and(|pending| pending.candidate)
+        self.pending.get(&txid).is_some_and(|pending| pending.commits_candidate)
     }
 }
 
@@ -157,19 +157,19 @@ mod tests {
         let running = Tree::empty(Seed::default());
         let mut session = SessionRole::new(Some((Revision(1), &running)));
         let discard = Request::DiscardChanges;
-        assert!(!session.candidate_must_wait(sender(1), &discard));
+        assert!(!session.queue_if_candidate_busy(sender(1), &discard));
 
         session.set_candidate_busy();
-        assert!(session.candidate_must_wait(sender(2), &discard));
-        session.candidate_resolved();
+        assert!(session.queue_if_candidate_busy(sender(2), &discard));
+        session.clear_candidate_busy();
         // The next request does not overtake the one that waits.
-        assert!(session.candidate_must_wait(sender(3), &discard));
+        assert!(session.queue_if_candidate_busy(sender(3), &discard));
     }
 
     #[test]
     fn an_agent_without_a_candidate_datastore_refuses_requests_on_it() {
         let session = SessionRole::new(None);
-        assert!(session.candidate_free_for(KEY).is_err());
+        assert!(session.check_candidate_lock(KEY).is_err());
         assert!(session.candidate().is_none());
     }
 }

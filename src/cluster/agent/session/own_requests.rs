@@ -21,30 +21,30 @@ use std::sync::Arc;
 
 impl SessionRole {
     /// Makes a request about the membership, for which no client waits.
-    pub(in crate::agent) fn order_control(&mut self, ctx: &mut AgentContext, body: Control) {
+    pub(in crate::agent) fn submit_control(&mut self, ctx: &mut AgentContext, body: Control) {
         let content = RequestContent::Control(Box::new(body));
-        self.order(ctx, NewRequest::for_task(ctx.now, Task::Membership, content));
+        self.submit(ctx, NewRequest::for_task(ctx.now, Task::Membership, content));
     }
 
     /// Requests the commit of the initial configuration, if running is empty.
-    pub(in crate::agent) fn order_initial(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn submit_initial_configuration(&mut self, ctx: &mut AgentContext) {
         let Some(edit) = ctx.parameters.initial.take() else { return };
         if ctx.state.revision.0 != 0 {
             logging::info!("running is not empty: the initial configuration is ignored");
             return;
         }
 
-        let mut order = NewRequest::for_task(
+        let mut new_request = NewRequest::for_task(
             ctx.now,
             Task::InitialConfiguration,
             RequestContent::from_change(asked::RequestedChange::Initial(edit.into())),
         );
-        order.comment = Some("initial configuration".to_owned());
-        self.order(ctx, order);
+        new_request.comment = Some("initial configuration".to_owned());
+        self.submit(ctx, new_request);
     }
 
     /// Handles the first configuration from an application. The leader ignores it if another one came first.
-    pub(in crate::agent) fn first_configuration(
+    pub(in crate::agent) fn handle_first_configuration(
         &mut self,
         ctx: &mut AgentContext,
         reply: ReplyTo,
@@ -62,25 +62,26 @@ impl SessionRole {
             )
         } else {
             let content = RequestContent::from_change(asked::RequestedChange::Initial(edit.into()));
-            let mut order = NewRequest::for_task(ctx.now, Task::InitialConfiguration, content);
-            (order.reply, order.identity.user) = (Some(reply), user);
-            order.comment = Some("first configuration".to_owned());
-            return self.order(ctx, order);
+            let mut new_request =
+                NewRequest::for_task(ctx.now, Task::InitialConfiguration, content);
+            (new_request.reply, new_request.identity.user) = (Some(reply), user);
+            new_request.comment = Some("first configuration".to_owned());
+            return self.submit(ctx, new_request);
         };
         ctx.answer(reply, answer);
     }
 
     /// Requests that a cluster which is about to be founded gets the host keys of this node.
-    pub(in crate::agent) fn order_first_host_keys(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn submit_first_host_keys(&mut self, ctx: &mut AgentContext) {
         let keys = &ctx.parameters.host_keys;
         if ctx.state.cluster_identity.is_none() && !keys.private.is_empty() {
             let content = RequestContent::Control(Box::new(Control::HostKeys(Arc::clone(keys))));
-            self.order(ctx, NewRequest::for_task(ctx.now, Task::Membership, content));
+            self.submit(ctx, NewRequest::for_task(ctx.now, Task::Membership, content));
         }
     }
 
     /// Brings the setting `leads` of this member into the log.
-    pub(in crate::agent) fn report_setting(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn submit_leads_setting(&mut self, ctx: &mut AgentContext) {
         let leads = ctx.parameters.may_lead;
         let is_report = |content: &RequestContent| matches!(content, RequestContent::Control(body) if matches!(**body, Control::Switch(Switch::Leads(_))));
         if ctx.state.role_of(ctx.parameters.incarnation).is_witness == leads
@@ -88,7 +89,7 @@ impl SessionRole {
             && !self.has_pending(is_report)
         {
             let content = RequestContent::Control(Box::new(Control::Switch(Switch::Leads(leads))));
-            self.order(ctx, NewRequest::for_task(ctx.now, Task::Membership, content));
+            self.submit(ctx, NewRequest::for_task(ctx.now, Task::Membership, content));
         }
     }
 
@@ -103,7 +104,7 @@ impl SessionRole {
     ) {
         let why =
             "it is quarantined, because its disk, or that of another member, is an older copy";
-        Peers::peer_refused(&mut ctx.core, from, why.to_owned());
+        Peers::record_refusal(&mut ctx.core, from, why.to_owned());
         let Some(head) = ctx.head.state() else { return };
         if head.member(from).is_none() || from == ctx.parameters.incarnation {
             return;
@@ -123,19 +124,19 @@ impl SessionRole {
                 Token { replaces: Some(from), ..Token::new(token, expires) },
                 is_learner,
             );
-            self.order_control(ctx, body);
+            self.submit_control(ctx, body);
         }
-        self.order_removal(ctx, from);
+        self.submit_removal(ctx, from);
     }
 
     /// Requests the removal of a member, unless such a request is already pending.
-    pub(in crate::agent) fn order_removal(&mut self, ctx: &mut AgentContext, member: Incarnation) {
+    pub(in crate::agent) fn submit_removal(&mut self, ctx: &mut AgentContext, member: Incarnation) {
         let body = Control::Remove(member);
         let is_pending = self.has_pending(
             |content| matches!(content, RequestContent::Control(pending) if **pending == body),
         );
         if !is_pending {
-            self.order_control(ctx, body);
+            self.submit_control(ctx, body);
         }
     }
 }

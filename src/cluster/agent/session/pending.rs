@@ -25,23 +25,23 @@ use quorate_model::yang::tree::Seed;
 
 /// A request of this node that is not finished.
 #[derive(Debug)]
-pub(in crate::agent) struct Pending {
+pub(in crate::agent) struct PendingRequest {
     /// `None` if no client waits for an answer, for example because the request is from the node
     /// itself.
     pub(in crate::agent) reply: Option<ReplyTo>,
     /// True if the request commits the candidate. The candidate is busy until the request is
     /// finished.
-    pub(in crate::agent) candidate: bool,
+    pub(in crate::agent) commits_candidate: bool,
     pub(in crate::agent) request: LeaderRequest,
     pub(super) source: Option<RequestSource>,
     /// For a commit of a candidate: whether it confirms another one. This outlasts the content of `request`.
     pub(super) confirms: Option<bool>,
     /// The term of the leader to which the request was last sent, or 0 if it was never sent.
     pub(super) term: Term,
-    pub(super) given: Timestamp,
+    pub(super) sent_at: Timestamp,
     /// Milliseconds without an outcome after which the request is sent again.
     pub(super) resend_ms: u64,
-    pub(super) since: Timestamp,
+    pub(super) created_at: Timestamp,
     pub(super) stage: PendingStage,
     /// True if the leader has reported that the other members show the change, before it was applied here.
     pub(super) is_acknowledged: bool,
@@ -52,7 +52,7 @@ pub(in crate::agent) struct Pending {
 /// The state of a pending request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PendingStage {
-    Open,
+    Undecided,
     /// The request changes nothing, and is finished when this entry is applied.
     Unchanged(LogIndex),
     /// The request is applied here, at this index. Until this time, the node waits for the members
@@ -62,7 +62,7 @@ pub(super) enum PendingStage {
 
 impl SessionRole {
     /// Returns a request of a session.
-    pub(super) fn order_of(
+    pub(super) fn session_request(
         &self,
         ctx: &AgentContext,
         from: RequestSender,
@@ -81,7 +81,7 @@ impl SessionRole {
     }
 
     /// Adds a request to the pending ones, and sends it to the leader.
-    pub(in crate::agent) fn order(&mut self, ctx: &mut AgentContext, order: NewRequest) {
+    pub(in crate::agent) fn submit(&mut self, ctx: &mut AgentContext, new_request: NewRequest) {
         let NewRequest {
             reply,
             author,
@@ -91,11 +91,11 @@ impl SessionRole {
             test_only,
             comment,
             content,
-        } = order;
+        } = new_request;
         let mut head = ctx.next_request_header(author, identity.user.clone(), at);
         let txid = head.txid;
         let session = author.session();
-        let held = session.map(|session| held_by(ctx, session)).unwrap_or_default();
+        let held = session.map(|session| locks_held_by(ctx, session)).unwrap_or_default();
         let open = session.and_then(|session| self.open.get(&session.id));
         head.message_id = open.and_then(|open| open.message_id.clone());
         head.transaction = open.and_then(|open| open.transaction.clone());
@@ -122,27 +122,27 @@ impl SessionRole {
             conditions: open.map(|open| open.conditions.clone()).unwrap_or_default(),
             empties_candidate: false,
         };
-        let pending = Pending {
+        let pending = PendingRequest {
             reply,
-            candidate,
+            commits_candidate: candidate,
             confirms: request.content.confirms(),
             request,
             source: open.map(|open| open.source.clone()),
             term: Term(0),
-            given: ctx.now.monotonic,
+            sent_at: ctx.now.monotonic,
             resend_ms: RESEND_MS,
-            since: ctx.now.monotonic,
-            stage: PendingStage::Open,
+            created_at: ctx.now.monotonic,
+            stage: PendingStage::Undecided,
             is_acknowledged: false,
             leader_committed_at: None,
         };
         self.pending.insert(txid, pending);
         self.update_oldest_pending(ctx);
-        self.give(ctx, txid);
+        self.forward_to_leader(ctx, txid);
     }
 
     /// Removes a request that is finished.
-    fn take_pending(&mut self, ctx: &mut AgentContext, txid: TxId) -> Option<Pending> {
+    fn take_pending(&mut self, ctx: &mut AgentContext, txid: TxId) -> Option<PendingRequest> {
         let pending = self.pending.remove(&txid)?;
         self.update_oldest_pending(ctx);
         Some(pending)
@@ -166,8 +166,8 @@ impl SessionRole {
 
     /// Records that a request is in the log. In a cluster of one, it is never sent again, so its
     /// content is dropped to free memory.
-    pub(in crate::agent) fn logged(&mut self, ctx: &AgentContext, txid: TxId) {
-        if ctx.peers.alone
+    pub(in crate::agent) fn on_logged(&mut self, ctx: &AgentContext, txid: TxId) {
+        if ctx.peers.is_alone
             && let Some(pending) = self.pending.get_mut(&txid)
         {
             pending.request.content = RequestContent::Logged;
@@ -176,7 +176,7 @@ impl SessionRole {
 
     /// Handles the conclusion of the leader of `term` about a request that is not in the log. It
     /// counts only if the request was last sent to this leader (PROTOCOL O2).
-    pub(in crate::agent) fn concluded(
+    pub(in crate::agent) fn on_conclusion(
         &mut self,
         ctx: &mut AgentContext,
         txid: TxId,
@@ -185,11 +185,11 @@ impl SessionRole {
     ) {
         let Some(pending) = self.pending.get_mut(&txid) else { return };
         let is_last = pending.term == term || !ctx.rules.hold(Rule::LastLeaderBelieved);
-        if !is_last || pending.stage != PendingStage::Open {
+        if !is_last || pending.stage != PendingStage::Undecided {
             return;
         }
         match conclusion {
-            Conclusion::Abort(errors) => self.fail(ctx, txid, errors),
+            Conclusion::Abort(errors) => self.finish_with_errors(ctx, txid, errors),
             Conclusion::Unchanged(index) => {
                 pending.stage = PendingStage::Unchanged(index);
                 self.unchanged.push(txid);
@@ -207,17 +207,19 @@ impl SessionRole {
             let Some(pending) = self.pending.get(&txid) else { continue };
             let index = match pending.stage {
                 PendingStage::Unchanged(at) if at <= applied => at,
-                PendingStage::Unchanged(_) | PendingStage::Open | PendingStage::Applied(..) => {
+                PendingStage::Unchanged(_)
+                | PendingStage::Undecided
+                | PendingStage::Applied(..) => {
                     self.unchanged.push(txid);
                     continue;
                 }
             };
             let changes = !pending.request.test_only && pending.request.content.change().is_some();
-            if !pending.request.test_only && pending.candidate {
-                let is_named = pending.request.header.transaction.is_some();
-                self.candidate_unchanged(ctx, is_named);
+            if !pending.request.test_only && pending.commits_candidate {
+                let has_idempotency_key = pending.request.header.transaction.is_some();
+                self.on_unchanged_commit(ctx, has_idempotency_key);
             }
-            self.committed(ctx, txid, index, changes);
+            self.on_request_committed(ctx, txid, index, changes);
         }
     }
 
@@ -229,7 +231,7 @@ impl SessionRole {
     }
 
     /// Finishes a request with ok.
-    pub(super) fn succeed(&mut self, ctx: &mut AgentContext, txid: TxId) {
+    pub(super) fn finish_ok(&mut self, ctx: &mut AgentContext, txid: TxId) {
         let Some(pending) = self.take_pending(ctx, txid) else { return };
         if pending.request.header.author.is_provisional() {
             ctx.role_events.push(RoleEvent::ProvisionalDecided(Ok(())));
@@ -244,16 +246,21 @@ impl SessionRole {
         }
         if let Some(reply) = pending.reply {
             let answer = transaction_answer(ctx, &pending)
-                .unwrap_or_else(|| self.answer_of(ctx, &pending.request));
+                .unwrap_or_else(|| self.success_answer(ctx, &pending.request));
             ctx.answer(reply, answer);
         }
-        if pending.candidate {
-            self.candidate_resolved();
+        if pending.commits_candidate {
+            self.clear_candidate_busy();
         }
     }
 
     /// Finishes a request with errors.
-    pub(super) fn fail(&mut self, ctx: &mut AgentContext, txid: TxId, errors: Vec<RequestError>) {
+    pub(super) fn finish_with_errors(
+        &mut self,
+        ctx: &mut AgentContext,
+        txid: TxId,
+        errors: Vec<RequestError>,
+    ) {
         let Some(pending) = self.take_pending(ctx, txid) else { return };
         ctx.info.failed = ctx.info.failed.saturating_add(1);
         ctx.view_is_stale = true;
@@ -293,32 +300,32 @@ impl SessionRole {
                 "a request that this node made by itself was refused"
             );
         }
-        if pending.candidate {
-            self.candidate_resolved();
+        if pending.commits_candidate {
+            self.clear_candidate_busy();
         }
     }
 
     /// Answers all requests of sessions with `outcome-unknown`.
-    pub(in crate::agent) fn answer_pending(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn fail_pending_as_unknown(&mut self, ctx: &mut AgentContext) {
         let open = self.pending.iter().filter(|(_, pending)| pending.reply.is_some());
         for txid in open.map(|(txid, _)| *txid).collect::<Vec<TxId>>() {
-            self.fail(ctx, txid, vec![fault::outcome_unknown(txid)]);
+            self.finish_with_errors(ctx, txid, vec![fault::outcome_unknown(txid)]);
         }
     }
 
     /// Answers the undecided requests of a session whose end is applied. Its changes and locks can
     /// no longer take effect (PROTOCOL A3, A4).
-    pub(super) fn end_pending_of(&mut self, ctx: &mut AgentContext, session: SessionKey) {
-        let is_its = |pending: &Pending| {
-            pending.request.session() == Some(session) && pending.stage == PendingStage::Open
+    pub(super) fn fail_pending_of(&mut self, ctx: &mut AgentContext, session: SessionKey) {
+        let is_undecided = |pending: &PendingRequest| {
+            pending.request.session() == Some(session) && pending.stage == PendingStage::Undecided
         };
-        let over: Vec<TxId> = self
+        let undecided: Vec<TxId> = self
             .pending
             .iter()
-            .filter(|(_, pending)| is_its(pending))
+            .filter(|(_, pending)| is_undecided(pending))
             .map(|(txid, _)| *txid)
             .collect();
-        for txid in over {
+        for txid in undecided {
             // The end of a session voids its later changes and locks, but no other requests.
             let closed = self.pending.get(&txid).is_some_and(|pending| {
                 matches!(
@@ -334,7 +341,7 @@ impl SessionRole {
             } else {
                 fault::outcome_unknown(txid)
             };
-            self.fail(ctx, txid, vec![error]);
+            self.finish_with_errors(ctx, txid, vec![error]);
         }
     }
 
@@ -346,13 +353,13 @@ impl SessionRole {
     /// Returns whether the session has a request without an outcome.
     pub(in crate::agent) fn has_open_request(&self, session: SessionKey) -> bool {
         self.pending.values().any(|pending| {
-            pending.request.session() == Some(session) && pending.stage == PendingStage::Open
+            pending.request.session() == Some(session) && pending.stage == PendingStage::Undecided
         })
     }
 
     /// Returns whether a request to end this session is pending.
     pub(in crate::agent) fn is_ending(&self, session: SessionKey) -> bool {
-        let ends = |pending: &Pending| match &pending.request.content {
+        let ends = |pending: &PendingRequest| match &pending.request.content {
             RequestContent::SessionEnd(ended) => *ended == session,
             RequestContent::Change(_)
             | RequestContent::Lock(_)
@@ -367,13 +374,13 @@ impl SessionRole {
     /// Returns a request for the leader on this node, unless it has its outcome.
     pub(in crate::agent) fn open_request(&self, txid: TxId) -> Option<LeaderRequest> {
         let pending = self.pending.get(&txid)?;
-        (pending.stage == PendingStage::Open).then(|| pending.request.clone())
+        (pending.stage == PendingStage::Undecided).then(|| pending.request.clone())
     }
 }
 
 /// Returns the locks that the session holds, as far as this node has applied the log (PROTOCOL
 /// O3).
-fn held_by(ctx: &AgentContext, session: SessionKey) -> Vec<(LockTarget, LogIndex)> {
+fn locks_held_by(ctx: &AgentContext, session: SessionKey) -> Vec<(LockTarget, LogIndex)> {
     let own = ctx.state.locks.iter().filter(|lock| lock.session == session);
     own.map(|lock| (lock.target, lock.fence)).collect()
 }

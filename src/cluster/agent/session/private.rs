@@ -5,8 +5,8 @@ use crate::agent::event::{Answer, ReplyTo, RequestSender};
 use crate::agent::fault;
 use crate::agent::origin::NewRequest;
 use crate::agent::session::SessionRole;
-use crate::agent::session::pending::Pending;
-use crate::agent::session::requests::{may_confirm, parameters_of};
+use crate::agent::session::pending::PendingRequest;
+use crate::agent::session::requests::{commit_parameters, may_confirm};
 use crate::agent::status::pending_commit;
 use crate::agent::surroundings::AgentContext;
 use crate::replication::confirmed::{CommitParameters, NotYours};
@@ -20,7 +20,7 @@ use quorate_model::nacm::configuration::Nacm;
 
 impl SessionRole {
     /// Checks or commits a candidate. For the leader, this is like a commit of the shared one.
-    pub(super) fn transact(
+    pub(super) fn handle_private_transaction(
         &mut self,
         ctx: &mut AgentContext,
         from: RequestSender,
@@ -30,23 +30,23 @@ impl SessionRole {
         if kind == TransactionKind::Validate {
             let content =
                 ValidatedContent::Tree(candidate.tree().clone(), candidate.explicit().clone());
-            let order = self.order_of(
+            let new_request = self.session_request(
                 ctx,
                 from,
                 RequestContent::from_change(RequestedChange::Validate(content)),
             );
-            return self.order(ctx, NewRequest { test_only: true, ..order });
+            return self.submit(ctx, NewRequest { test_only: true, ..new_request });
         }
-        if let Some(parameters) = commit.map(parameters_of) {
+        if let Some(parameters) = commit.map(commit_parameters) {
             // The leader knows a repeated commit by its name. It must not become a new one.
-            let confirms =
-                self.knows_name(ctx, from.session) || may_confirm(ctx, from.session, &parameters);
+            let confirms = self.is_key_applied(ctx, from.session)
+                || may_confirm(ctx, from.session, &parameters);
             let change =
                 RequestedChange::Candidate { candidate: Box::new(candidate), parameters, confirms };
-            let order = self.order_of(ctx, from, RequestContent::from_change(change));
-            return self.order(
+            let new_request = self.session_request(ctx, from, RequestContent::from_change(change));
+            return self.submit(
                 ctx,
-                NewRequest { comment, test_only: kind == TransactionKind::Check, ..order },
+                NewRequest { comment, test_only: kind == TransactionKind::Check, ..new_request },
             );
         }
         let has_edits = kind != TransactionKind::Cancel && !candidate.footprint().is_empty();
@@ -87,8 +87,11 @@ impl SessionRole {
             let parameters = CommitParameters { confirmed, persist_id };
             RequestedChange::Candidate { candidate: Box::new(candidate), parameters, confirms }
         };
-        let order = self.order_of(ctx, from, RequestContent::from_change(change));
-        self.order(ctx, NewRequest { comment, test_only: kind == TransactionKind::Check, ..order });
+        let new_request = self.session_request(ctx, from, RequestContent::from_change(change));
+        self.submit(
+            ctx,
+            NewRequest { comment, test_only: kind == TransactionKind::Check, ..new_request },
+        );
     }
 
     /// Returns the persist-id of a pending commit of this family, if this session may end it. A
@@ -125,7 +128,7 @@ impl SessionRole {
         let kept = &ctx.state.kept;
         let revision = match name {
             RevisionName::Number(number) => Some(Revision(number)),
-            RevisionName::Undoing(number) => self.undone.undoing(number),
+            RevisionName::Undoing(number) => self.undone.undone_by(number),
             RevisionName::Back(commits) => {
                 commits.checked_sub(1).and_then(|at| kept.info().nth_back(at)).map(|it| it.revision)
             }
@@ -143,7 +146,7 @@ impl SessionRole {
 /// Returns the answer to a successful change of a session, if there is more to say than ok.
 pub(super) fn transaction_answer(
     ctx: &AgentContext,
-    Pending { request, confirms, .. }: &Pending,
+    PendingRequest { request, confirms, .. }: &PendingRequest,
 ) -> Option<Answer> {
     request.session().filter(|_| !matches!(request.content, RequestContent::Control(_)))?;
     let (revision, confirms) =

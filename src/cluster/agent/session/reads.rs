@@ -18,7 +18,7 @@ struct WaitingRead {
 /// The reads of this node's sessions.
 #[derive(Debug, Default)]
 pub(super) struct Reads {
-    new: ReadIndex<WaitingRead>,
+    unindexed: ReadIndex<WaitingRead>,
     /// Reads with their read index. They are answered when it is applied.
     indexed: Vec<(LogIndex, WaitingRead)>,
 }
@@ -31,35 +31,35 @@ impl SessionRole {
         reply: ReplyTo,
         wait_ms: u64,
     ) {
-        if ctx.peers.alone {
+        if ctx.peers.is_alone {
             return ctx.answer(reply, Answer::Ok);
         }
         self.reads
-            .new
+            .unindexed
             .add_request(WaitingRead { reply, until: ctx.now.monotonic.plus_ms(wait_ms) });
     }
 
     /// Asks for the read index that waiting reads need.
     pub(in crate::agent) fn request_read_index(&mut self, ctx: &mut AgentContext) {
-        let Some(query) = self.reads.new.due_query(ctx.now.monotonic) else { return };
+        let Some(query) = self.reads.unindexed.due_query(ctx.now.monotonic) else { return };
         if ctx.request_read_index(ReadIndexPurpose::Reads, query) {
-            self.reads.new.record_sent(ctx.now.monotonic, query);
+            self.reads.unindexed.record_sent(ctx.now.monotonic, query);
         } else {
-            self.reads.new.leader_changed();
+            self.reads.unindexed.leader_changed();
         }
     }
 
     /// Handles a read index: everything up to `index` was committed at the time of the question,
     /// and the leader was still the leader.
-    pub(in crate::agent) fn read_index_came(
+    pub(in crate::agent) fn on_read_index(
         &mut self,
         ctx: &mut AgentContext,
         core: &[u8],
         index: LogIndex,
     ) {
         let Some(query) = ctx.query_number(ReadIndexPurpose::Reads, core) else { return };
-        self.reads.new.record_answer(query);
-        while let Some(read) = self.reads.new.pop_served(|_| true) {
+        self.reads.unindexed.record_answer(query);
+        while let Some(read) = self.reads.unindexed.pop_served(|_| true) {
             self.reads.indexed.push((index, read));
         }
         self.finish_reads(ctx);
@@ -76,7 +76,7 @@ impl SessionRole {
     }
 
     /// Refuses the reads whose time is over, because no leader has proven which data are current.
-    pub(in crate::agent) fn look_after_reads(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn expire_reads(&mut self, ctx: &mut AgentContext) {
         self.refuse_reads_until(
             ctx,
             ctx.now.monotonic,
@@ -86,18 +86,18 @@ impl SessionRole {
 
     /// Refuses the reads whose waiting time is over at `end`.
     pub(super) fn refuse_reads_until(&mut self, ctx: &mut AgentContext, end: Timestamp, why: &str) {
-        let is_over = |read: &WaitingRead| read.until <= end;
-        let Reads { new, indexed } = &mut self.reads;
-        let mut over = new.remove_if(is_over);
-        over.extend(indexed.extract_if(.., |(_, read)| is_over(read)).map(|(_, read)| read));
-        for read in over {
+        let is_expired = |read: &WaitingRead| read.until <= end;
+        let Reads { unindexed: new, indexed } = &mut self.reads;
+        let mut expired = new.remove_if(is_expired);
+        expired.extend(indexed.extract_if(.., |(_, read)| is_expired(read)).map(|(_, read)| read));
+        for read in expired {
             ctx.answer(read.reply, Answer::Refused(why.to_owned()));
         }
     }
 
     /// Returns when a read times out, or when a question must be asked again.
     pub(in crate::agent) fn reads_due(&self) -> Option<Timestamp> {
-        let Reads { new, indexed } = &self.reads;
+        let Reads { unindexed: new, indexed } = &self.reads;
         let open = new.waiting().chain(indexed.iter().map(|(_, read)| read));
         open.map(|read| read.until).chain(new.retry_deadline()).min()
     }
@@ -105,6 +105,6 @@ impl SessionRole {
     /// Makes this node ask for the read indexes again, because a new leader does not know the
     /// earlier questions.
     pub(in crate::agent) fn reset_read_index_requests(&mut self) {
-        self.reads.new.leader_changed();
+        self.reads.unindexed.leader_changed();
     }
 }

@@ -6,7 +6,7 @@ use crate::agent::event::{Answer, RequestSender};
 use crate::agent::fault;
 use crate::agent::notice::RoleEvent;
 use crate::agent::session::SessionRole;
-use crate::agent::session::shared_candidate::check_own_edits;
+use crate::agent::session::shared_candidate::check_no_lost_edits;
 use crate::agent::surroundings::AgentContext;
 use crate::replication::confirmed::{CommitParameters, commit_step};
 use crate::replication::message::Control;
@@ -32,28 +32,28 @@ impl SessionRole {
             return ctx.answer(from.reply, Answer::Errors(vec![error]));
         }
         if !ctx.is_serving && request != Request::CloseSession {
-            let error = not_ready(ctx);
+            let error = not_ready_error(ctx);
             return ctx.answer(from.reply, Answer::Errors(vec![error]));
         }
-        if request.touches_candidate() && self.candidate_must_wait(from, &request) {
+        if request.touches_candidate() && self.queue_if_candidate_busy(from, &request) {
             return;
         }
-        self.begin_request(ctx, from, request);
+        self.dispatch_or_refuse(ctx, from, request);
     }
 
     /// Handles a request that need not wait for the candidate.
-    pub(super) fn begin_request(
+    pub(super) fn dispatch_or_refuse(
         &mut self,
         ctx: &mut AgentContext,
         from: RequestSender,
         request: Request,
     ) {
-        if let Err(errors) = self.try_request(ctx, from, request) {
+        if let Err(errors) = self.dispatch_operation(ctx, from, request) {
             ctx.answer(from.reply, Answer::Errors(errors));
         }
     }
 
-    fn try_request(
+    fn dispatch_operation(
         &mut self,
         ctx: &mut AgentContext,
         from: RequestSender,
@@ -76,7 +76,11 @@ impl SessionRole {
             Request::EditData { target, edit }
             | Request::CopyConfig { source: ConfigSource::Inline(edit), target } => {
                 let test_option = TestOption::Unstated;
-                self.try_request(ctx, from, Request::EditConfig { target, test_option, edit })
+                self.dispatch_operation(
+                    ctx,
+                    from,
+                    Request::EditConfig { target, test_option, edit },
+                )
             }
             Request::CopyConfig { source: ConfigSource::Datastore(source), target } => {
                 self.copy_config(ctx, from, source, target)
@@ -94,12 +98,12 @@ impl SessionRole {
             }
             Request::Commit(commit) => self.commit(ctx, from, commit),
             Request::Transact(transaction) => {
-                self.transact(ctx, from, *transaction);
+                self.handle_private_transaction(ctx, from, *transaction);
                 Ok(())
             }
             Request::Partial(step) => {
                 let content = RequestContent::Control(Box::new(Control::Partial(step)));
-                self.order(ctx, self.order_of(ctx, from, content));
+                self.submit(ctx, self.session_request(ctx, from, content));
                 Ok(())
             }
             Request::Url(_) | Request::CopyConfig { source: ConfigSource::Url(_), .. } => {
@@ -107,7 +111,7 @@ impl SessionRole {
             }
             Request::DiscardChanges => self.discard_changes(ctx, from),
             Request::CancelCommit { persist_id } => {
-                self.order_change(ctx, from, RequestedChange::Cancel { persist_id }, false);
+                self.submit_change(ctx, from, RequestedChange::Cancel { persist_id }, false);
                 Ok(())
             }
             Request::Validate { source } => self.validate_source(ctx, from, source),
@@ -124,7 +128,7 @@ impl SessionRole {
         let ViewScope { member, is_local } = self.scope_of(from.session);
         let is_repair = is_local && self.identity_of(from.session).recovery;
         if !is_repair {
-            running_is_writable(ctx)?;
+            check_running_writable(ctx)?;
         }
         if is_local {
             let shared = ctx
@@ -144,35 +148,35 @@ impl SessionRole {
             ctx.role_events.push(RoleEvent::ProvisionalEditRequested(from, Box::new(edit)));
             return Ok(());
         }
-        self.order_change(ctx, from, RequestedChange::Edit(edit.into()), test_only);
+        self.submit_change(ctx, from, RequestedChange::Edit(edit.into()), test_only);
         Ok(())
     }
 
     /// Requests a change of running for a session.
-    fn order_change(
+    fn submit_change(
         &mut self,
         ctx: &mut AgentContext,
         from: RequestSender,
         change: RequestedChange,
         test_only: bool,
     ) {
-        let mut order = self.order_of(ctx, from, RequestContent::from_change(change));
-        order.test_only = test_only;
-        self.order(ctx, order);
+        let mut new_request = self.session_request(ctx, from, RequestContent::from_change(change));
+        new_request.test_only = test_only;
+        self.submit(ctx, new_request);
     }
 
     /// Requests a change of running that commits the whole candidate. The candidate is busy until
     /// there is an outcome. If the change takes place, the candidate has no changes afterwards.
-    fn order_commit(
+    fn submit_candidate_commit(
         &mut self,
         ctx: &mut AgentContext,
         from: RequestSender,
         change: RequestedChange,
     ) {
-        let mut order = self.order_of(ctx, from, RequestContent::from_change(change));
-        order.commits_candidate = true;
+        let mut new_request = self.session_request(ctx, from, RequestContent::from_change(change));
+        new_request.commits_candidate = true;
         self.set_candidate_busy();
-        self.order(ctx, order);
+        self.submit(ctx, new_request);
     }
 
     fn commit(
@@ -181,22 +185,22 @@ impl SessionRole {
         from: RequestSender,
         commit: Commit,
     ) -> Result<(), Vec<RequestError>> {
-        let parameters = parameters_of(commit);
-        if self.knows_name(ctx, from.session) {
+        let parameters = commit_parameters(commit);
+        if self.is_key_applied(ctx, from.session) {
             // The leader recognizes the commit by its name, so it does not matter what the
             // candidate contains now, or which session uses it. `confirms` is true because the
             // change may have been rolled back since it was committed. In that case, this request
             // must fail and not become an empty commit.
             let candidate = Box::new(Candidate::new(ctx.state.revision, &ctx.own_view()));
             let change = RequestedChange::Candidate { candidate, parameters, confirms: true };
-            self.order_change(ctx, from, change, false);
+            self.submit_change(ctx, from, change, false);
             return Ok(());
         }
-        self.candidate_free_for(from.session)?;
-        let candidate = Box::new(self.candidate_of(ctx, from.session)?);
+        self.check_candidate_lock(from.session)?;
+        let candidate = Box::new(self.candidate_to_commit(ctx, from.session)?);
         let confirms = may_confirm(ctx, from.session, &parameters);
-        check_own_edits(ctx, from.session)?;
-        self.order_commit(
+        check_no_lost_edits(ctx, from.session)?;
+        self.submit_candidate_commit(
             ctx,
             from,
             RequestedChange::Candidate { candidate, parameters, confirms },
@@ -217,16 +221,20 @@ impl SessionRole {
         match target {
             Datastore::Candidate if source == Datastore::Running => self.discard_changes(ctx, from),
             Datastore::Running => {
-                running_is_writable(ctx)?;
-                let takes_candidate =
-                    source == Datastore::Candidate && self.candidate_free_for(from.session).is_ok();
+                check_running_writable(ctx)?;
+                let takes_candidate = source == Datastore::Candidate
+                    && self.check_candidate_lock(from.session).is_ok();
                 let (tree, explicit) = self.source_tree(ctx, from, source)?;
                 if takes_candidate {
-                    check_own_edits(ctx, from.session)?;
+                    check_no_lost_edits(ctx, from.session)?;
                     // Running then contains what the candidate contains, as after a commit.
-                    self.order_commit(ctx, from, RequestedChange::Replace(tree, explicit));
+                    self.submit_candidate_commit(
+                        ctx,
+                        from,
+                        RequestedChange::Replace(tree, explicit),
+                    );
                 } else {
-                    self.order_change(ctx, from, RequestedChange::Replace(tree, explicit), false);
+                    self.submit_change(ctx, from, RequestedChange::Replace(tree, explicit), false);
                 }
                 Ok(())
             }
@@ -263,7 +271,7 @@ impl SessionRole {
                 ))
             }
             Datastore::Candidate => {
-                let candidate = self.candidate_of(ctx, from.session)?;
+                let candidate = self.candidate_to_commit(ctx, from.session)?;
                 Ok((candidate.tree().clone(), candidate.explicit().clone()))
             }
             Datastore::Startup => Err(no_startup()),
@@ -281,13 +289,14 @@ impl SessionRole {
             ConfigSource::Url(_) => return Err(no_files()),
             ConfigSource::Datastore(source) => {
                 let (tree, explicit) = self.source_tree(ctx, from, source)?;
-                if source == Datastore::Candidate && self.candidate_free_for(from.session).is_ok() {
-                    check_own_edits(ctx, from.session)?;
+                if source == Datastore::Candidate && self.check_candidate_lock(from.session).is_ok()
+                {
+                    check_no_lost_edits(ctx, from.session)?;
                 }
                 ValidatedContent::Tree(tree, explicit)
             }
         };
-        self.order_change(ctx, from, RequestedChange::Validate(content), true);
+        self.submit_change(ctx, from, RequestedChange::Validate(content), true);
         Ok(())
     }
 
@@ -297,10 +306,10 @@ impl SessionRole {
         from: RequestSender,
         target: Datastore,
     ) -> Result<(), Vec<RequestError>> {
-        let Some(target) = logged_lock(target) else {
+        let Some(target) = replicated_lock_target(target) else {
             return self.lock_candidate(ctx, from, ctx.now.wall);
         };
-        self.order(ctx, self.order_of(ctx, from, RequestContent::Lock(target)));
+        self.submit(ctx, self.session_request(ctx, from, RequestContent::Lock(target)));
         Ok(())
     }
 
@@ -310,18 +319,20 @@ impl SessionRole {
         from: RequestSender,
         target: Datastore,
     ) -> Result<(), Vec<RequestError>> {
-        let Some(target) = logged_lock(target) else { return self.unlock_candidate(ctx, from) };
-        self.order(ctx, self.order_of(ctx, from, RequestContent::Unlock(target)));
+        let Some(target) = replicated_lock_target(target) else {
+            return self.unlock_candidate(ctx, from);
+        };
+        self.submit(ctx, self.session_request(ctx, from, RequestContent::Unlock(target)));
         Ok(())
     }
 }
 
 /// Returns the error for requests that arrive before this node is ready.
-pub(super) fn not_ready(ctx: &AgentContext) -> RequestError {
+pub(super) fn not_ready_error(ctx: &AgentContext) -> RequestError {
     if ctx.phase == Phase::Unfounded { fault::unfounded() } else { fault::not_ready() }
 }
 
-pub(super) fn running_is_writable(ctx: &AgentContext) -> Result<(), Vec<RequestError>> {
+pub(super) fn check_running_writable(ctx: &AgentContext) -> Result<(), Vec<RequestError>> {
     if ctx.parameters.datastores.writable_running() {
         return Ok(());
     }
@@ -338,7 +349,7 @@ pub(super) fn may_confirm(
 }
 
 /// Returns `None` for the candidate of this node, whose lock is not in the log.
-fn logged_lock(target: Datastore) -> Option<LockTarget> {
+fn replicated_lock_target(target: Datastore) -> Option<LockTarget> {
     match target {
         Datastore::Running => Some(LockTarget::Running),
         Datastore::Startup => Some(LockTarget::Startup),
@@ -351,7 +362,7 @@ fn no_files() -> Vec<RequestError> {
     vec![fault::not_supported("the agent has no access to files")]
 }
 
-pub(super) fn parameters_of(commit: Commit) -> CommitParameters {
+pub(super) fn commit_parameters(commit: Commit) -> CommitParameters {
     CommitParameters {
         confirmed: commit.confirmed.map(|confirmed| (confirmed.timeout_s, confirmed.persist)),
         persist_id: commit.persist_id,

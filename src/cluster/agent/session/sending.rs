@@ -12,7 +12,7 @@ use crate::agent::head::ProposalError;
 use crate::agent::notice::RoleEvent;
 use crate::agent::session::SessionRole;
 use crate::agent::session::acknowledgement::await_ack;
-use crate::agent::session::pending::{Pending, PendingStage};
+use crate::agent::session::pending::{PendingRequest, PendingStage};
 use crate::agent::surroundings::AgentContext;
 use crate::agent::takeover::with_takeover_advice;
 use crate::agent::views::ChangeView;
@@ -26,14 +26,14 @@ use quorate_model::base::time::Timestamp;
 
 impl SessionRole {
     /// Sends a request to the leader, if there is one (PROTOCOL O1).
-    pub(super) fn give(&mut self, ctx: &mut AgentContext, txid: TxId) {
+    pub(super) fn forward_to_leader(&mut self, ctx: &mut AgentContext, txid: TxId) {
         let term = ctx.node.term();
         let leads = ctx.head.state().is_some();
         let leader = ctx.node.leader().filter(|leader| *leader != ctx.parameters.incarnation);
         let is_known = ctx.origin.are_participants_known;
         let is_up = ctx.phase != Phase::Recovering && is_known;
         let Some(pending) = self.pending.get_mut(&txid) else { return };
-        if pending.stage != PendingStage::Open || !leads && leader.is_none() {
+        if pending.stage != PendingStage::Undecided || !leads && leader.is_none() {
             return;
         }
 
@@ -49,10 +49,10 @@ impl SessionRole {
             && pending.request.needs_disk_space()
             || is_stuck && pending.request.is_command();
         if is_new && lacks_space {
-            return self.fail(ctx, txid, vec![fault::storage_full()]);
+            return self.finish_with_errors(ctx, txid, vec![fault::storage_full()]);
         }
 
-        pending.given = ctx.now.monotonic;
+        pending.sent_at = ctx.now.monotonic;
         if leads {
             pending.term = term;
             return ctx.role_events.push(RoleEvent::RequestForLeader(txid));
@@ -60,7 +60,7 @@ impl SessionRole {
 
         let request = pending.request.clone();
         let Some(to) = leader else { unreachable!("another node leads") };
-        let on_way = Forwarding {
+        let forwarding = Forwarding {
             to,
             to_term: term,
             age: age_for_leader(ctx, &request),
@@ -70,52 +70,56 @@ impl SessionRole {
         let tree = &ctx.state.running.view(request.view_owner(&ctx.state));
         let here = LocalRunning { revision: ctx.state.revision, tree };
         let steps = Steps::only(ctx.parameters.inline_steps_max);
-        match request.to_wire(on_way, &ctx.schema, here, &steps) {
-            Ok(message) => self.send_to_leader(ctx, txid, on_way, message),
-            Err(Stopped) => encode_in_background(ctx, on_way, request),
+        match request.to_wire(forwarding, &ctx.schema, here, &steps) {
+            Ok(message) => self.send_encoded(ctx, txid, forwarding, message),
+            Err(Stopped) => encode_in_background(ctx, forwarding, request),
         }
     }
 
     /// Sends a request that was converted on a thread of its own. If there is another leader now,
     /// the request is converted again, because the leader may need another form.
-    pub(in crate::agent) fn prepared(
+    pub(in crate::agent) fn on_request_encoded(
         &mut self,
         ctx: &mut AgentContext,
         txid: TxId,
-        on_way: Forwarding,
+        forwarding: Forwarding,
         outcome: Outcome,
     ) {
         // If the evaluation has failed, the request is converted again when it is due.
         let Outcome::WireRequest(message) = outcome else { return };
         if let Some(pending) = self.pending.get_mut(&txid) {
-            (pending.given, pending.resend_ms) =
+            (pending.sent_at, pending.resend_ms) =
                 (ctx.now.monotonic, pending.resend_ms.max(RESEND_LONG_MS));
         }
 
-        if ctx.node.leader() == Some(on_way.to) && ctx.node.term() == on_way.to_term {
-            self.send_to_leader(ctx, txid, on_way, message);
+        if ctx.node.leader() == Some(forwarding.to) && ctx.node.term() == forwarding.to_term {
+            self.send_encoded(ctx, txid, forwarding, message);
         } else {
-            self.give(ctx, txid);
+            self.forward_to_leader(ctx, txid);
         }
     }
 
-    fn send_to_leader(
+    fn send_encoded(
         &mut self,
         ctx: &mut AgentContext,
         txid: TxId,
-        on_way: Forwarding,
+        forwarding: Forwarding,
         message: WireRequest,
     ) {
-        let is_open = |pending: &&mut Pending| pending.stage == PendingStage::Open;
+        let is_open = |pending: &&mut PendingRequest| pending.stage == PendingStage::Undecided;
         let Some(pending) = self.pending.get_mut(&txid).filter(is_open) else { return };
         // A copy that was sent in the meantime may still be committed.
         let is_new = pending.term == Term(0);
         match message {
             WireRequest::Request(request) if is_new && is_too_big(&request) => {
-                self.fail(ctx, txid, vec![fault::not_proposed(&ProposalError::TooBig)]);
+                self.finish_with_errors(
+                    ctx,
+                    txid,
+                    vec![fault::not_proposed(&ProposalError::TooBig)],
+                );
             }
             WireRequest::Request(request) => {
-                pending.term = on_way.to_term;
+                pending.term = forwarding.to_term;
                 let conditions = &pending.request.conditions;
                 let message = match pending.request.view.clone() {
                     view if conditions.exemption.is_some()
@@ -130,10 +134,10 @@ impl SessionRole {
                     Some(member) => PeerMessage::RequestFor(member, request),
                     None => PeerMessage::Request(request),
                 };
-                ctx.effects.sends.push(ToPeer { to: on_way.to, message });
+                ctx.effects.sends.push(ToPeer { to: forwarding.to, message });
             }
             WireRequest::Errors(errors) if is_new || pending.request.test_only => {
-                self.fail(ctx, txid, errors)
+                self.finish_with_errors(ctx, txid, errors)
             }
             WireRequest::Errors(_) | WireRequest::Nothing => {}
         }
@@ -141,11 +145,11 @@ impl SessionRole {
 
     /// Sends all requests without an outcome again, for example because the leader, its term or the
     /// connection to it is new.
-    pub(in crate::agent) fn give_all(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn forward_all(&mut self, ctx: &mut AgentContext) {
         let open: Vec<TxId> = self.pending.keys().copied().collect();
         for txid in open {
             match self.pending.get(&txid).map(|pending| pending.stage) {
-                Some(PendingStage::Open) => self.give(ctx, txid),
+                Some(PendingStage::Undecided) => self.forward_to_leader(ctx, txid),
                 Some(PendingStage::Applied(index, until)) => {
                     await_ack(ctx, PendingAck { txid, index, deadline: until });
                 }
@@ -156,21 +160,23 @@ impl SessionRole {
 
     /// Sends requests again that may be lost. Answers requests that have waited too long for a
     /// leader or for space on the disk.
-    pub(in crate::agent) fn look_after_pending(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn retry_or_expire_pending(&mut self, ctx: &mut AgentContext) {
         self.start_ack_timers(ctx);
 
         let now = ctx.now.monotonic;
         let full_since = ctx.node.lacks_space().then_some(Timestamp::default());
         let full_since = full_since.or(ctx.peers.stuck_since);
         let alone_since = ctx.leaderless_since.or(full_since);
-        let is_named = |pending: &Pending| pending.request.header.transaction.is_some();
-        let waited = |pending: &Pending| {
-            alone_since
-                .is_some_and(|since| now.ms_since(since.max(pending.since)) >= NO_LEADER_WAIT_MS)
+        let has_idempotency_key =
+            |pending: &PendingRequest| pending.request.header.transaction.is_some();
+        let waited = |pending: &PendingRequest| {
+            alone_since.is_some_and(|since| {
+                now.ms_since(since.max(pending.created_at)) >= NO_LEADER_WAIT_MS
+            })
         };
-        let is_due = |pending: &Pending| match pending.stage {
-            PendingStage::Open => {
-                waited(pending) || now.ms_since(pending.given) >= pending.resend_ms
+        let is_due = |pending: &PendingRequest| match pending.stage {
+            PendingStage::Undecided => {
+                waited(pending) || now.ms_since(pending.sent_at) >= pending.resend_ms
             }
             PendingStage::Applied(_, until) => now >= until,
             PendingStage::Unchanged(_) => full_since.is_some() && waited(pending),
@@ -182,12 +188,12 @@ impl SessionRole {
                 unreachable!("a timeout ends no other request")
             };
             match pending.stage {
-                PendingStage::Open | PendingStage::Unchanged(_)
+                PendingStage::Undecided | PendingStage::Unchanged(_)
                     if waited(pending) && pending.reply.is_some() =>
                 {
                     let error = match pending.term {
                         // A named request may have been sent before, and may still be committed.
-                        Term(0) if full_since.is_some() && !is_named(pending) => {
+                        Term(0) if full_since.is_some() && !has_idempotency_key(pending) => {
                             fault::storage_full()
                         }
                         Term(0) if full_since.is_some() => fault::outcome_unknown(txid),
@@ -199,39 +205,41 @@ impl SessionRole {
                     if pending.term != Term(0) {
                         self.abandon(ctx, txid);
                     }
-                    self.fail(ctx, txid, vec![error]);
+                    self.finish_with_errors(ctx, txid, vec![error]);
                 }
-                PendingStage::Open if now.ms_since(pending.given) >= pending.resend_ms => {
+                PendingStage::Undecided if now.ms_since(pending.sent_at) >= pending.resend_ms => {
                     // Set the time even if there is no leader, so that the next attempt does not
                     // follow at once.
-                    pending.given = now;
+                    pending.sent_at = now;
                     if pending.request.may_be_long() {
                         pending.resend_ms = pending.resend_ms.saturating_mul(2).min(RESEND_MAX_MS);
                     }
-                    self.give(ctx, txid);
+                    self.forward_to_leader(ctx, txid);
                 }
                 PendingStage::Applied(_, until) if now >= until.plus_ms(ACK_REPORT_MS) => {
-                    self.acknowledged(ctx, txid, None);
+                    self.on_ack_report(ctx, txid, None);
                 }
-                PendingStage::Open | PendingStage::Unchanged(_) | PendingStage::Applied(..) => {}
+                PendingStage::Undecided
+                | PendingStage::Unchanged(_)
+                | PendingStage::Applied(..) => {}
             }
         }
 
         self.close_abandoned(ctx);
     }
 
-    /// Returns when `look_after_pending` has something to do.
+    /// Returns when `retry_or_expire_pending` has something to do.
     pub(in crate::agent) fn pending_due(&self, ctx: &AgentContext) -> Option<Timestamp> {
-        let alone = ctx.peers.alone;
-        let due = |pending: &Pending| match pending.stage {
+        let alone = ctx.peers.is_alone;
+        let due = |pending: &PendingRequest| match pending.stage {
             // In a cluster of one, a request that is in the log cannot get lost. A request that the
             // leader has postponed is sent again.
-            PendingStage::Open
+            PendingStage::Undecided
                 if alone && matches!(pending.request.content, RequestContent::Logged) =>
             {
                 None
             }
-            PendingStage::Open => Some(pending.given.plus_ms(pending.resend_ms)),
+            PendingStage::Undecided => Some(pending.sent_at.plus_ms(pending.resend_ms)),
             PendingStage::Applied(_, until) => Some(until.plus_ms(ACK_REPORT_MS)),
             PendingStage::Unchanged(_) => None,
         };
@@ -241,7 +249,7 @@ impl SessionRole {
 }
 
 /// Gives a long request of this node the form for the leader, unless that is being done.
-fn encode_in_background(ctx: &mut AgentContext, on_way: Forwarding, request: LeaderRequest) {
+fn encode_in_background(ctx: &mut AgentContext, forwarding: Forwarding, request: LeaderRequest) {
     let txid = request.txid();
     let is_same = |purpose: &EvaluationPurpose| matches!(purpose, EvaluationPurpose::EncodeRequest { txid: known, .. } if *known == txid);
     if ctx.evaluations.purposes().any(is_same) {
@@ -250,12 +258,9 @@ fn encode_in_background(ctx: &mut AgentContext, on_way: Forwarding, request: Lea
 
     logging::debug!(%txid, "encoding a change for the leader on a separate thread");
     let views = ChangeView::new(&ctx.state, request.view_owner(&ctx.state));
-    let subject = EvaluationKind::EncodeRequest(Box::new(request), on_way);
+    let subject = EvaluationKind::EncodeRequest(Box::new(request), forwarding);
     let evaluation = ctx.evaluation_on(ctx.state.revision, views, subject);
-    ctx.evaluate_in_background(
-        EvaluationPurpose::EncodeRequest { txid, forwarding: on_way },
-        evaluation,
-    );
+    ctx.evaluate_in_background(EvaluationPurpose::EncodeRequest { txid, forwarding }, evaluation);
 }
 
 /// Returns the age of a request in the form for the leader of this term. `at` is the latest

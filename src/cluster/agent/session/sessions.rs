@@ -67,9 +67,9 @@ impl OpenSession {
 
 /// Returns the age of a named request: the age that its client states, counted from the time when
 /// the request began to arrive. The client counts whole seconds, so one second is added.
-fn age_of(named: &ClientName) -> Age {
-    let ms = named.age_s.map_or(0, |age_s| (u64::from(age_s) + 1) * 1000);
-    Age { ms, on_way_ms: 0, at: named.came }
+fn idempotency_key_age(key: &ClientName) -> Age {
+    let ms = key.age_s.map_or(0, |age_s| (u64::from(age_s) + 1) * 1000);
+    Age { ms, on_way_ms: 0, at: key.came }
 }
 
 /// Returns the record of this member, once the log has its boot. Until then, the record has the ended
@@ -94,7 +94,7 @@ impl SessionRole {
 
     /// Requests the end of sessions that are closed on this member, but that the log still contains
     /// (PROTOCOL N2).
-    pub(in crate::agent) fn end_leftovers(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn end_closed_sessions(&mut self, ctx: &mut AgentContext) {
         let own = ctx.parameters.incarnation;
         let boot = ctx.parameters.boot.counter;
         let is_left = |session: &SessionKey| {
@@ -102,15 +102,16 @@ impl SessionRole {
         };
         // For sessions that another member has ended, this member must confirm that it sends no
         // more of their requests.
-        let unsaid = record_of_this_boot(ctx).into_iter().flat_map(|member| {
-            let unsaid = member.ended.iter().filter(|(_, closed_by)| closed_by.is_none());
-            unsaid.map(|(id, _)| SessionKey { incarnation: own, boot, id: *id })
+        let unconfirmed = record_of_this_boot(ctx).into_iter().flat_map(|member| {
+            let unconfirmed = member.ended.iter().filter(|(_, closed_by)| closed_by.is_none());
+            unconfirmed.map(|(id, _)| SessionKey { incarnation: own, boot, id: *id })
         });
-        let mut left: Vec<SessionKey> = ctx.state.holders().chain(unsaid).filter(is_left).collect();
+        let mut left: Vec<SessionKey> =
+            ctx.state.holders().chain(unconfirmed).filter(is_left).collect();
         left.sort_unstable();
         left.dedup();
         for session in left {
-            self.order(
+            self.submit(
                 ctx,
                 NewRequest::for_task(
                     ctx.now,
@@ -123,11 +124,11 @@ impl SessionRole {
 
     /// Returns whether a change with the name of the session's request has taken place, as far as
     /// this member has applied the log.
-    pub(super) fn knows_name(&self, ctx: &AgentContext, session: SessionKey) -> bool {
+    pub(super) fn is_key_applied(&self, ctx: &AgentContext, session: SessionKey) -> bool {
         let open = self.open.get(&session.id);
         let known = open.and_then(|open| {
-            let named = open.transaction.as_ref()?;
-            ctx.state.names.find(&open.client.identity.user, &named.name)
+            let key = open.transaction.as_ref()?;
+            ctx.state.names.find(&open.client.identity.user, &key.name)
         });
         known.is_some()
     }
@@ -149,13 +150,13 @@ impl SessionRole {
             return ctx.answer(reply, Answer::Refused(why.to_owned()));
         }
         if ctx.phase == Phase::Recovering {
-            return self.open_without_leader(ctx, reply, client);
+            return self.open_with_early_id(ctx, reply, client);
         }
         self.refill_session_ids(ctx);
         match self.next_session_id(ctx) {
-            Some(id) => self.enter(ctx, reply, id, client),
+            Some(id) => self.register_session(ctx, reply, id, client),
             // New ids come through the log, and there may be no leader for a long time.
-            None => self.open_without_leader(ctx, reply, client),
+            None => self.open_with_early_id(ctx, reply, client),
         }
     }
 
@@ -173,14 +174,14 @@ impl SessionRole {
     fn open_before_ready(&mut self, ctx: &mut AgentContext, reply: ReplyTo, client: Client) {
         let may_enter = client.transport.is_local() && client.admin;
         if may_enter && self.open.range(SessionId(FIRST_EARLY_ID)..).count() < EARLY_SESSIONS_MAX {
-            return self.open_without_leader(ctx, reply, client);
+            return self.open_with_early_id(ctx, reply, client);
         }
         ctx.answer(reply, Answer::Refused("the node is starting".to_owned()));
     }
 
     /// Opens a session while this boot has no session-ids from the log. The session gets an id from
     /// the fixed range of this member.
-    fn open_without_leader(&mut self, ctx: &mut AgentContext, reply: ReplyTo, client: Client) {
+    fn open_with_early_id(&mut self, ctx: &mut AgentContext, reply: ReplyTo, client: Client) {
         let is_free = |id: &SessionId| {
             let session = session_key(ctx, *id);
             !self.open.contains_key(id)
@@ -198,13 +199,19 @@ impl SessionRole {
         match found {
             Some(id) => {
                 self.early_ids.last = id.0;
-                self.enter(ctx, reply, id, client);
+                self.register_session(ctx, reply, id, client);
             }
             None => ctx.answer(reply, Answer::Refused("no session-id is free".to_owned())),
         }
     }
 
-    fn enter(&mut self, ctx: &mut AgentContext, reply: ReplyTo, id: SessionId, client: Client) {
+    fn register_session(
+        &mut self,
+        ctx: &mut AgentContext,
+        reply: ReplyTo,
+        id: SessionId,
+        client: Client,
+    ) {
         let host = client.source_host.as_deref().unwrap_or("local").into();
         let source = RequestSource { host, transport: client.transport.name(), operation: "" };
         ctx.origin.users.insert(id, client.identity.user.clone());
@@ -235,18 +242,18 @@ impl SessionRole {
         }
         self.ids_requested = true;
         let body = Control::SessionIds { lowest: self.lowest_session() };
-        self.order_control(ctx, body);
+        self.submit_control(ctx, body);
     }
 
     /// Closes a session of this node that the log has ended, for example because another member has
     /// killed it (PROTOCOL N2).
-    pub(in crate::agent) fn ended_by_log(
+    pub(in crate::agent) fn on_session_ended_by_log(
         &mut self,
         ctx: &mut AgentContext,
         session: SessionKey,
         by: Option<SessionId>,
     ) {
-        self.end_pending_of(ctx, session);
+        self.fail_pending_of(ctx, session);
         if self.close_session(ctx, session.id).is_some() {
             ctx.core.evaluations.stop_candidate_edit(&mut ctx.core.effects, session);
             ctx.effects
@@ -283,12 +290,12 @@ impl SessionRole {
         let ids = record.into_iter().flat_map(|member| member.ended.keys());
         let ended: Vec<SessionKey> = ids.map(|id| session_key(ctx, *id)).collect();
         for session in ended {
-            self.ended_by_log(ctx, session, None);
+            self.on_session_ended_by_log(ctx, session, None);
         }
     }
 
     /// Handles a new block of session-ids from the log for this boot.
-    pub(in crate::agent) fn has_session_ids(&mut self, ctx: &mut AgentContext) {
+    pub(in crate::agent) fn on_session_ids_granted(&mut self, ctx: &mut AgentContext) {
         self.forget_pending(ctx, RequestContent::is_session_id_request);
         self.take_session_ids(ctx);
     }
@@ -304,7 +311,7 @@ impl SessionRole {
         if let Some(open) = self.open.get_mut(&session.id) {
             open.source.operation = operation;
             open.message_id = Some(message_id.into());
-            open.age = transaction.as_ref().map(age_of);
+            open.age = transaction.as_ref().map(idempotency_key_age);
             open.transaction = transaction.map(|ClientName { name, request, .. }| NamedRequest {
                 name: name.into(),
                 request,

@@ -5,7 +5,7 @@ use crate::agent::event::{Answer, RequestSender};
 use crate::agent::fault;
 use crate::agent::origin::NewRequest;
 use crate::agent::session::SessionRole;
-use crate::agent::session::requests::{may_confirm, parameters_of, running_is_writable};
+use crate::agent::session::requests::{check_running_writable, commit_parameters, may_confirm};
 use crate::agent::surroundings::AgentContext;
 use crate::replication::candidate::SharedRequest;
 use quorate_model::base::ids::SessionKey;
@@ -23,24 +23,24 @@ impl SessionRole {
         from: RequestSender,
         request: Request,
     ) -> Result<Option<Request>, Vec<RequestError>> {
-        self.look_after_candidate(ctx);
-        follow_session(ctx, from.session, &request);
+        self.discard_stale_candidate(ctx);
+        update_lost_edits(ctx, from.session, &request);
 
         // A commit that has taken place is recognized by its name.
         let has_lost_lock = ctx.candidate_losses.ended_locks.contains(&from.session);
-        if has_lost_lock && !self.knows_name(ctx, from.session) {
+        if has_lost_lock && !self.is_key_applied(ctx, from.session) {
             answer_without_lock(ctx, from, &request)?;
             return Ok(None);
         }
 
         if ctx.shares_candidate() {
-            return self.order_shared(ctx, from, request);
+            return self.submit_shared_request(ctx, from, request);
         }
         Ok(Some(request))
     }
 
     /// Sends a request on the candidate of the cluster to the leader. Returns the request if it takes the usual way.
-    fn order_shared(
+    fn submit_shared_request(
         &mut self,
         ctx: &mut AgentContext,
         from: RequestSender,
@@ -60,19 +60,19 @@ impl SessionRole {
                 source: ConfigSource::Datastore(_),
                 target: Datastore::Running,
             } => {
-                running_is_writable(ctx)?;
-                check_own_edits(ctx, from.session)?;
+                check_running_writable(ctx)?;
+                check_no_lost_edits(ctx, from.session)?;
                 (SharedRequest::CopyToRunning, false)
             }
             Request::Lock { .. } => (SharedRequest::Lock, false),
             Request::Unlock { .. } => (SharedRequest::Unlock, false),
             Request::Validate { .. } => {
-                check_own_edits(ctx, from.session)?;
+                check_no_lost_edits(ctx, from.session)?;
                 (SharedRequest::Validate, true)
             }
-            Request::Commit(commit) if !self.knows_name(ctx, from.session) => {
-                check_own_edits(ctx, from.session)?;
-                let parameters = parameters_of(commit);
+            Request::Commit(commit) if !self.is_key_applied(ctx, from.session) => {
+                check_no_lost_edits(ctx, from.session)?;
+                let parameters = commit_parameters(commit);
                 (
                     SharedRequest::Commit {
                         confirms: may_confirm(ctx, from.session, &parameters),
@@ -92,11 +92,11 @@ impl SessionRole {
             | Request::Url(_)
             | Request::CancelCommit { .. } => return Ok(Some(request)),
         };
-        self.order(
+        self.submit(
             ctx,
             NewRequest {
                 test_only,
-                ..self.order_of(ctx, from, RequestContent::SharedCandidate(shared))
+                ..self.session_request(ctx, from, RequestContent::SharedCandidate(shared))
             },
         );
         Ok(None)
@@ -128,7 +128,7 @@ fn answer_without_lock(
 }
 
 /// Lets a request end the loss that its own session has had.
-fn follow_session(ctx: &mut AgentContext, session: SessionKey, request: &Request) {
+fn update_lost_edits(ctx: &mut AgentContext, session: SessionKey, request: &Request) {
     let Some(lost) = ctx.candidate_losses.by_session.get_mut(&session) else { return };
     match request {
         Request::EditConfig { test_option: TestOption::TestOnly, .. } => {}
@@ -142,7 +142,7 @@ fn follow_session(ctx: &mut AgentContext, session: SessionKey, request: &Request
 
 /// Checks that neither the session nor the candidate of this node has lost edits that were answered
 /// with ok (Q6).
-pub(super) fn check_own_edits(
+pub(super) fn check_no_lost_edits(
     ctx: &mut AgentContext,
     session: SessionKey,
 ) -> Result<(), Vec<RequestError>> {

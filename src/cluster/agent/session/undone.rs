@@ -40,7 +40,7 @@ impl UndoneCommits {
     }
 
     /// Returns the revision that has undone this one, if there is one.
-    pub(super) fn undoing(&self, revision: u64) -> Option<Revision> {
+    pub(super) fn undone_by(&self, revision: u64) -> Option<Revision> {
         let range = self.undone.iter().rfind(|range| range.contains(&revision))?;
         Some(Revision(range.end))
     }

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 /// The members that have been told the present content.
 #[derive(Debug, Default)]
-pub(super) struct Audience {
+pub(super) struct Recipients {
     sent_to: BTreeSet<Incarnation>,
-    /// The member that `repeat` has chosen last.
-    repeated: Option<Incarnation>,
+    /// The member that `resend_to_next` has chosen last.
+    last_resent: Option<Incarnation>,
 }
 
-impl Audience {
+impl Recipients {
     /// Lets all members be told again, because the content has changed.
     pub(super) fn forget_all(&mut self) {
         self.sent_to.clear();
@@ -23,32 +23,33 @@ impl Audience {
 
     /// Lets one member after the other be told again, because a message can be lost. So the idle traffic of
     /// a member does not grow with the number of members (PROTOCOL G4).
-    pub(super) fn repeat(&mut self) {
-        let next = self.sent_to.iter().find(|it| Some(**it) > self.repeated);
-        self.repeated = next.or(self.sent_to.first()).copied();
-        self.sent_to.retain(|it| Some(*it) != self.repeated);
+    pub(super) fn resend_to_next(&mut self) {
+        let next = self.sent_to.iter().find(|it| Some(**it) > self.last_resent);
+        self.last_resent = next.or(self.sent_to.first()).copied();
+        self.sent_to.retain(|it| Some(*it) != self.last_resent);
     }
 
     /// Returns the connected members that must be told now. Afterwards, they count as told.
-    pub(super) fn take_untold(&mut self, connected: &BTreeSet<Incarnation>) -> Vec<Incarnation> {
-        let untold = connected.difference(&self.sent_to).copied().collect();
+    pub(super) fn take_unsent(&mut self, connected: &BTreeSet<Incarnation>) -> Vec<Incarnation> {
+        let unsent = connected.difference(&self.sent_to).copied().collect();
         self.sent_to.clone_from(connected);
-        untold
+        unsent
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Audience, Incarnation};
+    use super::{Incarnation, Recipients};
 
     #[test]
     fn all_members_are_told_once_and_then_one_after_the_other() {
-        let (mut audience, connected) = (Audience::default(), [2, 3, 4].map(Incarnation).into());
-        assert_eq!(audience.take_untold(&connected).len(), 3);
-        assert_eq!(audience.take_untold(&connected), []);
+        let (mut recipients, connected) =
+            (Recipients::default(), [2, 3, 4].map(Incarnation).into());
+        assert_eq!(recipients.take_unsent(&connected).len(), 3);
+        assert_eq!(recipients.take_unsent(&connected), []);
         for expected in [2, 3, 4, 2] {
-            audience.repeat();
-            assert_eq!(audience.take_untold(&connected), [Incarnation(expected)]);
+            recipients.resend_to_next();
+            assert_eq!(recipients.take_unsent(&connected), [Incarnation(expected)]);
         }
     }
 }

@@ -34,7 +34,7 @@ impl Confirmations {
     ) {
         let until = ctx.now.plus_ms(COPY_CONFIRMED_MS);
         self.waiting.push(WaitingPush { reply, name, serial, until });
-        self.settle(ctx);
+        self.answer_finished(ctx);
     }
 
     pub(super) fn waits_for(&self, name: &CopyName) -> bool {
@@ -51,7 +51,7 @@ impl Confirmations {
     ) {
         let held = self.held.entry((from, name)).or_default();
         *held = serial.max(*held);
-        self.settle(ctx);
+        self.answer_finished(ctx);
     }
 
     /// Forgets what a member holds, because it may have restarted.
@@ -60,7 +60,7 @@ impl Confirmations {
     }
 
     /// Answers the pushes that a majority holds, and those whose time is over.
-    pub(super) fn settle(&mut self, ctx: &mut ShareContext<'_>) {
+    pub(super) fn answer_finished(&mut self, ctx: &mut ShareContext<'_>) {
         self.held
             .retain(|(holder, name), _| ctx.connected.contains(holder) && !ctx.was_removed(name.0));
         for push in std::mem::take(&mut self.waiting) {
@@ -82,40 +82,42 @@ impl Confirmations {
         let holds = |voter: &&Incarnation| {
             **voter == ctx.own || self.held.get(&(**voter, push.name.clone())) >= Some(&push.serial)
         };
-        let most = |voters: &[Incarnation]| voters.iter().filter(holds).count() > voters.len() / 2;
-        most(&ctx.conf.voters) && (!ctx.conf.is_joint() || most(&ctx.conf.voters_outgoing))
+        let is_majority =
+            |voters: &[Incarnation]| voters.iter().filter(holds).count() > voters.len() / 2;
+        is_majority(&ctx.conf.voters)
+            && (!ctx.conf.is_joint() || is_majority(&ctx.conf.voters_outgoing))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::Bench;
+    use super::super::testing::Fixture;
     use super::{COPY_CONFIRMED_MS, Confirmations, Incarnation, ReplyTo, Serial};
 
     /// Returns the answer to a push of version 5, after members have said which versions they hold.
     fn check(voters: &[u64], outgoing: &[u64], held: &[(u64, u64)]) -> String {
-        let (mut bench, mut confirmations) = (Bench::new(), Confirmations::default());
+        let (mut fixture, mut confirmations) = (Fixture::new(), Confirmations::default());
         let incarnations = |voters: &[u64]| voters.iter().copied().map(Incarnation).collect();
-        (bench.conf.voters, bench.conf.voters_outgoing) =
+        (fixture.conf.voters, fixture.conf.voters_outgoing) =
             (incarnations(voters), incarnations(outgoing));
         let serial = |number| Serial { boot: 1, number };
         confirmations.wait(
-            &mut bench.ctx(),
+            &mut fixture.ctx(),
             ReplyTo(1),
             (Incarnation(1), "leases".into()),
             serial(5),
         );
         for (from, number) in held {
             confirmations.record_holder(
-                &mut bench.ctx(),
+                &mut fixture.ctx(),
                 Incarnation(*from),
                 (Incarnation(1), "leases".into()),
                 serial(*number),
             );
         }
-        bench.now = bench.now.plus_ms(COPY_CONFIRMED_MS);
-        confirmations.settle(&mut bench.ctx());
-        bench.answers().concat()
+        fixture.now = fixture.now.plus_ms(COPY_CONFIRMED_MS);
+        confirmations.answer_finished(&mut fixture.ctx());
+        fixture.answers().concat()
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 mod adoption;
 
-use super::audience::Audience;
+use super::audience::Recipients;
 use super::confirmations::Confirmations;
 use super::{ShareAnswer, ShareContext};
 use crate::agent::event::{Answer, ReplyTo};
@@ -24,9 +24,9 @@ use std::sync::Arc;
 pub(super) struct CopyStore {
     published: Arc<StateCopies>,
     serials: BTreeMap<CopyName, Serial>,
-    last: Serial,
+    last_serial: Serial,
     fetches: BTreeMap<CopyName, PendingFetch>,
-    audience: Audience,
+    recipients: Recipients,
     confirmations: Confirmations,
     /// The names of the writers of the copies, and the time at which each was last a member.
     writers: BTreeMap<Incarnation, (SmolStr, Timestamp)>,
@@ -89,20 +89,20 @@ impl CopyStore {
         bytes: Vec<u8>,
     ) {
         let name = (ctx.own, application);
-        if let Err(error) = self.check(ctx, &name, bytes.len()) {
+        if let Err(error) = self.check_limits(ctx, &name, bytes.len()) {
             return ctx.refuse(reply, error);
         }
         if ctx.rules.hold(Rule::PushOutranksAdoption) {
             // The serial after each version is reserved for its adoption (E4).
-            self.last.advance(ctx.boot);
+            self.last_serial.advance(ctx.boot);
         }
-        let serial = self.last.advance(ctx.boot);
+        let serial = self.last_serial.advance(ctx.boot);
         self.store(ctx, name.clone(), serial, StateCopy::new(bytes, ctx.now, 0));
         announce(ctx, &name, serial);
         ctx.answer(reply, Answer::Shared(ShareAnswer::Pushed(serial)));
     }
 
-    fn check(
+    fn check_limits(
         &self,
         ctx: &ShareContext<'_>,
         name: &CopyName,
@@ -169,11 +169,16 @@ impl CopyStore {
             if name.0 == ctx.own || self.confirmations.waits_for(&name) {
                 self.confirmations.record_holder(ctx, from, name.clone(), serial);
             }
-            self.want(ctx, name, (serial, from));
+            self.fetch_if_missing(ctx, name, (serial, from));
         }
     }
 
-    fn want(&mut self, ctx: &mut ShareContext<'_>, name: CopyName, newest: (Serial, Incarnation)) {
+    fn fetch_if_missing(
+        &mut self,
+        ctx: &mut ShareContext<'_>,
+        name: CopyName,
+        newest: (Serial, Incarnation),
+    ) {
         let (serial, holder) = newest;
         if let Some(fetch) = self.fetches.get_mut(&name) {
             fetch.newest = fetch.newest.max(newest);
@@ -209,22 +214,22 @@ impl CopyStore {
             }
         }
         if let Some(fetch) = self.fetches.remove(&name) {
-            self.want(ctx, name, fetch.newest);
+            self.fetch_if_missing(ctx, name, fetch.newest);
         }
     }
 
-    pub(super) fn link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
+    pub(super) fn on_link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
         self.fetches.retain(|_, it| it.holder != member);
         self.confirmations.forget(member);
-        self.audience.forget(member);
+        self.recipients.forget(member);
         self.send_inventory(ctx);
     }
 
     /// Ends the waits that have lasted too long, drops the state of removed members, and tells one member what
     /// this one holds.
-    pub(super) fn look(&mut self, ctx: &mut ShareContext<'_>) {
+    pub(super) fn poll(&mut self, ctx: &mut ShareContext<'_>) {
         self.fetches.retain(|_, it| ctx.now < it.until);
-        self.confirmations.settle(ctx);
+        self.confirmations.answer_finished(ctx);
         self.pass_to_successors(ctx);
         self.serials
             .retain(|name, _| !ctx.was_removed(name.0) || self.writers.contains_key(&name.0));
@@ -232,8 +237,8 @@ impl CopyStore {
             Arc::make_mut(&mut self.published).retain(|name, _| self.serials.contains_key(name));
             *ctx.view_is_stale = true;
         }
-        if ctx.repeats {
-            self.audience.repeat();
+        if ctx.should_resend {
+            self.recipients.resend_to_next();
         }
         self.send_inventory(ctx);
     }
@@ -267,7 +272,7 @@ impl CopyStore {
         if self.serials.is_empty() || !ctx.has_data() {
             return;
         }
-        for to in self.audience.take_untold(ctx.connected) {
+        for to in self.recipients.take_unsent(ctx.connected) {
             ctx.send(to, SharedMessage::Holds(self.serials.clone().into_iter().collect()));
         }
     }
@@ -282,7 +287,7 @@ fn announce(ctx: &mut ShareContext<'_>, name: &CopyName, serial: Serial) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::Bench;
+    use super::super::testing::Fixture;
     use super::{COPIES_BYTES_MAX, COPIES_MAX, COPY_RETRY_MS, CopyName, CopyStore, Incarnation};
     use super::{ReplyTo, Serial, SharedMessage, StateCopy};
 
@@ -294,90 +299,90 @@ mod tests {
         Serial { boot: 1, number }
     }
 
-    fn arrives(store: &mut CopyStore, bench: &mut Bench, number: u64) {
-        let copy = StateCopy::new(vec![7], bench.now, 500);
-        store.on_copy(&mut bench.ctx(), n2_copy(), serial(number), copy);
+    fn deliver(store: &mut CopyStore, fixture: &mut Fixture, number: u64) {
+        let copy = StateCopy::new(vec![7], fixture.now, 500);
+        store.on_copy(&mut fixture.ctx(), n2_copy(), serial(number), copy);
     }
 
     #[test]
     fn a_member_fetches_one_version_at_a_time_and_confirms_it_to_its_writer() {
-        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
+        let (mut fixture, mut store) = (Fixture::new(), CopyStore::default());
         for (holder, number) in [(2, 1), (2, 2), (3, 3)] {
             store.on_holds(
-                &mut bench.ctx(),
+                &mut fixture.ctx(),
                 Incarnation(holder),
                 vec![(n2_copy(), serial(number))],
             );
         }
-        assert_eq!(bench.sent(), [(2, SharedMessage::Wants(n2_copy()))]);
+        assert_eq!(fixture.sent(), [(2, SharedMessage::Wants(n2_copy()))]);
         let holds = |number| (2, SharedMessage::Holds(vec![(n2_copy(), serial(number))]));
-        arrives(&mut store, &mut bench, 2);
-        assert_eq!(bench.sent(), [holds(2), (3, SharedMessage::Wants(n2_copy()))]);
-        arrives(&mut store, &mut bench, 3);
-        arrives(&mut store, &mut bench, 1);
-        assert_eq!(bench.sent(), [holds(3)]);
+        deliver(&mut store, &mut fixture, 2);
+        assert_eq!(fixture.sent(), [holds(2), (3, SharedMessage::Wants(n2_copy()))]);
+        deliver(&mut store, &mut fixture, 3);
+        deliver(&mut store, &mut fixture, 1);
+        assert_eq!(fixture.sent(), [holds(3)]);
     }
 
     #[test]
     fn a_member_asks_again_if_no_copy_comes() {
-        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
+        let (mut fixture, mut store) = (Fixture::new(), CopyStore::default());
         for _ in 0..2 {
-            store.on_holds(&mut bench.ctx(), Incarnation(2), vec![(n2_copy(), serial(1))]);
-            assert_eq!(bench.sent().len(), 1);
-            bench.now = bench.now.plus_ms(COPY_RETRY_MS);
-            store.look(&mut bench.ctx());
+            store.on_holds(&mut fixture.ctx(), Incarnation(2), vec![(n2_copy(), serial(1))]);
+            assert_eq!(fixture.sent().len(), 1);
+            fixture.now = fixture.now.plus_ms(COPY_RETRY_MS);
+            store.poll(&mut fixture.ctx());
         }
     }
 
     #[test]
     fn a_copy_is_passed_on_with_its_age_until_its_member_is_removed() {
-        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
-        bench.connected.remove(&Incarnation(2));
-        arrives(&mut store, &mut bench, 1);
-        bench.now = bench.now.plus_ms(100);
-        store.on_wants(&mut bench.ctx(), Incarnation(3), n2_copy());
+        let (mut fixture, mut store) = (Fixture::new(), CopyStore::default());
+        fixture.connected.remove(&Incarnation(2));
+        deliver(&mut store, &mut fixture, 1);
+        fixture.now = fixture.now.plus_ms(100);
+        store.on_wants(&mut fixture.ctx(), Incarnation(3), n2_copy());
         let copy =
             SharedMessage::Copy { name: n2_copy(), serial: serial(1), age_ms: 600, bytes: vec![7] };
-        assert_eq!(bench.sent(), [(3, copy)]);
-        bench.state.members = bench.state.members.iter().take(1).cloned().collect();
-        bench.now = bench.now.plus_ms(super::COPY_ORPHAN_MS);
-        store.look(&mut bench.ctx());
-        arrives(&mut store, &mut bench, 2);
+        assert_eq!(fixture.sent(), [(3, copy)]);
+        fixture.state.members = fixture.state.members.iter().take(1).cloned().collect();
+        fixture.now = fixture.now.plus_ms(super::COPY_ORPHAN_MS);
+        store.poll(&mut fixture.ctx());
+        deliver(&mut store, &mut fixture, 2);
         assert!(store.published().is_empty());
     }
 
     #[test]
     fn the_copy_of_a_replaced_member_belongs_to_its_successor() {
-        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
-        arrives(&mut store, &mut bench, 1);
-        let mut members = bench.state.members.to_vec();
+        let (mut fixture, mut store) = (Fixture::new(), CopyStore::default());
+        deliver(&mut store, &mut fixture, 1);
+        let mut members = fixture.state.members.to_vec();
         let mut successor = members.remove(1);
-        bench.state.members.clone_from(&members);
-        store.look(&mut bench.ctx());
+        fixture.state.members.clone_from(&members);
+        store.poll(&mut fixture.ctx());
         successor.incarnation = Incarnation(9);
-        bench.state.members.push(successor);
-        store.look(&mut bench.ctx());
+        fixture.state.members.push(successor);
+        store.poll(&mut fixture.ctx());
         assert!(store.published().keys().eq([&(Incarnation(9), n2_copy().1)]));
     }
 
     #[test]
     fn a_push_beyond_a_limit_or_before_the_upgrade_changes_nothing() {
-        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
-        let mut push = |bench: &mut Bench, application: usize, bytes| {
+        let (mut fixture, mut store) = (Fixture::new(), CopyStore::default());
+        let mut push = |fixture: &mut Fixture, application: usize, bytes| {
             store.push(
-                &mut bench.ctx(),
+                &mut fixture.ctx(),
                 ReplyTo(1),
                 application.to_string().into(),
                 vec![0; bytes],
             );
-            bench.answers().concat()
+            fixture.answers().concat()
         };
-        assert_eq!(push(&mut bench, 0, COPIES_BYTES_MAX), "shared");
-        assert_eq!(push(&mut bench, 1, 1), "ResourceDenied");
-        assert!((0..COPIES_MAX).all(|application| push(&mut bench, application, 1) == "shared"));
-        assert_eq!(push(&mut bench, COPIES_MAX, 1), "ResourceDenied");
-        bench.state.members.clear();
-        assert_eq!(push(&mut bench, 0, 2), "not-ready");
+        assert_eq!(push(&mut fixture, 0, COPIES_BYTES_MAX), "shared");
+        assert_eq!(push(&mut fixture, 1, 1), "ResourceDenied");
+        assert!((0..COPIES_MAX).all(|application| push(&mut fixture, application, 1) == "shared"));
+        assert_eq!(push(&mut fixture, COPIES_MAX, 1), "ResourceDenied");
+        fixture.state.members.clear();
+        assert_eq!(push(&mut fixture, 0, 2), "not-ready");
         assert_eq!(store.published().values().map(|it| it.bytes.len()).sum::<usize>(), COPIES_MAX);
     }
 }

@@ -9,21 +9,21 @@ use std::sync::Arc;
 
 /// The applications at one moment. A copy is cheap.
 #[derive(Debug, Clone, Default)]
-pub(in crate::agent) struct KnownDevices {
+pub(in crate::agent) struct ApplicationReports {
     /// This member, once it has stated its applications.
-    pub(super) member: Option<Incarnation>,
+    pub(super) own_member: Option<Incarnation>,
     pub(super) own: Arc<Vec<ApplicationReport>>,
     pub(super) others: Arc<BTreeMap<Incarnation, Vec<ApplicationReport>>>,
 }
 
-impl KnownDevices {
+impl ApplicationReports {
     /// Returns the applications of the other members, each with the name of its member.
     pub(in crate::agent) fn remote_reports(
         &self,
         state: &State,
     ) -> Vec<(String, ApplicationReport)> {
-        let named = self.others.iter().filter_map(|(it, all)| Some((state.member(*it)?, all)));
-        named
+        let members = self.others.iter().filter_map(|(it, all)| Some((state.member(*it)?, all)));
+        members
             .flat_map(|(member, all)| all.iter().map(|it| (member.name.to_string(), it.clone())))
             .collect()
     }
@@ -51,12 +51,12 @@ impl KnownDevices {
     }
 
     /// Returns whether a required application of a member has just begun or ceased to have trouble.
-    pub(in crate::agent) fn is_unsettled(&self, member: Incarnation) -> bool {
+    pub(in crate::agent) fn is_fitness_changing(&self, member: Incarnation) -> bool {
         self.for_member(member).any(|it| it.fitness == Fitness::Unfit)
     }
 
-    pub(in crate::agent) fn has_trouble(&self, member: Incarnation) -> bool {
-        self.is_unsettled(member) || self.stuck(member).next().is_some()
+    pub(in crate::agent) fn has_failure(&self, member: Incarnation) -> bool {
+        self.is_fitness_changing(member) || self.stuck(member).next().is_some()
     }
 
     pub(in crate::agent) fn unapplied(&self, member: Incarnation) -> DeviceBacklog {
@@ -80,7 +80,7 @@ impl KnownDevices {
         &self,
         member: Incarnation,
     ) -> impl Iterator<Item = &ApplicationReport> {
-        let own = (self.member == Some(member)).then_some(&*self.own);
+        let own = (self.own_member == Some(member)).then_some(&*self.own);
         own.or_else(|| self.others.get(&member)).into_iter().flatten()
     }
 }

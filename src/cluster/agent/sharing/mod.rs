@@ -14,7 +14,7 @@ mod reports;
 mod testing;
 mod waits;
 
-pub(in crate::agent) use self::devices::KnownDevices;
+pub(in crate::agent) use self::devices::ApplicationReports;
 pub(in crate::agent) use self::reports::KnownReports;
 
 pub(crate) use self::copies::KeptCopy;
@@ -25,7 +25,7 @@ use crate::agent::effects::{Effects, ToPeer};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::sharing::copies::CopyStore;
 use crate::agent::sharing::relay::Relay;
-use crate::agent::sharing::reports::ReportExchange;
+use crate::agent::sharing::reports::HealthReports;
 use crate::agent::sharing::waits::WaitWatch;
 use crate::limits::SHARING_LOOK_MS;
 use crate::raft::ConfState;
@@ -47,10 +47,10 @@ use std::sync::Arc;
 /// The mechanisms with which members share things outside the log.
 #[derive(Debug, Default)]
 pub(in crate::agent) struct Sharing {
-    look_at: Timestamp,
-    repeated_at: Timestamp,
+    next_poll_at: Timestamp,
+    resent_at: Timestamp,
     waits: WaitWatch,
-    reports: ReportExchange,
+    reports: HealthReports,
     relay: Relay,
     copies: CopyStore,
 }
@@ -65,7 +65,7 @@ pub enum ShareRequest {
     /// The answer is `Relayed`, as soon as another member has a request for this one.
     NextRequest,
     /// The reply to a request from `Relayed`. The answer is `Ok`.
-    Reply(Asker, RelayedReply),
+    Reply(RelayOrigin, RelayedReply),
     /// This is the whole replicated state of the application with this name. The answer is `Pushed` or `Errors`.
     Push(SmolStr, #[serde(with = "serde_bytes")] Vec<u8>),
     /// The answer is `Ok` when a majority holds the version from `Pushed`, or else `Errors`.
@@ -85,14 +85,14 @@ pub enum ShareRequest {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ShareAnswer {
     Replied { bytes: Vec<u8>, is_error: bool },
-    Relayed(Asker, Box<RelayedRequest>),
+    Relayed(RelayOrigin, Box<RelayedRequest>),
     Pushed(Serial),
     Orphan(CopyName, Serial, Arc<Vec<u8>>),
 }
 
 /// The member that has relayed a request, and the serial of the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Asker(Incarnation, Serial);
+pub struct RelayOrigin(Incarnation, Serial);
 
 /// An event for `Sharing`.
 pub(in crate::agent) enum ShareEvent {
@@ -112,7 +112,7 @@ struct ShareContext<'a> {
     /// The least memory that a member has for the encoded state.
     capacity: usize,
     /// True if it is time to repeat what a member may have missed.
-    repeats: bool,
+    should_resend: bool,
     conf: &'a ConfState,
     state: &'a State,
     connected: &'a BTreeSet<Incarnation>,
@@ -182,7 +182,12 @@ impl Sharing {
         self.copies.published()
     }
 
-    fn request(&mut self, ctx: &mut ShareContext<'_>, reply: ReplyTo, request: ShareRequest) {
+    fn handle_request(
+        &mut self,
+        ctx: &mut ShareContext<'_>,
+        reply: ReplyTo,
+        request: ShareRequest,
+    ) {
         match request {
             ShareRequest::Report(alarms) => {
                 self.reports.set_alarms(ctx, alarms);
@@ -199,14 +204,16 @@ impl Sharing {
             ShareRequest::Push(name, bytes) => self.copies.push(ctx, reply, name, bytes),
             ShareRequest::Confirm(name, serial) => self.copies.confirm(ctx, reply, name, serial),
             ShareRequest::FindOrphan { member, application } => {
-                match self.copies.orphan(ctx, &member, application) {
+                match self.copies.find_orphan(ctx, &member, application) {
                     Ok(orphan) => ctx.answer(reply, Answer::Shared(orphan)),
                     Err(error) => ctx.refuse(reply, error),
                 }
             }
-            ShareRequest::Adopted(name, serial) => self.copies.adopted(ctx, reply, name, serial),
+            ShareRequest::Adopted(name, serial) => {
+                self.copies.mark_adopted(ctx, reply, name, serial)
+            }
             ShareRequest::NextRequest => self.relay.take_next(ctx, reply),
-            ShareRequest::Reply(Asker(to, serial), message) => {
+            ShareRequest::Reply(RelayOrigin(to, serial), message) => {
                 ctx.send(to, SharedMessage::Reply(serial, message));
                 ctx.answer(reply, Answer::Ok);
             }
@@ -226,9 +233,9 @@ impl Sharing {
                 self.reports.on_applications(ctx, from, serial, applications);
             }
             SharedMessage::Request(serial, it) => {
-                self.relay.on_request(ctx, Asker(from, serial), it)
+                self.relay.on_request(ctx, RelayOrigin(from, serial), it)
             }
-            SharedMessage::Reply(serial, it) => self.relay.replied(ctx, from, serial, it),
+            SharedMessage::Reply(serial, it) => self.relay.on_reply(ctx, from, serial, it),
             SharedMessage::Holds(all) => self.copies.on_holds(ctx, from, all),
             SharedMessage::Wants(name) => self.copies.on_wants(ctx, from, name),
             SharedMessage::Copy { name, serial, age_ms, bytes } => {
@@ -238,30 +245,30 @@ impl Sharing {
         }
     }
 
-    fn link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
-        self.reports.link_changed(ctx, member);
-        self.relay.link_changed(ctx, member);
-        self.copies.link_changed(ctx, member);
+    fn on_link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
+        self.reports.on_link_changed(ctx, member);
+        self.relay.on_link_changed(ctx, member);
+        self.copies.on_link_changed(ctx, member);
     }
 
     /// Does the regular work. `waits` are the present waits of commits, each with the number of what it waits for.
-    fn look(&mut self, ctx: &mut ShareContext<'_>, waits: BTreeSet<(CommitWait, u64)>) {
-        self.look_at = ctx.now.plus_ms(SHARING_LOOK_MS);
-        if ctx.repeats {
-            self.repeated_at = ctx.now;
+    fn poll(&mut self, ctx: &mut ShareContext<'_>, waits: BTreeSet<(CommitWait, u64)>) {
+        self.next_poll_at = ctx.now.plus_ms(SHARING_LOOK_MS);
+        if ctx.should_resend {
+            self.resent_at = ctx.now;
         }
 
-        self.reports.look(ctx, self.waits.lasting(waits));
-        self.relay.look(ctx);
-        self.copies.look(ctx);
+        self.reports.poll(ctx, self.waits.keep_persistent(waits));
+        self.relay.poll(ctx);
+        self.copies.poll(ctx);
     }
 }
 
 impl Agent {
     /// Passes an event to `Sharing`, with the parts of the agent that it needs.
-    pub(super) fn share(&mut self, event: ShareEvent) {
+    pub(super) fn handle_share_event(&mut self, event: ShareEvent) {
         let is_tick = matches!(event, ShareEvent::Tick);
-        if is_tick && self.ctx.now.monotonic < self.sharing.look_at {
+        if is_tick && self.ctx.now.monotonic < self.sharing.next_poll_at {
             return;
         }
         if matches!(event, ShareEvent::Request(_, ShareRequest::Retried)) {
@@ -274,14 +281,14 @@ impl Agent {
             ShareEvent::Message(_, message) => message.is_report(),
             ShareEvent::LinkChanged(_) | ShareEvent::Tick => true,
         };
-        let waits = if is_tick { waits::present(self) } else { BTreeSet::new() };
+        let waits = if is_tick { waits::current_waits(self) } else { BTreeSet::new() };
         let ctx = &mut ShareContext {
             now: self.ctx.now.monotonic,
             own: self.ctx.parameters.incarnation,
             boot: self.ctx.parameters.boot.counter,
             capacity: smallest_state_capacity(&self.ctx),
-            is_alone: self.ctx.peers.alone,
-            repeats: self.ctx.peers.may_repeat(&self.ctx.core, self.sharing.repeated_at),
+            is_alone: self.ctx.peers.is_alone,
+            should_resend: self.ctx.peers.may_repeat(&self.ctx.core, self.sharing.resent_at),
             conf: &self.ctx.node.conf_state(),
             state: &self.ctx.core.state,
             connected: self.ctx.peers.connected(),
@@ -290,16 +297,16 @@ impl Agent {
             view_is_stale: &mut self.ctx.core.view_is_stale,
         };
         match event {
-            ShareEvent::Request(reply, request) => self.sharing.request(ctx, reply, request),
+            ShareEvent::Request(reply, request) => self.sharing.handle_request(ctx, reply, request),
             ShareEvent::Message(from, message) => self.sharing.on_message(ctx, from, message),
-            ShareEvent::LinkChanged(member) => self.sharing.link_changed(ctx, member),
-            ShareEvent::Tick => self.sharing.look(ctx, waits),
+            ShareEvent::LinkChanged(member) => self.sharing.on_link_changed(ctx, member),
+            ShareEvent::Tick => self.sharing.poll(ctx, waits),
         }
 
         if may_change_reports {
             let peers = &mut self.ctx.peers;
-            peers.devices = self.sharing.reports.devices();
-            peers.leader_failures.look(&self.ctx.core, &peers.devices);
+            peers.applications = self.sharing.reports.applications();
+            peers.leader_failures.update(&self.ctx.core, &peers.applications);
         }
     }
 }

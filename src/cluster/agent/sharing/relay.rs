@@ -1,6 +1,6 @@
 //! Passes the request of a client to another member, at most once, and brings the reply back (PROTOCOL E2).
 
-use super::{Asker, ShareAnswer, ShareContext, denied, outcome_unknown};
+use super::{RelayOrigin, ShareAnswer, ShareContext, denied, outcome_unknown};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::limits::{RELAY_MS, RELAYS_MAX};
 use crate::replication::shared::{RelayedReply, RelayedRequest, Serial, SharedMessage};
@@ -14,16 +14,16 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The requests that this member has relayed, and those that it has got from others.
 ///
-/// Invariant: `arrived` is empty while there is a `taker`.
+/// Invariant: `arrived` is empty while there is a `waiting_receiver`.
 #[derive(Debug, Default)]
 pub(super) struct Relay {
-    last: Serial,
+    last_serial: Serial,
     open: BTreeMap<Serial, OpenRelay>,
     /// The serial of the last request of each member. A request that does not exceed it is dropped.
     newest: BTreeMap<Incarnation, Serial>,
-    arrived: VecDeque<(Asker, RelayedRequest)>,
+    arrived: VecDeque<(RelayOrigin, RelayedRequest)>,
     /// The receiver of the next request that arrives.
-    taker: Option<ReplyTo>,
+    waiting_receiver: Option<ReplyTo>,
 }
 
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Relay {
             Ok(to) => to,
             Err(error) => return ctx.refuse(reply, error),
         };
-        let (serial, until) = (self.last.advance(ctx.boot), ctx.now.plus_ms(RELAY_MS));
+        let (serial, until) = (self.last_serial.advance(ctx.boot), ctx.now.plus_ms(RELAY_MS));
         let open = OpenRelay { reply, to, name: name.into(), is_read: request.is_read, until };
         self.open.insert(serial, open);
         ctx.send(to, SharedMessage::Request(serial, request));
@@ -71,7 +71,7 @@ impl Relay {
         Ok(member.incarnation)
     }
 
-    pub(super) fn replied(
+    pub(super) fn on_reply(
         &mut self,
         ctx: &mut ShareContext<'_>,
         from: Incarnation,
@@ -99,10 +99,10 @@ impl Relay {
     pub(super) fn on_request(
         &mut self,
         ctx: &mut ShareContext<'_>,
-        asker: Asker,
+        origin: RelayOrigin,
         it: RelayedRequest,
     ) {
-        let Asker(from, serial) = asker;
+        let RelayOrigin(from, serial) = origin;
         let newest = self.newest.entry(from).or_default();
         if serial <= *newest && ctx.rules.hold(Rule::RelayedOnce) {
             return;
@@ -111,43 +111,43 @@ impl Relay {
         if self.arrived.len() >= RELAYS_MAX {
             return ctx.send(from, SharedMessage::Reply(serial, RelayedReply::Busy));
         }
-        self.arrived.push_back((asker, it));
-        if let Some(taker) = self.taker.take() {
-            self.take_next(ctx, taker);
+        self.arrived.push_back((origin, it));
+        if let Some(waiting_receiver) = self.waiting_receiver.take() {
+            self.take_next(ctx, waiting_receiver);
         }
     }
 
     /// Answers with the next request of another member, now or when it arrives.
     pub(super) fn take_next(&mut self, ctx: &mut ShareContext<'_>, reply: ReplyTo) {
         match self.arrived.pop_front() {
-            Some((asker, it)) => {
-                ctx.answer(reply, Answer::Shared(ShareAnswer::Relayed(asker, Box::new(it))));
+            Some((origin, it)) => {
+                ctx.answer(reply, Answer::Shared(ShareAnswer::Relayed(origin, Box::new(it))));
             }
-            None => self.taker = Some(reply),
+            None => self.waiting_receiver = Some(reply),
         }
     }
 
     /// Ends the waits for a member, because its request or its reply may have been lost.
-    pub(super) fn link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
-        self.give_up(ctx, "has lost its connection to this member", |it| it.to == member);
+    pub(super) fn on_link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
+        self.fail_matching(ctx, "has lost its connection to this member", |it| it.to == member);
     }
 
     /// Ends the waits that have lasted too long, and forgets the members that were removed.
-    pub(super) fn look(&mut self, ctx: &mut ShareContext<'_>) {
+    pub(super) fn poll(&mut self, ctx: &mut ShareContext<'_>) {
         let (now, state) = (ctx.now, ctx.state);
-        self.give_up(ctx, "has not answered in time", |it| it.until <= now);
-        self.give_up(ctx, "was removed", |it| state.member(it.to).is_none());
+        self.fail_matching(ctx, "has not answered in time", |it| it.until <= now);
+        self.fail_matching(ctx, "was removed", |it| state.member(it.to).is_none());
         self.newest.retain(|it, _| !ctx.was_removed(*it));
     }
 
-    fn give_up(
+    fn fail_matching(
         &mut self,
         ctx: &mut ShareContext<'_>,
         why: &str,
-        is_it: impl Fn(&OpenRelay) -> bool,
+        is_match: impl Fn(&OpenRelay) -> bool,
     ) {
         let (ended, open) =
-            std::mem::take(&mut self.open).into_iter().partition(|(_, it)| is_it(it));
+            std::mem::take(&mut self.open).into_iter().partition(|(_, it)| is_match(it));
         self.open = open;
         for OpenRelay { reply, name, is_read, .. } in ended.into_values() {
             let error = if is_read {
@@ -162,13 +162,15 @@ impl Relay {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::Bench;
-    use super::{Asker, Incarnation, RELAY_MS, RELAYS_MAX, Relay, RelayedReply, RelayedRequest};
+    use super::super::testing::Fixture;
+    use super::{
+        Incarnation, RELAY_MS, RELAYS_MAX, Relay, RelayOrigin, RelayedReply, RelayedRequest,
+    };
     use super::{ReplyTo, Serial, SharedMessage};
 
-    fn send_request(relay: &mut Relay, bench: &mut Bench, name: &str, is_read: bool) {
+    fn send_request(relay: &mut Relay, fixture: &mut Fixture, name: &str, is_read: bool) {
         let request = RelayedRequest { is_read, ..RelayedRequest::default() };
-        relay.send_request(&mut bench.ctx(), ReplyTo(1), name, request);
+        relay.send_request(&mut fixture.ctx(), ReplyTo(1), name, request);
     }
 
     fn serial(number: usize) -> Serial {
@@ -177,50 +179,50 @@ mod tests {
 
     #[test]
     fn a_request_that_is_refused_is_not_sent() {
-        let (mut bench, mut relay) = (Bench::new(), Relay::default());
-        (0..RELAYS_MAX).for_each(|_| send_request(&mut relay, &mut bench, "n2", false));
-        assert_eq!(bench.sent().len(), RELAYS_MAX);
-        bench.connected.remove(&Incarnation(3));
+        let (mut fixture, mut relay) = (Fixture::new(), Relay::default());
+        (0..RELAYS_MAX).for_each(|_| send_request(&mut relay, &mut fixture, "n2", false));
+        assert_eq!(fixture.sent().len(), RELAYS_MAX);
+        fixture.connected.remove(&Incarnation(3));
         ["n2", "n3", "n4"]
             .into_iter()
-            .for_each(|name| send_request(&mut relay, &mut bench, name, false));
-        bench.state.members.clear();
-        send_request(&mut relay, &mut bench, "n2", false);
+            .for_each(|name| send_request(&mut relay, &mut fixture, name, false));
+        fixture.state.members.clear();
+        send_request(&mut relay, &mut fixture, "n2", false);
         assert_eq!(
-            bench.answers(),
+            fixture.answers(),
             ["queue-full", "member-unreachable", "InvalidValue", "not-ready"]
         );
-        assert_eq!(bench.sent(), []);
+        assert_eq!(fixture.sent(), []);
     }
 
     #[test]
     fn an_operation_without_a_reply_has_an_unknown_outcome_and_is_not_repeated() {
-        let (mut bench, mut relay) = (Bench::new(), Relay::default());
+        let (mut fixture, mut relay) = (Fixture::new(), Relay::default());
         for (name, is_read) in [("n2", false), ("n2", true), ("n3", false)] {
-            send_request(&mut relay, &mut bench, name, is_read);
+            send_request(&mut relay, &mut fixture, name, is_read);
         }
-        assert_eq!(bench.sent().len(), 3);
-        relay.link_changed(&mut bench.ctx(), Incarnation(2));
-        assert_eq!(bench.answers(), ["outcome-unknown", "member-unreachable"]);
-        relay.replied(&mut bench.ctx(), Incarnation(2), serial(3), RelayedReply::Busy);
-        relay.look(&mut bench.ctx());
-        assert!(bench.answers().is_empty(), "only the member that was asked can reply");
-        bench.now = bench.now.plus_ms(RELAY_MS);
-        relay.look(&mut bench.ctx());
-        assert_eq!(bench.answers(), ["outcome-unknown"]);
-        assert_eq!(bench.sent(), []);
+        assert_eq!(fixture.sent().len(), 3);
+        relay.on_link_changed(&mut fixture.ctx(), Incarnation(2));
+        assert_eq!(fixture.answers(), ["outcome-unknown", "member-unreachable"]);
+        relay.on_reply(&mut fixture.ctx(), Incarnation(2), serial(3), RelayedReply::Busy);
+        relay.poll(&mut fixture.ctx());
+        assert!(fixture.answers().is_empty(), "only the member that was asked can reply");
+        fixture.now = fixture.now.plus_ms(RELAY_MS);
+        relay.poll(&mut fixture.ctx());
+        assert_eq!(fixture.answers(), ["outcome-unknown"]);
+        assert_eq!(fixture.sent(), []);
     }
 
     #[test]
     fn a_request_is_taken_once_and_only_so_many_wait() {
-        let (mut bench, mut relay) = (Bench::new(), Relay::default());
-        relay.take_next(&mut bench.ctx(), ReplyTo(1));
+        let (mut fixture, mut relay) = (Fixture::new(), Relay::default());
+        relay.take_next(&mut fixture.ctx(), ReplyTo(1));
         for number in [1, 1].into_iter().chain(1..=RELAYS_MAX + 2) {
-            let asker = Asker(Incarnation(2), serial(number));
-            relay.on_request(&mut bench.ctx(), asker, RelayedRequest::default());
+            let origin = RelayOrigin(Incarnation(2), serial(number));
+            relay.on_request(&mut fixture.ctx(), origin, RelayedRequest::default());
         }
-        assert_eq!(bench.answers(), ["shared"]);
+        assert_eq!(fixture.answers(), ["shared"]);
         let busy = SharedMessage::Reply(serial(RELAYS_MAX + 2), RelayedReply::Busy);
-        assert_eq!(bench.sent(), [(2, busy)]);
+        assert_eq!(fixture.sent(), [(2, busy)]);
     }
 }

@@ -1,8 +1,8 @@
 //! Tells the other members the problems of this one, and keeps theirs (PROTOCOL E1).
 
 use super::ShareContext;
-use super::audience::Audience;
-use super::devices::KnownDevices;
+use super::audience::Recipients;
+use super::devices::ApplicationReports;
 use crate::replication::shared::{Serial, SharedMessage};
 use crate::replication::state::State;
 use crate::rules::Rule;
@@ -14,12 +14,12 @@ use std::sync::Arc;
 
 /// The report of this member, and those of the connected ones.
 #[derive(Debug, Default)]
-pub(super) struct ReportExchange {
+pub(super) struct HealthReports {
     known: KnownReports,
-    devices: KnownDevices,
+    applications: ApplicationReports,
     /// The serial of the own report. `None` until this node has stated its alarms.
     serial: Option<Serial>,
-    audience: Audience,
+    recipients: Recipients,
 }
 
 /// The reports at one moment. A copy is cheap.
@@ -29,13 +29,13 @@ pub(in crate::agent) struct KnownReports {
     others: Arc<BTreeMap<Incarnation, (Serial, MemberReport)>>,
 }
 
-impl ReportExchange {
+impl HealthReports {
     pub(super) fn known(&self) -> KnownReports {
         self.known.clone()
     }
 
-    pub(super) fn devices(&self) -> KnownDevices {
-        self.devices.clone()
+    pub(super) fn applications(&self) -> ApplicationReports {
+        self.applications.clone()
     }
 
     pub(super) fn set_alarms(&mut self, ctx: &mut ShareContext<'_>, alarms: Vec<ReportedAlarm>) {
@@ -48,14 +48,14 @@ impl ReportExchange {
         ctx: &mut ShareContext<'_>,
         applications: Vec<ApplicationReport>,
     ) {
-        self.devices.member = Some(ctx.own);
-        self.devices.own = Arc::new(applications);
+        self.applications.own_member = Some(ctx.own);
+        self.applications.own = Arc::new(applications);
         self.send_changed(ctx);
     }
 
     fn send_changed(&mut self, ctx: &mut ShareContext<'_>) {
         self.serial.get_or_insert_default().advance(ctx.boot);
-        self.audience.forget_all();
+        self.recipients.forget_all();
         self.send_report(ctx);
     }
 
@@ -82,28 +82,28 @@ impl ReportExchange {
         applications: Vec<ApplicationReport>,
     ) {
         let is_newest = self.known.others.get(&from).is_some_and(|(known, _)| *known == serial);
-        if is_newest && self.devices.others.get(&from) != Some(&applications) {
-            Arc::make_mut(&mut self.devices.others).insert(from, applications);
+        if is_newest && self.applications.others.get(&from) != Some(&applications) {
+            Arc::make_mut(&mut self.applications.others).insert(from, applications);
             *ctx.view_is_stale = true;
         }
     }
 
-    pub(super) fn link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
-        self.audience.forget(member);
+    pub(super) fn on_link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
+        self.recipients.forget(member);
         self.forget_absent(ctx);
         self.send_report(ctx);
     }
 
     /// Sets the waits that this member knows of, and repeats its report to one member.
-    pub(super) fn look(&mut self, ctx: &mut ShareContext<'_>, waits: Vec<CommitWait>) {
+    pub(super) fn poll(&mut self, ctx: &mut ShareContext<'_>, waits: Vec<CommitWait>) {
         if self.known.own.waits != waits {
             Arc::make_mut(&mut self.known.own).waits = waits;
             self.serial = self.serial.map(|mut serial| serial.advance(ctx.boot));
-            self.audience.forget_all();
+            self.recipients.forget_all();
             *ctx.view_is_stale = true;
         }
-        if ctx.repeats && ctx.rules.hold(Rule::ReportsAgain) {
-            self.audience.repeat();
+        if ctx.should_resend && ctx.rules.hold(Rule::ReportsAgain) {
+            self.recipients.resend_to_next();
         }
         self.forget_absent(ctx);
         self.send_report(ctx);
@@ -113,16 +113,16 @@ impl ReportExchange {
     fn forget_absent(&mut self, ctx: &mut ShareContext<'_>) {
         if !self.known.others.keys().all(|it| ctx.connected.contains(it)) {
             Arc::make_mut(&mut self.known.others).retain(|it, _| ctx.connected.contains(it));
-            Arc::make_mut(&mut self.devices.others).retain(|it, _| ctx.connected.contains(it));
+            Arc::make_mut(&mut self.applications.others).retain(|it, _| ctx.connected.contains(it));
             *ctx.view_is_stale = true;
         }
     }
 
     fn send_report(&mut self, ctx: &mut ShareContext<'_>) {
         let Some(serial) = self.serial.filter(|_| ctx.has_data()) else { return };
-        for to in self.audience.take_untold(ctx.connected) {
+        for to in self.recipients.take_unsent(ctx.connected) {
             let report = MemberReport::clone(&self.known.own);
-            let applications = self.devices.own.to_vec();
+            let applications = self.applications.own.to_vec();
             ctx.send(to, SharedMessage::HealthReport(serial, report, applications));
         }
     }
@@ -131,8 +131,9 @@ impl ReportExchange {
 impl KnownReports {
     /// Returns the alarms of the other members, each with the name of its member.
     pub(in crate::agent) fn alarms(&self, state: &State) -> Vec<(String, ReportedAlarm)> {
-        let named = self.others.iter().filter_map(|(it, (_, own))| Some((state.member(*it)?, own)));
-        named
+        let members =
+            self.others.iter().filter_map(|(it, (_, own))| Some((state.member(*it)?, own)));
+        members
             .flat_map(|(member, report)| {
                 report.alarms.iter().map(|alarm| (member.name.to_string(), alarm.clone()))
             })
@@ -163,8 +164,8 @@ impl KnownReports {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::Bench;
-    use super::{CommitWait, Incarnation, MemberReport, ReportExchange, ReportedAlarm, Serial};
+    use super::super::testing::Fixture;
+    use super::{CommitWait, HealthReports, Incarnation, MemberReport, ReportedAlarm, Serial};
     use quorate_model::base::report::AwaitedStep;
 
     fn report(id: &str) -> MemberReport {
@@ -174,46 +175,46 @@ mod tests {
 
     #[test]
     fn the_newest_report_of_a_member_counts_while_it_is_connected() {
-        let (mut bench, mut exchange) = (Bench::new(), ReportExchange::default());
+        let (mut fixture, mut exchange) = (Fixture::new(), HealthReports::default());
         for (boot, number, id, expected) in [(1, 5, "a", "a"), (1, 4, "b", "a"), (2, 1, "c", "c")] {
             exchange.on_report(
-                &mut bench.ctx(),
+                &mut fixture.ctx(),
                 Incarnation(2),
                 Serial { boot, number },
                 report(id),
             );
-            let alarms = exchange.known().alarms(&bench.state);
+            let alarms = exchange.known().alarms(&fixture.state);
             assert_eq!(alarms, [("n2".to_owned(), report(expected).alarms.remove(0))]);
         }
-        bench.connected.remove(&Incarnation(2));
-        exchange.link_changed(&mut bench.ctx(), Incarnation(2));
-        assert_eq!(exchange.known().alarms(&bench.state), []);
+        fixture.connected.remove(&Incarnation(2));
+        exchange.on_link_changed(&mut fixture.ctx(), Incarnation(2));
+        assert_eq!(exchange.known().alarms(&fixture.state), []);
     }
 
     #[test]
     fn a_change_is_told_to_all_and_repeated_to_one_but_not_before_the_join_is_complete() {
-        let (mut bench, mut exchange) = (Bench::new(), ReportExchange::default());
-        exchange.look(&mut bench.ctx(), Vec::new());
-        exchange.set_alarms(&mut bench.ctx(), report("a").alarms);
-        assert_eq!(bench.sent().len(), 2);
-        exchange.look(&mut bench.ctx(), Vec::new());
-        assert_eq!(bench.sent().len(), 1);
-        bench.state.members.clear();
-        exchange.set_alarms(&mut bench.ctx(), Vec::new());
-        assert_eq!(bench.sent(), []);
+        let (mut fixture, mut exchange) = (Fixture::new(), HealthReports::default());
+        exchange.poll(&mut fixture.ctx(), Vec::new());
+        exchange.set_alarms(&mut fixture.ctx(), report("a").alarms);
+        assert_eq!(fixture.sent().len(), 2);
+        exchange.poll(&mut fixture.ctx(), Vec::new());
+        assert_eq!(fixture.sent().len(), 1);
+        fixture.state.members.clear();
+        exchange.set_alarms(&mut fixture.ctx(), Vec::new());
+        assert_eq!(fixture.sent(), []);
     }
 
     #[test]
     fn the_wait_that_names_an_application_is_shown() {
-        let (mut bench, mut exchange) = (Bench::new(), ReportExchange::default());
+        let (mut fixture, mut exchange) = (Fixture::new(), HealthReports::default());
         let wait = |application: Option<&str>| CommitWait {
             member: "n2".to_owned(),
             step: AwaitedStep::Verdict,
             application: application.map(str::to_owned),
         };
-        exchange.look(&mut bench.ctx(), vec![wait(None)]);
+        exchange.poll(&mut fixture.ctx(), vec![wait(None)]);
         let named = MemberReport { alarms: Vec::new(), waits: vec![wait(Some("routes"))] };
-        exchange.on_report(&mut bench.ctx(), Incarnation(2), Serial::default(), named);
+        exchange.on_report(&mut fixture.ctx(), Incarnation(2), Serial::default(), named);
         assert_eq!(exchange.known().waits(), [wait(Some("routes"))]);
     }
 }

@@ -13,7 +13,7 @@ use quorate_model::base::time::Timestamp;
 use quorate_model::yang::tree::{Seed, Tree};
 use std::collections::BTreeSet;
 
-pub(super) struct Bench {
+pub(super) struct Fixture {
     pub(super) now: Timestamp,
     pub(super) conf: ConfState,
     pub(super) state: State,
@@ -22,7 +22,7 @@ pub(super) struct Bench {
     view_is_stale: bool,
 }
 
-impl Bench {
+impl Fixture {
     pub(super) fn new() -> Self {
         let mut state = State::new(Tree::empty(Seed(1)));
         let member = |id| Member::joining(Incarnation(id), &format!("n{id}"), "");
@@ -44,7 +44,7 @@ impl Bench {
             now: self.now,
             own: Incarnation(1),
             boot: 1,
-            repeats: true,
+            should_resend: true,
             is_alone: false,
             capacity: usize::MAX,
             conf: &self.conf,

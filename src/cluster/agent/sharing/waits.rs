@@ -12,16 +12,19 @@ pub(super) struct WaitWatch(BTreeSet<(CommitWait, u64)>);
 impl WaitWatch {
     /// Returns those of the present waits that were there at the last look. Under load there is always some
     /// wait, but not for the same vote or entry.
-    pub(super) fn lasting(&mut self, present: BTreeSet<(CommitWait, u64)>) -> Vec<CommitWait> {
-        let before = std::mem::replace(&mut self.0, present);
-        let mut lasting: Vec<_> = self.0.intersection(&before).map(|it| it.0.clone()).collect();
-        lasting.dedup();
-        lasting
+    pub(super) fn keep_persistent(
+        &mut self,
+        current: BTreeSet<(CommitWait, u64)>,
+    ) -> Vec<CommitWait> {
+        let before = std::mem::replace(&mut self.0, current);
+        let mut persistent: Vec<_> = self.0.intersection(&before).map(|it| it.0.clone()).collect();
+        persistent.dedup();
+        persistent
     }
 }
 
 /// Returns the waits for the applications of this member, and on the leader those for all members.
-pub(super) fn present(agent: &Agent) -> BTreeSet<(CommitWait, u64)> {
+pub(super) fn current_waits(agent: &Agent) -> BTreeSet<(CommitWait, u64)> {
     let wait = |member: Incarnation, step| CommitWait {
         member: agent.ctx.state.name_of(member).to_owned(),
         step,
@@ -47,7 +50,7 @@ pub(super) fn present(agent: &Agent) -> BTreeSet<(CommitWait, u64)> {
             all.extend(behind.map(|it| (wait(it, AwaitedStep::Store), committed.0)));
         }
         if let Some(ack) = agent.leader.first_unacknowledged() {
-            let behind = agent.ctx.peers.awaited_for(&agent.ctx.core, ack);
+            let behind = agent.ctx.peers.awaited_members(&agent.ctx.core, ack);
             all.extend(behind.map(|it| (wait(it, AwaitedStep::Apply), ack.index.0)));
         }
     }
@@ -64,8 +67,8 @@ mod tests {
         let wait = CommitWait { member: "n2".into(), step: AwaitedStep::Store, application: None };
         let mut watch = WaitWatch::default();
         for (entry, lasts) in [(Some(1), 0), (Some(2), 0), (Some(2), 1), (None, 0), (Some(2), 0)] {
-            let present = entry.map(|entry| (wait.clone(), entry)).into_iter().collect();
-            assert_eq!(watch.lasting(present).len(), lasts, "{entry:?}");
+            let current = entry.map(|entry| (wait.clone(), entry)).into_iter().collect();
+            assert_eq!(watch.keep_persistent(current).len(), lasts, "{entry:?}");
         }
     }
 }

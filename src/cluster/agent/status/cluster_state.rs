@@ -6,7 +6,7 @@ use crate::agent::context::Phase;
 use crate::agent::member::overload::Slowness;
 use crate::agent::peers::Peers;
 use crate::agent::peers::settings::SettingDifferences;
-use crate::agent::sharing::{KnownDevices, KnownReports};
+use crate::agent::sharing::{ApplicationReports, KnownReports};
 use crate::agent::surroundings::AgentContext;
 use crate::agent::{Agent, OwnValidators};
 use crate::limits::{EMPTY_MEMBER_MS, HISTORY_SHOWN_MAX, KEEPALIVE_MS};
@@ -72,14 +72,14 @@ impl Agent {
             offers: self.ctx.switchover.offers(&self.ctx.state),
             reports,
             copies: self.sharing.copies(),
-            own_data: self.member.own_data_state(&self.ctx),
-            before_unconfirmed: self.member.before_unconfirmed(&self.ctx),
+            own_data: self.member.local_data_state(&self.ctx),
+            before_unconfirmed: self.member.fallback_revision(&self.ctx),
             slowness: self.member.slowness(),
             running_bytes_max: self.ctx.memory_for_running(),
-            devices: self.ctx.peers.devices.clone(),
+            devices: self.ctx.peers.applications.clone(),
             helper_problem: self.ctx.peers.vip_problem(&self.ctx.core),
             held_addresses: self.ctx.peers.held_addresses(),
-            address_claim: self.member.claim(&self.ctx),
+            address_claim: self.member.address_claim(&self.ctx),
             keeps_data: parameters.keeps_data,
             pair: self.ctx.pair.pair_state(),
             locks: self.lock_states(),
@@ -99,11 +99,13 @@ impl Agent {
 fn node_phase(ctx: &AgentContext) -> NodePhase {
     let has_others = matches!(ctx.phase, Phase::Recovering | Phase::Ready);
     let has_others = has_others && !ctx.state.members.is_empty();
-    if has_others && ctx.leaderless_since.is_some() && ctx.peers.are_all_strangers() {
+    if has_others && ctx.leaderless_since.is_some() && ctx.peers.sees_only_unknown_members() {
         return NodePhase::Outdated;
     }
     match ctx.phase {
-        Phase::Recovering if ctx.state.members.is_empty() && !ctx.peers.alone => NodePhase::Joining,
+        Phase::Recovering if ctx.state.members.is_empty() && !ctx.peers.is_alone => {
+            NodePhase::Joining
+        }
         Phase::Recovering if ctx.state.previous_schema.is_some() => NodePhase::Converting,
         Phase::Recovering if ctx.node.leader().is_some() => NodePhase::Syncing,
         Phase::Recovering | Phase::Starting if ctx.is_serving => NodePhase::Stale,
@@ -112,7 +114,7 @@ fn node_phase(ctx: &AgentContext) -> NodePhase {
         Phase::Starting => NodePhase::Subscribers,
         Phase::Unfounded => NodePhase::Unfounded,
         Phase::Ready if ctx.is_diverged => NodePhase::Diverged,
-        Phase::Ready if Peers::falls_behind(ctx) => NodePhase::Syncing,
+        Phase::Ready if Peers::is_out_of_space(ctx) => NodePhase::Syncing,
         Phase::Ready
             if !ctx.is_serving
                 && ctx.parameters.seeds.awaits_other_seeds(&ctx.state, &ctx.node.conf_state()) =>
@@ -166,7 +168,7 @@ struct StatusSnapshot {
     before_unconfirmed: Option<Revision>,
     slowness: Slowness,
     running_bytes_max: usize,
-    devices: KnownDevices,
+    devices: ApplicationReports,
     helper_problem: Option<HelperProblem>,
     held_addresses: Option<String>,
     address_claim: AddressClaim,

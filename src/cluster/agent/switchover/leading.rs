@@ -84,7 +84,7 @@ impl Agent {
 
         let must_wait = head.confirmed.is_some()
             || self.ctx.node.transferring_to().is_some()
-            || self.member.is_about_to_end();
+            || self.member.is_stopping();
         must_wait.then_some(SwitchObstacle::NotNow)
     }
 
@@ -113,7 +113,7 @@ impl Agent {
             has_dry_runs: is_tried || !drains || !self.ctx.rules.hold(Rule::LastDataAreTried),
             is_caught_up: !drains
                 || self.ctx.peers.have_applied(last)
-                    && !self.ctx.peers.address.may_hold()
+                    && !self.ctx.peers.virtual_ip.may_hold()
                     && !self.ctx.pair.partner_would_fence(&self.ctx.core, &self.ctx.peers),
         }
     }
@@ -126,7 +126,7 @@ impl Agent {
                 .served(&self.ctx.state, self.ctx.applied)
                 .followed_by(schema_id),
             last: self.ctx.node.last_position(),
-            vacated: self.ctx.peers.address.vacated_at_end(),
+            vacated: self.ctx.peers.virtual_ip.vacated_at_end(),
         };
         for to in self.ctx.peers.connected() {
             if self.ctx.switchover.peer_offers.get(*to).is_some() {

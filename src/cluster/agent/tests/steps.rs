@@ -3,7 +3,7 @@
 use crate::agent::Agent;
 use crate::agent::head::ProposalError;
 use crate::agent::leader::proposals::propose;
-use crate::agent::member::overload::Measured;
+use crate::agent::member::overload::Measurement;
 use crate::agent::peers::Peers;
 use crate::agent::question::ValidationRequest;
 use crate::raft::ReadyNumber;
@@ -13,17 +13,17 @@ use quorate_model::base::time::Now;
 use quorate_model::management::view::OwnDataState;
 
 impl Agent {
-    pub(super) fn measured(&mut self, measured: Measured) {
-        self.member.measured(&mut self.ctx, measured);
+    pub(super) fn measured(&mut self, measured: Measurement) {
+        self.member.record_measurement(&mut self.ctx, measured);
     }
 
     pub(super) fn prepare_to_end(&mut self) {
-        self.member.prepare_to_end();
+        self.member.prepare_to_stop();
     }
 
     pub(super) fn peer_refused(&mut self, now: Now, peer: Incarnation, why: String) {
         self.ctx.now = now;
-        Peers::peer_refused(&mut self.ctx.core, peer, why);
+        Peers::record_refusal(&mut self.ctx.core, peer, why);
     }
 
     pub(super) fn member_validation_requested(
@@ -45,10 +45,10 @@ impl Agent {
     }
 
     pub(super) fn own_data_state(&self) -> OwnDataState {
-        self.member.own_data_state(&self.ctx)
+        self.member.local_data_state(&self.ctx)
     }
 
     pub(super) fn before_unconfirmed(&self) -> Option<Revision> {
-        self.member.before_unconfirmed(&self.ctx)
+        self.member.fallback_revision(&self.ctx)
     }
 }

@@ -48,8 +48,8 @@ impl Fixture {
         ctx.state.running = first.result.clone();
         ctx.core.head.begin(ctx.core.state.clone());
 
-        ctx.peers.greet(&mut ctx.core, &mut ctx.pair, Incarnation(2));
-        ctx.peers.greet(&mut ctx.core, &mut ctx.pair, Incarnation(3));
+        ctx.peers.on_connected(&mut ctx.core, &mut ctx.pair, Incarnation(2));
+        ctx.peers.on_connected(&mut ctx.core, &mut ctx.pair, Incarnation(3));
         ctx.effects.sends.clear();
         Self { validations: Validations::default(), ctx }
     }

@@ -15,7 +15,7 @@ impl CopyStore {
     ///
     /// # Errors
     /// The member runs or has no such state.
-    pub(in crate::agent::sharing) fn orphan(
+    pub(in crate::agent::sharing) fn find_orphan(
         &self,
         ctx: &ShareContext<'_>,
         member: &str,
@@ -40,7 +40,7 @@ impl CopyStore {
     }
 
     /// Replaces a version by the mark that it is adopted, and answers when a majority holds the mark.
-    pub(in crate::agent::sharing) fn adopted(
+    pub(in crate::agent::sharing) fn mark_adopted(
         &mut self,
         ctx: &mut ShareContext<'_>,
         reply: ReplyTo,

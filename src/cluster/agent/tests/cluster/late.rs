@@ -2,7 +2,7 @@
 //! (PROTOCOL ACK, L10).
 
 use super::*;
-use crate::agent::member::overload::Measured;
+use crate::agent::member::overload::Measurement;
 use crate::limits::{ACK_REPORT_MS, ACK_TIMEOUT_MS, LEAD_AT_LEAST_MS};
 use quorate_model::base::limits::{SLOW_DISK_MS, SLOW_THREAD_MS};
 
@@ -46,7 +46,7 @@ fn a_late_acknowledgement_names_the_members_that_are_missing() {
 
 impl Cluster {
     /// Reports this measurement to the node so often that the average follows it.
-    fn measure(&mut self, id: u64, measured: Measured) {
+    fn measure(&mut self, id: u64, measured: Measurement) {
         let agent = &mut self.nodes.get_mut(&id).unwrap().agent;
         (0..30).for_each(|_| agent.measured(measured));
     }
@@ -56,13 +56,13 @@ impl Cluster {
     }
 }
 
-const SLOW: Measured = Measured::Write(SLOW_DISK_MS * 3 / 2);
-const FAST: Measured = Measured::Write(1);
+const SLOW: Measurement = Measurement::Write(SLOW_DISK_MS * 3 / 2);
+const FAST: Measurement = Measurement::Write(1);
 
 #[test]
 #[ignore = "slow"]
 fn a_slow_leader_transfers_leadership_and_is_not_chosen_while_it_is_slow() {
-    for slow in [SLOW, Measured::Lateness(SLOW_THREAD_MS * 3 / 2)] {
+    for slow in [SLOW, Measurement::Lateness(SLOW_THREAD_MS * 3 / 2)] {
         let mut cluster = Cluster::new(3);
         let first = cluster.leader();
         cluster.measure(first, slow);
@@ -71,7 +71,7 @@ fn a_slow_leader_transfers_leadership_and_is_not_chosen_while_it_is_slow() {
         assert_ne!(second, first);
         // A slow node counts as slow until its average is below half of the limit. So leadership
         // does not go back and forth.
-        cluster.measure(first, Measured::Write(SLOW_DISK_MS * 3 / 4));
+        cluster.measure(first, Measurement::Write(SLOW_DISK_MS * 3 / 4));
         cluster.measure(second, slow);
         cluster.wait(LEAD_AT_LEAST_MS);
         let third = cluster.leader();
@@ -114,8 +114,8 @@ fn if_no_member_can_hold_the_virtual_addresses_each_one_leads_once() {
 fn neither_a_single_pause_nor_a_slow_start_causes_a_transfer_of_leadership() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.leader();
-    cluster.nodes.get_mut(&leader).unwrap().agent.measured(Measured::Lateness(u64::MAX));
-    cluster.nodes.get_mut(&leader).unwrap().agent.measured(Measured::Write(u64::MAX));
+    cluster.nodes.get_mut(&leader).unwrap().agent.measured(Measurement::Lateness(u64::MAX));
+    cluster.nodes.get_mut(&leader).unwrap().agent.measured(Measurement::Write(u64::MAX));
     cluster.wait(2 * LEAD_AT_LEAST_MS);
     assert_eq!(cluster.leader(), leader);
     let to = cluster.follower();
@@ -221,7 +221,7 @@ fn members_whose_threads_are_late_wait_longer_for_a_silent_leader() {
     for (late_ms, waits) in [(1, false), (90, true)] {
         let mut cluster = Cluster::new(3);
         let leader = cluster.leader();
-        (1..=3).for_each(|id| cluster.measure(id, Measured::Lateness(late_ms)));
+        (1..=3).for_each(|id| cluster.measure(id, Measurement::Lateness(late_ms)));
         cluster.nodes.remove(&leader);
 
         cluster.wait(1_000);

@@ -25,7 +25,7 @@ pub const LOG_ENTRY_BYTES_MAX: usize = if LOW_LIMITS { 1 << 20 } else { 256 << 2
 pub const LOG_SEGMENT_BYTES_MIN: u64 = 64 << 10;
 /// Milliseconds for which a member waits for room for the next log entry, before it requests a
 /// snapshot instead.
-pub(crate) const SHORTAGE_MS: u64 = 5_000;
+pub(crate) const DISK_SHORTAGE_MS: u64 = 5_000;
 /// Evaluations that run at the same time on threads of their own. More have to wait.
 pub const EVALUATIONS_MAX: usize = 2;
 /// The number of times that a change is evaluated on a thread of its own, if other changes modify
@@ -86,7 +86,7 @@ pub(crate) const REPLACE_SILENCE_MS: u64 = 1_000;
 pub const READ_WAIT_MS: u64 = 1_000;
 /// Milliseconds after which a read index is requested again (PROTOCOL F43): the shortest election
 /// timeout.
-pub(crate) const READ_INDEX_AGAIN_MS: u64 = 250;
+pub(crate) const READ_INDEX_RETRY_MS: u64 = 250;
 /// Requests for a read index that are on their way at the same time. More reads wait for the next
 /// one.
 pub(crate) const READ_INDEX_REQUESTS_MAX: u64 = 8;
@@ -98,7 +98,7 @@ pub(crate) const TICKS_AT_ONCE: u64 = 8;
 /// The shortest election timeout of a member whose own thread often wakes up late, in ticks.
 pub(crate) const THROTTLED_ELECTION_TICKS: usize = 200;
 /// Milliseconds for which that timeout stays in force.
-pub(crate) const THROTTLED_COUNTS_MS: u64 = 60_000;
+pub(crate) const THROTTLED_HOLD_MS: u64 = 60_000;
 /// Milliseconds after which the followers report a leader that only computes.
 pub(crate) const BUSY_LEADER_MS: u64 = 10_000;
 /// Milliseconds between two `Keepalive` messages of a member to the leader.
@@ -109,7 +109,7 @@ pub const LEASE_MS: u64 = 150;
 /// Seconds of silence after which the sessions of a member lose their locks and confirmed commits.
 pub const SESSION_LEASE_S: u64 = 30;
 /// Milliseconds after an election during which a leader ignores requests to transfer leadership.
-pub(crate) const LEADER_STAYS_MS: u64 = 250;
+pub(crate) const TRANSFER_COOLDOWN_MS: u64 = 250;
 /// Milliseconds of silence after which a member may be dead: a learner is not promoted to a voter, and
 /// a change that has timed out passes the required applications of the member.
 pub(crate) const SUSPECT_SILENCE_MS: u64 = 10 * KEEPALIVE_MS;
@@ -148,15 +148,15 @@ pub(crate) const LEADER_PROVEN_MS: u64 = 60_000;
 pub(crate) const PREPARE_LEASE_MS: u64 = 60_000;
 /// Milliseconds for which the status shows that another member refused the connection: several
 /// attempts to connect.
-pub(crate) const REFUSAL_COUNTS_MS: u64 = 5_000;
+pub(crate) const REFUSAL_TTL_MS: u64 = 5_000;
 /// Milliseconds after which a diverged member reports its state again.
-pub(crate) const DIVERGED_AGAIN_MS: u64 = 1_000;
+pub(crate) const DIVERGED_REPEAT_MS: u64 = 1_000;
 /// Milliseconds for which such a report is valid.
-pub(crate) const DIVERGED_COUNTS_MS: u64 = 3_000;
+pub(crate) const DIVERGED_TTL_MS: u64 = 3_000;
 /// Milliseconds between two resyncs of a member whose data diverge repeatedly.
-pub(crate) const REBUILD_PAUSE_MS: u64 = 10_000;
+pub(crate) const RESYNC_PAUSE_MS: u64 = 10_000;
 /// Milliseconds after which a quarantined member asks again to be replaced by a new incarnation.
-pub(crate) const QUARANTINED_AGAIN_MS: u64 = 1_000;
+pub(crate) const QUARANTINED_REPEAT_MS: u64 = 1_000;
 /// Milliseconds that a removed node waits before it ends, if it could not join again at its start.
 /// A supervisor restarts the node, but gives up a service that ends too often.
 pub(crate) const REJOIN_PAUSE_MS: u64 = 10_000;
@@ -262,16 +262,16 @@ pub const GIVE_UP_VOTE_MS: u64 = 2_000;
 /// Milliseconds between two reports of a card to its partner.
 pub(crate) const PAIR_REPORT_MS: u64 = 100;
 /// Milliseconds after which a leader proposes `Paired` again, if a card is still not armed.
-pub(crate) const PAIR_AGAIN_MS: u64 = 1_000;
+pub(crate) const PAIRED_RETRY_MS: u64 = 1_000;
 /// The least and the most milliseconds for which a card that stalls again and again stays without a vote.
 pub(crate) const VOTE_BACK_OFF_MS: std::ops::RangeInclusive<u64> =
     if LOW_LIMITS { 100..=400 } else { 10_000..=600_000 };
 /// Milliseconds after which the stalls of a card with a vote are forgotten.
-pub(crate) const STALL_COUNTS_MS: u64 = 600_000;
+pub(crate) const STALL_TTL_MS: u64 = 600_000;
 /// A flush is too slow for a vote if it takes this many percent of the silence before a fence.
 pub(crate) const SLOW_FLUSH_PERCENT: u64 = 60;
 /// Milliseconds without such a flush after which a card wants its vote again.
-pub(crate) const SLOW_FLUSH_COUNTS_MS: u64 = 10_000;
+pub(crate) const SLOW_FLUSH_TTL_MS: u64 = 10_000;
 /// Milliseconds after which an idle card with a slow disk causes a flush, in order to measure it.
 pub(crate) const FLUSH_PROBE_MS: u64 = 5_000;
 
@@ -289,11 +289,11 @@ pub(crate) const LINKS_REPORT_MS: u64 = 250;
 /// An idle member reports this much later if nothing has changed. One report may still be lost.
 pub(crate) const IDLE_LINKS_DELAY_MS: u64 = 180;
 /// Milliseconds after which such a report is outdated.
-pub(crate) const LINKS_REPORT_COUNTS_MS: u64 = 1_000;
+pub(crate) const LINKS_REPORT_TTL_MS: u64 = 1_000;
 /// Milliseconds for which a new commit index waits for the next entries, if no ok depends on it.
 pub(crate) const COMMIT_DEFERRED_MS: u64 = 2;
 /// Milliseconds after a read without a session for which a member gives no receipts (PROTOCOL ACK).
-pub(crate) const READER_STAYS_MS: u64 = 60_000;
+pub(crate) const RECEIPT_PAUSE_MS: u64 = 60_000;
 /// Entries that a member applies before they are committed. It gives no receipt for further ones.
 pub(crate) const PREVIEWS_MAX: usize = if LOW_LIMITS { 8 } else { 1_024 };
 
@@ -313,14 +313,14 @@ pub(crate) const TAKEOVER_WAIT_MS: u64 = 5_000;
 /// more, it keeps its data.
 pub(crate) const COMPARED_TAIL_BYTES_MAX: usize = 1 << 20;
 /// Milliseconds for which the word of a second cluster about its leader and its addresses counts.
-pub(crate) const OTHER_SIDE_MS: u64 = 5_000;
+pub(crate) const OTHER_CLUSTER_TTL_MS: u64 = 5_000;
 /// Milliseconds for which a member counts as empty after it has asked to join. It asks more often.
 pub(crate) const EMPTY_MEMBER_MS: u64 = 35_000;
 
 // Reports, requests and state that members share outside the log
 
 /// Milliseconds between two looks at the waits of commits, and between two repetitions of a report.
-pub(crate) const SHARING_LOOK_MS: u64 = 250;
+pub(crate) const SHARING_POLL_MS: u64 = 250;
 /// Open requests that a member has relayed to others, and those that it carries out for others.
 pub const RELAYS_MAX: usize = 32;
 /// Milliseconds until a relayed request must be answered.

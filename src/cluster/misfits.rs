@@ -26,20 +26,20 @@ pub fn find_mismatches(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
     let mut mismatches = Vec::new();
     each_chunk(schema, tree, CHUNK_BYTES, &mut |chunk| {
         if mismatches.len() < VALIDATION_ERRORS_MAX && !growth::is_refused() {
-            mismatches.extend(differences(schema, &chunk));
+            mismatches.extend(round_trip_differences(schema, &chunk));
         }
     });
     mismatches.dedup();
     mismatches.truncate(VALIDATION_ERRORS_MAX);
     if mismatches.is_empty() {
-        mismatches.extend(rival_case(schema, tree.root.as_ref()));
+        mismatches.extend(find_case_conflict(schema, tree.root.as_ref()));
     }
 
     let (nothing, index) = (Tree::empty(tree.seed), Index::empty(tree.seed));
     let before =
         TreeBefore { tree: &DiffBase::new(&nothing), known: Before::Unknown, index: &index };
     if let Ok(Err(errors)) = settle(schema, before, tree, &|_| Ok(true), &growth::steps()) {
-        mismatches.extend(errors.iter().map(|error| located(schema, error)));
+        mismatches.extend(errors.iter().map(|error| with_path(schema, error)));
     }
     mismatches
 }
@@ -60,14 +60,14 @@ pub fn find_mismatches_in_text(
 }
 
 /// Lists the instances that change when the data are written as XML and read again.
-fn differences(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
+fn round_trip_differences(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
     let xml = quorate_model::yang::print::print_all(schema, tree);
     let Ok(text) = String::from_utf8(xml) else { return Vec::new() };
     let read = quorate_model::document::read_fragment(&text, schema)
         .map_err(|error| error.to_string())
         .and_then(|edit| {
             quorate_model::datastore::apply::tree_of(schema, tree.seed, &edit)
-                .map_err(|failure| located(schema, &failure))
+                .map_err(|failure| with_path(schema, &failure))
         });
     let read = match read {
         Ok(read) if read == *tree => return Vec::new(),
@@ -86,7 +86,7 @@ fn differences(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
 
 /// Finds siblings in different cases of a choice, which may lie in different pieces. The recursion is
 /// as deep as the schema.
-pub fn rival_case(schema: &Schema, data: ContainerRef<'_>) -> Option<String> {
+pub fn find_case_conflict(schema: &Schema, data: ContainerRef<'_>) -> Option<String> {
     let mut chosen = BTreeMap::new();
     data.iter().find_map(|(id, child)| {
         let node = schema.node(id);
@@ -98,15 +98,17 @@ pub fn rival_case(schema: &Schema, data: ContainerRef<'_>) -> Option<String> {
         }
 
         match child {
-            ChildRef::Container(inner) => rival_case(schema, inner),
-            ChildRef::List(list) => list.iter().find_map(|(_, entry)| rival_case(schema, entry)),
+            ChildRef::Container(inner) => find_case_conflict(schema, inner),
+            ChildRef::List(list) => {
+                list.iter().find_map(|(_, entry)| find_case_conflict(schema, entry))
+            }
             ChildRef::Leaf(_) | ChildRef::LeafList(_) | ChildRef::Any(_) => None,
         }
     })
 }
 
 /// Returns the message of a fault with its path.
-fn located(schema: &Schema, error: &DataError) -> String {
+fn with_path(schema: &Schema, error: &DataError) -> String {
     let path = error.path.as_ref().map(|path| quorate_model::yang::path_text::print(schema, path));
     path.map_or_else(|| error.message.clone(), |path| format!("{path}: {}", error.message))
 }

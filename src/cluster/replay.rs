@@ -45,7 +45,7 @@ pub fn replay(recording: &[u8], sink: Option<ReplayTrace>) -> Result<Replayed, S
         agent,
         schema,
         evaluations: BTreeMap::new(),
-        taken: EffectsSummary::default(),
+        last_effects: EffectsSummary::default(),
         times: None,
         ended: None,
         sink,
@@ -54,7 +54,7 @@ pub fn replay(recording: &[u8], sink: Option<ReplayTrace>) -> Result<Replayed, S
     for record in records {
         number += 1;
         let record = record.map_err(|error| format!("record {number}: {error}"))?;
-        let taken = catch_unwind(AssertUnwindSafe(|| player.take(record)));
+        let taken = catch_unwind(AssertUnwindSafe(|| player.play(record)));
         match taken {
             Ok(Ok(())) => {}
             Ok(Err(what)) => return Err(format!("record {number}: {what}")),
@@ -71,7 +71,7 @@ struct Player {
     /// The evaluations that have not ended yet.
     evaluations: BTreeMap<EvaluationId, StartedEvaluation>,
     /// The outline of the last effects.
-    taken: EffectsSummary,
+    last_effects: EffectsSummary,
     /// The times of the first and of the last input.
     times: Option<(Timestamp, Timestamp)>,
     ended: Option<String>,
@@ -79,17 +79,17 @@ struct Player {
 }
 
 impl Player {
-    fn take(&mut self, record: Record<'_>) -> Result<(), String> {
+    fn play(&mut self, record: Record<'_>) -> Result<(), String> {
         match record {
             Record::Start(_) => return Err("another start".to_owned()),
             Record::Input { now, input, candidate, .. } => {
-                self.say(now.monotonic, &input);
+                self.trace(now.monotonic, &input);
                 let mut input = input.into_owned();
                 candidate.map_or(Ok(()), |it| it.restore(&mut input, &self.schema))?;
                 self.agent.handle_input(now, input);
             }
             Record::Evaluated { now, id, was_stopped } => {
-                self.say(now.monotonic, &id);
+                self.trace(now.monotonic, &id);
                 let started = self.evaluations.remove(&id).ok_or("an unknown evaluation")?;
                 let steps = Steps::only(u64::MAX);
                 let outcome =
@@ -97,18 +97,18 @@ impl Player {
                 self.agent.on_evaluation_done(now, id, outcome);
             }
             Record::SnapshotArrived { now, from, meta, state, frame } => {
-                self.say(now.monotonic, &meta);
+                self.trace(now.monotonic, &meta);
                 let state =
                     decode_state(&state, &self.schema).map_err(|error| error.to_string())?;
                 self.agent.on_snapshot_received(now, from, SnapshotContent { meta, state }, &frame);
             }
             Record::TakeEffects(now) => {
                 let effects = self.agent.take_effects(now);
-                self.taken = EffectsSummary::from_effects(&effects);
+                self.last_effects = EffectsSummary::from_effects(&effects);
                 self.handle_effects(now.monotonic, effects);
             }
-            Record::Effects(recorded) if recorded != self.taken => {
-                let taken = self.taken;
+            Record::Effects(recorded) if recorded != self.last_effects => {
+                let taken = self.last_effects;
                 return Err(format!("the recorded effects were {recorded:?}, now: {taken:?}"));
             }
             Record::Effects(_) => {}
@@ -118,17 +118,17 @@ impl Player {
 
     fn handle_effects(&mut self, at: Timestamp, effects: Effects) {
         for (reply, answer) in &effects.answers {
-            self.say(at, &(reply, answer));
+            self.trace(at, &(reply, answer));
         }
         if let Some(why) = effects.fatal {
-            self.say(at, &why);
+            self.trace(at, &why);
             self.ended = Some(why);
         }
         self.evaluations
             .extend(effects.evaluations.into_iter().map(|started| (started.id, started)));
     }
 
-    fn say(&mut self, at: Timestamp, what: &dyn std::fmt::Debug) {
+    fn trace(&mut self, at: Timestamp, what: &dyn std::fmt::Debug) {
         let (first, _) = *self.times.get_or_insert((at, at));
         self.times = Some((first, at));
         if let Some(sink) = &mut self.sink {

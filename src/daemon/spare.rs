@@ -24,7 +24,7 @@ impl SpareSegments {
         let (requests, queue) = sync_channel::<(LogOptions, Option<Reserve>)>(1);
         let thread = std::thread::Builder::new().name("spare".to_owned()).spawn(move || {
             while let Ok((options, reserve)) = queue.recv() {
-                if let Some(Err(error)) = reserve.map(|reserve| reserve.hold(&*disk)) {
+                if let Some(Err(error)) = reserve.map(|reserve| reserve.allocate(&*disk)) {
                     tracing::warn!(%error, "could not create the file that keeps some disk space free for emergencies");
                 }
                 if let Err(error) = prepare_spare(&*disk, options) {
@@ -81,6 +81,6 @@ mod tests {
         let reserve = Reserve { bytes: 100 };
         spare.request(LogOptions::default(), Some(reserve));
         spare.stop();
-        assert!(models() && reserve.is_held(&disk).unwrap());
+        assert!(models() && reserve.is_allocated(&disk).unwrap());
     }
 }

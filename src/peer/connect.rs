@@ -320,14 +320,14 @@ async fn connect_somewhere(
 async fn connect(shared: &Arc<PeerContext>, peer: &PeerAddress) -> Result<(), DialError> {
     let pair = random::number().map_err(DialError::Random)?;
     let purpose = |lane| ConnectionPurpose::Lane { lane, pair };
-    let (stream, greeting) = open_in_time(shared, peer, purpose(Lane::Prompt)).await?;
+    let (stream, greeting) = open_in_time(shared, peer, purpose(Lane::Urgent)).await?;
     let boot = greeting.boot;
     let dialler = shared.own.name.incarnation;
     let identity = LinkIdentity { peer: peer.incarnation, key: peer.key, boot, dialler, pair };
     let begun = shared.begin(identity, greeting).await;
     // If another process is already connected as the same member, that connection is kept.
     let link = begun.map_err(|_declined| DialError::Connected)?;
-    shared.run(&link, Lane::Prompt, stream);
+    shared.run(&link, Lane::Urgent, stream);
     let bulk = open_in_time(shared, peer, purpose(Lane::Bulk)).await;
     match bulk {
         Ok((stream, _)) => {
@@ -363,7 +363,7 @@ async fn greet(
     mut stream: TlsStream<TcpStream>,
 ) -> Result<(TlsStream<TcpStream>, Greeting), DialError> {
     // After lost packets, this can take seconds. It must not replace a link that works by now.
-    let is_first = matches!(purpose, ConnectionPurpose::Lane { lane: Lane::Prompt, .. });
+    let is_first = matches!(purpose, ConnectionPurpose::Lane { lane: Lane::Urgent, .. });
     if is_first && shared.links.current(peer.incarnation).is_some_and(|link| link.is_announced()) {
         return Err(DialError::Connected);
     }

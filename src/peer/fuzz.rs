@@ -77,7 +77,7 @@ fn corpus() -> Vec<Vec<u8>> {
     let session = SessionKey { incarnation: Incarnation(2), boot: 3, id: SessionId(9) };
     let consensus = PeerMessage::Consensus {
         frame: vec![8, 3, 16, 1, 24, 2],
-        lane: Lane::Prompt,
+        lane: Lane::Urgent,
         large: Vec::new(),
     };
     let (serial, shared) = (Serial { boot: 3, number: 9 }, |it| PeerMessage::Shared(Box::new(it)));
@@ -85,9 +85,9 @@ fn corpus() -> Vec<Vec<u8>> {
     let application = quorate_model::base::unapplied::ApplicationReport::default;
     let name = (Incarnation(2), smol_str::SmolStr::from("leases"));
     let messages = [
-        PeerMessage::Hello { boot, last: position, you_acked: position },
+        PeerMessage::Hello { boot, last: position, receiver_acked: position },
         PeerMessage::Applied { index: LogIndex(5) },
-        PeerMessage::Received(position),
+        PeerMessage::Receipt(position),
         PeerMessage::Stored(position),
         PeerMessage::Abort { txid, term: Term(4), errors: vec![1, 2, 3] },
         PeerMessage::AckDone { txid, missing: vec![Incarnation(1), Incarnation(3)] },
@@ -96,7 +96,7 @@ fn corpus() -> Vec<Vec<u8>> {
         PeerMessage::Working,
         PeerMessage::Diverged { index: LogIndex(5), found: Digest([7; 32]) },
         consensus,
-        shared(SharedMessage::Holds(vec![(name.clone(), serial)])),
+        shared(SharedMessage::CopyVersions(vec![(name.clone(), serial)])),
         shared(SharedMessage::Copy { name, serial, age_ms: 500, bytes: vec![0, 1, 0] }),
         shared(SharedMessage::HealthReport(serial, report, vec![application()])),
         shared(SharedMessage::Request(serial, RelayedRequest::default())),

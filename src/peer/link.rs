@@ -127,7 +127,7 @@ impl Link {
 
     fn sender(&self, lane: Lane) -> &LaneSender {
         match lane {
-            Lane::Prompt => &self.prompt,
+            Lane::Urgent => &self.prompt,
             Lane::Bulk => &self.bulk,
         }
     }
@@ -242,7 +242,7 @@ impl Links {
                         time_stamp::append(&mut bytes);
                     }
                     let is_prompt =
-                        bytes.len() <= PEER_PROMPT_BYTES_MAX && message.lane() == Lane::Prompt;
+                        bytes.len() <= PEER_PROMPT_BYTES_MAX && message.lane() == Lane::Urgent;
                     let parcel =
                         Parcel { message: bytes, attachments: message.large_entries().to_vec() };
                     if is_prompt { &mut prompt } else { &mut bulk }.push(parcel);
@@ -448,7 +448,7 @@ impl Links {
     /// Sends the messages in the queue, or a sign of life if there are none.
     async fn transmit(&self, link: &Link, lane: Lane) -> LaneError {
         let stall = Duration::from_millis(match lane {
-            Lane::Prompt => PEER_WRITE_STALL_MS,
+            Lane::Urgent => PEER_WRITE_STALL_MS,
             // A slow member reads nothing here while it decodes a long entry. A dead one is silent.
             Lane::Bulk => COMPUTING_MS_MAX,
         });
@@ -485,7 +485,7 @@ impl Links {
         // A learner waits only for its leader. On a busy machine, all would otherwise wake all.
         let is_awaited = self.work.is_leading() || !self.roster.is_learner(peer);
         let working = async {
-            if lane == Lane::Prompt && is_awaited {
+            if lane == Lane::Urgent && is_awaited {
                 self.work.lasting().await;
             } else {
                 std::future::pending().await

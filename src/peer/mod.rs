@@ -53,7 +53,7 @@ use crate::limits::PEER_LONG_MESSAGE_BYTES;
 use crate::runtime::member_clocks::MemberClocks;
 use quorate_cluster::agent::effects::{MemberList, SendSnapshot, ToPeer};
 use quorate_cluster::limits::PEER_SILENCE_MS;
-use quorate_cluster::raft::Delivery;
+use quorate_cluster::raft::SnapshotDelivery;
 use quorate_cluster::replication::fork::Fork;
 use quorate_cluster::replication::message::{Lane, PeerMessage};
 use quorate_cluster::replication::state::Authority;
@@ -101,7 +101,7 @@ pub(crate) enum PeerEvent {
     SnapshotArrived(Box<ReceivedSnapshot>),
     SnapshotSent {
         to: Incarnation,
-        delivery: Delivery,
+        delivery: SnapshotDelivery,
     },
     SnapshotProgress {
         arrived: u64,
@@ -209,12 +209,12 @@ impl PeerHandle {
     }
 
     /// Sends a snapshot in the background. Returns `Failed` if too many snapshots wait to be sent.
-    pub(crate) fn send_snapshot(&self, snapshot: SendSnapshot) -> Result<(), Delivery> {
+    pub(crate) fn send_snapshot(&self, snapshot: SendSnapshot) -> Result<(), SnapshotDelivery> {
         let index = snapshot.index;
         self.sending.begin(index);
         self.snapshots.try_send(snapshot).map_err(|_full_or_gone| {
             self.sending.end(index);
-            Delivery::Failed
+            SnapshotDelivery::Failed
         })
     }
 
@@ -247,7 +247,7 @@ impl PeerEventSender {
     ) -> bool {
         let event = PeerEvent::Message { from, message, memory_permit };
         let queue = match lane {
-            Lane::Prompt => &self.prompt,
+            Lane::Urgent => &self.prompt,
             Lane::Bulk => &self.bulk,
         };
         let is_taken = queue.send(event).await.is_ok();

@@ -113,7 +113,7 @@ impl SendQueue {
 impl QueuedMessages {
     fn has(&self, payload: &EntryPayload) -> bool {
         let waiting = self.parcels.iter().flat_map(|parcel| &parcel.attachments);
-        waiting.chain(&self.under_way).any(|known| known.is(payload))
+        waiting.chain(&self.under_way).any(|known| known.ptr_eq(payload))
     }
 
     fn is_ready(&self) -> bool {

@@ -53,7 +53,7 @@ impl Pings {
     /// Waits until this connection owes an answer.
     pub(super) async fn arrival(&self, lane: Lane) {
         match lane {
-            Lane::Prompt => self.prompt.notified().await,
+            Lane::Urgent => self.prompt.notified().await,
             Lane::Bulk => self.bulk.notified().await,
         }
     }

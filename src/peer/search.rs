@@ -149,7 +149,9 @@ impl Search<'_> {
         loop {
             let Round { states: round, mut reasons, found } = self.poll_seeds(number).await;
             let may_found = !self.knows_cluster() && began.elapsed() >= REMINDER_WAIT;
-            if !found.members.is_empty() || founding.is_due(&round, Rules::default()) && may_found {
+            if !found.members.is_empty()
+                || founding.should_found(&round, Rules::default()) && may_found
+            {
                 return found;
             }
             for (seed, state) in self.seeds.iter().zip(&round) {

@@ -449,7 +449,7 @@ impl PeerContext {
         match greeting.purpose {
             ConnectionPurpose::Lane { lane, pair } => {
                 let link = match lane {
-                    Lane::Prompt => {
+                    Lane::Urgent => {
                         let boot = greeting.boot;
                         let identity = LinkIdentity { peer: from, key, boot, dialler: from, pair };
                         self.begin(identity, greeting).await

@@ -249,7 +249,7 @@ fn write_without_revisions(
     for chunk in chunks {
         if chunk.is_empty() {
             let mut state = decoder.finish().map_err(|error| error.to_string())?;
-            state.kept.keep_newest(0);
+            state.kept_revisions.keep_newest(0);
             ensure_space(&**disk, &state, schema)
                 .and_then(|()| write_snapshot(disk, meta, &state, schema))
                 .map_err(|error| format!("{error:#}"))?;

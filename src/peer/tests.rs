@@ -17,7 +17,7 @@ use portable_atomic::{AtomicU64, Ordering};
 use quorate_cluster::agent::effects::{MemberList, PeerAddress, SendSnapshot, ToPeer};
 use quorate_cluster::agent::event::{Admission, Answer, JoinRequest, SessionEvent};
 use quorate_cluster::level::OLDEST;
-use quorate_cluster::raft::{ConfState, Delivery, EntryPayload, LogPosition, SnapshotMeta};
+use quorate_cluster::raft::{ConfState, EntryPayload, LogPosition, SnapshotDelivery, SnapshotMeta};
 use quorate_cluster::replication::message::{Lane, PeerMessage};
 use quorate_cluster::replication::state::{Authority, State};
 use quorate_cluster::storage::{Disk, SnapshotReader, SnapshotWriter};
@@ -199,7 +199,7 @@ impl Member {
 
     async fn receive(&mut self, lane: Lane) -> (Incarnation, Vec<u8>) {
         let events = match lane {
-            Lane::Prompt => &mut self.events.prompt,
+            Lane::Urgent => &mut self.events.prompt,
             Lane::Bulk => &mut self.events.bulk,
         };
         let event = loop {
@@ -241,7 +241,7 @@ async fn pair() -> (Member, Member, Authority) {
 }
 
 async fn exchange(first: &mut Member, second: &mut Member) {
-    for lane in [Lane::Prompt, Lane::Bulk] {
+    for lane in [Lane::Urgent, Lane::Bulk] {
         for length in [0, 1, 100_000] {
             first.send(second, lane, vec![1; length]);
             assert_eq!(second.receive(lane).await, (first.incarnation, vec![1; length]));
@@ -266,7 +266,7 @@ async fn messages_are_delivered_in_both_directions_on_both_connections() {
 async fn a_message_for_an_agent_that_has_just_ended_does_not_end_the_link() {
     let (mut first, mut second, _) = pair().await;
     first.events.prompt.close();
-    second.send(&first, Lane::Prompt, vec![1]);
+    second.send(&first, Lane::Urgent, vec![1]);
     for _ in 0..20 {
         second.send(&first, Lane::Bulk, vec![2]);
         assert_eq!(first.receive(Lane::Bulk).await.1, [2]);
@@ -283,8 +283,8 @@ async fn long_entries_are_sent_as_attachments_and_do_not_delay_urgent_messages()
     // The entries are already being sent, so they are not sent twice.
     first.send_with(&second, Lane::Bulk, vec![1; 10], entries.to_vec());
     first.send(&second, Lane::Bulk, vec![2; 10]);
-    first.send(&second, Lane::Prompt, vec![5]);
-    assert_eq!(second.receive(Lane::Prompt).await.1, [5]);
+    first.send(&second, Lane::Urgent, vec![5]);
+    assert_eq!(second.receive(Lane::Urgent).await.1, [5]);
     let event = timeout(TIMEOUT, second.events.bulk.recv()).await.unwrap().unwrap();
     let PeerEvent::Message { message, memory_permit, .. } = event else { panic!("{event:?}") };
     assert_eq!(message.large_entries(), entries);
@@ -406,7 +406,7 @@ async fn silent_pair(
     to.set_members(vec![without_address(authority, &from)]);
     let tls = Tls::new(&credentials(authority, &from.name), &from.name).unwrap();
     let mut lanes = Vec::new();
-    for lane in [Lane::Prompt, Lane::Bulk] {
+    for lane in [Lane::Urgent, Lane::Bulk] {
         let mut stream = dial(to, &tls).await;
         let purpose = ConnectionPurpose::Lane { lane, pair: from.boot.nonce };
         let answer = greet(&mut stream, from.clone(), to.incarnation, purpose).await;
@@ -441,7 +441,7 @@ async fn a_copy_of_a_member_that_runs_is_refused() {
             assert_eq!(first.lost().await, Incarnation(2));
         }
         let mut stream = dial(&first, &tls).await;
-        let purpose = ConnectionPurpose::Lane { lane: Lane::Prompt, pair: 9 };
+        let purpose = ConnectionPurpose::Lane { lane: Lane::Urgent, pair: 9 };
         let answer = greet(&mut stream, copy.clone(), Incarnation(1), purpose).await;
         let Some(Opening::Refused(why)) = answer else { panic!("{answer:?}") };
         assert!(why.contains("already runs"), "{why}");
@@ -479,7 +479,7 @@ async fn an_incomplete_link_is_closed_and_never_reported() {
     let answer = greet(&mut bulk, own(2), Incarnation(1), purpose(Lane::Bulk, 1)).await;
     assert_eq!(answer, Some(Opening::Connected), "the prompt connection is missing");
     let mut prompt = dial(&first, &tls).await;
-    let answer = greet(&mut prompt, own(2), Incarnation(1), purpose(Lane::Prompt, 1)).await;
+    let answer = greet(&mut prompt, own(2), Incarnation(1), purpose(Lane::Urgent, 1)).await;
     assert!(matches!(answer, Some(Opening::Greeting(_))), "{answer:?}");
     let mut other = dial(&first, &tls).await;
     let answer = greet(&mut other, own(2), Incarnation(1), purpose(Lane::Bulk, 2)).await;

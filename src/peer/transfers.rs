@@ -12,7 +12,7 @@ use super::{PeerEvent, snapshot};
 use crate::limits::{PEER_SNAPSHOT_PAUSE_MS_MAX, PEER_SNAPSHOT_PAUSE_MS_MIN};
 use crate::runtime::shutdown::Shutdown;
 use quorate_cluster::agent::effects::SendSnapshot;
-use quorate_cluster::raft::Delivery;
+use quorate_cluster::raft::SnapshotDelivery;
 use quorate_model::base::ids::{Incarnation, LogIndex};
 use std::os::fd::AsFd;
 use std::pin::pin;
@@ -66,7 +66,7 @@ pub(super) async fn send_snapshot(
     let delivery = match sent {
         Some(Ok(())) => {
             tracing::info!(member = to.0, index = index.0, "snapshot sent");
-            Delivery::Arrived
+            SnapshotDelivery::Arrived
         }
         Some(Err(TransferFailure { why, took })) => {
             tracing::warn!(
@@ -86,9 +86,9 @@ pub(super) async fn send_snapshot(
                 () = is_obsolete => {}
                 () = sleep(pause_after(took)) => {}
             }
-            Delivery::Failed
+            SnapshotDelivery::Failed
         }
-        None => Delivery::Failed,
+        None => SnapshotDelivery::Failed,
     };
     shared.events.send(PeerEvent::SnapshotSent { to, delivery }).await;
 }

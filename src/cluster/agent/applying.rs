@@ -122,7 +122,7 @@ impl Agent {
         self.route_events();
 
         self.session.on_session_ids_granted(&mut self.ctx);
-        if record.up {
+        if record.is_up {
             self.on_node_up();
             self.try_become_ready();
         } else {
@@ -264,11 +264,11 @@ impl Agent {
             | Body::Logins { .. }
             | Body::Validators { .. }
             | Body::Site { .. }
-            | Body::Partial { .. }
+            | Body::PartialLock { .. }
             | Body::Policy { .. }
             | Body::Level { .. }
             | Body::Layout { .. }
-            | Body::Switch { .. }
+            | Body::Toggle { .. }
             | Body::Membership { .. } => {}
         }
     }

@@ -5,11 +5,11 @@ use crate::agent::context::Core;
 use crate::agent::fault;
 use crate::agent::head::Head;
 use crate::limits::LOG_ENTRY_BYTES_MAX;
-use crate::replication::candidate::SharedRequest;
+use crate::replication::candidate::CandidateRequest;
 use crate::replication::confirmed::{CommitParameters, ConfirmedStep};
-use crate::replication::entry::{Author, RequestHead, Task};
+use crate::replication::entry::{AgentTask, Author, RequestHeader};
 use crate::replication::message::{
-    Age, CandidateChange, Control, ExplicitNodes, RequestBody, TxRequest,
+    CandidateChange, Control, ExplicitNodes, RequestAge, RequestBody, TxRequest,
 };
 use crate::replication::state::{LockTarget, State};
 use crate::replication::validators::ValidatorChange;
@@ -36,13 +36,13 @@ use std::sync::Arc;
 /// A request in the form in which the leader evaluates it.
 #[derive(Debug, Clone)]
 pub(super) struct LeaderRequest {
-    pub(super) header: RequestHead,
+    pub(super) header: RequestHeader,
     /// The client that made the request.
     pub(super) identity: Identity,
     /// The locks that the session holds according to its origin (PROTOCOL O3).
     pub(super) held_locks: Vec<(LockTarget, LogIndex)>,
     /// The age of the request, by the clock of this member.
-    pub(super) age: Age,
+    pub(super) age: RequestAge,
     /// True if the request is evaluated but not committed.
     pub(super) test_only: bool,
     pub(super) comment: Option<String>,
@@ -64,7 +64,7 @@ pub enum RequestContent {
     Unlock(LockTarget),
     SessionEnd(SessionKey),
     /// A request on the candidate of the cluster.
-    SharedCandidate(SharedRequest),
+    SharedCandidate(CandidateRequest),
     /// A request that is decided independently of the data.
     Control(Box<Control>),
     /// Replaces the content when the entry is in the log of a cluster of one, because the request
@@ -94,7 +94,7 @@ impl RequestContent {
     /// Returns whether this is a request for a lock on running or startup, or for a part of running.
     pub(super) fn is_lock(&self) -> bool {
         matches!(self, Self::Lock(_))
-            || matches!(self, Self::Control(body) if matches!(**body, Control::Partial(_)))
+            || matches!(self, Self::Control(body) if matches!(**body, Control::PartialLock(_)))
     }
 
     /// Returns whether this is the end of logins, or a new key for cookies.
@@ -128,7 +128,7 @@ impl RequestContent {
     /// For the commit of a candidate, returns whether it confirms another one.
     pub(super) fn confirms(&self) -> Option<bool> {
         match (self, self.change()) {
-            (Self::SharedCandidate(SharedRequest::Commit { confirms, .. }), _)
+            (Self::SharedCandidate(CandidateRequest::Commit { confirms, .. }), _)
             | (_, Some(RequestedChange::Candidate { confirms, .. })) => Some(*confirms),
             _ => None,
         }
@@ -222,7 +222,7 @@ impl LeaderRequest {
     /// Returns a change that the leader decides by itself.
     pub(super) fn for_task(
         core: &mut Core,
-        task: Task,
+        task: AgentTask,
         comment: &str,
         change: RequestedChange,
     ) -> Self {
@@ -234,7 +234,7 @@ impl LeaderRequest {
             ),
             identity: Identity::default(),
             held_locks: Vec::new(),
-            age: Age::default(),
+            age: RequestAge::default(),
             test_only: false,
             comment: Some(comment.to_owned()),
             view: None,
@@ -266,7 +266,7 @@ impl LeaderRequest {
             }
             RequestContent::Lock(_) => true,
             RequestContent::SharedCandidate(request) => {
-                !matches!(request, SharedRequest::Discard | SharedRequest::Unlock)
+                !matches!(request, CandidateRequest::Discard | CandidateRequest::Unlock)
             }
             // Every user can sign out, so that must not use up the reserve of the disk.
             RequestContent::Control(body) => {
@@ -289,7 +289,8 @@ impl LeaderRequest {
     /// Returns whether the request may be so long that frequent copies would keep both members
     /// busy.
     pub(super) fn may_be_long(&self) -> bool {
-        if let RequestContent::SharedCandidate(SharedRequest::Edit { edit, .. }) = &self.content {
+        if let RequestContent::SharedCandidate(CandidateRequest::Edit { edit, .. }) = &self.content
+        {
             return edit.count(&Steps::only(EVALUATION_STEPS_AT_ONCE)).is_err();
         }
         match self.content.change() {
@@ -335,7 +336,7 @@ impl LeaderRequest {
             RequestContent::SessionEnd(session) => RequestBody::SessionEnd(*session),
             RequestContent::Control(control) => RequestBody::Control(control.clone()),
             RequestContent::SharedCandidate(request) => {
-                if let SharedRequest::Edit { edit, .. } = request {
+                if let CandidateRequest::Edit { edit, .. } = request {
                     edit.count(steps)?;
                 }
                 RequestBody::Shared(request.clone())
@@ -351,9 +352,9 @@ impl LeaderRequest {
 
         Ok(WireRequest::Request(Box::new(TxRequest {
             to_term: forwarding.to_term,
-            head: self.header.clone(),
+            header: self.header.clone(),
             identity: self.identity.clone(),
-            held: self.held_locks.clone(),
+            held_locks: self.held_locks.clone(),
             age: forwarding.age,
             test_only: self.test_only,
             comment: self.comment.clone(),
@@ -370,7 +371,16 @@ impl LeaderRequest {
         view: Option<SmolStr>,
     ) -> (Self, RequestBody) {
         let age = head.age_on_arrival(now, request.age);
-        let TxRequest { head, identity, held, test_only, comment, body, conditions, .. } = request;
+        let TxRequest {
+            header: head,
+            identity,
+            held_locks: held,
+            test_only,
+            comment,
+            body,
+            conditions,
+            ..
+        } = request;
         let content = RequestContent::Logged;
         (
             Self {
@@ -390,9 +400,9 @@ impl LeaderRequest {
     }
 
     /// Returns the age of the request at `now`.
-    pub(super) fn age_at(&self, now: Timestamp) -> Age {
+    pub(super) fn age_at(&self, now: Timestamp) -> RequestAge {
         let ms = self.age.ms.saturating_add(now.ms_since(self.age.at));
-        Age { ms, at: now, ..self.age }
+        RequestAge { ms, at: now, ..self.age }
     }
 }
 
@@ -401,7 +411,7 @@ impl LeaderRequest {
 pub(super) struct Forwarding {
     pub(super) to: Incarnation,
     pub(super) to_term: Term,
-    pub(super) age: Age,
+    pub(super) age: RequestAge,
     /// True if the request was never sent before.
     pub(super) is_first_send: bool,
     /// The memory that the leader has for running, if it is known.

@@ -46,7 +46,9 @@ impl OldBaseMonitor {
 
         let growth = match self.revisions.replace((base, state.revision)) {
             Some(revisions) if revisions == (base, state.revision) => 0,
-            Some((watched, seen)) if watched == base => state.kept.bytes_replaced_since(seen),
+            Some((watched, seen)) if watched == base => {
+                state.kept_revisions.bytes_replaced_since(seen)
+            }
             Some(_) | None => usize::MAX,
         };
         self.bytes = self.bytes.saturating_add(growth);
@@ -70,7 +72,7 @@ pub(super) fn limit_on_unconfirmed_base(
     candidate: &Candidate,
 ) -> Option<usize> {
     let pending = state.confirmed.as_ref().map(PendingCommitId::from_pending)?;
-    pending.underlies(candidate).then(|| memory_budget(ctx, state) / UNCONFIRMED_BASE_DIVISOR)
+    pending.is_in_base_of(candidate).then(|| memory_budget(ctx, state) / UNCONFIRMED_BASE_DIVISOR)
 }
 
 /// Returns the memory for running of the smallest member. Without `memory-mib`, running may take so much

@@ -3,7 +3,7 @@
 use crate::agent::fault;
 use crate::agent::head::ProposalError;
 use crate::agent::surroundings::AgentContext;
-use crate::replication::candidate::SharedRequest;
+use crate::replication::candidate::CandidateRequest;
 use crate::replication::message::RequestBody;
 use crate::replication::state::State;
 use quorate_model::base::ids::Incarnation;
@@ -27,7 +27,7 @@ pub(super) struct Headroom {
 impl Headroom {
     /// Records the change that has led to this state.
     pub(super) fn record_change(&mut self, state: &State) {
-        let bytes = state.kept.newest().map_or(u64::MAX, |change| change.weight());
+        let bytes = state.kept_revisions.newest().map_or(u64::MAX, |change| change.weight());
         self.slack_bytes = self.slack_bytes.saturating_sub(bytes);
     }
 
@@ -60,7 +60,8 @@ pub(super) fn smallest_state_capacity(ctx: &AgentContext) -> usize {
 
 /// Returns roughly how much memory a member needs to receive a request.
 pub(super) fn forwarded_bytes(body: &RequestBody) -> usize {
-    if let RequestBody::Edit(edit) | RequestBody::Shared(SharedRequest::Edit { edit, .. }) = body {
+    if let RequestBody::Edit(edit) | RequestBody::Shared(CandidateRequest::Edit { edit, .. }) = body
+    {
         edit.forwarded_bytes()
     } else if let RequestBody::Candidate(change) = body {
         change.diff.len().saturating_mul(DECODED_PER_BYTE)

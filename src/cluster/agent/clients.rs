@@ -8,7 +8,7 @@ use crate::agent::origin::NewRequest;
 use crate::agent::sharing::ShareEvent;
 use crate::agent::{Agent, fault};
 use crate::logging;
-use crate::replication::entry::Task;
+use crate::replication::entry::AgentTask;
 use crate::rules::Rule;
 use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, ValidatorEvent};
 use quorate_model::base::ids::SessionKey;
@@ -176,7 +176,7 @@ impl Agent {
         if needs_entry {
             let request = NewRequest::for_task(
                 self.ctx.now,
-                Task::SessionEnd,
+                AgentTask::SessionEnd,
                 RequestContent::SessionEnd(session),
             );
             self.session

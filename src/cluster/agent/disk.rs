@@ -21,7 +21,7 @@ impl Agent {
 
     /// Sets the free space on the disk. Entries that have not been written need a part of it.
     pub(crate) fn set_free_space(&mut self, free_space: FreeSpace) {
-        let free_space = free_space.without(self.ctx.node.unwritten_bytes());
+        let free_space = free_space.after_entry(self.ctx.node.unwritten_bytes());
         self.ctx.view_is_stale |= self.ctx.free_space.is_full() != free_space.is_full();
         self.ctx.free_space = free_space;
         self.ctx.node.set_free_bytes(free_space.entry);

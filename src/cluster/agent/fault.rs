@@ -1,7 +1,7 @@
 //! Errors that the agent returns to clients (RFC 6241, 7 and appendix A).
 
 use crate::agent::head::ProposalError;
-use crate::replication::confirmed::NotYours;
+use crate::replication::confirmed::ConfirmError;
 use crate::replication::lost_edits::LossCause;
 use crate::replication::state::State;
 use quorate_model::base::ids::{SessionId, SessionKey, TxId};
@@ -308,22 +308,22 @@ pub(super) fn not_proposed(error: &ProposalError) -> RequestError {
 /// Returns the error for a request that the pending confirmed commit, if there is one, does not
 /// allow.
 pub(super) fn blocked_by_pending_commit(
-    error: &NotYours,
+    error: &ConfirmError,
     pending: Option<&PendingCommit>,
     requester: Option<SessionKey>,
 ) -> RequestError {
     match error {
-        NotYours::UnknownPersistId => {
+        ConfirmError::UnknownPersistId => {
             invalid_value(UNKNOWN_PERSIST_ID).tagged(AppTag::UnknownPersistId)
         }
-        NotYours::Pending => {
+        ConfirmError::Pending => {
             let message = pending.map_or_else(
                 || error.to_string(),
                 |pending| pending_commit_message(pending, requester),
             );
             in_use(message).tagged("quorate:confirmed-commit-pending")
         }
-        NotYours::NonePending => operation_failed(error.to_string()),
+        ConfirmError::NonePending => operation_failed(error.to_string()),
     }
 }
 

@@ -4,7 +4,7 @@
 use crate::limits::LOG_ENTRY_BYTES_MAX;
 use crate::replication::apply::{Applied, Position};
 use crate::replication::entry::Entry;
-use crate::replication::message::Age;
+use crate::replication::message::RequestAge;
 use crate::replication::state::State;
 use quorate_model::base::ids::{Incarnation, LogIndex, SessionKey, TxId};
 use quorate_model::base::time::{LogTime, Now, Timestamp};
@@ -108,9 +108,9 @@ impl Head {
 
     /// Returns the age of a request that arrives at the leader, by the leader's clock. A request to
     /// the leader of this term cannot have been sent before the leader was elected.
-    pub(in crate::agent) fn age_on_arrival(&self, now: Now, age: Age) -> Age {
+    pub(in crate::agent) fn age_on_arrival(&self, now: Now, age: RequestAge) -> RequestAge {
         let transit_ms = now.monotonic.ms_since(age.at.max(self.elected_at));
-        Age { ms: age.ms, on_way_ms: transit_ms, at: now.monotonic }
+        RequestAge { ms: age.ms, in_transit_ms: transit_ms, at: now.monotonic }
     }
 
     /// Records that this node was elected.
@@ -165,8 +165,9 @@ mod tests {
         let mut head = Head::default();
         head.set_elected_at(Timestamp(10_000));
 
-        let sent = |ms| Age { ms: 7, on_way_ms: 0, at: Timestamp(ms) };
-        let arrived = |transit_ms| Age { ms: 7, on_way_ms: transit_ms, at: Timestamp(10_300) };
+        let sent = |ms| RequestAge { ms: 7, in_transit_ms: 0, at: Timestamp(ms) };
+        let arrived =
+            |transit_ms| RequestAge { ms: 7, in_transit_ms: transit_ms, at: Timestamp(10_300) };
         assert_eq!(head.age_on_arrival(at(10_300), sent(2_000)), arrived(300));
         assert_eq!(head.age_on_arrival(at(10_300), sent(10_200)), arrived(100));
     }

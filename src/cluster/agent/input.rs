@@ -7,7 +7,7 @@ use crate::agent::member::overload::Measurement;
 use crate::agent::member::start::Conversion;
 use crate::agent::peers::Peers;
 use crate::agent::{Agent, Parameters};
-use crate::raft::{Delivery, RaftConfig, ReadyNumber, RecoveredLog, SnapshotMeta};
+use crate::raft::{RaftConfig, ReadyNumber, RecoveredLog, SnapshotDelivery, SnapshotMeta};
 use crate::replication::fork::Fork;
 use crate::replication::message::{FreeSpace, PeerMessage};
 use crate::replication::state::State;
@@ -65,7 +65,7 @@ pub enum Input {
         why: String,
     },
     UnknownPeer(Incarnation),
-    SnapshotSent(Incarnation, Delivery),
+    SnapshotSent(Incarnation, SnapshotDelivery),
     SnapshotProgress {
         received_bytes: u64,
         total_bytes: u64,

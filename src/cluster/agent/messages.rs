@@ -13,7 +13,7 @@ use crate::agent::sharing::ShareEvent;
 use crate::agent::{Agent, fault};
 use crate::limits::ACK_TIMEOUT_MS;
 use crate::logging;
-use crate::raft::Delivery;
+use crate::raft::SnapshotDelivery;
 use crate::replication::message::TxRequest;
 use crate::replication::message::{Keepalive, PeerMessage};
 use crate::rules::Rule;
@@ -37,8 +37,8 @@ impl Agent {
             return self.member.stop_after_removal(&self.ctx);
         }
 
-        let follows =
-            self.ctx.phase == Phase::Quarantined && matches!(message, PeerMessage::Follow(_));
+        let follows = self.ctx.phase == Phase::Quarantined
+            && matches!(message, PeerMessage::FollowTakeover(_));
         if !self.ctx.is_operating() && !follows {
             return;
         }
@@ -70,7 +70,7 @@ impl Agent {
             PeerMessage::Consensus { frame, lane, large } => {
                 self.member.on_raft_frame(ctx, from, lane, RaftFrame { bytes: frame, large });
             }
-            PeerMessage::Hello { boot, last, you_acked } => {
+            PeerMessage::Hello { boot, last, receiver_acked: you_acked } => {
                 ctx.peers.log_ends.insert(from, last);
                 ctx.peers.on_hello(&mut ctx.core, from, boot, you_acked)
             }
@@ -88,7 +88,7 @@ impl Agent {
                     self.leader.send_complete_acks(ctx);
                 }
             }
-            PeerMessage::Received(last) => {
+            PeerMessage::Receipt(last) => {
                 if ctx.peers.on_receipt(&ctx.core, from, last) {
                     self.leader.send_complete_acks(ctx);
                 }
@@ -100,10 +100,10 @@ impl Agent {
             PeerMessage::Request(request) => {
                 self.leader.on_forwarded_request(ctx, from, *request, None)
             }
-            PeerMessage::RequestFor(member, request) => {
+            PeerMessage::RequestForView(member, request) => {
                 self.leader.on_forwarded_request(ctx, from, *request, Some(member))
             }
-            PeerMessage::RequestIf((etags, contents), view, request) => {
+            PeerMessage::ConditionalRequest((etags, contents), view, request) => {
                 let conditions = ChangeConditions { etags, contents, exemption: None };
                 self.leader.on_forwarded_request(
                     ctx,
@@ -138,10 +138,12 @@ impl Agent {
                 ctx,
                 ReceivedValidation::new(ctx.now, from, prepare, *scope),
             ),
-            PeerMessage::PrepareFor(member, prepare, scope) => self.member.on_validation_request(
-                ctx,
-                ReceivedValidation::new(ctx.now, from, prepare, *scope).in_view_of(member),
-            ),
+            PeerMessage::PrepareForView(member, prepare, scope) => {
+                self.member.on_validation_request(
+                    ctx,
+                    ReceivedValidation::new(ctx.now, from, prepare, *scope).in_view_of(member),
+                )
+            }
             PeerMessage::Verdict { term, slot, kind, verdict } => {
                 self.leader.on_verdict(ctx, from, ValidationId { term, slot, kind }, verdict)
             }
@@ -150,47 +152,49 @@ impl Agent {
             PeerMessage::SessionQuery { session } => {
                 self.session.on_session_query(ctx, from, session)
             }
-            PeerMessage::SessionIs { session, open } => {
+            PeerMessage::SessionReply { session, open } => {
                 self.session.on_session_query_reply(ctx, from, session, open)
             }
             PeerMessage::Shared(message) => {
                 self.handle_share_event(ShareEvent::Message(from, *message))
             }
-            PeerMessage::Working => ctx.node.is_at_work(from),
+            PeerMessage::Working => ctx.node.mark_busy(from),
             PeerMessage::Diverged { index, found } => {
                 self.on_divergence_report(from, DivergenceReport { index, found });
             }
-            PeerMessage::Rebuild { index } => self.member.on_resync_allowed(ctx, from, index),
-            PeerMessage::Restored => Peers::on_stale_disk_claim(&mut ctx.core, DISK_RESTORED),
+            PeerMessage::Resync { index } => self.member.on_resync_allowed(ctx, from, index),
+            PeerMessage::StaleDisk => Peers::on_stale_disk_claim(&mut ctx.core, DISK_RESTORED),
             PeerMessage::Quarantined { token } => self.session.replace_member(ctx, from, token),
             PeerMessage::Vacated { term } => ctx.peers.record_vacated(term),
             PeerMessage::ExpiryQuery { term } => {
                 ctx.peers.on_expiry_query(&mut ctx.core, from, term)
             }
-            PeerMessage::ExpiryIs { term, within_ms } => {
+            PeerMessage::ExpiryReply { term, within_ms } => {
                 ctx.peers.on_expiry_reply(&ctx.core, from, term, within_ms)
             }
             PeerMessage::Settings(settings) => {
                 ctx.peers.settings.record_member_info(&mut ctx.core, from, &settings);
                 ctx.peers.settings.on_settings(from, settings);
             }
-            PeerMessage::TriedOffer { boot, mut offer, prospect } => {
+            PeerMessage::ModelOffer { boot, mut offer, prospect } => {
                 offer.prospect = Some(prospect);
                 ctx.view_is_stale |= ctx.switchover.record_offer(from, boot, *offer)
             }
             PeerMessage::DryRun(order) => ctx.switchover.record_dry_run_order(order),
-            PeerMessage::Prefers(preference) => {
+            PeerMessage::LeaderPreference(preference) => {
                 ctx.peers.preferences.record(ctx.now.monotonic, from, preference)
             }
             PeerMessage::Pair(report) => ctx.pair.on_report(&ctx.core, from, report),
             PeerMessage::Activity(report) => {
                 ctx.peers.remote_hooks.on_report(&mut ctx.core, from, report)
             }
-            PeerMessage::Follow(secret) => self.follow_survivor(from, secret),
+            PeerMessage::FollowTakeover(secret) => self.follow_survivor(from, secret),
             PeerMessage::SwitchModels(order) => {
                 ctx.core.switchover.record_order(ctx.core.now.monotonic, order)
             }
-            PeerMessage::Reaches(members) => ctx.peers.links.record_report(ctx.now, from, members),
+            PeerMessage::Reachable(members) => {
+                ctx.peers.links.record_report(ctx.now, from, members)
+            }
         }
     }
 
@@ -290,9 +294,14 @@ impl Agent {
     }
 
     /// Handles the end of the transfer of a snapshot to a member.
-    pub(crate) fn on_snapshot_sent(&mut self, now: Now, to: Incarnation, delivery: Delivery) {
+    pub(crate) fn on_snapshot_sent(
+        &mut self,
+        now: Now,
+        to: Incarnation,
+        delivery: SnapshotDelivery,
+    ) {
         self.ctx.now = now;
-        if delivery == Delivery::Arrived {
+        if delivery == SnapshotDelivery::Arrived {
             self.ctx.info.refused.remove(&to);
         }
 

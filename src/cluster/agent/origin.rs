@@ -3,7 +3,7 @@
 use crate::agent::asked::RequestContent;
 use crate::agent::context::Core;
 use crate::agent::event::ReplyTo;
-use crate::replication::entry::{Author, RequestHead, Task};
+use crate::replication::entry::{AgentTask, Author, RequestHeader};
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{SessionId, TxId};
 use quorate_model::base::time::{Now, WallTime};
@@ -50,7 +50,7 @@ impl Core {
         author: Author,
         user: SmolStr,
         at: WallTime,
-    ) -> RequestHead {
+    ) -> RequestHeader {
         let seq = self.origin.next_seq;
         self.origin.next_seq = seq.saturating_add(1);
 
@@ -60,7 +60,15 @@ impl Core {
             seq,
         };
         let low = self.origin.oldest_pending.unwrap_or(seq);
-        RequestHead { txid, low, author, user, at, message_id: None, transaction: None }
+        RequestHeader {
+            txid,
+            lowest_open: low,
+            author,
+            user,
+            at,
+            message_id: None,
+            transaction: None,
+        }
     }
 }
 
@@ -78,7 +86,7 @@ pub(in crate::agent) struct NewRequest {
 
 impl NewRequest {
     /// Returns a request of the agent itself.
-    pub(in crate::agent) fn for_task(now: Now, task: Task, content: RequestContent) -> Self {
+    pub(in crate::agent) fn for_task(now: Now, task: AgentTask, content: RequestContent) -> Self {
         Self {
             reply: None,
             author: Author::Agent(task),

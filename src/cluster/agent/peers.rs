@@ -295,7 +295,7 @@ impl Peers {
                 return core.effects.snapshots.push(send);
             }
             // Answers must not wait behind the bulk data that this member sends.
-            MessageKind::Heartbeat | MessageKind::Election | MessageKind::Other => Lane::Prompt,
+            MessageKind::Heartbeat | MessageKind::Election | MessageKind::Other => Lane::Urgent,
             MessageKind::Append if !self.has_space_for(to, &large) => return,
             MessageKind::Append | MessageKind::Commit => Lane::Bulk,
         };
@@ -331,7 +331,7 @@ impl Peers {
         if core.switchover.should_campaign_now(&core.state, core.node.leader().is_some())
             && has_majority
         {
-            core.node.hurry();
+            core.node.campaign_soon();
         }
         if core.node.leader() == Some(peer) {
             self.keepalive_at = core.now.monotonic;
@@ -342,7 +342,8 @@ impl Peers {
         let index = core.node.matched(to).unwrap_or_default();
         let (last, you_acked) =
             (core.node.last_position(), LogPosition { index, term: core.node.term() });
-        let message = PeerMessage::Hello { boot: core.parameters.boot, last, you_acked };
+        let message =
+            PeerMessage::Hello { boot: core.parameters.boot, last, receiver_acked: you_acked };
         core.effects.sends.push(ToPeer { to, message });
     }
 
@@ -358,10 +359,10 @@ impl Peers {
         core.view_is_stale = true;
         self.boots.remove(&peer);
         self.preferences.forget(peer);
-        core.node.unreachable(peer);
+        core.node.report_unreachable(peer);
         if core.node.leader() == Some(peer) && !core.node.is_leader() {
             core.node.forget_leader();
-            core.node.hurry();
+            core.node.campaign_soon();
         }
     }
 
@@ -383,7 +384,7 @@ impl Peers {
                 "a member runs from an older copy of its disk, so it is quarantined"
             );
             Self::record_refusal(core, peer, "its disk is an older copy".to_owned());
-            core.effects.sends.push(ToPeer { to: peer, message: PeerMessage::Restored });
+            core.effects.sends.push(ToPeer { to: peer, message: PeerMessage::StaleDisk });
         }
         // A position from an earlier term does not count: the leader of this term may have replaced
         // those entries.

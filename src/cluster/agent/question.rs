@@ -62,7 +62,7 @@ impl ValidationRequest {
 
     /// Returns the term and the number of the slot on which the change is stacked.
     pub(super) fn parent_slot(&self) -> Option<(Term, u64)> {
-        Some((self.term, self.scope.below?))
+        Some((self.term, self.scope.base_slot?))
     }
 }
 
@@ -94,7 +94,7 @@ impl ReceivedValidation {
 
     /// Returns the term and the number of the slot on which the change is stacked.
     pub(super) fn parent_slot(&self) -> Option<(Term, u64)> {
-        Some((self.prepare.term, self.scope.below?))
+        Some((self.prepare.term, self.scope.base_slot?))
     }
 }
 

@@ -6,7 +6,7 @@
 //! requests an answer serves. It knows neither the requests nor the members.
 
 use crate::agent::context::Core;
-use crate::limits::{READ_INDEX_AGAIN_MS, READ_INDEX_REQUESTS_MAX};
+use crate::limits::{READ_INDEX_REQUESTS_MAX, READ_INDEX_RETRY_MS};
 use quorate_model::base::time::Timestamp;
 use std::collections::VecDeque;
 
@@ -121,7 +121,7 @@ impl<T> ReadIndex<T> {
     }
 
     fn retry_at(&self) -> Option<Timestamp> {
-        self.last_sent_at.map(|at| at.plus_ms(READ_INDEX_AGAIN_MS))
+        self.last_sent_at.map(|at| at.plus_ms(READ_INDEX_RETRY_MS))
     }
 }
 
@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn a_question_without_an_answer_is_asked_again_and_a_late_answer_counts() {
-        const AGAIN: u64 = READ_INDEX_AGAIN_MS;
+        const AGAIN: u64 = READ_INDEX_RETRY_MS;
         check(&[Arrives('a'), Wait(AGAIN - 1)], &[1], "");
         check(&[Arrives('a'), Wait(AGAIN)], &[1, 2], "");
         check(&[Arrives('a'), Wait(AGAIN), Answered(1), Answered(2)], &[1, 2], "a");
@@ -221,7 +221,7 @@ mod tests {
         let (mut index, now) = (ReadIndex::default(), Timestamp(1000));
         index.add_request('a');
         index.record_sent(now, 1);
-        assert_eq!(index.retry_deadline(), Some(now.plus_ms(READ_INDEX_AGAIN_MS)));
+        assert_eq!(index.retry_deadline(), Some(now.plus_ms(READ_INDEX_RETRY_MS)));
         index.leader_changed();
         assert_eq!((index.due_query(now), index.retry_deadline()), (Some(2), None));
     }

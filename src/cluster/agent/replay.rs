@@ -2,7 +2,7 @@
 
 use crate::agent::member::start::unreadable_entry_error;
 use crate::raft::{EntryKind, LogEntry, MembershipChange};
-use crate::replication::apply::{Applied, Knowledge, Position, apply};
+use crate::replication::apply::{Applied, ApplyContext, Position, apply};
 use crate::replication::entry::Entry;
 use crate::replication::state::State;
 use crate::rules::Rules;
@@ -32,10 +32,11 @@ pub fn replay(mut state: State, entries: &[LogEntry], schema: &Schema) -> Result
         let decoded =
             Entry::decode_shared(&bytes).map_err(|error| unreadable_entry(error.to_string()))?;
         let position = Position { index, term: entry.term };
-        let knowledge = Knowledge { schema, result: None, settled: None, rules: Rules::default() };
+        let knowledge =
+            ApplyContext { schema, result: None, majority_digest: None, rules: Rules::default() };
         let (next, applied) = apply(&state, position, &decoded, knowledge);
         match applied {
-            Applied::Void | Applied::Known | Applied::Done(_) => state = next,
+            Applied::Void | Applied::Duplicate | Applied::Done(_) => state = next,
             Applied::Unreadable(reason) => return Err(unreadable_entry_error(index, &reason)),
             Applied::Diverged { expected, found } => {
                 return Err(format!(

@@ -7,7 +7,7 @@ use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::replay::replay;
 use crate::agent::surroundings::AgentContext;
 use crate::agent::{Agent, Parameters, fault};
-use crate::limits::{COMPARED_TAIL_BYTES_MAX, FOREIGN_MEMBER_MS, OTHER_SIDE_MS};
+use crate::limits::{COMPARED_TAIL_BYTES_MAX, FOREIGN_MEMBER_MS, OTHER_CLUSTER_TTL_MS};
 use crate::replication::fork::{Fork, is_ahead};
 use crate::replication::state::State;
 use crate::rules::Rule;
@@ -64,13 +64,14 @@ impl ForeignMembers {
     /// Returns whether this member must leave the virtual addresses to one of them.
     pub(super) fn holds_addresses(&self, now: Timestamp) -> bool {
         let mut other_sides = self.0.values().filter_map(|member| member.side);
-        other_sides.any(|(side, at)| side.keeps_addresses && now.ms_since(at) <= OTHER_SIDE_MS)
+        other_sides
+            .any(|(side, at)| side.keeps_addresses && now.ms_since(at) <= OTHER_CLUSTER_TTL_MS)
     }
 
     /// Returns the address of one that can admit this node.
     fn address_with_leader(&self, now: Timestamp) -> Option<String> {
         let admits = |member: &ForeignMember| {
-            now.ms_since(member.last_seen) <= OTHER_SIDE_MS
+            now.ms_since(member.last_seen) <= OTHER_CLUSTER_TTL_MS
                 && member.side.is_none_or(|(side, _)| side.has_leader)
         };
         self.0.iter().find(|(_, member)| admits(member)).map(|(address, _)| address.clone())

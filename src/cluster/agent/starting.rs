@@ -10,7 +10,7 @@ use crate::agent::origin::NewRequest;
 use crate::agent::surroundings::AgentContext;
 use crate::agent::{Agent, asked};
 use crate::level::OLDEST;
-use crate::replication::entry::{Body, Task};
+use crate::replication::entry::{AgentTask, Body};
 use crate::replication::message::Control;
 use crate::replication::state::RegisteredParticipant;
 use crate::replication::validators::ValidatorChange;
@@ -141,7 +141,7 @@ impl Agent {
                     ExplicitData::Everything,
                 ));
                 let request =
-                    NewRequest::for_task(self.ctx.now, Task::InitialConfiguration, content);
+                    NewRequest::for_task(self.ctx.now, AgentTask::InitialConfiguration, content);
                 self.session.submit(
                     &mut self.ctx,
                     NewRequest { comment: Some("loaded startup".to_owned()), ..request },
@@ -196,11 +196,11 @@ impl Agent {
             | Body::Logins { .. }
             | Body::Validators { .. }
             | Body::Site { .. }
-            | Body::Partial { .. }
+            | Body::PartialLock { .. }
             | Body::Policy { .. }
             | Body::Level { .. }
             | Body::Layout { .. }
-            | Body::Switch { .. }
+            | Body::Toggle { .. }
             | Body::Membership { .. } => {}
         }
         self.try_become_ready();
@@ -272,7 +272,7 @@ impl Agent {
         }
 
         let undecided =
-            self.ctx.state.confirmed.as_ref().is_some_and(|pending| pending.alive.is_empty());
+            self.ctx.state.confirmed.as_ref().is_some_and(|pending| pending.alive_boots.is_empty());
         let initial = |content: &RequestContent| {
             matches!(
                 content.change(),

@@ -7,7 +7,7 @@ use crate::agent::capacity::Headroom;
 use crate::agent::context::{Core, Phase};
 use crate::agent::session::candidate::NodeCandidate;
 use crate::agent::split::ForeignMembers;
-use crate::limits::REFUSAL_COUNTS_MS;
+use crate::limits::REFUSAL_TTL_MS;
 use crate::replication::editors::Editors;
 use crate::replication::footing::RollbackState;
 use crate::replication::state::{Lock, LockTarget, State};
@@ -60,7 +60,7 @@ impl StatusInfo {
     /// Returns why the member does not work with this node, if this was reported lately.
     pub(super) fn refusal_reason(&self, member: Incarnation, now: Timestamp) -> Option<String> {
         let (why, at) = self.refused.get(&member)?;
-        (now.ms_since(*at) <= REFUSAL_COUNTS_MS).then(|| why.clone())
+        (now.ms_since(*at) <= REFUSAL_TTL_MS).then(|| why.clone())
     }
 }
 
@@ -86,7 +86,7 @@ impl Agent {
             running: publish(&running),
             has_member_applications: self.ctx.peers.applications.has_others(),
             oldest_revision: self.ctx.state.oldest_revision(),
-            changed_bytes: self.ctx.state.kept.newest().map_or(0, |kept| kept.weight()),
+            changed_bytes: self.ctx.state.kept_revisions.newest().map_or(0, |kept| kept.weight()),
             replaced_bytes: self.ctx.info.replaced_bytes,
             provisional: self
                 .member
@@ -201,7 +201,7 @@ impl Core {
 
         // A member that has started in the meantime has only the wall clock.
         let boot = (self.parameters.incarnation, self.parameters.boot.counter);
-        if !pending.alive.contains(&boot) {
+        if !pending.alive_boots.contains(&boot) {
             let (_, since) = pending.holder.as_ref()?;
             age_ms = age_ms.max(self.now.wall.0.saturating_sub(since.0));
         }

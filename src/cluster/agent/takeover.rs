@@ -11,7 +11,7 @@ use crate::limits::TAKEOVER_WAIT_MS;
 use crate::logging;
 use crate::raft::{ConfState, LogPosition, RecoveredLog, SnapshotMeta};
 use crate::replication::fork::{Fork, content_digest, is_ahead};
-use crate::replication::history_marks::new_beginning;
+use crate::replication::history_marks::takeover_comment;
 use crate::replication::message::PeerMessage;
 use crate::replication::state::{Member, State};
 use crate::replication::takeover::{Follower, Takeover};
@@ -137,7 +137,7 @@ impl Agent {
             let followers = invite_followers(&mut self.ctx, random);
             let (survivor, name) =
                 (self.ctx.parameters.incarnation, SmolStr::new(self.ctx.own_name()));
-            let comment = new_beginning(&format!("takeover by {name}"), lost);
+            let comment = takeover_comment(&format!("takeover by {name}"), lost);
             let random = random_u64(random);
             let takeover = Takeover {
                 survivor,
@@ -173,7 +173,7 @@ impl Agent {
         let name = SmolStr::new(ctx.own_name());
         let takeover = Takeover {
             survivor: ctx.parameters.incarnation,
-            comment: new_beginning(&format!("lone start of {name}"), &[partner.to_string()]),
+            comment: takeover_comment(&format!("lone start of {name}"), &[partner.to_string()]),
             name,
             user: SmolStr::default(),
             at: ctx.now.wall,
@@ -248,7 +248,7 @@ fn invite_followers(ctx: &mut AgentContext, random: [u8; 16]) -> Vec<Follower> {
         ctx.core
             .effects
             .sends
-            .push(ToPeer { to: member.incarnation, message: PeerMessage::Follow(secret) });
+            .push(ToPeer { to: member.incarnation, message: PeerMessage::FollowTakeover(secret) });
         Follower { token: secret_digest(&secret), is_learner: member.role.stays_learner }
     };
     connected.map(invite).collect()

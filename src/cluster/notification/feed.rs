@@ -5,7 +5,7 @@
 
 use super::edits::{EditRecord, edits};
 use super::event::{CONFIG_CHANGE, StreamEvent};
-use crate::replication::state::Committed;
+use crate::replication::state::HistoryRecord;
 use quorate_model::base::ids::{LogIndex, Revision, SessionId};
 use quorate_model::base::time::EventTime;
 use quorate_model::datastore::running::Running;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone)]
 pub struct FeedItem {
     /// The last line of the history afterwards.
-    pub line: Arc<Committed>,
+    pub line: Arc<HistoryRecord>,
     /// The index of the entry, or of the last entry in the snapshot.
     pub index: LogIndex,
     /// `State::event_time` afterwards. The events have this time and the three microseconds before it.
@@ -140,7 +140,7 @@ impl FeedPosition {
             Self { line: line.number, index: item.index, revision: line.revision },
         );
         let Some(entry) = item.entry.as_ref().filter(|entry| entry.previous == before.line) else {
-            return Some(item.jump_from(before));
+            return Some(item.gap_events(before));
         };
         let revision = line.revision.0.to_string();
         let transaction = line.txid.map(|txid| txid.to_string());
@@ -167,8 +167,8 @@ pub fn is_shared_event(time: EventTime) -> bool {
 impl FeedItem {
     /// Returns the events that stand for everything after `before`. The change has the time of the change
     /// in the last entry, so a manager that has received this one from another member does not get it.
-    fn jump_from(&self, before: FeedPosition) -> Vec<StreamEvent> {
-        let Committed { number, revision, .. } = *self.line;
+    fn gap_events(&self, before: FeedPosition) -> Vec<StreamEvent> {
+        let HistoryRecord { number, revision, .. } = *self.line;
         let log_entry =
             &LogEntryInfo { revision: revision.0.to_string(), transaction: None, origin: None };
         let first_revision = Some(before.revision.0.saturating_add(1).to_string());
@@ -237,7 +237,7 @@ impl FeedItem {
     }
 
     fn changed_by(&self) -> ChangedBy<'_> {
-        let Committed { txid, user, session, .. } = &*self.line;
+        let HistoryRecord { txid, user, session, .. } = &*self.line;
         match non_empty(user).filter(|_| txid.is_some()) {
             Some(username) => {
                 ChangedBy::User { username, session_id: session.map_or(0, |session| session.0) }

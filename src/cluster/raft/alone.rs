@@ -66,7 +66,7 @@ impl RaftNode {
 }
 
 /// Returns whether only a leader sends such a frame.
-pub(crate) fn is_frame_of_leader(frame: &[u8]) -> bool {
+pub(crate) fn is_leader_frame(frame: &[u8]) -> bool {
     let kind =
         Message::decode(frame).ok().and_then(|message| MessageType::from_i32(message.msg_type));
     matches!(

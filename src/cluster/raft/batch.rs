@@ -57,7 +57,7 @@ impl RaftNode {
     /// Drops the answer to a message that has only raised the commit index. The new messages begin at
     /// `from`. If the leader does need an answer, it repeats the message after the next heartbeat, and
     /// then the commit index stays as it is.
-    pub(super) fn leave_out_acknowledgement(&mut self, from: usize) {
+    pub(super) fn drop_acknowledgement(&mut self, from: usize) {
         let is_acknowledgement = |message: &mut Message| {
             message.get_msg_type() == MessageType::MsgAppendResponse && !message.reject
         };

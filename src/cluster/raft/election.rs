@@ -50,7 +50,7 @@ pub(super) struct ElectionTimeouts {
     /// The term and the role of the node when the timeout was drawn.
     drawn_as: (u64, StateRole),
     /// If this is a multiple of `ticks`, only one of so many ticks counts.
-    pub(super) least_ticks: usize,
+    pub(super) stretched_ticks: usize,
     skipped: usize,
 }
 
@@ -58,8 +58,14 @@ impl ElectionTimeouts {
     pub(super) fn new(ticks: usize, seed: u64) -> ElectionTimeouts {
         let generator = SplitMix64::new(seed);
         let drawn_as = (0, StateRole::Follower);
-        let mut timeouts =
-            ElectionTimeouts { ticks, generator, timeout: 0, drawn_as, least_ticks: 0, skipped: 0 };
+        let mut timeouts = ElectionTimeouts {
+            ticks,
+            generator,
+            timeout: 0,
+            drawn_as,
+            stretched_ticks: 0,
+            skipped: 0,
+        };
         timeouts.draw();
         timeouts
     }
@@ -76,7 +82,7 @@ impl ElectionTimeouts {
 
     /// Returns whether the timeout has expired after `elapsed` ticks without a leader. If so, draws
     /// a new one.
-    pub(super) fn is_over(&mut self, elapsed: usize) -> bool {
+    pub(super) fn has_expired(&mut self, elapsed: usize) -> bool {
         let over = elapsed >= self.timeout;
         if over {
             self.draw();
@@ -86,7 +92,7 @@ impl ElectionTimeouts {
 
     /// Cancels out the next tick if it does not count. Heartbeats have a counter of their own.
     pub(super) fn before_tick<T: Storage>(&mut self, raft: &mut Raft<T>) {
-        if (self.skipped + 2) * self.ticks <= self.least_ticks {
+        if (self.skipped + 2) * self.ticks <= self.stretched_ticks {
             self.skipped += 1;
             raft.election_elapsed = raft.election_elapsed.saturating_sub(1);
         } else {
@@ -100,13 +106,13 @@ impl ElectionTimeouts {
     }
 
     /// Returns whether `elapsed` ticks are twice as many as the longest timeout.
-    pub(super) fn is_long_over(&self, elapsed: usize) -> bool {
+    pub(super) fn is_long_expired(&self, elapsed: usize) -> bool {
         elapsed >= self.ticks.saturating_mul(4)
     }
 
     /// Makes the timeout expire within a fifth of the usual time. The exact time is random, so that
     /// not all nodes start an election at once.
-    pub(super) fn hurry<T: Storage>(&mut self, raft: &Raft<T>) {
+    pub(super) fn expire_soon<T: Storage>(&mut self, raft: &Raft<T>) {
         let soon = self.generator.index_below(self.ticks / 5 + 1);
         self.timeout = self.timeout.min(raft.election_elapsed.saturating_add(soon));
     }
@@ -129,9 +135,9 @@ mod tests {
         for _ in 0..20 {
             let timeout = timeouts.timeout;
             assert!((100..200).contains(&timeout));
-            assert!(!timeouts.is_over(timeout - 1));
+            assert!(!timeouts.has_expired(timeout - 1));
             assert_eq!(timeouts.timeout, timeout);
-            assert!(timeouts.is_over(timeout));
+            assert!(timeouts.has_expired(timeout));
             drawn.insert(timeout);
         }
         assert!(drawn.len() > 10);
@@ -153,9 +159,9 @@ mod tests {
         let mut timeouts = ElectionTimeouts::new(25, 7);
         let mut drawn = Vec::new();
         for _ in 0..1000 {
-            assert!(!timeouts.is_over(timeouts.timeout - 1));
+            assert!(!timeouts.has_expired(timeouts.timeout - 1));
             drawn.push(timeouts.timeout);
-            assert!(timeouts.is_over(timeouts.timeout));
+            assert!(timeouts.has_expired(timeouts.timeout));
         }
         assert_eq!(drawn.iter().min(), Some(&25));
         assert_eq!(drawn.iter().max(), Some(&49));

@@ -20,7 +20,7 @@ impl From<Vec<u8>> for EntryPayload {
 
 impl EntryPayload {
     /// Returns whether both share the same memory.
-    pub fn is(&self, other: &EntryPayload) -> bool {
+    pub fn ptr_eq(&self, other: &EntryPayload) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 }

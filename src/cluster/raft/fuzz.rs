@@ -20,8 +20,8 @@ fn cluster() -> TestCluster {
 /// Gives the frame to a member. The upper half of the first byte is the sender, and the lower half
 /// is the receiver.
 fn check(input: &[u8], chance: &mut Chance) -> bool {
-    let Some((way, frame)) = input.split_first() else { return false };
-    let (from, to) = (u64::from(way >> 4), u64::from(way & 15));
+    let Some((route, frame)) = input.split_first() else { return false };
+    let (from, to) = (u64::from(route >> 4), u64::from(route & 15));
     if !(1..=3).contains(&to) {
         return false;
     }
@@ -71,8 +71,8 @@ fn raft() {
         }
         for packet in std::mem::take(&mut cluster.network) {
             let (from, to) = (packet.from, packet.message.to);
-            let way = u8::try_from(from.0 << 4 | to.0).unwrap();
-            corpus.push([vec![way], packet.message.frame.clone()].concat());
+            let route = u8::try_from(from.0 << 4 | to.0).unwrap();
+            corpus.push([vec![route], packet.message.frame.clone()].concat());
             // Some messages arrive too late and are rejected, as in a real cluster.
             cluster.node(to.0).step(from, &packet.message.frame, packet.message.large).ok();
         }

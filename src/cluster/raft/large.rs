@@ -16,7 +16,7 @@ pub(super) fn is_large(data: &[u8]) -> bool {
 }
 
 /// Returns the context and the data that the crate gets in place of a large entry.
-pub(super) fn stand_in(data: &[u8]) -> (Vec<u8>, Vec<u8>) {
+pub(super) fn placeholder(data: &[u8]) -> (Vec<u8>, Vec<u8>) {
     let length = u64::try_from(data.len()).unwrap_or(u64::MAX);
     (CONTEXT.to_vec(), length.to_le_bytes().to_vec())
 }
@@ -36,7 +36,7 @@ pub(super) struct LargeEntries(BTreeMap<LogPosition, EntryPayload>);
 
 impl LargeEntries {
     /// Stores the bytes of an entry.
-    pub(super) fn keep(&mut self, position: LogPosition, payload: EntryPayload) {
+    pub(super) fn insert(&mut self, position: LogPosition, payload: EntryPayload) {
         self.0.insert(position, payload);
     }
 

@@ -15,16 +15,16 @@ use raft::eraftpb::{Message, MessageType};
 
 /// The part of an entry that its mark depends on. It contains the request and, for a change of
 /// running, the digests of the data.
-const BEGINNING_BYTES: usize = 8192;
+const CHECKSUMMED_BYTES: usize = 8192;
 
 /// A checksum that differs for different entries with the same index and term.
-pub(super) type Mark = u32;
+pub(super) type Checksum = u32;
 
 /// Returns the mark of an entry. The first entry of each leader is empty, so its mark depends on the
 /// entry before it, which has the mark `before`.
-pub(super) fn mark(term: Term, data: &[u8], before: Option<Mark>) -> Option<Mark> {
+pub(super) fn checksum(term: Term, data: &[u8], before: Option<Checksum>) -> Option<Checksum> {
     if !data.is_empty() {
-        return Some(crc32fast::hash(data.get(..BEGINNING_BYTES).unwrap_or(data)));
+        return Some(crc32fast::hash(data.get(..CHECKSUMMED_BYTES).unwrap_or(data)));
     }
     let mut hasher = crc32fast::Hasher::new_with_initial(before?);
     hasher.update(&term.0.to_le_bytes());
@@ -32,10 +32,10 @@ pub(super) fn mark(term: Term, data: &[u8], before: Option<Mark>) -> Option<Mark
 }
 
 /// Returns the mark of an entry in the log of this member, if it is known.
-pub(super) type OwnMark<'a> = &'a dyn Fn(LogPosition) -> Option<Mark>;
+pub(super) type OwnChecksum<'a> = &'a dyn Fn(LogPosition) -> Option<Checksum>;
 
 /// Returns whether this member has the entry at `message.index`, or cannot know it.
-pub(super) fn matches_at_index(message: &Message, own: OwnMark<'_>) -> bool {
+pub(super) fn matches_at_index(message: &Message, own: OwnChecksum<'_>) -> bool {
     matches(message.index, message.log_term, claimed_checksum(message), own)
 }
 
@@ -44,7 +44,7 @@ pub(super) fn matches_at_index(message: &Message, own: OwnMark<'_>) -> bool {
 pub(super) fn check_matching(
     message: &Message,
     large: &[EntryPayload],
-    own: OwnMark<'_>,
+    own: OwnChecksum<'_>,
 ) -> Result<(), StepError> {
     if !matches_at_index(message, own) {
         return Err(StepError::TwoLeaders { index: LogIndex(message.index) });
@@ -54,7 +54,7 @@ pub(super) fn check_matching(
     for entry in &message.entries {
         let payload = large::length(entry).and_then(|_| large.next());
         let data = payload.map_or(entry.data.as_slice(), |payload| payload);
-        before = mark(Term(entry.term), data, before);
+        before = checksum(Term(entry.term), data, before);
         if !matches(entry.index, entry.term, before, own) {
             return Err(StepError::TwoLeaders { index: LogIndex(entry.index) });
         }
@@ -62,21 +62,22 @@ pub(super) fn check_matching(
     Ok(())
 }
 
-fn matches(index: u64, term: u64, claimed: Option<Mark>, own: OwnMark<'_>) -> bool {
+fn matches(index: u64, term: u64, claimed: Option<Checksum>, own: OwnChecksum<'_>) -> bool {
     let known = claimed.and_then(|_| own(LogPosition { index: LogIndex(index), term: Term(term) }));
     known.is_none() || known == claimed
 }
 
 /// Returns the mark in a message. There is none if the sender does not know it.
-fn claimed_checksum(message: &Message) -> Option<Mark> {
-    message.context.as_slice().try_into().ok().map(Mark::from_le_bytes)
+fn claimed_checksum(message: &Message) -> Option<Checksum> {
+    message.context.as_slice().try_into().ok().map(Checksum::from_le_bytes)
 }
 
 impl RaftNode {
     /// Returns the mark of an entry as messages state it. It is empty if the mark is not known.
-    pub(super) fn mark_to_state(&self, index: u64, term: u64) -> Vec<u8> {
-        let mark = self.raw.store().mark(LogPosition { index: LogIndex(index), term: Term(term) });
-        mark.map(|mark| mark.to_le_bytes().to_vec()).unwrap_or_default()
+    pub(super) fn encoded_checksum(&self, index: u64, term: u64) -> Vec<u8> {
+        let checksum =
+            self.raw.store().checksum(LogPosition { index: LogIndex(index), term: Term(term) });
+        checksum.map(|checksum| checksum.to_le_bytes().to_vec()).unwrap_or_default()
     }
 
     /// States the last committed entry in the votes among the new messages, which begin at `from`.
@@ -92,9 +93,9 @@ impl RaftNode {
             return;
         }
         let (index, term) = self.raw.raft.raft_log.commit_info();
-        let mark = self.mark_to_state(index, term);
+        let checksum = self.encoded_checksum(index, term);
         for vote in self.raw.raft.msgs.iter_mut().skip(from).filter(|message| is_vote(message)) {
-            (vote.index, vote.log_term, vote.context) = (index, term, mark.clone());
+            (vote.index, vote.log_term, vote.context) = (index, term, checksum.clone());
         }
     }
 }

@@ -49,7 +49,7 @@ impl ConfState {
 
     /// Returns the reason why this configuration is impossible, if it is. The `raft` crate would
     /// panic on such a configuration.
-    pub(super) fn flaw(&self) -> Option<&'static str> {
+    pub(super) fn inconsistency(&self) -> Option<&'static str> {
         let set = |members: &[Incarnation]| -> BTreeSet<Incarnation> {
             members.iter().copied().collect()
         };
@@ -265,7 +265,7 @@ mod tests {
             learners_next: members(next),
         };
         assert_eq!(ConfState::from_crate(&state.to_crate()), state);
-        state.flaw().is_none()
+        state.inconsistency().is_none()
     }
 
     #[test]

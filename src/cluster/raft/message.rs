@@ -4,7 +4,7 @@
 //! whose disk was wiped or restored is not a correct peer. Therefore, everything that would make
 //! the crate panic is rejected here.
 
-use crate::raft::matching::{OwnMark, check_matching, matches_at_index};
+use crate::raft::matching::{OwnChecksum, check_matching, matches_at_index};
 use crate::raft::node::EntryCheck;
 use crate::raft::{ConfState, EntryPayload, LogPosition, MembershipChange, large};
 use quorate_model::base::ids::{Incarnation, LogIndex, Term};
@@ -143,7 +143,7 @@ pub(super) struct ReceiverState<'a> {
     pub(super) committed: LogIndex,
     /// Returns the term at an index, or 0 if it is not known.
     pub(super) term_at: &'a dyn Fn(u64) -> u64,
-    pub(super) mark: OwnMark<'a>,
+    pub(super) checksum: OwnChecksum<'a>,
     pub(super) check: &'a EntryCheck,
 }
 
@@ -214,7 +214,7 @@ pub(super) fn decode(
     }
     check_large(&message, large).map_err(malformed)?;
     if kind == MessageType::MsgAppend && message.term >= receiver.term.0 {
-        check_matching(&message, large, receiver.mark)?;
+        check_matching(&message, large, receiver.checksum)?;
         check_content(from, &message, receiver)?;
     }
     Ok(message)
@@ -364,7 +364,7 @@ fn check_heartbeat(message: &Message, receiver: &ReceiverState<'_>) -> Result<()
     if message.term >= receiver.term.0 && message.commit > receiver.last.0 {
         return Err(StepError::LogLost { needed: LogIndex(message.commit), last: receiver.last });
     }
-    // The end of the leader's log, if the leader has to say it (see `RaftNode::ahead`).
+    // The end of the leader's log, if the leader has to say it (see `RaftNode::members_ahead`).
     if message.term >= receiver.term.0 && (1..receiver.committed.0).contains(&message.index) {
         return Err(StepError::CommittedConflict { index: LogIndex(message.index + 1) });
     }
@@ -376,7 +376,7 @@ fn check_vote(message: &Message, receiver: &ReceiverState<'_>) -> Result<(), Ste
     let index = LogIndex(message.index);
     let known = (receiver.term_at)(message.index);
     let differs = known != 0 && known != message.log_term;
-    if differs || index > receiver.last || !matches_at_index(message, receiver.mark) {
+    if differs || index > receiver.last || !matches_at_index(message, receiver.checksum) {
         return Err(StepError::OtherHistory { index });
     }
     Ok(())
@@ -394,7 +394,7 @@ fn check_snapshot(message: &Message) -> Result<(), &'static str> {
     if meta.get_conf_state().auto_leave {
         return Err("its snapshot has an unsupported kind of configuration");
     }
-    ConfState::from_crate(meta.get_conf_state()).flaw().map_or(Ok(()), Err)
+    ConfState::from_crate(meta.get_conf_state()).inconsistency().map_or(Ok(()), Err)
 }
 
 fn check_read_index(message: &Message) -> Result<(), &'static str> {

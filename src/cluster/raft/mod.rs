@@ -35,7 +35,7 @@ mod test_cluster;
 #[cfg(test)]
 mod trap_tests;
 
-pub(crate) use alone::is_frame_of_leader;
+pub(crate) use alone::is_leader_frame;
 #[cfg(any(test, feature = "sim", feature = "testing"))]
 pub(crate) use election::SplitMix64;
 pub(crate) use entry::HardState;
@@ -45,7 +45,7 @@ pub use entry::{
 pub use membership::{ConfState, MembershipChange};
 pub(crate) use membership::{MembershipError, RoleChange};
 pub(crate) use message::{MessageKind, Outgoing, StepError};
-pub use node::Delivery;
+pub use node::SnapshotDelivery;
 pub(crate) use node::{ProposeError, RaftNode};
 pub use ready::ReadyNumber;
 pub(crate) use ready::{CommittedEntry, EntryToApply, Ready, WaitForSync};

@@ -5,7 +5,7 @@ use crate::raft::election::ElectionTimeouts;
 use crate::raft::large::{self, LargeEntries};
 use crate::raft::logger::logger;
 use crate::raft::message::{self, ReceiverState};
-use crate::raft::ready::{Outstanding, ReadyNumber};
+use crate::raft::ready::{OutstandingReady, ReadyNumber};
 use crate::raft::start::{RaftConfig, RaftStartError, check_recovered, crate_config};
 use crate::raft::store::RaftStorage;
 use crate::raft::stored::Announcements;
@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, VecDeque};
 
 /// The largest size of an entry in the log, without its data.
-const RECORDED_BYTES: usize = 64;
+const ENTRY_OVERHEAD_BYTES: usize = 64;
 
 /// The reason why an entry was not proposed. The log is unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -51,7 +51,7 @@ pub(crate) enum ReadIndexError {
 
 /// The result of sending a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Delivery {
+pub enum SnapshotDelivery {
     /// The snapshot is durable on the receiver, and its message has arrived too.
     Arrived,
     /// The snapshot did not arrive. It will be sent again.
@@ -69,12 +69,12 @@ pub(crate) struct RaftNode {
     pub(super) large: LargeEntries,
     pub(super) announcements: Announcements,
     /// The `Ready`s that were returned, but whose writes are not durable yet, in order.
-    pub(super) outstanding: VecDeque<Outstanding>,
+    pub(super) outstanding: VecDeque<OutstandingReady>,
     /// The last `Ready` whose write is durable.
     pub(super) persisted: ReadyNumber,
     /// The last `Ready` that must be durable before any message may leave. It contains a new term
     /// or vote or, on a leader, a committed membership change.
-    pub(super) promise: ReadyNumber,
+    pub(super) send_barrier: ReadyNumber,
     /// The last index that was returned to be applied.
     pub(super) handed_out: LogIndex,
     /// The last index that the caller has applied.
@@ -91,7 +91,7 @@ pub(crate) struct RaftNode {
     committed_by_leader: u64,
     /// Members that have committed entries beyond the end of this leader's log. One of the two logs
     /// comes from an older copy of a disk, and the member must learn of it.
-    pub(super) ahead: BTreeSet<Incarnation>,
+    pub(super) members_ahead: BTreeSet<Incarnation>,
 }
 
 /// Checks whether the caller can apply an entry from another member. The error says why not.
@@ -107,7 +107,7 @@ impl RaftNode {
         let base = recovered.base().index;
         let store = RaftStorage::new(recovered, &config.voters);
         if !config.voters.is_empty()
-            && let Some(flaw) = store.conf_state().flaw()
+            && let Some(flaw) = store.conf_state().inconsistency()
         {
             return Err(RaftStartError::Configuration(flaw.to_owned()));
         }
@@ -121,7 +121,7 @@ impl RaftNode {
             announcements: Announcements::default(),
             outstanding: VecDeque::new(),
             persisted: ReadyNumber(0),
-            promise: ReadyNumber(0),
+            send_barrier: ReadyNumber(0),
             handed_out: base,
             applied: base,
             check: Box::new(|_| Ok(())),
@@ -129,7 +129,7 @@ impl RaftNode {
             lacks_space: false,
             awaits_commit: false,
             committed_by_leader: 0,
-            ahead: BTreeSet::new(),
+            members_ahead: BTreeSet::new(),
         };
         node.renew_timeout();
         Ok(node)
@@ -154,7 +154,7 @@ impl RaftNode {
 
     /// Lets this node wait for about so many ticks, at least, before it stands for election or steps down.
     pub(crate) fn stretch_timeouts(&mut self, ticks: usize) {
-        self.timeouts.least_ticks = ticks;
+        self.timeouts.stretched_ticks = ticks;
     }
 
     /// Advances the time by one tick.
@@ -166,14 +166,14 @@ impl RaftNode {
         if !raft.promotable() || self.witnesses.abstains {
             // Other members forget a silent leader when they stand for election. A leader that has
             // lost its majority steps down without a message, and stays connected.
-            if self.timeouts.is_long_over(raft.election_elapsed) {
+            if self.timeouts.is_long_expired(raft.election_elapsed) {
                 self.forget_leader();
             }
             return;
         }
 
         let may_stand = !self.is_leader() && self.log_is_durable();
-        if may_stand && self.timeouts.is_over(raft.election_elapsed) {
+        if may_stand && self.timeouts.has_expired(raft.election_elapsed) {
             self.raw.raft.election_elapsed = 0;
             self.campaign();
         }
@@ -216,7 +216,7 @@ impl RaftNode {
     /// Treats `member` as alive while it works on something long. Otherwise, the others would
     /// replace a busy leader, or a leader would step down because it does not hear from busy
     /// members.
-    pub(crate) fn is_at_work(&mut self, member: Incarnation) {
+    pub(crate) fn mark_busy(&mut self, member: Incarnation) {
         let raft = &mut self.raw.raft;
         if raft.state == StateRole::Leader {
             if let Some(peer) = raft.mut_prs().get_mut(member.0) {
@@ -229,8 +229,8 @@ impl RaftNode {
 
     /// Starts an election soon if this member hears nothing from the leader. Call this if the
     /// leader is probably gone.
-    pub(crate) fn hurry(&mut self) {
-        self.timeouts.hurry(&self.raw.raft);
+    pub(crate) fn campaign_soon(&mut self) {
+        self.timeouts.expire_soon(&self.raw.raft);
     }
 
     /// Returns whether the log already contains the entries of a frame.
@@ -256,12 +256,12 @@ impl RaftNode {
             last: self.last_index(),
             committed: self.committed(),
             term_at: &|index| log.term(index).unwrap_or(0),
-            mark: &|position| self.raw.store().mark(position),
+            checksum: &|position| self.raw.store().checksum(position),
             check: &self.check,
         };
         let decoded = message::decode(from, frame, &large, &receiver);
         if let Err(StepError::NeverSent { from }) = decoded {
-            self.ahead.insert(from);
+            self.members_ahead.insert(from);
         }
         let mut message = decoded?;
         let has_no_voters = self.raw.store().conf_state().voters.is_empty();
@@ -275,22 +275,22 @@ impl RaftNode {
             return Ok(());
         }
         if self.outranks(&message) {
-            self.hurry();
+            self.campaign_soon();
             return Ok(());
         }
         let is_append = message.get_msg_type() == MessageType::MsgAppend;
         let commit_before = (is_append && message.entries.is_empty()).then(|| self.committed());
         if is_append && message.term >= self.term().0 {
-            self.remove_unwanted_entries(&mut message);
+            self.drop_unstorable_entries(&mut message);
         }
         self.keep_large_entries(&message, large);
-        let is_of_leader = matches!(
+        let is_from_leader = matches!(
             message.get_msg_type(),
             MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
         );
         let term = self.term();
-        let leader_commit = (is_of_leader && message.term >= term.0).then_some(message.commit);
-        if is_of_leader && message.term > term.0 {
+        let leader_commit = (is_from_leader && message.term >= term.0).then_some(message.commit);
+        if is_from_leader && message.term > term.0 {
             // The next leader may need the acknowledgements of this node.
             self.raw.raft.pending_request_snapshot = 0;
         }
@@ -305,10 +305,10 @@ impl RaftNode {
         let outcome = self.raw.step(message);
         self.add_committed_to_votes(answers_begin);
         if commit_before.is_some_and(|before| before < self.committed()) {
-            self.leave_out_acknowledgement(answers_begin);
+            self.drop_acknowledgement(answers_begin);
         }
         if self.term() != term {
-            self.ahead.clear();
+            self.members_ahead.clear();
             self.raw.raft.pending_request_snapshot = 0;
             self.committed_by_leader = 0;
         }
@@ -346,10 +346,10 @@ impl RaftNode {
         if waiting > 0 && bytes > RAFT_UNCOMMITTED_BYTES_MAX {
             return Err(ProposeError::Dropped);
         }
-        let (context, length) = large::stand_in(&data);
+        let (context, length) = large::placeholder(&data);
         self.raw.propose(context, length).map_err(|_dropped| ProposeError::Dropped)?;
         let index = self.last_index();
-        self.large.keep(LogPosition { index, term }, EntryPayload::from(data));
+        self.large.insert(LogPosition { index, term }, EntryPayload::from(data));
         Ok(index)
     }
 
@@ -426,16 +426,16 @@ impl RaftNode {
     }
 
     /// Reports that the last message to `member` was not delivered.
-    pub(crate) fn unreachable(&mut self, member: Incarnation) {
+    pub(crate) fn report_unreachable(&mut self, member: Incarnation) {
         self.raw.report_unreachable(member.0);
     }
 
     /// Reports the result of sending a snapshot to `member`. Until then, the member is sent nothing
     /// else.
-    pub(crate) fn snapshot_sent(&mut self, member: Incarnation, delivery: Delivery) {
+    pub(crate) fn snapshot_sent(&mut self, member: Incarnation, delivery: SnapshotDelivery) {
         let status = match delivery {
-            Delivery::Arrived => SnapshotStatus::Finish,
-            Delivery::Failed => SnapshotStatus::Failure,
+            SnapshotDelivery::Arrived => SnapshotStatus::Finish,
+            SnapshotDelivery::Failed => SnapshotStatus::Failure,
         };
         self.raw.report_snapshot(member.0, status);
     }
@@ -525,14 +525,14 @@ impl RaftNode {
             let position = LogPosition { index: LogIndex(entry.index), term: Term(entry.term) };
             // An entry can arrive again while it is being written.
             if self.raw.store().payload(position).is_none() {
-                self.large.keep(position, payload);
+                self.large.insert(position, payload);
             }
         }
     }
 
     /// Removes the new entries that do not fit on the disk, or all new ones if this node is waiting
     /// for the commit of its whole log.
-    fn remove_unwanted_entries(&mut self, message: &mut Message) {
+    fn drop_unstorable_entries(&mut self, message: &mut Message) {
         let log = &self.raw.raft.raft_log;
         let is_known = |entry: &Entry| log.term(entry.index).is_ok_and(|term| term == entry.term);
         let known = message.entries.iter().take_while(|entry| is_known(entry)).count();
@@ -542,7 +542,8 @@ impl RaftNode {
         let mut taken = known;
         for entry in message.entries.iter().skip(known) {
             let bytes = large::length(entry).unwrap_or(entry.data.len());
-            let bytes = u64::try_from(bytes.saturating_add(RECORDED_BYTES)).unwrap_or(u64::MAX);
+            let bytes =
+                u64::try_from(bytes.saturating_add(ENTRY_OVERHEAD_BYTES)).unwrap_or(u64::MAX);
             if bytes >= self.free_bytes {
                 break;
             }

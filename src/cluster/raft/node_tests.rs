@@ -4,9 +4,10 @@ use super::node::ReadIndexError;
 use super::test_cluster::{Chaos, TestCluster, config};
 use super::transfer::TransferError;
 use super::{
-    CommittedEntry, ConfState, Delivery, EntryKind, EntryPayload, HardState, LogEntry, LogPosition,
+    CommittedEntry, ConfState, EntryKind, EntryPayload, HardState, LogEntry, LogPosition,
     MembershipChange, MembershipError, MessageKind, PeerState, ProposeError, RaftNode,
-    RaftStartError, RecoveredLog, Role, RoleChange, SnapshotMeta, SplitMix64, WaitForSync,
+    RaftStartError, RecoveredLog, Role, RoleChange, SnapshotDelivery, SnapshotMeta, SplitMix64,
+    WaitForSync,
 };
 use quorate_model::base::ids::{Incarnation, LogIndex, Term};
 
@@ -89,7 +90,7 @@ fn an_unreachable_member_is_probed() {
     let mut cluster = TestCluster::led_by_one(&[1, 2]);
     cluster.settle();
     assert_eq!(cluster.node(1).status().peers[1].state, PeerState::Replicate);
-    cluster.node(1).unreachable(Incarnation(2));
+    cluster.node(1).report_unreachable(Incarnation(2));
     assert_eq!(cluster.node(1).status().peers[1].state, PeerState::Probe);
 }
 
@@ -341,7 +342,7 @@ fn a_lost_snapshot_is_sent_again() {
             if is_snapshot && lost < 3 {
                 let peers = cluster.node(1).status().peers;
                 assert_eq!(peers[2].state, PeerState::Snapshot);
-                cluster.node(1).snapshot_sent(Incarnation(3), Delivery::Failed);
+                cluster.node(1).snapshot_sent(Incarnation(3), SnapshotDelivery::Failed);
                 lost += 1;
             } else {
                 cluster.deliver(&packet).unwrap();
@@ -464,7 +465,7 @@ fn only_a_leader_that_works_is_not_replaced() {
         let mut cluster = TestCluster::led_by_one(&[1, 2, 3]);
         let term = cluster.node(2).term();
         for _ in 0..100 {
-            cluster.node(2).is_at_work(Incarnation(working));
+            cluster.node(2).mark_busy(Incarnation(working));
             cluster.node(2).tick();
         }
         cluster.finish(2);

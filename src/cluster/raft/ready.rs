@@ -86,7 +86,7 @@ pub(crate) struct ReadState {
 }
 
 /// A `Ready` that was returned, but whose write is not durable yet.
-pub(super) struct Outstanding {
+pub(super) struct OutstandingReady {
     number: ReadyNumber,
     sync: WaitForSync,
 }
@@ -117,7 +117,7 @@ impl RaftNode {
         // crashed.
         let changes_members = self.is_leader() && committed.iter().any(is_membership);
         if changes_members || hard_state.is_some_and(|state| self.changes_term_or_vote(state)) {
-            self.promise = number;
+            self.send_barrier = number;
         }
         let waits = changes_members || ready.must_sync();
         let sync = if waits { WaitForSync::Yes } else { WaitForSync::No };
@@ -132,7 +132,7 @@ impl RaftNode {
         let (at_once, after_persist) = (outgoing(at_once), outgoing(after_persist));
         self.large.clear();
         self.record_handed_out(snapshot.as_ref(), &committed);
-        self.outstanding.push_back(Outstanding { number, sync });
+        self.outstanding.push_back(OutstandingReady { number, sync });
         self.complete_without_sync();
 
         let mut out = Ready {
@@ -198,10 +198,10 @@ impl RaftNode {
         let entries = message.entries.iter().filter(|entry| large::length(entry).is_some());
         let large = entries.map(|entry| self.payload_of(entry)).collect::<Option<_>>()?;
         if message.get_msg_type() == MessageType::MsgAppend {
-            message.context = self.mark_to_state(message.index, message.log_term);
+            message.context = self.encoded_checksum(message.index, message.log_term);
         }
         if message.get_msg_type() == MessageType::MsgHeartbeat
-            && self.ahead.contains(&Incarnation(message.to))
+            && self.members_ahead.contains(&Incarnation(message.to))
         {
             message.index = self.last_index().0;
         }
@@ -216,7 +216,7 @@ impl RaftNode {
     /// Returns whether the term and the vote of this node are on the disk.
     pub(crate) fn has_durable_term(&self) -> bool {
         let current = hard_state_from_crate(&self.raw.raft.hard_state());
-        self.persisted >= self.promise && !self.changes_term_or_vote(current)
+        self.persisted >= self.send_barrier && !self.changes_term_or_vote(current)
     }
 
     /// Returns whether `state` has a new term or vote.
@@ -259,7 +259,7 @@ impl RaftNode {
     /// that voter crashed and forgot its vote, its learners could hear from two different leaders
     /// of one term.
     fn schedule_messages(&self, ready: &mut Ready) {
-        if self.persisted < self.promise {
+        if self.persisted < self.send_barrier {
             ready.persisted_messages.append(&mut ready.messages);
         } else if self.persisted >= ready.number {
             ready.messages.append(&mut ready.persisted_messages);

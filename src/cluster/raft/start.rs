@@ -62,7 +62,8 @@ pub(super) fn crate_config(config: &RaftConfig, applied: LogIndex) -> Config {
 /// Checks the recovered log. The `raft` crate would panic if it contradicts itself.
 pub(super) fn check_recovered(recovered: &RecoveredLog) -> Result<(), RaftStartError> {
     let inconsistent = |what: String| Err(RaftStartError::Inconsistent(what));
-    if let Some(flaw) = recovered.snapshot.as_ref().and_then(|snapshot| snapshot.conf_state.flaw())
+    if let Some(flaw) =
+        recovered.snapshot.as_ref().and_then(|snapshot| snapshot.conf_state.inconsistency())
     {
         return inconsistent(format!("the members in the snapshot are not valid: {flaw}"));
     }

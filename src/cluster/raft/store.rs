@@ -1,7 +1,7 @@
 //! The log in memory, in the form in which the `raft` crate reads it.
 
 use crate::raft::large;
-use crate::raft::matching::{Mark, mark};
+use crate::raft::matching::{Checksum, checksum};
 use crate::raft::{
     ConfState, EntryKind, EntryPayload, HardState, LogEntry, LogPosition, RecoveredLog,
     SnapshotMeta,
@@ -30,7 +30,7 @@ pub(super) struct RaftStorage {
     hard_state: HardState,
     base: LogPosition,
     /// The mark of the entry at `base`, if it is known.
-    base_mark: Option<Mark>,
+    base_checksum: Option<Checksum>,
     entries: VecDeque<LogEntry>,
     /// The newest durable snapshot. It is sent to members that lag too far behind.
     snapshot: Option<SnapshotMeta>,
@@ -52,7 +52,7 @@ impl RaftStorage {
             conf_state: conf_state.to_crate(),
             hard_state,
             base,
-            base_mark: (base.index.0 == 0).then_some(0),
+            base_checksum: (base.index.0 == 0).then_some(0),
             entries: recovered.entries.into(),
             snapshot: recovered.snapshot,
             snapshot_wanted: Cell::new(false),
@@ -87,7 +87,7 @@ impl RaftStorage {
     }
 
     /// Returns the mark of an entry, if it is known.
-    pub(super) fn mark(&self, LogPosition { index, term }: LogPosition) -> Option<Mark> {
+    pub(super) fn checksum(&self, LogPosition { index, term }: LogPosition) -> Option<Checksum> {
         if self.term_at(index.0) != Some(term) {
             return None;
         }
@@ -96,7 +96,7 @@ impl RaftStorage {
         let up_to = || self.entries.iter().take(count);
         let from = up_to().rposition(|entry| !entry.data.is_empty()).unwrap_or(0);
         let marked = up_to().skip(from);
-        marked.fold(self.base_mark, |before, entry| mark(entry.term, &entry.data, before))
+        marked.fold(self.base_checksum, |before, entry| checksum(entry.term, &entry.data, before))
     }
 
     /// Returns the data of the membership changes after `index`, newest first.
@@ -144,7 +144,7 @@ impl RaftStorage {
     pub(super) fn reset_to(&mut self, snapshot: SnapshotMeta) {
         self.entries.clear();
         self.base = snapshot.position;
-        self.base_mark = None;
+        self.base_checksum = None;
         self.conf_state = snapshot.conf_state.to_crate();
         self.snapshot = Some(snapshot);
     }
@@ -164,7 +164,7 @@ impl RaftStorage {
         let covered = self.snapshot.as_ref().map(|snapshot| snapshot.position.index);
         let index = covered.unwrap_or_default().min(index).min(self.last().index);
         let Some(term) = self.term_at(index.0).filter(|_| index > self.base.index) else { return };
-        self.base_mark = self.mark(LogPosition { index, term });
+        self.base_checksum = self.checksum(LogPosition { index, term });
         self.entries.drain(..self.offset(index.0 + 1));
         self.base = LogPosition { index, term };
     }
@@ -263,7 +263,7 @@ fn entry_bytes(entry: &LogEntry) -> u64 {
 fn entry_to_crate(entry: &LogEntry) -> Entry {
     let is_large = entry.kind == EntryKind::Normal && large::is_large(&entry.data);
     let (context, data) =
-        if is_large { large::stand_in(&entry.data) } else { (Vec::new(), entry.data.to_vec()) };
+        if is_large { large::placeholder(&entry.data) } else { (Vec::new(), entry.data.to_vec()) };
     let mut out =
         Entry { index: entry.index.0, term: entry.term.0, context, data, ..Entry::default() };
     out.set_entry_type(match entry.kind {

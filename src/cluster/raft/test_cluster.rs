@@ -6,8 +6,8 @@
 
 use super::ready::ReadState;
 use super::{
-    CommittedEntry, Delivery, EntryPayload, EntryToApply, HardState, LogEntry, LogWrite,
-    MessageKind, Outgoing, RaftConfig, RaftNode, ReadyNumber, RecoveredLog, SnapshotMeta,
+    CommittedEntry, EntryPayload, EntryToApply, HardState, LogEntry, LogWrite, MessageKind,
+    Outgoing, RaftConfig, RaftNode, ReadyNumber, RecoveredLog, SnapshotDelivery, SnapshotMeta,
     SplitMix64, StepError,
 };
 use crate::limits::RAFT_LARGE_BYTES;
@@ -192,17 +192,17 @@ impl TestCluster {
         let Some(member) = self.members.get_mut(&to) else { return Ok(()) };
         let Outgoing { frame, large, .. } = &packet.message;
         member.node.step(packet.from, frame, large.clone())?;
-        self.report(packet, Delivery::Arrived);
+        self.report(packet, SnapshotDelivery::Arrived);
         Ok(())
     }
 
     /// Loses a message. The sender of a snapshot learns of this, as if the connection had been
     /// lost.
     pub(super) fn lose(&mut self, packet: &TestPacket) {
-        self.report(packet, Delivery::Failed);
+        self.report(packet, SnapshotDelivery::Failed);
     }
 
-    fn report(&mut self, packet: &TestPacket, delivery: Delivery) {
+    fn report(&mut self, packet: &TestPacket, delivery: SnapshotDelivery) {
         if let MessageKind::Snapshot(_) = packet.message.kind
             && let Some(sender) = self.members.get_mut(&packet.from)
         {

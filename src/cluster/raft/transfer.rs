@@ -39,11 +39,14 @@ impl RaftNode {
 
     /// Returns the voter with the most complete log, as the target of a leadership transfer.
     pub(crate) fn best_other_voter(&self) -> Option<Incarnation> {
-        self.best_voter_of(|_| true)
+        self.best_voter_where(|_| true)
     }
 
     /// Returns the voter with the most complete log among those for which `fit` is true.
-    pub(crate) fn best_voter_of(&self, fit: impl Fn(Incarnation) -> bool) -> Option<Incarnation> {
+    pub(crate) fn best_voter_where(
+        &self,
+        fit: impl Fn(Incarnation) -> bool,
+    ) -> Option<Incarnation> {
         let voters = self.conf_state().voters;
         let progress = self.raw.raft.prs();
         voters

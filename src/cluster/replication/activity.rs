@@ -13,13 +13,13 @@ pub struct ActivityReport {
     pub(crate) term: Term,
     pub(crate) is_active: bool,
     /// Those that have attached in this boot, by their names.
-    pub(crate) hooks: BTreeMap<String, Hooks>,
+    pub(crate) hooks: BTreeMap<String, HookState>,
 }
 
 /// The hooks of one application.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Hooks {
+pub(crate) enum HookState {
     MayRun,
     /// None runs, and none begins unless the member becomes active.
-    Rest,
+    Idle,
 }

@@ -3,14 +3,17 @@
 
 use super::apply_candidate::{edit_candidate, follow_rollback, update_candidate};
 use super::apply_cluster::{
-    add_token, change_members, init, raise_level, set_host_keys, set_policy, set_site, set_switch,
+    add_token, change_members, init_cluster, raise_level, set_host_keys, set_policy, set_site,
+    set_toggle,
 };
-use super::apply_layout::{change_layout, rename};
-use super::apply_sessions::{forget_deleted, lock, partial_step, release, session_end, unlock};
-use super::entry::{Author, Body, Decision, Entry, RequestHead};
-use super::history_marks::marked;
+use super::apply_layout::{change_layout, rename_member};
+use super::apply_sessions::{
+    lock, partial_lock_step, release_session, session_end, unlock, unlock_deleted_nodes,
+};
+use super::entry::{Author, Body, Decision, Entry, RequestHeader};
+use super::history_marks::with_confirmed_step;
 use super::models::change_models;
-use super::state::{Committed, FIRST_EARLY_ID, LockTarget, Member, State};
+use super::state::{FIRST_EARLY_ID, HistoryRecord, LockTarget, Member, State};
 use super::validators::change_validators;
 use super::voting_site::VotingSite;
 use super::web_logins::change_logins;
@@ -47,7 +50,7 @@ pub enum Applied {
     Void,
     /// The transaction already has an outcome, or it is closed. The entry has no effect: the first
     /// outcome stands.
-    Known,
+    Duplicate,
     /// The entry took effect.
     Done(Effect),
     /// The data before or after the entry do not have the digest that the entry states. This member
@@ -70,14 +73,14 @@ pub struct Effect {
 /// The input of `apply` besides the state and the entry. It never makes the result differ between
 /// members.
 #[derive(Clone, Copy)]
-pub struct Knowledge<'a> {
+pub struct ApplyContext<'a> {
     pub schema: &'a Schema,
     /// The view that the decision changes, if the caller has computed its result already. Then
     /// `apply` does not decode the diff.
     pub result: Option<&'a Tree>,
     /// The digest of the data on a majority of the voters, if the entry states another one. The
     /// members continue with the data of the majority (PROTOCOL F36).
-    pub settled: Option<Digest>,
+    pub majority_digest: Option<Digest>,
     pub rules: Rules,
 }
 
@@ -87,10 +90,10 @@ pub fn apply(
     state: &State,
     position: Position,
     entry: &Entry,
-    knowledge: Knowledge<'_>,
+    ctx: ApplyContext<'_>,
 ) -> (State, Applied) {
     let mut next = state.clone();
-    let rules = knowledge.rules;
+    let rules = ctx.rules;
     if !rules.hold(Rule::FirstOutcomeStands)
         && let Some(request) = entry.body.request()
     {
@@ -98,7 +101,7 @@ pub fn apply(
         next.applied_requests.remove(&request.txid);
     }
     let applied = if entry.term == position.term || !rules.hold(Rule::OwnTerm) {
-        apply_body(&mut next, position, &entry.body, knowledge)
+        apply_body(&mut next, position, &entry.body, ctx)
     } else {
         Applied::Void
     };
@@ -107,16 +110,16 @@ pub fn apply(
         && !entry.body.confirms()
         && rules.hold(Rule::UndoLeavesCandidate)
     {
-        follow_rollback(&mut next, pending, &state.running, knowledge.schema);
+        follow_rollback(&mut next, pending, &state.running, ctx.schema);
     }
     if state.level >= ONE_CANDIDATE && rules.hold(Rule::LossIsReported) {
         next.lost_edits.follow(state, &entry.body);
     }
-    let models = next.previous_schema.as_deref().unwrap_or(knowledge.schema);
-    next.kept.spill_oldest(models);
+    let models = next.previous_schema.as_deref().unwrap_or(ctx.schema);
+    next.kept_revisions.spill_oldest(models);
     // A confirmed commit would keep the same tree in memory.
     if next.revision != state.revision && next.confirmed.is_none() {
-        next.kept.spill_newest(&next.running, models);
+        next.kept_revisions.spill_newest(&next.running, models);
     }
     if let Some(line) = next.history.back().filter(|line| line.number > state.last_line()) {
         let earlier = rules.hold(Rule::EventTimesRise).then_some(state.event_time);
@@ -126,7 +129,7 @@ pub fn apply(
         next.etag_revisions = EtagRevisions::since(next.revision);
     } else if next.revision != state.revision {
         next.etag_revisions.record(
-            state.models(knowledge.schema),
+            state.models(ctx.schema),
             next.revision,
             [&state.running, &next.running],
         );
@@ -135,11 +138,11 @@ pub fn apply(
         next.candidate.clone_from(&state.candidate);
     }
     if !rules.hold(Rule::SessionsStayEnded) {
-        next.members.iter_mut().for_each(|member| member.ended.clear());
+        next.members.iter_mut().for_each(|member| member.ended_sessions.clear());
     }
     match applied {
         Applied::Done(_) => (next, applied),
-        Applied::Void | Applied::Known | Applied::Diverged { .. } | Applied::Unreadable(_) => {
+        Applied::Void | Applied::Duplicate | Applied::Diverged { .. } | Applied::Unreadable(_) => {
             (state.clone(), applied)
         }
     }
@@ -149,7 +152,7 @@ fn apply_body(
     state: &mut State,
     position: Position,
     body: &Body,
-    knowledge: Knowledge<'_>,
+    ctx: ApplyContext<'_>,
 ) -> Applied {
     match body {
         Body::NodeUp { incarnation, newest_level, .. } => {
@@ -159,7 +162,7 @@ fn apply_body(
             }
             // The first member of a cluster begins with the newest formats that it knows.
             if state.level == FeatureLevel::default() {
-                if let Some(tree) = first_rules(state, *newest_level, knowledge.schema) {
+                if let Some(tree) = initial_access_rules(state, *newest_level, ctx.schema) {
                     state.running = tree.into();
                 }
                 state.level = *newest_level;
@@ -168,34 +171,30 @@ fn apply_body(
         }
         Body::NodeDown { incarnation, boot, at } => node_down(state, *incarnation, *boot, *at),
         Body::SessionIds { incarnation, boot, lowest } => {
-            session_ids(state, *incarnation, *boot, *lowest)
+            assign_session_ids(state, *incarnation, *boot, *lowest)
         }
-        Body::Schema { schema_id, data } => {
-            change_models(state, *schema_id, data.as_deref(), knowledge)
-        }
-        Body::Decision(decision) => decide(state, position, decision, knowledge),
+        Body::Schema { schema_id, data } => change_models(state, *schema_id, data.as_deref(), ctx),
+        Body::Decision(decision) => apply_decision(state, position, decision, ctx),
         Body::Lock { request, target } => lock(state, position, request, *target),
         Body::Unlock { request, target } => unlock(state, request, *target),
         Body::SessionEnd { request, session } => session_end(state, request, *session),
         Body::Init { request, cluster_identity, address } => {
-            init(state, request, cluster_identity, address)
+            init_cluster(state, request, cluster_identity, address)
         }
         Body::Token { request, token } => add_token(state, request, token, false),
         Body::LearnerToken { request, token } => add_token(state, request, token, true),
         Body::Policy { request, policy } => set_policy(state, request, *policy),
         Body::Level { request, level, candidate } => {
-            raise_level(state, request, *level, *candidate, knowledge.schema)
+            raise_level(state, request, *level, *candidate, ctx.schema)
         }
-        Body::Membership { request, change } => {
-            change_members(state, request, change, knowledge.rules)
-        }
-        Body::Layout { request, change } => change_layout(state, request, change, knowledge),
-        Body::Switch { request, switch } => set_switch(state, request, *switch),
+        Body::Membership { request, change } => change_members(state, request, change, ctx.rules),
+        Body::Layout { request, change } => change_layout(state, request, change, ctx),
+        Body::Toggle { request, toggle: switch } => set_toggle(state, request, *switch),
         Body::Candidate { request, step } => {
-            edit_candidate(state, request, step.as_deref(), knowledge.schema)
+            edit_candidate(state, request, step.as_deref(), ctx.schema)
         }
         Body::CandidateUpdate { request, update } => {
-            update_candidate(state, request, update, knowledge.schema)
+            update_candidate(state, request, update, ctx.schema)
         }
         Body::HostKeys { request, keys } => set_host_keys(state, request, keys),
         Body::Logins { request, change } => change_logins(state, request, change),
@@ -203,18 +202,22 @@ fn apply_body(
         Body::Site { request, site, left_addresses } => {
             set_site(state, request, VotingSite::new(site.clone(), left_addresses.clone()))
         }
-        Body::Partial { request, step } => partial_step(state, request, step, knowledge.schema),
+        Body::PartialLock { request, step } => partial_lock_step(state, request, step, ctx.schema),
     }
 }
 
 /// Returns running with the first access rules, if they come into force with this new level (M6).
-pub(super) fn first_rules(state: &State, level: FeatureLevel, own: &Schema) -> Option<Tree> {
+pub(super) fn initial_access_rules(
+    state: &State,
+    level: FeatureLevel,
+    own: &Schema,
+) -> Option<Tree> {
     let begins = state.level < ACCESS_RULES && level >= ACCESS_RULES;
     begins.then(|| with_first_rules(state.models(own), &state.running.shared)).flatten()
 }
 
 /// Returns the next block of session-ids. It is empty if no ids are left.
-fn next_block(state: &mut State) -> Range<u32> {
+fn next_session_id_block(state: &mut State) -> Range<u32> {
     let first = state.next_session_id;
     state.next_session_id = first.saturating_add(SESSION_ID_BLOCK).min(FIRST_EARLY_ID);
     first..state.next_session_id
@@ -231,9 +234,9 @@ fn node_up(state: &mut State, body: &Body) -> Applied {
     };
     let (incarnation, boot, number) = (*incarnation, *boot, *number);
     if let Some(member) = member_mut(state, incarnation) {
-        if member.boot == boot && member.announced < number {
-            member.up = true;
-            member.announced = number;
+        if member.boot == boot && member.node_up_number < number {
+            member.is_up = true;
+            member.node_up_number = number;
             member.participants = participants.as_slice().into();
             return Applied::Done(Effect::default());
         }
@@ -244,7 +247,7 @@ fn node_up(state: &mut State, body: &Body) -> Applied {
     if state.member(incarnation).is_some_and(Member::has_not_started) {
         state.tokens.retain(|token| token.replaces != Some(incarnation));
     }
-    let session_ids = next_block(state);
+    let session_ids = next_session_id_block(state);
     let known = state.member(incarnation).map(|member| (member.address.clone(), member.key));
     // If there is no other member, the key in the entry replaces the known one, because the member
     // may have lost its earlier key.
@@ -258,11 +261,11 @@ fn node_up(state: &mut State, body: &Body) -> Applied {
         key: if is_alone { *key } else { known_key },
         boot,
         newest_level: FeatureLevel::default(),
-        up: true,
-        announced: number,
+        is_up: true,
+        node_up_number: number,
         floor: 0,
-        ended: imbl::OrdMap::new(),
-        blocks: Arc::new(vec![session_ids.start]),
+        ended_sessions: imbl::OrdMap::new(),
+        id_blocks: Arc::new(vec![session_ids.start]),
         session_ids,
         participants: participants.as_slice().into(),
         role: state.role_of(incarnation),
@@ -271,14 +274,16 @@ fn node_up(state: &mut State, body: &Body) -> Applied {
         |session: &SessionKey| session.incarnation == incarnation && session.boot < boot.counter;
     state.release_sessions(|session| earlier(&session));
     if let Some(pending) = &mut state.confirmed {
-        pending.alive.retain(|(alive, counter)| *alive != incarnation || *counter >= boot.counter);
+        pending
+            .alive_boots
+            .retain(|(alive, counter)| *alive != incarnation || *counter >= boot.counter);
     }
     forget_applied_requests(state, TxId { incarnation, boot: boot.counter, seq: 0 });
     let mut effect = Effect::default();
     match member_mut(state, incarnation) {
         Some(slot) => {
             let earlier = std::mem::replace(slot, member);
-            effect = rename(state, &earlier.name, name);
+            effect = rename_member(state, &earlier.name, name);
         }
         None => state.members.push(member),
     }
@@ -293,18 +298,18 @@ fn node_down(state: &mut State, incarnation: Incarnation, boot: u64, at: WallTim
     else {
         return Applied::Void;
     };
-    if !member.up {
+    if !member.is_up {
         return Applied::Void;
     }
-    member.up = false;
+    member.is_up = false;
     let lost: Vec<SessionKey> =
         state.holders().filter(|session| session.is_of(incarnation, boot)).collect();
     let mut effect = Effect::default();
     for session in lost {
         if let Some(member) = member_mut(state, incarnation) {
-            member.ended.entry(session.id).or_insert(None);
+            member.ended_sessions.entry(session.id).or_insert(None);
         }
-        release(state, session, "", at, &mut effect);
+        release_session(state, session, "", at, &mut effect);
     }
     Applied::Done(effect)
 }
@@ -313,16 +318,16 @@ pub(super) fn member_mut(state: &mut State, incarnation: Incarnation) -> Option<
     state.members.iter_mut().find(|member| member.incarnation == incarnation)
 }
 
-fn session_ids(
+fn assign_session_ids(
     state: &mut State,
     incarnation: Incarnation,
     boot: u64,
     lowest: SessionId,
 ) -> Applied {
-    let block = next_block(state);
+    let block = next_session_id_block(state);
     match member_mut(state, incarnation) {
         Some(member) if member.boot.counter == boot => {
-            let blocks = Arc::make_mut(&mut member.blocks);
+            let blocks = Arc::make_mut(&mut member.id_blocks);
             blocks.retain(|first| first.saturating_add(SESSION_ID_BLOCK) > lowest.0);
             blocks.push(block.start);
             member.session_ids = block;
@@ -333,25 +338,25 @@ fn session_ids(
 }
 
 /// Adds a line to the commit history for a log entry that makes no revision.
-pub(super) fn note(state: &mut State, request: &RequestHead, comment: String) {
-    let origin = origin_of(state, request);
-    note_from(state, request, origin, comment);
+pub(super) fn add_history_note(state: &mut State, request: &RequestHeader, comment: String) {
+    let origin = origin_name(state, request);
+    add_history_note_from(state, request, origin, comment);
 }
 
 /// Returns the name of the member that received the request, if it is a member.
-pub(super) fn origin_of(state: &State, request: &RequestHead) -> SmolStr {
+pub(super) fn origin_name(state: &State, request: &RequestHeader) -> SmolStr {
     let origin = state.member(request.txid.incarnation);
     origin.map(|member| member.name.clone()).unwrap_or_default()
 }
 
 /// Does the same as `note`, with the name of the origin.
-pub(super) fn note_from(
+pub(super) fn add_history_note_from(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     origin: SmolStr,
     comment: String,
 ) {
-    let line = Committed {
+    let line = HistoryRecord {
         number: 0,
         revision: state.revision,
         txid: None,
@@ -367,7 +372,7 @@ pub(super) fn note_from(
 
 /// Returns true if the transaction has an outcome or is closed (A2). Otherwise raises the floor of
 /// its origin.
-pub(super) fn is_closed(state: &mut State, request: &RequestHead) -> bool {
+pub(super) fn is_closed(state: &mut State, request: &RequestHeader) -> bool {
     let txid = request.txid;
     if state.outcomes.contains_key(&txid) || state.applied_requests.contains(&txid) {
         return true;
@@ -380,14 +385,16 @@ pub(super) fn is_closed(state: &mut State, request: &RequestHead) -> bool {
     if member.boot.counter != txid.boot || txid.seq < member.floor {
         return true;
     }
-    if member.floor < request.low {
-        member.floor = request.low;
-        if !member.ended.is_empty() {
-            let is_open =
-                |(_, closed_by): &(_, Option<u64>)| closed_by.is_none_or(|seq| seq >= request.low);
-            member.ended = std::mem::take(&mut member.ended).into_iter().filter(is_open).collect();
+    if member.floor < request.lowest_open {
+        member.floor = request.lowest_open;
+        if !member.ended_sessions.is_empty() {
+            let is_open = |(_, closed_by): &(_, Option<u64>)| {
+                closed_by.is_none_or(|seq| seq >= request.lowest_open)
+            };
+            member.ended_sessions =
+                std::mem::take(&mut member.ended_sessions).into_iter().filter(is_open).collect();
         }
-        forget_applied_requests(state, TxId { seq: request.low, ..txid });
+        forget_applied_requests(state, TxId { seq: request.lowest_open, ..txid });
     }
     false
 }
@@ -403,25 +410,25 @@ pub(super) fn forget_applied_requests(state: &mut State, end: TxId) {
 }
 
 /// Applies a decision (A3).
-fn decide(
+fn apply_decision(
     state: &mut State,
     position: Position,
     decision: &Decision,
-    knowledge: Knowledge<'_>,
+    ctx: ApplyContext<'_>,
 ) -> Applied {
     let previous_schema = state.previous_schema.clone();
-    let schema = previous_schema.as_deref().unwrap_or(knowledge.schema);
-    let knowledge = Knowledge { schema, ..knowledge };
+    let schema = previous_schema.as_deref().unwrap_or(ctx.schema);
+    let ctx = ApplyContext { schema, ..ctx };
     let request = &decision.request;
-    let rules = knowledge.rules;
+    let rules = ctx.rules;
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
     let holds = (state.revision == decision.base || !rules.hold(Rule::BaseRevision))
         && state.schema_id == decision.schema_id
         && request.session().is_none_or(|session| state.is_alive(session))
         && locks_allow(state, decision, rules)
-        && step_holds(state, decision.confirmed.as_ref(), rules);
+        && confirmed_step_applies(state, decision.confirmed.as_ref(), rules);
     if !holds {
         return Applied::Void;
     }
@@ -429,38 +436,38 @@ fn decide(
     // differ here, this is a fault, not a conflict.
     let found = state.running.digest(schema);
     if found != decision.base_digest && rules.hold(Rule::BaseDigest) {
-        if knowledge.settled == Some(found) {
+        if ctx.majority_digest == Some(found) {
             return Applied::Void;
         }
         return Applied::Diverged { expected: decision.base_digest, found };
     }
-    let running = match result(state, decision, knowledge) {
+    let running = match running_after(state, decision, ctx) {
         Ok(running) => running,
         Err(reason) => return Applied::Unreadable(reason),
     };
     let found = running.digest(schema);
     if found != decision.result_digest
         && rules.hold(Rule::ResultDigest)
-        && knowledge.settled != Some(found)
+        && ctx.majority_digest != Some(found)
     {
         return Applied::Diverged { expected: decision.result_digest, found };
     }
     let base_revision = state.revision;
     let (revision, before) =
-        state.next_revision(running, u64::try_from(decision.diff.len()).unwrap_or(u64::MAX));
-    take_step(state, position, decision, before.clone(), base_revision);
-    forget_deleted(state, schema, request, &before);
+        state.push_revision(running, u64::try_from(decision.diff.len()).unwrap_or(u64::MAX));
+    apply_confirmed_step(state, position, decision, before.clone(), base_revision);
+    unlock_deleted_nodes(state, schema, request, &before);
     state.time = state.time.max(decision.time);
     if decision.empties_candidate && rules.hold(Rule::CommitEmpties) {
         state.candidate = None;
     }
     if let Some(named) = &request.transaction {
-        state.names.insert(&request.user, named, state.revision, state.time);
+        state.idempotency_keys.insert(&request.user, named, state.revision, state.time);
     }
     // The history forgets its oldest lines, even if their origins have not closed the requests yet.
     // So `applied_requests` also has the txid, until the floor removes it.
     state.applied_requests.insert(request.txid);
-    state.push_history(Committed {
+    state.push_history(HistoryRecord {
         number: 0,
         revision: state.revision,
         txid: Some(request.txid),
@@ -468,7 +475,7 @@ fn decide(
         user: request.user.clone(),
         at: request.at,
         origin: decision.origin.clone(),
-        comment: marked(decision.comment.as_deref(), decision.confirmed.as_ref()),
+        comment: with_confirmed_step(decision.comment.as_deref(), decision.confirmed.as_ref()),
         message_id: request.message_id.clone(),
     });
     Applied::Done(Effect { revision: Some((revision, before)), has_new_models: false })
@@ -482,14 +489,14 @@ fn locks_allow(state: &State, decision: &Decision, rules: Rules) -> bool {
         return decision.request.author.passes_locks()
             || decision.request.author.is_provisional() && is_free;
     };
-    let own = decision.held.iter().all(|(target, fence)| {
+    let own = decision.held_locks.iter().all(|(target, fence)| {
         state.lock(*target).is_some_and(|lock| lock.session == session && lock.fence == *fence)
     });
     let allowed = own && state.lock(LockTarget::Running).is_none_or(|lock| lock.session == session);
     allowed || !rules.hold(Rule::LockFences)
 }
 
-fn step_holds(state: &State, step: Option<&ConfirmedStep>, rules: Rules) -> bool {
+fn confirmed_step_applies(state: &State, step: Option<&ConfirmedStep>, rules: Rules) -> bool {
     let pending = state.confirmed.as_ref().map(|pending| pending.generation);
     match step {
         None => true,
@@ -505,15 +512,19 @@ fn step_holds(state: &State, step: Option<&ConfirmedStep>, rules: Rules) -> bool
 
 /// Returns running after the decision. A cancellation or rollback restores the tree that the state
 /// holds. Every other decision applies its diff.
-fn result(state: &State, decision: &Decision, knowledge: Knowledge<'_>) -> Result<Running, String> {
+fn running_after(
+    state: &State,
+    decision: &Decision,
+    ctx: ApplyContext<'_>,
+) -> Result<Running, String> {
     let (member, before) = (decision.member(), &state.running);
-    let mut running = match (&decision.confirmed, &state.confirmed, knowledge.result) {
+    let mut running = match (&decision.confirmed, &state.confirmed, ctx.result) {
         (Some(ConfirmedStep::Cancel { .. } | ConfirmedStep::Rollback { .. }), Some(pending), _) => {
-            return Ok(pending.restored(before, knowledge.rules));
+            return Ok(pending.restored(before, ctx.rules));
         }
-        (_, _, Some(view)) => before.with_view(member, view.clone(), knowledge.rules.local_owner()),
+        (_, _, Some(view)) => before.with_view(member, view.clone(), ctx.rules.local_owner()),
         (_, _, None) => {
-            decision.applied_to(before, state.kept.previous(), knowledge.schema, knowledge.rules)?
+            decision.applied_to(before, state.kept_revisions.previous(), ctx.schema, ctx.rules)?
         }
     };
     if running.layout().is_some()
@@ -524,7 +535,7 @@ fn result(state: &State, decision: &Decision, knowledge: Knowledge<'_>) -> Resul
     Ok(running)
 }
 
-fn take_step(
+fn apply_confirmed_step(
     state: &mut State,
     position: Position,
     decision: &Decision,
@@ -535,7 +546,7 @@ fn take_step(
     let alive: Vec<_> = state
         .members
         .iter()
-        .filter(|member| member.up)
+        .filter(|member| member.is_up)
         .map(|member| (member.incarnation, member.boot.counter))
         .collect();
     let holder =
@@ -551,7 +562,7 @@ fn take_step(
                 base,
                 base_revision,
                 timeout_s,
-                alive,
+                alive_boots: alive,
             });
         }
         (Some(ConfirmedStep::Extend { timeout_s, persist_id, .. }), Some(owner)) => {
@@ -560,7 +571,7 @@ fn take_step(
                 pending.timeout_s = *timeout_s;
                 pending.owner = owner;
                 pending.holder = holder;
-                pending.alive = alive;
+                pending.alive_boots = alive;
                 if persist_id.is_some() {
                     pending.persist_id.clone_from(persist_id);
                 }
@@ -568,7 +579,7 @@ fn take_step(
         }
         (Some(ConfirmedStep::Confirm { .. }), _) => state.confirmed = None,
         (Some(ConfirmedStep::Cancel { .. } | ConfirmedStep::Rollback { .. }), _) => {
-            state.take_back();
+            state.undo_confirmed();
         }
         (Some(ConfirmedStep::Start { .. } | ConfirmedStep::Extend { .. }) | None, _) => {}
     }

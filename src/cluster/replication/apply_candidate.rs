@@ -1,12 +1,12 @@
 //! Applies the log entries that change the candidate of the cluster (PROTOCOL Q1 to Q8).
 
-use super::apply::{Applied, Effect, is_closed, origin_of};
+use super::apply::{Applied, Effect, is_closed, origin_name};
 use super::candidate::{CandidateAtRaise, CandidateUpdate};
 use super::candidate_step::{CandidateStep, ExplicitForm, StepBase};
 use super::confirmed::ConfirmedCommit;
 use super::editors::Editor;
-use super::entry::RequestHead;
-use super::footing::{PendingCommitId, Undoing};
+use super::entry::RequestHeader;
+use super::footing::{PendingCommitId, UndoneCommit};
 use super::lost_edits::{LossCause, LostEdits};
 use super::state::{LockTarget, State};
 use crate::level::ONE_CANDIDATE;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// Applies `Body::Candidate`. Without a step, the changes are discarded.
 pub(super) fn edit_candidate(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     step: Option<&CandidateStep>,
     own: &Schema,
 ) -> Applied {
@@ -29,7 +29,7 @@ pub(super) fn edit_candidate(
 /// Applies `Body::CandidateUpdate`. `LostEdits::follow` does the rest.
 pub(super) fn update_candidate(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     update: &CandidateUpdate,
     own: &Schema,
 ) -> Applied {
@@ -40,7 +40,7 @@ pub(super) fn update_candidate(
     }
 
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
     if *update == CandidateUpdate::Evict {
         state.candidate = None;
@@ -51,13 +51,13 @@ pub(super) fn update_candidate(
 
 fn apply_step(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     step: Option<&CandidateStep>,
     form: ExplicitForm,
     own: &Schema,
 ) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
     let Some(session) = request.session().filter(|session| state.is_alive(*session)) else {
         return Applied::Void;
@@ -66,7 +66,7 @@ fn apply_step(
     let schema = state.models(own);
     let earlier = state.candidate.as_deref();
     let base = StepBase { schema, running: &state.running, earlier, form };
-    let mut edited = match step.map(|step| step.applied(base)).transpose() {
+    let mut edited = match step.map(|step| step.apply(base)).transpose() {
         Ok(edited) => edited,
         Err(reason) => return Applied::Unreadable(reason),
     };
@@ -76,7 +76,7 @@ fn apply_step(
         shared.rollback.record_edit(schema, &shared.candidate, session, pending);
     }
     if let Some(shared) = edited.as_mut().filter(|_| state.level >= ONE_CANDIDATE) {
-        let member = origin_of(state, request);
+        let member = origin_name(state, request);
         shared.editors = earlier.map(|shared| shared.editors.clone()).unwrap_or_default();
         shared.editors.add(Editor { session, user: request.user.clone(), member, at: request.at });
     }
@@ -87,9 +87,9 @@ fn apply_step(
 }
 
 /// Keeps or empties the candidate, when the cluster reaches the feature level `ONE_CANDIDATE` (Q8).
-pub(super) fn follow_raise(state: &mut State, decided: CandidateAtRaise) {
+pub(super) fn follow_level_raise(state: &mut State, decided: CandidateAtRaise) {
     state.lost_edits = decided.lost_edits;
-    if decided.stays {
+    if decided.is_kept {
         return;
     }
 
@@ -118,7 +118,7 @@ pub(super) fn follow_rollback(
 
     let mut shared = shared.clone();
     let running = state.running.view(&shared.member);
-    let undoing = Undoing {
+    let undoing = UndoneCommit {
         commit: PendingCommitId::from_pending(undone),
         revision: state.revision,
         running,

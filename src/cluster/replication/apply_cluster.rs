@@ -2,13 +2,13 @@
 //! level and members (PROTOCOL A6).
 
 use super::apply::{
-    Applied, Effect, first_rules, forget_applied_requests, is_closed, member_mut, note, note_from,
-    origin_of,
+    Applied, Effect, add_history_note, add_history_note_from, forget_applied_requests,
+    initial_access_rules, is_closed, member_mut, origin_name,
 };
-use super::apply_candidate::follow_raise;
-use super::apply_sessions::release;
+use super::apply_candidate::follow_level_raise;
+use super::apply_sessions::release_session;
 use super::candidate::CandidateAtRaise;
-use super::entry::{MemberChange, RequestHead, Switch};
+use super::entry::{MemberChange, RequestHeader, Toggle};
 use super::history_marks;
 use super::state::{ClusterIdentity, Member, State, Token};
 use super::validators::forget_removed_members_validators;
@@ -25,14 +25,14 @@ use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 
 /// Turns a single member into a cluster that other nodes can join.
-pub(super) fn init(
+pub(super) fn init_cluster(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     cluster_identity: &ClusterIdentity,
     address: &str,
 ) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
     let [member] = state.members.as_mut_slice() else { return Applied::Void };
     if state.cluster_identity.is_some() {
@@ -41,18 +41,18 @@ pub(super) fn init(
     member.address = address.into();
     state.cluster_identity = Some(Arc::new(cluster_identity.clone()));
     state.applied_requests.insert(request.txid);
-    note(state, request, format!("cluster {} was founded", cluster_identity.name));
+    add_history_note(state, request, format!("cluster {} was founded", cluster_identity.name));
     Applied::Done(Effect::default())
 }
 
 pub(super) fn add_token(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     token: &Token,
     is_learner: bool,
 ) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
     if state.cluster_identity.is_none() {
         return Applied::Void;
@@ -65,53 +65,53 @@ pub(super) fn add_token(
     Applied::Done(Effect::default())
 }
 
-pub(super) fn set_policy(state: &mut State, request: &RequestHead, policy: Policy) -> Applied {
+pub(super) fn set_policy(state: &mut State, request: &RequestHeader, policy: Policy) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
     state.policy = policy;
     state.applied_requests.insert(request.txid);
-    note(state, request, format!("policy {}", policy.name()));
+    add_history_note(state, request, format!("policy {}", policy.name()));
     Applied::Done(Effect::default())
 }
 
-pub(super) fn set_site(state: &mut State, request: &RequestHead, site: VotingSite) -> Applied {
+pub(super) fn set_site(state: &mut State, request: &RequestHeader, site: VotingSite) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
     state.applied_requests.insert(request.txid);
-    note(state, request, format!("the site {} has the votes", site.name));
+    add_history_note(state, request, format!("the site {} has the votes", site.name));
     state.voting_site = Some(Arc::new(site));
     Applied::Done(Effect::default())
 }
 
 pub(super) fn set_host_keys(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     keys: &Arc<HostKeys>,
 ) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
     state.host_keys = Some(Arc::clone(keys));
     state.applied_requests.insert(request.txid);
     // The first keys are a part of the founding.
     if state.cluster_identity.is_some() {
-        note(state, request, "the members have new host keys".to_owned());
+        add_history_note(state, request, "the members have new host keys".to_owned());
     }
     Applied::Done(Effect::default())
 }
 
-pub(super) fn set_switch(state: &mut State, request: &RequestHead, switch: Switch) -> Applied {
+pub(super) fn set_toggle(state: &mut State, request: &RequestHeader, toggle: Toggle) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
-    let comment = match switch {
-        Switch::ReadOnly(is_on) => {
+    let comment = match toggle {
+        Toggle::ReadOnly(is_on) => {
             state.is_read_only = is_on;
             format!("read-only {}", if is_on { "on" } else { "off" })
         }
-        Switch::Leads(leads) => {
+        Toggle::Leads(leads) => {
             let Some(member) = member_mut(state, request.txid.incarnation) else {
                 return Applied::Void;
             };
@@ -120,52 +120,52 @@ pub(super) fn set_switch(state: &mut State, request: &RequestHead, switch: Switc
         }
     };
     state.applied_requests.insert(request.txid);
-    note(state, request, comment);
+    add_history_note(state, request, comment);
     Applied::Done(Effect::default())
 }
 
 /// Raises the feature level of the cluster.
 pub(super) fn raise_level(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     level: FeatureLevel,
     candidate: CandidateAtRaise,
     schema: &Schema,
 ) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
     if level <= state.level {
         return Applied::Void;
     }
     let mut effect = Effect::default();
-    if let Some(tree) = first_rules(state, level, schema) {
-        effect.revision = Some(state.next_revision(tree.into(), 0));
+    if let Some(tree) = initial_access_rules(state, level, schema) {
+        effect.revision = Some(state.push_revision(tree.into(), 0));
     }
     if state.level < ONE_CANDIDATE && level >= ONE_CANDIDATE {
-        follow_raise(state, candidate);
+        follow_level_raise(state, candidate);
     }
     // Members that were removed at an earlier level know the seed, and so the key for cookies.
     if std::mem::replace(&mut state.level, level) < WEB_LOGINS {
         withdraw_cookie_key(state);
     }
     state.applied_requests.insert(request.txid);
-    note(state, request, format!("feature level {level}"));
+    add_history_note(state, request, format!("feature level {level}"));
     Applied::Done(effect)
 }
 
 /// Applies a change of members to their records (A6).
 pub(super) fn change_members(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     change: &MemberChange,
     rules: Rules,
 ) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
     // A member can remove itself. Afterwards, its name is not known any more.
-    let origin = origin_of(state, request);
+    let origin = origin_name(state, request);
     let mut effect = Effect::default();
     let comment = match change {
         MemberChange::Joined { incarnation, name, address, token, key } => {
@@ -199,7 +199,7 @@ pub(super) fn change_members(
             }
         }
         // The history already has a line about the members that became voters.
-        MemberChange::Settled | MemberChange::Paired { .. } => {
+        MemberChange::LeftJoint | MemberChange::Paired { .. } => {
             state.applied_requests.insert(request.txid);
             return Applied::Done(effect);
         }
@@ -212,7 +212,7 @@ pub(super) fn change_members(
             if !rules.hold(Rule::LocalByName) {
                 state.running.forget(&member.name);
             }
-            history_marks::removal(&member.name)
+            history_marks::removal_comment(&member.name)
         }
         MemberChange::Yielded { incarnation } => {
             format!("member {} gave up its vote", state.name_of(*incarnation))
@@ -231,22 +231,22 @@ pub(super) fn change_members(
         }
     };
     state.applied_requests.insert(request.txid);
-    let origin = if state.level >= HOLDERS { origin } else { origin_of(state, request) };
-    note_from(state, request, origin, comment);
+    let origin = if state.level >= HOLDERS { origin } else { origin_name(state, request) };
+    add_history_note_from(state, request, origin, comment);
     Applied::Done(effect)
 }
 
 /// Removes the record of a member, and releases what its sessions hold.
 fn remove_member(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     incarnation: Incarnation,
     effect: &mut Effect,
 ) {
     let is_its_session = |session: &SessionKey| session.incarnation == incarnation;
     let lost: Vec<SessionKey> = state.holders().filter(is_its_session).collect();
     for session in lost {
-        release(state, session, &request.user, request.at, effect);
+        release_session(state, session, &request.user, request.at, effect);
     }
     state.members.retain(|other| other.incarnation != incarnation);
     forget_removed_members_validators(state);
@@ -264,7 +264,7 @@ fn remove_member(
         withdraw_cookie_key(state);
     }
     if let Some(pending) = &mut state.confirmed {
-        pending.alive.retain(|(alive, _)| *alive != incarnation);
+        pending.alive_boots.retain(|(alive, _)| *alive != incarnation);
     }
     let end = TxId { incarnation, boot: u64::MAX, seq: u64::MAX };
     forget_applied_requests(state, end);

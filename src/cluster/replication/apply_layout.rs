@@ -1,8 +1,8 @@
 //! Applies log entries that change which data are node-local, and whose they are (PROTOCOL D2, D6).
 
-use super::apply::{Applied, Effect, Knowledge, is_closed, note};
-use super::entry::{LayoutChange, RequestHead};
-use super::state::{Committed, State};
+use super::apply::{Applied, ApplyContext, Effect, add_history_note, is_closed};
+use super::entry::{LayoutChange, RequestHeader};
+use super::state::{HistoryRecord, State};
 use crate::level::ONE_CANDIDATE;
 use crate::rules::Rule;
 use quorate_model::base::ids::Revision;
@@ -16,14 +16,14 @@ use std::sync::Arc;
 /// changes that were evaluated before it would be divided wrongly.
 pub(super) fn change_layout(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     change: &LayoutChange,
-    knowledge: Knowledge<'_>,
+    ctx: ApplyContext<'_>,
 ) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
-    let (schema, mut running) = (state.models(knowledge.schema), state.running.clone());
+    let (schema, mut running) = (state.models(ctx.schema), state.running.clone());
     let comment = match change {
         LayoutChange::Paths(paths) => {
             let layout = match Layout::read(schema, paths) {
@@ -37,13 +37,13 @@ pub(super) fn change_layout(
                 return Applied::Void;
             };
             running = moved;
-            if !knowledge.rules.hold(Rule::CopyAtMove) {
+            if !ctx.rules.hold(Rule::CopyAtMove) {
                 let others =
                     state.members.iter().filter(|it| it.incarnation != request.txid.incarnation);
                 let nothing = Tree::empty(running.shared.seed);
                 running = others.fold(running, |all, other| all.with_local(&other.name, &nothing));
             }
-            describe(&running)
+            describe_layout(&running)
         }
         LayoutChange::Forget(name)
             if state.member_named(name).is_none() && running.forget(name) =>
@@ -54,13 +54,13 @@ pub(super) fn change_layout(
     };
     let effect = set_running(state, running);
     state.applied_requests.insert(request.txid);
-    note(state, request, comment);
+    add_history_note(state, request, comment);
     Applied::Done(effect)
 }
 
 /// Lets a member keep its node-local data under a new name. Earlier revisions are forgotten, because
 /// they have these data under the old one.
-pub(super) fn rename(state: &mut State, old: &str, new: &str) -> Effect {
+pub(super) fn rename_member(state: &mut State, old: &str, new: &str) -> Effect {
     if state.running.layout().is_none() || old == new {
         return Effect::default();
     }
@@ -72,8 +72,8 @@ pub(super) fn rename(state: &mut State, old: &str, new: &str) -> Effect {
     let mut running = state.running.clone();
     running.rename(old, new);
     let effect = set_running(state, running);
-    state.kept.keep_newest(0);
-    state.push_history(Committed {
+    state.kept_revisions.keep_newest(0);
+    state.push_history(HistoryRecord {
         number: 0,
         revision: state.revision,
         txid: None,
@@ -94,11 +94,11 @@ fn set_running(state: &mut State, running: Running) -> Effect {
         state.running = running;
         return Effect::default();
     }
-    Effect { revision: Some(state.next_revision(running, 0)), has_new_models: false }
+    Effect { revision: Some(state.push_revision(running, 0)), has_new_models: false }
 }
 
 /// Returns the line for the history. It has a bounded length.
-fn describe(running: &Running) -> String {
+fn describe_layout(running: &Running) -> String {
     match running.layout_paths().iter().filter(|(_, class)| *class == DataClass::Local).count() {
         0 => "layout: everything is shared".to_owned(),
         1 => "layout: 1 node-local path".to_owned(),

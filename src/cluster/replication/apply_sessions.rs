@@ -1,8 +1,8 @@
 //! Applies locks, unlocks and ends of sessions (PROTOCOL A4, A5).
 
 use super::apply::{Applied, Effect, Position, is_closed};
-use super::entry::RequestHead;
-use super::state::{Committed, Lock, LockTarget, State};
+use super::entry::RequestHeader;
+use super::state::{HistoryRecord, Lock, LockTarget, State};
 use quorate_model::base::ids::{SessionKey, TxId};
 use quorate_model::base::time::WallTime;
 use quorate_model::datastore::named_footprint::NamedPath;
@@ -16,11 +16,11 @@ use smol_str::SmolStr;
 pub(super) fn lock(
     state: &mut State,
     position: Position,
-    request: &RequestHead,
+    request: &RequestHeader,
     target: LockTarget,
 ) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
     let Some(session) = request.session().filter(|session| state.is_alive(*session)) else {
         return Applied::Void;
@@ -35,15 +35,15 @@ pub(super) fn lock(
         state.candidate.take_if(|shared| shared.rollback.author().is_some());
     }
 
-    let (fence, at, user) = (position.index, request.at, state.holder(request));
+    let (fence, at, user) = (position.index, request.at, state.holder_name(request));
     state.locks.push(Lock { target, session, fence, at, user });
     state.applied_requests.insert(request.txid);
     Applied::Done(Effect::default())
 }
 
-pub(super) fn unlock(state: &mut State, request: &RequestHead, target: LockTarget) -> Applied {
+pub(super) fn unlock(state: &mut State, request: &RequestHeader, target: LockTarget) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
     let held = state.lock(target).is_some_and(|lock| Some(lock.session) == request.session());
     if !held {
@@ -55,14 +55,14 @@ pub(super) fn unlock(state: &mut State, request: &RequestHead, target: LockTarge
 }
 
 /// Applies a partial lock or its end (A4). The leader has checked that nothing is in its way (L16).
-pub(super) fn partial_step(
+pub(super) fn partial_lock_step(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     step: &PartialStep<NamedPath>,
     own: &Schema,
 ) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
     let Some(session) = request.session().filter(|session| state.is_alive(*session)) else {
         return Applied::Void;
@@ -85,10 +85,10 @@ pub(super) fn partial_step(
 }
 
 /// Takes the nodes that a request has deleted out of the partial locks of its session (RFC 5717, 2.4.1).
-pub(super) fn forget_deleted(
+pub(super) fn unlock_deleted_nodes(
     state: &mut State,
     schema: &Schema,
-    request: &RequestHead,
+    request: &RequestHeader,
     before: &Running,
 ) {
     if let Some(session) =
@@ -104,24 +104,24 @@ pub(super) fn forget_deleted(
 /// then releases its locks.
 pub(super) fn session_end(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     session: SessionKey,
 ) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
-    if !end(state, request.txid, session) {
+    if !mark_ended(state, request.txid, session) {
         return Applied::Void;
     }
     let mut effect = Effect::default();
-    release(state, session, &request.user, request.at, &mut effect);
+    release_session(state, session, &request.user, request.at, &mut effect);
     state.applied_requests.insert(request.txid);
     Applied::Done(effect)
 }
 
 /// Rolls back the confirmed commit that ends with the session, if there is one, and releases the
 /// locks of the session.
-pub(super) fn release(
+pub(super) fn release_session(
     state: &mut State,
     session: SessionKey,
     user: &str,
@@ -129,10 +129,10 @@ pub(super) fn release(
     effect: &mut Effect,
 ) {
     if state.confirmed.as_ref().is_some_and(|pending| pending.ends_with(session))
-        && let Some(pending) = state.take_back()
+        && let Some(pending) = state.undo_confirmed()
     {
-        effect.revision = Some(state.next_revision(pending.base, 0));
-        state.push_history(Committed {
+        effect.revision = Some(state.push_revision(pending.base, 0));
+        state.push_history(HistoryRecord {
             number: 0,
             revision: state.revision,
             txid: None,
@@ -149,17 +149,17 @@ pub(super) fn release(
 
 /// Marks the session as ended. If its own member requested the end, also notes the number of the
 /// request. Returns false if this changes nothing.
-fn end(state: &mut State, by: TxId, session: SessionKey) -> bool {
+fn mark_ended(state: &mut State, by: TxId, session: SessionKey) -> bool {
     let Some(member) = state.members.iter_mut().find(|member| {
         member.incarnation == session.incarnation && member.boot.counter == session.boot
     }) else {
         return false;
     };
     let closed_by = (by.incarnation == session.incarnation).then_some(by.seq);
-    match member.ended.get(&session.id) {
+    match member.ended_sessions.get(&session.id) {
         Some(known) if known.is_some() || closed_by.is_none() => false,
         Some(_) | None => {
-            member.ended.insert(session.id, closed_by);
+            member.ended_sessions.insert(session.id, closed_by);
             true
         }
     }

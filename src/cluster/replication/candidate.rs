@@ -62,13 +62,18 @@ impl SharedCandidate {
             with_local_data_of(&state.running, &restored, self.candidate.base()) != restored
         };
         let has_tried = match (&self.rollback, &state.confirmed) {
-            (RollbackState::Tried(_), Some(pending)) => has_tried_local_data(&pending.base),
+            (RollbackState::OnPendingCommit(_), Some(pending)) => {
+                has_tried_local_data(&pending.base)
+            }
             (RollbackState::Undone { author, .. }, _) if session == Some(*author) => {
                 has_tried_local_data(&state.running)
             }
-            (RollbackState::Common | RollbackState::Tried(_) | RollbackState::Undone { .. }, _) => {
-                false
-            }
+            (
+                RollbackState::Common
+                | RollbackState::OnPendingCommit(_)
+                | RollbackState::Undone { .. },
+                _,
+            ) => false,
         };
         has_tried || layout.has_local_data_in(schema, self.visible_to(session).footprint())
     }
@@ -105,7 +110,7 @@ impl SharedCandidate {
 
 /// A request on the candidate of the cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum SharedRequest {
+pub enum CandidateRequest {
     Edit {
         edit: Arc<Edit>,
         is_tested: bool,
@@ -137,7 +142,7 @@ pub enum CandidateUpdate {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CandidateAtRaise {
     /// True if the leader uses the logged candidate both before and afterwards.
-    pub(crate) stays: bool,
+    pub(crate) is_kept: bool,
     /// The edits that it has lost before. Until then, members need not agree on them.
     pub(crate) lost_edits: LostEdits,
 }

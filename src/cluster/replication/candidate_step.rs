@@ -32,7 +32,7 @@ struct CandidateStart {
     base_revision: Revision,
     /// The difference from running to the base. Members need not keep that revision.
     #[serde(with = "serde_bytes")]
-    back: Vec<u8>,
+    diff_to_base: Vec<u8>,
 }
 
 /// The encoding of the stated nodes in a step.
@@ -72,7 +72,7 @@ impl CandidateStep {
         let start = earlier.is_none().then(|| CandidateStart {
             member: member.clone(),
             base_revision: later.base_revision(),
-            back: encode_difference(&running.view(member), later.base(), schema),
+            diff_to_base: encode_difference(&running.view(member), later.base(), schema),
         });
 
         let explicit = match (later.explicit(), form) {
@@ -121,7 +121,7 @@ impl CandidateStep {
     ///
     /// # Errors
     /// The reason why the step does not fit the data.
-    pub(crate) fn applied(
+    pub(crate) fn apply(
         &self,
         StepBase { schema, running, earlier, form }: StepBase<'_>,
     ) -> Result<SharedCandidate, String> {
@@ -129,10 +129,12 @@ impl CandidateStep {
             apply_encoded(bytes, schema, tree).map_err(|error| error.to_string())
         };
         let before = match (&self.start, earlier) {
-            (Some(CandidateStart { member, base_revision, back }), _) => SharedCandidate::new(
-                member.clone(),
-                Candidate::new(*base_revision, &changed(&running.view(member), back)?),
-            ),
+            (Some(CandidateStart { member, base_revision, diff_to_base }), _) => {
+                SharedCandidate::new(
+                    member.clone(),
+                    Candidate::new(*base_revision, &changed(&running.view(member), diff_to_base)?),
+                )
+            }
             (None, earlier) => earlier.ok_or("the candidate has no earlier edit")?.clone(),
         };
         let from = &before.candidate;
@@ -184,7 +186,7 @@ impl StoredRollbackState {
         let Some(shared) = &state.candidate else { return Self::Common };
         match &shared.rollback {
             RollbackState::Common => Self::Common,
-            RollbackState::Tried(author) => Self::Tried(*author),
+            RollbackState::OnPendingCommit(author) => Self::Tried(*author),
             RollbackState::Undone { author, remaining } => {
                 let remaining = SharedCandidate::new(shared.member.clone(), (**remaining).clone());
                 let step = CandidateStep::between(
@@ -200,7 +202,7 @@ impl StoredRollbackState {
     ///
     /// # Errors
     /// The reason why a step does not fit the data.
-    pub(super) fn with(
+    pub(super) fn into_candidate(
         self,
         step: &CandidateStep,
         schema: &Schema,
@@ -209,13 +211,13 @@ impl StoredRollbackState {
         let base = StepBase::for_snapshot(schema, running);
         let rollback = match self {
             Self::Common => RollbackState::Common,
-            Self::Tried(author) => RollbackState::Tried(author),
+            Self::Tried(author) => RollbackState::OnPendingCommit(author),
             Self::Undone(author, step) => {
-                let remaining = Box::new(step.applied(base)?.candidate);
+                let remaining = Box::new(step.apply(base)?.candidate);
                 RollbackState::Undone { author, remaining }
             }
         };
-        Ok(SharedCandidate { rollback, ..step.applied(base)? })
+        Ok(SharedCandidate { rollback, ..step.apply(base)? })
     }
 }
 
@@ -268,7 +270,7 @@ mod tests {
                     form,
                 };
                 let step = CandidateStep::between(base, &edited);
-                let found = step.applied(base).unwrap();
+                let found = step.apply(base).unwrap();
 
                 assert_eq!(found, edited, "{xml}");
                 assert_eq!(parts(&found.candidate), parts(&edited.candidate), "{xml}");

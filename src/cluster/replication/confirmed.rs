@@ -31,7 +31,7 @@ pub struct ConfirmedCommit {
     /// The boots of the members that were up at `generation` and have run since then. If there are
     /// none, nobody knows how much of the timeout has passed, so the commit is rolled back (RFC
     /// 6241, 8.4.1: a reboot).
-    pub alive: Vec<(Incarnation, u64)>,
+    pub alive_boots: Vec<(Incarnation, u64)>,
 }
 
 /// The effect of a decision on the confirmed commit. Every decision with a `generation` is void
@@ -82,7 +82,7 @@ pub struct CommitParameters {
 /// The reason why a session may not confirm, extend or cancel the pending confirmed commit. The
 /// timer and the persist-id do not change.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum NotYours {
+pub(crate) enum ConfirmError {
     #[error("a confirmed commit is pending")]
     Pending,
     #[error("no pending confirmed commit has this persist-id")]
@@ -100,17 +100,17 @@ pub(crate) fn commit_step(
     pending: Option<&ConfirmedCommit>,
     session: SessionKey,
     parameters: &CommitParameters,
-) -> Result<Option<ConfirmedStep>, NotYours> {
+) -> Result<Option<ConfirmedStep>, ConfirmError> {
     let Some(pending) = pending else {
         if parameters.persist_id.is_some() {
-            return Err(NotYours::UnknownPersistId);
+            return Err(ConfirmError::UnknownPersistId);
         }
         let start = parameters.confirmed.as_ref().map(|(timeout_s, persist)| {
             ConfirmedStep::Start { timeout_s: *timeout_s, persist_id: persist.clone() }
         });
         return Ok(start);
     };
-    admit(pending, session, parameters.persist_id.as_deref())?;
+    check_authorized(pending, session, parameters.persist_id.as_deref())?;
     let generation = pending.generation;
     Ok(Some(match &parameters.confirmed {
         Some((timeout_s, persist)) => {
@@ -125,23 +125,23 @@ pub(crate) fn cancel_step(
     pending: Option<&ConfirmedCommit>,
     session: SessionKey,
     persist_id: Option<&str>,
-) -> Result<ConfirmedStep, NotYours> {
-    let pending = pending.ok_or(NotYours::NonePending)?;
-    admit(pending, session, persist_id)?;
+) -> Result<ConfirmedStep, ConfirmError> {
+    let pending = pending.ok_or(ConfirmError::NonePending)?;
+    check_authorized(pending, session, persist_id)?;
     Ok(ConfirmedStep::Cancel { generation: pending.generation })
 }
 
-fn admit(
+fn check_authorized(
     pending: &ConfirmedCommit,
     session: SessionKey,
     persist_id: Option<&str>,
-) -> Result<(), NotYours> {
+) -> Result<(), ConfirmError> {
     match (&pending.persist_id, persist_id) {
         (Some(token), Some(given)) if token == given => Ok(()),
-        (Some(_) | None, Some(_)) => Err(NotYours::UnknownPersistId),
-        (Some(_), None) => Err(NotYours::Pending),
+        (Some(_) | None, Some(_)) => Err(ConfirmError::UnknownPersistId),
+        (Some(_), None) => Err(ConfirmError::Pending),
         (None, None) if pending.owner == session => Ok(()),
-        (None, None) => Err(NotYours::Pending),
+        (None, None) => Err(ConfirmError::Pending),
     }
 }
 
@@ -180,7 +180,7 @@ mod tests {
             base: Running::default(),
             base_revision: Revision(3),
             timeout_s: 600,
-            alive: vec![(Incarnation(1), 1)],
+            alive_boots: vec![(Incarnation(1), 1)],
         }
     }
 
@@ -196,7 +196,7 @@ mod tests {
         pending_persist_id: Option<Option<&str>>,
         session: SessionKey,
         parameters: &CommitParameters,
-        expected: Result<Option<ConfirmedStep>, NotYours>,
+        expected: Result<Option<ConfirmedStep>, ConfirmError>,
     ) {
         let pending = pending_persist_id.map(pending);
         assert_eq!(commit_step(pending.as_ref(), session, parameters), expected);
@@ -211,7 +211,7 @@ mod tests {
             &parameters(true, None),
             Ok(Some(ConfirmedStep::Start { timeout_s: 30, persist_id: None })),
         );
-        check(None, OWNER, &parameters(false, Some("t")), Err(NotYours::UnknownPersistId));
+        check(None, OWNER, &parameters(false, Some("t")), Err(ConfirmError::UnknownPersistId));
     }
 
     #[test]
@@ -221,28 +221,33 @@ mod tests {
             ConfirmedStep::Extend { generation: GENERATION, timeout_s: 30, persist_id: None };
         check(Some(None), OWNER, &parameters(false, None), Ok(Some(confirm)));
         check(Some(None), OWNER, &parameters(true, None), Ok(Some(extend)));
-        check(Some(None), OWNER, &parameters(false, Some("t")), Err(NotYours::UnknownPersistId));
-        check(Some(None), OTHER, &parameters(false, None), Err(NotYours::Pending));
+        check(
+            Some(None),
+            OWNER,
+            &parameters(false, Some("t")),
+            Err(ConfirmError::UnknownPersistId),
+        );
+        check(Some(None), OTHER, &parameters(false, None), Err(ConfirmError::Pending));
     }
 
     #[test]
     fn with_a_persist_id_every_session_that_states_it_can_continue() {
         let confirm = ConfirmedStep::Confirm { generation: GENERATION };
         check(Some(Some("t")), OTHER, &parameters(false, Some("t")), Ok(Some(confirm)));
-        check(Some(Some("t")), OWNER, &parameters(false, None), Err(NotYours::Pending));
+        check(Some(Some("t")), OWNER, &parameters(false, None), Err(ConfirmError::Pending));
         check(
             Some(Some("t")),
             OTHER,
             &parameters(false, Some("u")),
-            Err(NotYours::UnknownPersistId),
+            Err(ConfirmError::UnknownPersistId),
         );
     }
 
     #[test]
     fn cancel_needs_a_pending_confirmed_commit_and_the_same_right() {
         let pending = pending(Some("t"));
-        assert_eq!(cancel_step(None, OWNER, None), Err(NotYours::NonePending));
-        assert_eq!(cancel_step(Some(&pending), OWNER, None), Err(NotYours::Pending));
+        assert_eq!(cancel_step(None, OWNER, None), Err(ConfirmError::NonePending));
+        assert_eq!(cancel_step(Some(&pending), OWNER, None), Err(ConfirmError::Pending));
         assert_eq!(
             cancel_step(Some(&pending), OTHER, Some("t")),
             Ok(ConfirmedStep::Cancel { generation: GENERATION })

@@ -82,43 +82,43 @@ pub enum Body {
     Schema {
         schema_id: Digest,
         /// The converted running, or `None` if running is valid under the new modules as it is.
-        data: Option<Box<NewData>>,
+        data: Option<Box<ConvertedData>>,
     },
     Decision(Box<Decision>),
     Lock {
-        request: RequestHead,
+        request: RequestHeader,
         target: LockTarget,
     },
     Unlock {
-        request: RequestHead,
+        request: RequestHeader,
         target: LockTarget,
     },
     /// The end of a session. First, its pending confirmed commit is rolled back, unless it has a
     /// persist-id. Then its locks are released. The origin of `request` sends nothing more for the
     /// session (PROTOCOL O3).
     SessionEnd {
-        request: RequestHead,
+        request: RequestHeader,
         session: SessionKey,
     },
     /// The cluster gets a name and a certificate authority, so that other nodes can join.
     Init {
-        request: RequestHead,
+        request: RequestHeader,
         cluster_identity: ClusterIdentity,
         /// The address at which the only member listens for others.
         address: String,
     },
     /// A new join token.
     Token {
-        request: RequestHead,
+        request: RequestHeader,
         token: Token,
     },
     Policy {
-        request: RequestHead,
+        request: RequestHeader,
         policy: Policy,
     },
     /// From this entry on, the cluster uses the formats of this feature level.
     Level {
-        request: RequestHead,
+        request: RequestHeader,
         level: FeatureLevel,
         /// Follows the head of the entry, so that an earlier program can still read the new level.
         #[serde(skip)]
@@ -126,63 +126,63 @@ pub enum Body {
     },
     /// A change of the members' records. This entry is the context of a Raft configuration change.
     Membership {
-        request: RequestHead,
+        request: RequestHeader,
         change: MemberChange,
     },
     Layout {
-        request: RequestHead,
+        request: RequestHeader,
         change: LayoutChange,
     },
-    Switch {
-        request: RequestHead,
-        switch: Switch,
+    Toggle {
+        request: RequestHeader,
+        toggle: Toggle,
     },
     /// A new join token for a learner.
     LearnerToken {
-        request: RequestHead,
+        request: RequestHeader,
         token: Token,
     },
     /// An edit of the candidate of the cluster, or the end of its changes.
     Candidate {
-        request: RequestHead,
+        request: RequestHeader,
         step: Option<Box<CandidateStep>>,
     },
     /// The SSH host keys of all members.
     HostKeys {
-        request: RequestHead,
+        request: RequestHeader,
         keys: Arc<HostKeys>,
     },
     /// A partial lock, or its end.
-    Partial {
-        request: RequestHead,
+    PartialLock {
+        request: RequestHeader,
         step: PartialStep<NamedPath>,
     },
     /// The end of logins, or a new key for cookies.
     Logins {
-        request: RequestHead,
+        request: RequestHeader,
         change: WebLoginChange,
     },
     /// A flip to this site is complete.
     Site {
-        request: RequestHead,
+        request: RequestHeader,
         site: SmolStr,
         left_addresses: Option<String>,
     },
     /// From the feature level `ONE_CANDIDATE` on. `Candidate` then only ends the changes.
     CandidateUpdate {
-        request: RequestHead,
+        request: RequestHeader,
         update: CandidateUpdate,
     },
     /// From the feature level `KNOWN_VALIDATORS` on.
     Validators {
-        request: RequestHead,
+        request: RequestHeader,
         change: ValidatorChange,
     },
 }
 
 /// Something that is switched on or off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Switch {
+pub enum Toggle {
     /// The cluster refuses the changes of clients.
     ReadOnly(bool),
     /// The origin of the request may lead.
@@ -201,7 +201,7 @@ pub enum LayoutChange {
 
 /// Running in the form that fits new YANG modules.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NewData {
+pub struct ConvertedData {
     pub(crate) at: WallTime,
     /// The line for the history: how the data were converted.
     pub(crate) comment: String,
@@ -228,7 +228,7 @@ pub enum MemberChange {
     /// These learners became voters: one by a simple change, several by a joint one.
     Promoted { members: Vec<Incarnation> },
     /// The joint configuration ended. The earlier set of voters does not count any more.
-    Settled,
+    LeftJoint,
     /// A member was removed.
     Removed { incarnation: Incarnation },
     /// A member became a learner for good, or may get a vote again.
@@ -249,7 +249,7 @@ impl Body {
     }
 
     /// Returns the head of the request that led to the entry, if the entry contains one.
-    pub(crate) fn request(&self) -> Option<&RequestHead> {
+    pub(crate) fn request(&self) -> Option<&RequestHeader> {
         match self {
             Self::Decision(decision) => Some(&decision.request),
             Self::Lock { request, .. }
@@ -264,11 +264,11 @@ impl Body {
             | Self::Logins { request, .. }
             | Self::Validators { request, .. }
             | Self::Site { request, .. }
-            | Self::Partial { request, .. }
+            | Self::PartialLock { request, .. }
             | Self::Policy { request, .. }
             | Self::Level { request, .. }
             | Self::Layout { request, .. }
-            | Self::Switch { request, .. }
+            | Self::Toggle { request, .. }
             | Self::Membership { request, .. } => Some(request),
             Self::NodeUp { .. }
             | Self::NodeDown { .. }
@@ -280,11 +280,11 @@ impl Body {
 
 /// The origin and identity of a request that led to an entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RequestHead {
+pub struct RequestHeader {
     pub txid: TxId,
     /// The number of the origin's lowest open request. The outcomes of requests with lower numbers
     /// may be forgotten.
-    pub low: u64,
+    pub lowest_open: u64,
     pub author: Author,
     /// Empty if the author is an agent that acts for nobody.
     pub user: SmolStr,
@@ -292,7 +292,7 @@ pub struct RequestHead {
     /// The `message-id` of the request. An outcome can be found by it, or by the `transaction-id`
     /// of the client.
     pub message_id: Option<SmolStr>,
-    pub transaction: Option<NamedRequest>,
+    pub transaction: Option<KeyedRequest>,
 }
 
 /// The author of a request.
@@ -301,12 +301,12 @@ pub enum Author {
     /// The client of a session.
     Session(SessionKey),
     /// The agent of the origin.
-    Agent(Task),
+    Agent(AgentTask),
 }
 
 /// The reason why an agent makes a request itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Task {
+pub enum AgentTask {
     /// The members of the cluster, their boots and their session-ids.
     Membership,
     /// The end of a session.
@@ -331,18 +331,18 @@ impl Author {
 
     /// Returns whether the author proposes a provisional change.
     pub(crate) fn is_provisional(self) -> bool {
-        self == Self::Agent(Task::Provisional)
+        self == Self::Agent(AgentTask::Provisional)
     }
 
     /// Returns whether the author may change running despite the locks of sessions and a pending
     /// confirmed commit. A rollback ends a confirmed commit (RFC 6241, 8.4.1). The initial
     /// configuration is only written to an empty datastore.
     pub(crate) fn passes_locks(self) -> bool {
-        matches!(self, Self::Agent(Task::Rollback | Task::InitialConfiguration))
+        matches!(self, Self::Agent(AgentTask::Rollback | AgentTask::InitialConfiguration))
     }
 }
 
-impl RequestHead {
+impl RequestHeader {
     /// Returns the session of the client that made the request, if a client made it.
     pub(crate) fn session(&self) -> Option<SessionKey> {
         self.author.session()
@@ -352,7 +352,7 @@ impl RequestHead {
 /// The name that a client gives to a change, and the digest of the request that it makes under this
 /// name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NamedRequest {
+pub struct KeyedRequest {
     pub name: SmolStr,
     pub request: RequestDigest,
 }
@@ -360,7 +360,7 @@ pub struct NamedRequest {
 /// One transaction on running.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
-    pub request: RequestHead,
+    pub request: RequestHeader,
     /// The revision on which the change was evaluated.
     pub base: Revision,
     /// The digest of the data on which the change was evaluated (H0).
@@ -369,7 +369,7 @@ pub struct Decision {
     pub result_digest: Digest,
     pub schema_id: Digest,
     /// The locks that the session holds according to its origin, with their fences.
-    pub held: Vec<(LockTarget, LogIndex)>,
+    pub held_locks: Vec<(LockTarget, LogIndex)>,
     pub confirmed: Option<ConfirmedStep>,
     /// The log time at which the leader proposed this entry.
     pub time: LogTime,
@@ -409,7 +409,7 @@ impl Decision {
     }
 
     /// Returns whether it takes a confirmed commit back.
-    pub(crate) fn restores(&self) -> bool {
+    pub(crate) fn is_rollback(&self) -> bool {
         matches!(
             self.confirmed,
             Some(ConfirmedStep::Cancel { .. } | ConfirmedStep::Rollback { .. })
@@ -425,7 +425,7 @@ impl Decision {
 /// Bytes for the length of the head.
 const LENGTH_BYTES: usize = 4;
 /// Bytes that are allocated for a head. Most heads are not longer.
-const HEAD_BYTES_USUAL: usize = 256;
+const HEADER_BYTES_USUAL: usize = 256;
 /// The longest diff that `take_encoded` leaves in its entry.
 const COPIED_BYTES_MAX: usize = 64 << 10;
 
@@ -438,7 +438,7 @@ impl Entry {
     /// Returns the entry in the format of the log: the length of the head, the head, the diff.
     pub fn encode(&self) -> Result<Vec<u8>, EntryError> {
         let diff = if let Body::Decision(decision) = &self.body { &*decision.diff } else { &[] };
-        let mut bytes = self.encode_head(diff.len())?;
+        let mut bytes = self.encode_header(diff.len())?;
         bytes.extend_from_slice(diff);
         Ok(bytes)
     }
@@ -450,14 +450,14 @@ impl Entry {
             return self.encode();
         }
         let mut bytes = Vec::from(std::mem::take(&mut decision.diff));
-        bytes.splice(..0, self.encode_head(0)?);
+        bytes.splice(..0, self.encode_header(0)?);
         Ok(bytes)
     }
 
     /// Returns the bytes before the diff, with room for `more`.
-    fn encode_head(&self, more: usize) -> Result<Vec<u8>, EntryError> {
+    fn encode_header(&self, more: usize) -> Result<Vec<u8>, EntryError> {
         let failed = |error: &dyn std::fmt::Display| EntryError(error.to_string());
-        let mut start = Vec::with_capacity(LENGTH_BYTES + HEAD_BYTES_USUAL + more);
+        let mut start = Vec::with_capacity(LENGTH_BYTES + HEADER_BYTES_USUAL + more);
         start.extend_from_slice(&[0; LENGTH_BYTES]);
         let mut bytes =
             postcard::serialize_with_flavor(self, start).map_err(|error| failed(&error))?;
@@ -499,7 +499,7 @@ impl Entry {
     /// Returns the decision, if `apply` reads its diff with these models.
     pub(crate) fn decision_with_diff(&self, schema: &Schema) -> Option<&Decision> {
         let Body::Decision(decision) = &self.body else { return None };
-        (!decision.restores() && decision.schema_id == schema.schema_id).then_some(decision)
+        (!decision.is_rollback() && decision.schema_id == schema.schema_id).then_some(decision)
     }
 
     /// Decodes an entry.

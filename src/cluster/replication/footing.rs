@@ -17,7 +17,7 @@ pub(crate) enum RollbackState {
     #[default]
     Common,
     /// This session has edited the candidate after its confirmed commit.
-    Tried(SessionKey),
+    OnPendingCommit(SessionKey),
     /// That commit has been undone. The edited candidate still contains it, and only `author` uses it.
     Undone {
         author: SessionKey,
@@ -36,7 +36,7 @@ pub(crate) struct PendingCommitId {
 
 /// The end of a confirmed commit without a confirmation.
 #[derive(Debug, Clone)]
-pub(crate) struct Undoing {
+pub(crate) struct UndoneCommit {
     pub(crate) commit: PendingCommitId,
     /// The revision that has restored `running`.
     pub(crate) revision: Revision,
@@ -49,7 +49,7 @@ impl PendingCommitId {
     }
 
     /// Returns whether the base of the candidate contains this commit.
-    pub(crate) fn underlies(self, candidate: &Candidate) -> bool {
+    pub(crate) fn is_in_base_of(self, candidate: &Candidate) -> bool {
         candidate.base_revision() > self.base_revision
     }
 }
@@ -63,7 +63,7 @@ impl RollbackState {
     ) -> &'a Candidate {
         match self {
             Self::Undone { author, remaining } if session != Some(*author) => remaining,
-            Self::Common | Self::Tried(_) | Self::Undone { .. } => edited,
+            Self::Common | Self::OnPendingCommit(_) | Self::Undone { .. } => edited,
         }
     }
 
@@ -78,7 +78,7 @@ impl RollbackState {
             Self::Undone { author, remaining } if session == Some(*author) => {
                 with_base(schema, edited, remaining.base_revision(), remaining.base())
             }
-            Self::Common | Self::Tried(_) | Self::Undone { .. } => {
+            Self::Common | Self::OnPendingCommit(_) | Self::Undone { .. } => {
                 self.visible_to(edited, session).clone()
             }
         }
@@ -90,7 +90,7 @@ impl RollbackState {
             Self::Undone { remaining, .. } => {
                 self.visible_to(edited, session).tree() != remaining.base()
             }
-            Self::Common | Self::Tried(_) => edited.is_modified(),
+            Self::Common | Self::OnPendingCommit(_) => edited.is_modified(),
         }
     }
 
@@ -98,7 +98,7 @@ impl RollbackState {
     pub(crate) fn author(&self) -> Option<SessionKey> {
         match self {
             Self::Undone { author, .. } => Some(*author),
-            Self::Common | Self::Tried(_) => None,
+            Self::Common | Self::OnPendingCommit(_) => None,
         }
     }
 
@@ -115,27 +115,29 @@ impl RollbackState {
                 **remaining =
                     edits_alone(schema, edited, remaining.base_revision(), remaining.base());
             }
-            Self::Common | Self::Tried(_) | Self::Undone { .. }
-                if pending.is_some_and(|it| it.owner == session && it.underlies(edited)) =>
+            Self::Common | Self::OnPendingCommit(_) | Self::Undone { .. }
+                if pending.is_some_and(|it| it.owner == session && it.is_in_base_of(edited)) =>
             {
-                *self = Self::Tried(session);
+                *self = Self::OnPendingCommit(session);
             }
             Self::Undone { .. } => *self = Self::Common,
-            Self::Common | Self::Tried(_) => {}
+            Self::Common | Self::OnPendingCommit(_) => {}
         }
     }
 
     /// Takes an undone commit out of the candidate, if its base contains it. Doing it twice is harmless.
-    pub(crate) fn undo(&mut self, schema: &Schema, edited: &mut Candidate, undoing: &Undoing) {
-        let Undoing { commit, revision, running } = undoing;
-        let is_concerned = commit.underlies(edited) && edited.base_revision() < *revision;
+    pub(crate) fn undo(&mut self, schema: &Schema, edited: &mut Candidate, undoing: &UndoneCommit) {
+        let UndoneCommit { commit, revision, running } = undoing;
+        let is_concerned = commit.is_in_base_of(edited) && edited.base_revision() < *revision;
         if !is_concerned || self.author().is_some() {
             return;
         }
 
         let remaining = edits_alone(schema, edited, *revision, running);
         match *self {
-            Self::Tried(author) => *self = Self::Undone { author, remaining: Box::new(remaining) },
+            Self::OnPendingCommit(author) => {
+                *self = Self::Undone { author, remaining: Box::new(remaining) }
+            }
             Self::Common | Self::Undone { .. } => *edited = remaining,
         }
     }

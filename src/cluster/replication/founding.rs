@@ -24,7 +24,7 @@ pub struct Founding {
 impl Founding {
     /// Takes the answers of the next round, in the order of the seeds, and returns whether this node founds.
     /// Two equal rounds prove that all seeds were without data at the same moment.
-    pub fn is_due(&mut self, round: &[SeedState], rules: Rules) -> bool {
+    pub fn should_found(&mut self, round: &[SeedState], rules: Rules) -> bool {
         let is_repeated = std::mem::replace(&mut self.last, round.to_vec()) == round;
         let is_empty = |seed: &&SeedState| match seed {
             SeedState::Own | SeedState::Empty(_) => true,
@@ -55,7 +55,7 @@ mod tests {
             ([Own, Empty(1), Member], false),
         ] {
             assert_eq!(
-                [(); 2].map(|()| founding.is_due(&round, Rules::default())),
+                [(); 2].map(|()| founding.should_found(&round, Rules::default())),
                 [false, expected]
             );
         }

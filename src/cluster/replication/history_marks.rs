@@ -10,7 +10,10 @@ const UNCHECKED: &str = " [unchecked by: ";
 const WITHOUT: &str = ", without ";
 const MARKS: [&str; 4] = ["started", "extended", "confirmed", "cancelled"];
 
-pub(super) fn marked(comment: Option<&str>, step: Option<&ConfirmedStep>) -> Option<String> {
+pub(super) fn with_confirmed_step(
+    comment: Option<&str>,
+    step: Option<&ConfirmedStep>,
+) -> Option<String> {
     let [started, extended, confirmed, cancelled] = MARKS;
     let mark = match step {
         Some(ConfirmedStep::Start { .. }) => started,
@@ -55,12 +58,12 @@ fn last_mark<'a>(stored: Option<&'a str>, prefix: &str) -> (Option<&'a str>, Opt
 }
 
 /// Returns the comment for the removal of a member.
-pub(super) fn removal(member: &str) -> String {
+pub(super) fn removal_comment(member: &str) -> String {
     format!("member {member} was removed")
 }
 
 /// Returns the comment for a takeover or a restore, which ends the membership of the `lost` ones.
-pub fn new_beginning(cause: &str, lost: &[String]) -> String {
+pub fn takeover_comment(cause: &str, lost: &[String]) -> String {
     if lost.is_empty() { cause.to_owned() } else { format!("{cause}{WITHOUT}{}", lost.join(", ")) }
 }
 
@@ -87,8 +90,11 @@ mod tests {
     fn a_comment_stays_as_it_was_given() {
         let start = ConfirmedStep::Start { timeout_s: 1, persist_id: None };
         for comment in [None, Some("new route"), Some("x [confirmed commit: confirmed]")] {
-            assert_eq!(split(marked(comment, None).as_deref()), (comment, None));
-            assert_eq!(split(marked(comment, Some(&start)).as_deref()), (comment, Some("started")));
+            assert_eq!(split(with_confirmed_step(comment, None).as_deref()), (comment, None));
+            assert_eq!(
+                split(with_confirmed_step(comment, Some(&start)).as_deref()),
+                (comment, Some("started"))
+            );
         }
     }
 
@@ -100,8 +106,10 @@ mod tests {
             for (names, step) in
                 [(None, None), (Some("guard"), None), (Some("guard"), Some(&start))]
             {
-                let stored =
-                    marked(with_unchecked(comment, &names.into_iter().collect()).as_deref(), step);
+                let stored = with_confirmed_step(
+                    with_unchecked(comment, &names.into_iter().collect()).as_deref(),
+                    step,
+                );
                 assert_eq!(
                     (split(stored.as_deref()).0, unchecked(stored.as_deref())),
                     (comment, names)

@@ -10,15 +10,15 @@ pub(crate) const HISTORY_MAX: usize = 1000;
 pub const REVISION_JUMP: u64 = 1_000_000;
 /// Seconds for which the cluster remembers the names that clients give to their changes
 /// (`transaction-id`).
-pub(crate) const NAMES_KEPT_S: u64 = 600;
+pub(crate) const KEYS_KEPT_S: u64 = 600;
 /// Additional seconds for which names are kept, because clocks differ.
-pub(crate) const NAMES_SPARE_S: u64 = 30;
+pub(crate) const KEYS_SPARE_S: u64 = 30;
 /// Bytes of memory for these names. Beyond this, the oldest names are forgotten. In a snapshot, the
 /// names need less than half of this size. The limit is low in tests, so that they can reach it.
-pub(crate) const NAMES_BYTES_MAX: usize = if LOW_LIMITS { 32 } else { 16_384 } * NAME_BYTES;
+pub(crate) const KEYS_BYTES_MAX: usize = if LOW_LIMITS { 32 } else { 16_384 } * KEY_BYTES;
 /// The maximum memory for one name in bytes, in the index by name and in the list by age. The
 /// highest measured value is 88, while names were added and removed.
-pub(crate) const NAME_BYTES: usize = 96;
+pub(crate) const KEY_BYTES: usize = 96;
 /// Seconds for which the other survivors can follow the one that has taken over.
 pub(crate) const FOLLOWER_TOKEN_S: u64 = 86_400;
 /// Unused join tokens. Beyond this, the oldest one is deleted.

@@ -60,14 +60,14 @@ impl LostEdits {
     }
 
     /// Handles a refused commit, or a lock, which proves that there are no changes (RFC 6241, 7.5).
-    pub(crate) fn notice(&mut self) {
+    pub(crate) fn mark_noticed(&mut self) {
         if let Self::Unnoticed(cause) = *self {
             *self = Self::Noticed(cause);
         }
     }
 
     /// Handles an accepted edit.
-    pub(crate) fn edited(&mut self) {
+    pub(crate) fn record_edit(&mut self) {
         if let Self::Noticed(_) = self {
             *self = Self::None;
         }
@@ -86,16 +86,16 @@ impl LostEdits {
 
         if let Body::CandidateUpdate { update, .. } = body {
             match update {
-                CandidateUpdate::Edit { .. } => self.edited(),
+                CandidateUpdate::Edit { .. } => self.record_edit(),
                 CandidateUpdate::Evict => *self = Self::Unnoticed(LossCause::Memory),
-                CandidateUpdate::LossReported => self.notice(),
+                CandidateUpdate::LossReported => self.mark_noticed(),
             }
         } else if matches!(body, Body::Schema { .. }) && had_edits() {
             *self = Self::Unnoticed(LossCause::Models);
         } else if matches!(body, Body::Lock { target: LockTarget::Candidate, .. }) {
-            self.notice();
+            self.mark_noticed();
         } else if matches!(body, Body::Candidate { step: Some(_), .. }) {
-            self.edited();
+            self.record_edit();
         } else if matches!(body, Body::Candidate { step: None, .. })
             || matches!(body, Body::Unlock { target: LockTarget::Candidate, .. })
             || matches!(body, Body::Decision(decision) if decision.empties_candidate)

@@ -10,10 +10,10 @@ pub use encoding::MessageError;
 use crate::level::FeatureLevel;
 use crate::raft::{EntryPayload, LogPosition};
 use crate::replication::activity::ActivityReport;
-use crate::replication::candidate::SharedRequest;
+use crate::replication::candidate::CandidateRequest;
 use crate::replication::confirmed::CommitParameters;
-use crate::replication::entry::Switch;
-use crate::replication::entry::{LayoutChange, RequestHead};
+use crate::replication::entry::Toggle;
+use crate::replication::entry::{LayoutChange, RequestHeader};
 use crate::replication::pair::PairReport;
 use crate::replication::shared::SharedMessage;
 use crate::replication::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
@@ -54,7 +54,7 @@ pub enum PeerMessage {
     },
     /// The first message on a new connection: the boot of the sender, the end of its log, and the
     /// last position that the receiver has acknowledged to the sender (PROTOCOL M3).
-    Hello { boot: Boot, last: LogPosition, you_acked: LogPosition },
+    Hello { boot: Boot, last: LogPosition, receiver_acked: LogPosition },
     /// To the leader, every `KEEPALIVE_MS` (PROTOCOL M2).
     Keepalive(Keepalive),
     /// The answer of the leader to a `Keepalive`.
@@ -92,7 +92,7 @@ pub enum PeerMessage {
     /// To the member that serves the session: a question whether it is open.
     SessionQuery { session: SessionKey },
     /// The answer to `SessionQuery`.
-    SessionIs { session: SessionKey, open: bool },
+    SessionReply { session: SessionKey, open: bool },
     /// The agent of the sender is busy with a long computation. The transport sends this message in
     /// its place, for a limited time. This delays elections, but extends no read lease (PROTOCOL
     /// F12).
@@ -102,41 +102,41 @@ pub enum PeerMessage {
     Diverged { index: LogIndex, found: Digest },
     /// From the leader: a majority has the data that the entry states, so the receiver must request
     /// a snapshot.
-    Rebuild { index: LogIndex },
+    Resync { index: LogIndex },
     /// To a member that has just sent its `Hello`: the log contains a later boot of the member, so
     /// its disk is an older copy.
-    Restored,
+    StaleDisk,
     /// To the leader: a request to remove this member. It will join again as a new incarnation,
     /// with the token of this digest (PROTOCOL M3).
     Quarantined { token: Digest },
     /// To all members: the members that the sender reaches, including itself (PROTOCOL L12).
-    Reaches(BTreeSet<Incarnation>),
+    Reachable(BTreeSet<Incarnation>),
     /// To a member with participants: let them vote on a change (PROTOCOL L13).
     ScopedPrepare(Box<Prepare>, Box<ValidationScope>),
     /// A `Request` for the view of the member with this name.
-    RequestFor(SmolStr, Box<TxRequest>),
+    RequestForView(SmolStr, Box<TxRequest>),
     /// Replaces `ScopedPrepare` while data are node-local: the diff changes the view of this member.
-    PrepareFor(SmolStr, Box<Prepare>, Box<ValidationScope>),
+    PrepareForView(SmolStr, Box<Prepare>, Box<ValidationScope>),
     /// To all members: the virtual addresses of this term and all earlier ones are gone for good
     /// (PROTOCOL VA3).
     Vacated { term: Term },
     /// To all members: the settings of the sender (PROTOCOL G5).
     Settings(CommonSettings),
-    /// `TriedOffer` has replaced it.
+    /// `ModelOffer` has replaced it.
     RetiredOffer,
     /// From the leader to the members that have made an offer: start again with other models (PROTOCOL K3).
     SwitchModels(SwitchOrder),
     /// To the leader: the setting `leader-preference` of a member that is fit to lead (PROTOCOL L15).
-    Prefers(u8),
+    LeaderPreference(u8),
     /// From a member that takes over: join its new lineage with a token of this secret (PROTOCOL T9).
-    Follow([u8; 16]),
+    FollowTakeover([u8; 16]),
     /// Something that members share outside the log.
     Shared(Box<SharedMessage>),
-    /// A `Request` or `RequestFor` with conditions.
-    RequestIf((ClientEtags, Vec<(KeyPath, Digest)>), Option<SmolStr>, Box<TxRequest>),
+    /// A `Request` or `RequestForView` with conditions.
+    ConditionalRequest((ClientEtags, Vec<(KeyPath, Digest)>), Option<SmolStr>, Box<TxRequest>),
     /// To all members: this boot of the sender has other models in its files than it serves (PROTOCOL K1, K5).
-    TriedOffer { boot: u64, offer: Box<ModelOffer>, prospect: SwitchProspect },
-    /// From the leader to the senders of `TriedOffer`.
+    ModelOffer { boot: u64, offer: Box<ModelOffer>, prospect: SwitchProspect },
+    /// From the leader to the senders of `ModelOffer`.
     DryRun(DryRunOrder),
     /// To the other card of a pair.
     Pair(PairReport),
@@ -147,15 +147,15 @@ pub enum PeerMessage {
     /// (PROTOCOL VA9).
     ExpiryQuery { term: Term },
     /// The answer to `ExpiryQuery`.
-    ExpiryIs { term: Term, within_ms: u64 },
+    ExpiryReply { term: Term, within_ms: u64 },
     /// To the leader of this term: the sender has received this entry, and answers no read before it
     /// has applied it (PROTOCOL ACK).
-    Received(LogPosition),
+    Receipt(LogPosition),
     /// To all members (PROTOCOL AO3).
     Activity(ActivityReport),
     /// From the leader to a voter: this entry of its term is on its disk (PROTOCOL ST).
     Stored(LogPosition),
-    /// Replaces `RequestIf` if the conditions have an exemption. From the feature level `KNOWN_VALIDATORS` on.
+    /// Replaces `ConditionalRequest` if the conditions have an exemption. From the feature level `KNOWN_VALIDATORS` on.
     ExemptRequest(Box<ChangeConditions>, Option<SmolStr>, Box<TxRequest>),
     /// To the leader. From the feature level `KNOWN_VALIDATORS` on.
     Validator(ValidatorStatus),
@@ -186,7 +186,7 @@ pub type CommonSettings = BTreeMap<String, String>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Lane {
     /// Heartbeats, elections and read leases, which are small and urgent.
-    Prompt,
+    Urgent,
     /// Log entries, requests and votes of participants.
     Bulk,
 }
@@ -201,7 +201,7 @@ pub struct Keepalive {
     /// applied it.
     pub(crate) confirmed: Option<(LogIndex, u64)>,
     /// True if the sender is too slow to lead (PROTOCOL L10).
-    pub(crate) overloaded: bool,
+    pub(crate) is_overloaded: bool,
     /// The free space on the disk of the sender.
     pub(crate) free_space: FreeSpace,
     /// The latest time of the leader's clock that the sender has received in its current term.
@@ -227,28 +227,28 @@ pub struct KeepaliveOk {
 pub struct TxRequest {
     pub(crate) to_term: Term,
     /// Contains the number of the origin's lowest open request.
-    pub(crate) head: RequestHead,
+    pub(crate) header: RequestHeader,
     /// The client that made the request, or nobody for a request of an agent.
     pub(crate) identity: Identity,
     /// The locks that the session holds according to its origin, with their fences (PROTOCOL F24).
-    pub(crate) held: Vec<(LockTarget, LogIndex)>,
-    pub(crate) age: Age,
+    pub(crate) held_locks: Vec<(LockTarget, LogIndex)>,
+    pub(crate) age: RequestAge,
     /// True if the request is only to be tested and not to be committed.
     pub(crate) test_only: bool,
     pub(crate) comment: Option<String>,
     pub(crate) body: RequestBody,
-    /// A message has them in `RequestIf`.
+    /// A message has them in `ConditionalRequest`.
     #[serde(skip)]
     pub(crate) conditions: ChangeConditions,
 }
 
 /// The age of a request at the time `at`. In a message, `at` is a time of the leader's clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub(crate) struct Age {
+pub(crate) struct RequestAge {
     /// The age as far as the client and the origin know it.
     pub(crate) ms: u64,
     /// Additional milliseconds that the request may have been on its way.
-    pub(crate) on_way_ms: u64,
+    pub(crate) in_transit_ms: u64,
     pub(crate) at: Timestamp,
 }
 
@@ -273,7 +273,7 @@ pub(crate) enum RequestBody {
     Unlock(LockTarget),
     SessionEnd(SessionKey),
     Control(Box<Control>),
-    Shared(SharedRequest),
+    Shared(CandidateRequest),
     /// Like `Validate`, as the difference from a revision.
     ValidateChange(Revision, #[serde(with = "serde_bytes")] Vec<u8>, ExplicitNodes),
 }
@@ -294,15 +294,19 @@ impl RequestBody {
 
     /// Returns the size of the encoded data, which must be decoded to use the request.
     pub(crate) fn encoded_bytes(&self) -> usize {
-        let of = |explicit: &ExplicitNodes| match explicit {
+        let size_of_nodes = |explicit: &ExplicitNodes| match explicit {
             ExplicitNodes::Everything => 0,
             ExplicitNodes::Nodes(bytes) => bytes.len(),
         };
         match self {
             Self::Replace(bytes, explicit)
             | Self::Validate(bytes, explicit)
-            | Self::ValidateChange(_, bytes, explicit) => bytes.len().saturating_add(of(explicit)),
-            Self::Candidate(change) => change.diff.len().saturating_add(of(&change.explicit)),
+            | Self::ValidateChange(_, bytes, explicit) => {
+                bytes.len().saturating_add(size_of_nodes(explicit))
+            }
+            Self::Candidate(change) => {
+                change.diff.len().saturating_add(size_of_nodes(&change.explicit))
+            }
             Self::Edit(_)
             | Self::Initial(_)
             | Self::Cancel { .. }
@@ -346,7 +350,7 @@ pub enum Control {
     /// A request to raise the feature level, if all members support the next one.
     FinishUpgrade,
     Layout(LayoutChange),
-    Switch(Switch),
+    Toggle(Toggle),
     Role {
         member: Incarnation,
         stays_learner: bool,
@@ -355,7 +359,7 @@ pub enum Control {
     /// A token for a node that knows the secret (PROTOCOL G2).
     Invite(Token, Invitee),
     HostKeys(Arc<HostKeys>),
-    Partial(PartialStep<KeyPath>),
+    PartialLock(PartialStep<KeyPath>),
     SwitchModels(OnLoss),
     Logins(WebLoginChange),
     /// The site of a flip, and the addresses that it leaves.
@@ -443,7 +447,7 @@ pub struct ValidationScope {
     pub(crate) validators: Vec<u32>,
     /// The open slot on whose result the change is made. `Prepare::base` is then the revision that
     /// this slot is expected to become.
-    pub(crate) below: Option<u64>,
+    pub(crate) base_slot: Option<u64>,
     /// The milliseconds that the participants may take together. The leader waits longer than this.
     pub(crate) within_ms: u64,
     /// The policy on the leader. A member with a full disk may know only an earlier one.
@@ -465,21 +469,21 @@ pub enum PrepareKind {
 /// The answer of the participants of a member.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Verdict {
-    Yes,
+    Accepted,
     /// Amendments to the change. Only a `Rewrite` has this answer.
     Amend(Edit),
     /// The member knows a newer term or has applied a newer revision. The leader must ask again.
     Stale,
-    No {
+    Refused {
         participant: String,
         reason: String,
     },
     /// A refusal with details for the client.
-    Refuses(Box<DetailedRefusal>),
+    RefusedWithDetails(Box<DetailedRefusal>),
     /// The same with an `error-tag`.
-    RefusesWithTag(Box<DetailedRefusal>, String),
+    RefusedWithTag(Box<DetailedRefusal>, String),
     /// A yes of a member with required applications.
-    YesWith(super::turnout::RequiredValidators),
+    AcceptedWith(super::turnout::RequiredValidators),
 }
 
 /// The refusal of a participant, with the `error-app-tag` and the `error-path` for the client.
@@ -508,7 +512,10 @@ impl PeerMessage {
     pub(crate) fn is_request(&self) -> bool {
         matches!(
             self,
-            Self::Request(_) | Self::RequestFor(..) | Self::RequestIf(..) | Self::ExemptRequest(..)
+            Self::Request(_)
+                | Self::RequestForView(..)
+                | Self::ConditionalRequest(..)
+                | Self::ExemptRequest(..)
         )
     }
 
@@ -520,26 +527,26 @@ impl PeerMessage {
             | Self::Keepalive(_)
             | Self::KeepaliveOk(_)
             | Self::Applied { .. }
-            | Self::Received(_)
+            | Self::Receipt(_)
             | Self::Stored(_)
             | Self::Working
             | Self::Diverged { .. }
-            | Self::Rebuild { .. }
-            | Self::Restored
-            | Self::Reaches(_)
+            | Self::Resync { .. }
+            | Self::StaleDisk
+            | Self::Reachable(_)
             | Self::Vacated { .. }
             | Self::Settings(_)
             | Self::RetiredOffer
-            | Self::TriedOffer { .. }
+            | Self::ModelOffer { .. }
             | Self::DryRun(_)
             | Self::Pair(_)
             | Self::Activity(_)
             | Self::GatedKeepaliveOk { .. }
             | Self::ExpiryQuery { .. }
-            | Self::ExpiryIs { .. }
-            | Self::Prefers(_)
-            | Self::Follow(_)
-            | Self::Quarantined { .. } => Lane::Prompt,
+            | Self::ExpiryReply { .. }
+            | Self::LeaderPreference(_)
+            | Self::FollowTakeover(_)
+            | Self::Quarantined { .. } => Lane::Urgent,
             Self::Request(_)
             | Self::Abort { .. }
             | Self::Unchanged { .. }
@@ -548,17 +555,17 @@ impl PeerMessage {
             | Self::Removed
             | Self::RetiredPrepare
             | Self::ScopedPrepare(..)
-            | Self::RequestFor(..)
-            | Self::RequestIf(..)
+            | Self::RequestForView(..)
+            | Self::ConditionalRequest(..)
             | Self::ExemptRequest(..)
             | Self::Validator(_)
-            | Self::PrepareFor(..)
+            | Self::PrepareForView(..)
             | Self::Verdict { .. }
             | Self::SlotAbort { .. }
             | Self::SwitchModels(_)
             | Self::Shared(_)
             | Self::SessionQuery { .. }
-            | Self::SessionIs { .. } => Lane::Bulk,
+            | Self::SessionReply { .. } => Lane::Bulk,
         }
     }
 }

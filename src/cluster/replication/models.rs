@@ -5,10 +5,10 @@
 //! numbers of the earlier modules (`State::previous_schema`), which the member reads from its data
 //! directory.
 
-use super::apply::{Applied, Effect, Knowledge};
-use super::entry::NewData;
+use super::apply::{Applied, ApplyContext, Effect};
+use super::entry::ConvertedData;
 use super::revisions::RevisionsBuilder;
-use super::state::{Committed, State};
+use super::state::{HistoryRecord, State};
 use quorate_model::base::ids::{Digest, Revision};
 use quorate_model::datastore::running::{LocalDifference, Running};
 use quorate_model::yang::schema::Schema;
@@ -42,10 +42,10 @@ pub fn all_renumbered(running: &Running, from: &Schema, to: &Schema) -> Result<R
 pub(super) fn change_models(
     state: &mut State,
     schema_id: Digest,
-    data: Option<&NewData>,
-    knowledge: Knowledge<'_>,
+    data: Option<&ConvertedData>,
+    ctx: ApplyContext<'_>,
 ) -> Applied {
-    let own = knowledge.schema;
+    let own = ctx.schema;
     // If this node does not have these modules, it reads the data with its own ones.
     let next = match own.schema_id == schema_id {
         true => None,
@@ -55,7 +55,7 @@ pub(super) fn change_models(
     let (from, to) = (previous_schema.as_deref().unwrap_or(own), next.as_deref().unwrap_or(own));
     let mut effect = Effect::default();
     let changed = match data {
-        Some(data) => take_data(state, data, knowledge.result, to).map(|before| {
+        Some(data) => replace_running(state, data, ctx.result, to).map(|before| {
             effect.revision = Some((state.revision, before));
         }),
         None if from.schema_id == to.schema_id => Ok(()),
@@ -74,20 +74,20 @@ pub(super) fn change_models(
 /// Replaces running with converted data. A pending confirmed commit ends, because the new data do
 /// not contain its changes. The earlier revisions are forgotten, because their modules are not in
 /// use any more. Returns an empty tree in place of the earlier running.
-fn take_data(
+fn replace_running(
     state: &mut State,
-    data: &NewData,
+    data: &ConvertedData,
     known: Option<&Tree>,
     schema: &Schema,
 ) -> Result<Running, String> {
     let seed = state.running.shared.seed;
-    let shared = known.cloned().map_or_else(|| decoded(&data.tree, schema, seed), Ok)?;
+    let shared = known.cloned().map_or_else(|| decode_tree(&data.tree, schema, seed), Ok)?;
     state.running = data.local.join_with_shared(shared, schema)?;
-    state.take_back();
-    state.kept.keep_newest(0);
+    state.undo_confirmed();
+    state.kept_revisions.keep_newest(0);
     state.memory_bound = usize::MAX;
     state.revision = Revision(state.revision.0.saturating_add(1));
-    state.push_history(Committed {
+    state.push_history(HistoryRecord {
         number: 0,
         revision: state.revision,
         txid: None,
@@ -101,7 +101,7 @@ fn take_data(
     Ok(Tree::empty(seed).into())
 }
 
-fn decoded(bytes: &[u8], schema: &Schema, seed: Seed) -> Result<Tree, String> {
+fn decode_tree(bytes: &[u8], schema: &Schema, seed: Seed) -> Result<Tree, String> {
     let mut decoder = TreeDecoder::new(schema, seed);
     // The decoder copies each chunk.
     let read = bytes.chunks(64 << 10).try_for_each(|chunk| decoder.push(chunk));
@@ -122,14 +122,14 @@ fn renumber(state: &mut State, from: &Schema, to: &Schema) -> Result<(), String>
         true => RevisionsBuilder::add_or_spill,
         false => RevisionsBuilder::add,
     };
-    let mut kept = state.kept.rebuild(running.clone());
-    for (info, way_back) in state.kept.ways_back(&state.running, from) {
-        if add(&mut kept, (info.revision, info.cost), way_back, to).is_err() {
+    let mut kept = state.kept_revisions.rebuild(running.clone());
+    for (info, reverse_diff) in state.kept_revisions.reverse_diffs(&state.running, from) {
+        if add(&mut kept, (info.revision, info.cost), reverse_diff, to).is_err() {
             break;
         }
     }
 
-    state.kept = kept.finish();
+    state.kept_revisions = kept.finish();
     state.running = running;
     Ok(())
 }
@@ -140,7 +140,7 @@ impl State {
         let base = self.confirmed.as_ref().map(|pending| &pending.base);
         let base_bytes =
             base.map_or(0, |base| base.bytes_not_shared_with(&Running::default(), usize::MAX));
-        self.measure_memory() + base_bytes + self.kept.rebuilding_bytes()
+        self.measure_memory() + base_bytes + self.kept_revisions.rebuilding_bytes()
     }
 
     /// Returns the schema whose numbers the trees have, on a node with the schema `own`.

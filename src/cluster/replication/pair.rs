@@ -24,13 +24,13 @@ pub(crate) struct CardState {
     /// True if the card cannot set the virtual addresses.
     pub(crate) lacks_interface: bool,
     /// Exists if the card wants to give up its vote.
-    pub(crate) yields: Option<YieldReason>,
+    pub(crate) yield_reason: Option<YieldReason>,
     /// True if the card leads as the only voter.
     pub(crate) decides_alone: bool,
     /// True if the card stays the only voter, because it knows that its partner stops.
     pub(crate) lets_partner_stop: bool,
     /// True if the card leads, and has decided to switch to new models.
-    pub(crate) switches: bool,
+    pub(crate) is_switching_models: bool,
     pub(crate) tests_fence: bool,
     /// The boot of the partner that the fence of this card has last reported as ended.
     pub(crate) fenced_boot: Option<u64>,
@@ -43,7 +43,7 @@ pub(crate) struct CardState {
 pub(crate) enum FenceHealth {
     Ready,
     /// `quorate attend` does not run.
-    Unattended,
+    HelperDown,
     /// `quorate attend` has no fence.
     Missing,
     /// The last run has failed.

@@ -69,14 +69,14 @@ struct PastRevision {
 #[derive(Debug, Clone)]
 struct SpilledRevision {
     info: RevisionInfo,
-    way_back: WayBack,
+    reverse_diff: ReverseDiff,
     /// The digests of the parts that the next revision has replaced.
     replaced: Arc<[Digest]>,
 }
 
 /// The difference from a revision to the one before it.
 #[derive(Debug, Clone)]
-pub struct WayBack {
+pub struct ReverseDiff {
     shared: Arc<dyn SpilledBytes>,
     shared_bytes: u64,
     /// It stays in memory, because the head of a snapshot needs all of them at once.
@@ -88,7 +88,7 @@ pub struct WayBack {
 pub struct RevisionHandle {
     newer: Running,
     /// The newest difference comes first.
-    ways_back: Vec<WayBack>,
+    reverse_diffs: Vec<ReverseDiff>,
 }
 
 /// Collects earlier revisions, beginning with the newest.
@@ -105,7 +105,7 @@ pub struct RevisionsBuilder {
     /// True if a revision has found no room, so that the older ones are of no use.
     has_gap: bool,
     /// True if a revision was too large to be computed, so that the older ones cannot be either.
-    has_unread: bool,
+    has_unapplied: bool,
 }
 
 impl RevisionInfo {
@@ -187,7 +187,7 @@ impl EarlierRevisions {
         let between = self.spilled.iter().rev().take(self.spilled.len() - position);
         Some(RevisionHandle {
             newer: self.recent.front().map_or(running, |oldest| &oldest.running).clone(),
-            ways_back: between.map(|spilled| spilled.way_back.clone()).collect(),
+            reverse_diffs: between.map(|spilled| spilled.reverse_diff.clone()).collect(),
         })
     }
 
@@ -210,20 +210,20 @@ impl EarlierRevisions {
     }
 
     /// Returns the differences that lead from `running` to each revision in turn, newest first.
-    pub(crate) fn ways_back<'a>(
+    pub(crate) fn reverse_diffs<'a>(
         &'a self,
         running: &'a Running,
         schema: &'a Schema,
-    ) -> impl Iterator<Item = (RevisionInfo, WayBack)> + 'a {
-        let recent = self
-            .recent_pairs(running)
-            .map(move |(newer, past)| (past.info, WayBack::between(newer, &past.running, schema)));
+    ) -> impl Iterator<Item = (RevisionInfo, ReverseDiff)> + 'a {
+        let recent = self.recent_pairs(running).map(move |(newer, past)| {
+            (past.info, ReverseDiff::between(newer, &past.running, schema))
+        });
         let spilled = self.spilled.iter().rev();
-        recent.chain(spilled.map(|spilled| (spilled.info, spilled.way_back.clone())))
+        recent.chain(spilled.map(|spilled| (spilled.info, spilled.reverse_diff.clone())))
     }
 
     /// Returns only the node-local part of these differences.
-    pub(crate) fn local_ways_back<'a>(
+    pub(crate) fn local_reverse_diffs<'a>(
         &'a self,
         running: &'a Running,
         schema: &'a Schema,
@@ -232,7 +232,7 @@ impl EarlierRevisions {
             (past.info.revision, Arc::new(newer.local_difference(&past.running, schema)))
         });
         let spilled = self.spilled.iter().rev();
-        recent.chain(spilled.map(|one| (one.info.revision, Arc::clone(&one.way_back.local))))
+        recent.chain(spilled.map(|one| (one.info.revision, Arc::clone(&one.reverse_diff.local))))
     }
 
     /// Returns each recent revision with the next newer one, newest first.
@@ -329,7 +329,7 @@ impl EarlierRevisions {
     }
 
     fn forget_oldest(&mut self) {
-        let Some(SpilledRevision { info, way_back, .. }) = self.spilled.pop_front() else {
+        let Some(SpilledRevision { info, reverse_diff, .. }) = self.spilled.pop_front() else {
             return self.pop_recent();
         };
 
@@ -338,8 +338,8 @@ impl EarlierRevisions {
         }
         self.sums.cost -= info.cost;
         self.sums.memory -= info.memory;
-        self.sums.spilled_bytes -= way_back.shared_bytes;
-        self.sums.local_bytes -= way_back.local.bytes();
+        self.sums.spilled_bytes -= reverse_diff.shared_bytes;
+        self.sums.local_bytes -= reverse_diff.local.bytes();
     }
 
     fn pop_recent(&mut self) {
@@ -363,8 +363,8 @@ impl EarlierRevisions {
     fn push_spilled(&mut self, spilled: SpilledRevision) {
         self.sums.cost = self.sums.cost.saturating_add(spilled.info.cost);
         self.sums.memory += spilled.info.memory;
-        self.sums.spilled_bytes += spilled.way_back.shared_bytes;
-        self.sums.local_bytes += spilled.way_back.local.bytes();
+        self.sums.spilled_bytes += spilled.reverse_diff.shared_bytes;
+        self.sums.local_bytes += spilled.reverse_diff.local.bytes();
         self.spilled.push_back(spilled);
     }
 }
@@ -375,15 +375,15 @@ impl SpilledRevision {
         past: &PastRevision,
         newer: &Running,
         schema: &Schema,
-        on: &SpillConfig,
+        spill: &SpillConfig,
     ) -> Option<Self> {
         let replaced = past.running.digests_differing_from(newer, schema).into();
-        let way_back = WayBack::between(newer, &past.running, schema).moved_to(on)?;
-        Some(Self { info: past.info, way_back, replaced })
+        let reverse_diff = ReverseDiff::between(newer, &past.running, schema).spilled_to(spill)?;
+        Some(Self { info: past.info, reverse_diff, replaced })
     }
 }
 
-impl WayBack {
+impl ReverseDiff {
     /// Takes the encoded difference of the shared data, and that of the node-local data.
     pub fn new(shared: Vec<u8>, local: Arc<LocalDifference>) -> Self {
         let shared_bytes = u64::try_from(shared.len()).unwrap_or(u64::MAX);
@@ -405,7 +405,7 @@ impl WayBack {
         self.shared_bytes.saturating_add(u64::try_from(self.local.bytes()).unwrap_or(u64::MAX))
     }
 
-    fn moved_to(self, spill: &SpillConfig) -> Option<Self> {
+    fn spilled_to(self, spill: &SpillConfig) -> Option<Self> {
         let shared = spill.store.put(self.shared.into_bytes().ok()?)?;
         Some(Self { shared, ..self })
     }
@@ -436,7 +436,7 @@ impl WayBack {
 }
 
 /// Compares the places, because the bytes may be on a disk.
-impl PartialEq for WayBack {
+impl PartialEq for ReverseDiff {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.shared, &other.shared) && Arc::ptr_eq(&self.local, &other.local)
     }
@@ -445,36 +445,38 @@ impl PartialEq for WayBack {
 impl RevisionHandle {
     /// Wraps a revision that is in memory.
     pub(crate) fn from_running(running: Running) -> Self {
-        Self { newer: running, ways_back: Vec::new() }
+        Self { newer: running, reverse_diffs: Vec::new() }
     }
 
     /// Returns the revision, unless it must be computed.
     pub fn in_memory(&self) -> Option<&Running> {
-        self.ways_back.is_empty().then_some(&self.newer)
+        self.reverse_diffs.is_empty().then_some(&self.newer)
     }
 
     /// Returns the same way from a later revision on, whose own way has led to `running`. The result then
     /// shares its memory with that one.
     pub fn shortened_by(&self, later: &Self, running: &Running) -> Self {
-        let is_common = |way_back| Some(way_back) == later.ways_back.last();
-        let Some(position) = self.ways_back.iter().position(is_common) else { return self.clone() };
+        let is_common = |reverse_diff| Some(reverse_diff) == later.reverse_diffs.last();
+        let Some(position) = self.reverse_diffs.iter().position(is_common) else {
+            return self.clone();
+        };
 
-        let ways_back = self.ways_back.iter().skip(position + 1).cloned().collect();
-        Self { newer: running.clone(), ways_back }
+        let reverse_diffs = self.reverse_diffs.iter().skip(position + 1).cloned().collect();
+        Self { newer: running.clone(), reverse_diffs }
     }
 
     /// Returns the revision, or the reason why the shelf cannot be read.
     ///
     /// # Errors
     /// If the steps are used up.
-    pub fn compute(
+    pub fn load(
         &self,
         schema: &Schema,
         steps: &Steps<'_>,
     ) -> Result<Result<Running, String>, Stopped> {
         let mut running = self.newer.clone();
-        for way_back in &self.ways_back {
-            running = match way_back.apply_within(&running, schema, steps)? {
+        for reverse_diff in &self.reverse_diffs {
+            running = match reverse_diff.apply_within(&running, schema, steps)? {
                 Ok(older) => older,
                 Err(why) => return Ok(Err(format!("an earlier revision cannot be read: {why}"))),
             };
@@ -494,7 +496,7 @@ impl RevisionsBuilder {
             spill,
             copy_bytes: None,
             has_gap: false,
-            has_unread: false,
+            has_unapplied: false,
         }
     }
 
@@ -505,10 +507,10 @@ impl RevisionsBuilder {
     pub fn add(
         &mut self,
         (revision, cost): (Revision, u64),
-        way_back: WayBack,
+        reverse_diff: ReverseDiff,
         schema: &Schema,
     ) -> Result<(), String> {
-        let running = way_back.apply(&self.newer, schema)?;
+        let running = reverse_diff.apply(&self.newer, schema)?;
         let info = RevisionInfo::new(revision, cost, &running, &self.newer);
         let newer = std::mem::replace(&mut self.newer, running.clone());
         self.recent_memory = self.recent_memory.saturating_add(info.memory);
@@ -516,10 +518,10 @@ impl RevisionsBuilder {
         let is_full = |spill: &&SpillConfig| self.recent_memory > spill.memory_max;
         match self.spill.as_deref().filter(is_full) {
             _ if self.has_gap => {}
-            Some(spill) if !self.recent.is_empty() => match way_back.moved_to(spill) {
-                Some(way_back) => {
+            Some(spill) if !self.recent.is_empty() => match reverse_diff.spilled_to(spill) {
+                Some(reverse_diff) => {
                     let replaced = running.digests_differing_from(&newer, schema).into();
-                    self.spilled.push(SpilledRevision { info, way_back, replaced });
+                    self.spilled.push(SpilledRevision { info, reverse_diff, replaced });
                 }
                 None => self.has_gap = true,
             },
@@ -528,12 +530,12 @@ impl RevisionsBuilder {
         Ok(())
     }
 
-    fn exceeds_memory(&mut self, spill: &SpillConfig, way_back: &WayBack) -> bool {
-        if self.has_unread {
+    fn exceeds_memory(&mut self, spill: &SpillConfig, reverse_diff: &ReverseDiff) -> bool {
+        if self.has_unapplied {
             return true;
         }
 
-        let estimate = way_back.bytes().saturating_mul(MEMORY_PER_STORED_BYTE);
+        let estimate = reverse_diff.bytes().saturating_mul(MEMORY_PER_STORED_BYTE);
         if self.recent_memory <= spill.memory_max {
             return estimate > SMALL_TREE_BYTES && !(spill.has_room_for)(estimate);
         }
@@ -550,23 +552,24 @@ impl RevisionsBuilder {
     pub(crate) fn add_or_spill(
         &mut self,
         (revision, cost): (Revision, u64),
-        way_back: WayBack,
+        reverse_diff: ReverseDiff,
         schema: &Schema,
     ) -> Result<(), String> {
-        let Some(spill) = self.spill.clone().filter(|it| self.exceeds_memory(it, &way_back)) else {
-            return self.add((revision, cost), way_back, schema);
+        let Some(spill) = self.spill.clone().filter(|it| self.exceeds_memory(it, &reverse_diff))
+        else {
+            return self.add((revision, cost), reverse_diff, schema);
         };
 
         let nothing = Tree::empty(self.newer.shared.seed);
-        self.newer = self.newer.with_difference(nothing, &way_back.local, schema)?;
-        check_encoded(&way_back.shared.read()?, schema).map_err(|error| error.to_string())?;
+        self.newer = self.newer.with_difference(nothing, &reverse_diff.local, schema)?;
+        check_encoded(&reverse_diff.shared.read()?, schema).map_err(|error| error.to_string())?;
 
-        self.has_unread = true;
-        let memory = usize::try_from(way_back.bytes()).unwrap_or(KEPT_MEMORY_MAX);
+        self.has_unapplied = true;
+        let memory = usize::try_from(reverse_diff.bytes()).unwrap_or(KEPT_MEMORY_MAX);
         let info = RevisionInfo { revision, cost, memory };
-        match way_back.moved_to(&spill).filter(|_| !self.has_gap) {
-            Some(way_back) => {
-                self.spilled.push(SpilledRevision { info, way_back, replaced: [].into() })
+        match reverse_diff.spilled_to(&spill).filter(|_| !self.has_gap) {
+            Some(reverse_diff) => {
+                self.spilled.push(SpilledRevision { info, reverse_diff, replaced: [].into() })
             }
             None => self.has_gap = true,
         }

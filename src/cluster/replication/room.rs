@@ -41,7 +41,7 @@ impl FreeSpace {
 
     /// Estimates the space that is left after an entry of this length. The estimate is used until
     /// the disk is measured again.
-    pub(crate) fn without(self, bytes: usize) -> Self {
+    pub(crate) fn after_entry(self, bytes: usize) -> Self {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         let change = self.change.saturating_sub(bytes).max(self.change.min(1));
         let (removal, entry) =

@@ -17,10 +17,10 @@ pub enum SharedMessage {
     /// The answer to the `Request` with this serial.
     Reply(Serial, RelayedReply),
     /// The sender holds these versions of replicated state. It may hold more.
-    Holds(Vec<(CopyName, Serial)>),
+    CopyVersions(Vec<(CopyName, Serial)>),
     /// To a member that holds a newer version: send it.
-    Wants(CopyName),
-    /// The answer to `Wants`. The state was pushed `age_ms` ago. State that was adopted has no bytes.
+    CopyRequest(CopyName),
+    /// The answer to `CopyRequest`. The state was pushed `age_ms` ago. State that was adopted has no bytes.
     Copy {
         name: CopyName,
         serial: Serial,
@@ -75,7 +75,7 @@ pub enum RelayedReply {
 
 impl SharedMessage {
     pub(crate) fn is_report(&self) -> bool {
-        matches!(self, Self::HealthReport(..) | Self::Holds(_))
+        matches!(self, Self::HealthReport(..) | Self::CopyVersions(_))
     }
 }
 

@@ -9,13 +9,13 @@
 mod head;
 
 use self::head::{
-    CandidateHead, ConfirmedHead, DeviceHead, HoldersHead, LocalHead, RolesHead, StateHeader,
-    with_later_parts,
+    CandidatePart, DevicePart, HoldersPart, LocalPart, RolesPart, StateHeader,
+    StoredConfirmedCommit, with_later_parts,
 };
 use super::candidate::SharedCandidate;
 use super::candidate_step::StoredRollbackState;
-use super::names::Names;
-use super::revisions::{RevisionsBuilder, WayBack};
+use super::names::IdempotencyKeys;
+use super::revisions::{ReverseDiff, RevisionsBuilder};
 use super::state::State;
 use super::validators::Validators;
 use super::voting_site::VotingSite;
@@ -67,15 +67,15 @@ pub fn encode(
     write: &mut dyn FnMut(&[u8]),
 ) -> Result<(), SnapshotError> {
     let schema = state.models(schema);
-    let confirmed = state.confirmed.as_ref().map(|pending| ConfirmedHead {
+    let confirmed = state.confirmed.as_ref().map(|pending| StoredConfirmedCommit {
         generation: pending.generation,
         persist_id: pending.persist_id.clone(),
         owner: pending.owner,
         base_revision: pending.base_revision,
         timeout_s: pending.timeout_s,
-        alive: pending.alive.clone(),
+        alive_boots: pending.alive_boots.clone(),
     });
-    let head = StateHeader {
+    let header = StateHeader {
         level: state.level,
         schema_id: state.schema_id,
         seed: state.running.shared.seed,
@@ -85,9 +85,9 @@ pub fn encode(
         confirmed,
         outcomes: state.outcomes.sorted(),
         applied_requests: state.applied_requests.iter().copied().collect(),
-        kept: state.kept.info().map(|kept| (kept.revision, kept.cost)).collect(),
+        kept: state.kept_revisions.info().map(|kept| (kept.revision, kept.cost)).collect(),
         history: state.history.iter().cloned().collect(),
-        names: state.names.parts(),
+        idempotency_keys: state.idempotency_keys.to_parts(),
         time: state.time,
         next_session_id: state.next_session_id,
         next_incarnation: state.next_incarnation,
@@ -95,17 +95,17 @@ pub fn encode(
         tokens: state.tokens.clone(),
         policy: state.policy,
     };
-    let head = with_later_parts(postcard::to_vec(&head).map_err(error)?, state, schema)?;
+    let header = with_later_parts(postcard::to_vec(&header).map_err(error)?, state, schema)?;
     write(MAGIC);
-    write(&u64::try_from(head.len()).map_err(error)?.to_le_bytes());
-    write(&head);
+    write(&u64::try_from(header.len()).map_err(error)?.to_le_bytes());
+    write(&header);
     write_tree(&state.running.shared, schema, write);
     if let Some(pending) = &state.confirmed {
         let difference = encode_difference(&state.running.shared, &pending.base.shared, schema);
         write_diff(&difference, write);
     }
-    for (_, way_back) in state.kept.ways_back(&state.running, schema) {
-        write_diff(&way_back.into_shared().map_err(error)?, write);
+    for (_, reverse_diff) in state.kept_revisions.reverse_diffs(&state.running, schema) {
+        write_diff(&reverse_diff.into_shared().map_err(error)?, write);
     }
     Ok(())
 }
@@ -116,13 +116,15 @@ pub fn encode(
 pub fn forget_revisions_beyond(state: &mut State, schema: &Schema, bytes_max: u64) {
     let schema = state.previous_schema.as_deref().unwrap_or(schema);
     let mut bytes = 0_u64;
-    let fitting = state.kept.ways_back(&state.running, schema).take_while(|(_, way_back)| {
-        bytes = bytes.saturating_add(way_back.bytes());
-        bytes <= bytes_max
-    });
+    let fitting = state.kept_revisions.reverse_diffs(&state.running, schema).take_while(
+        |(_, reverse_diff)| {
+            bytes = bytes.saturating_add(reverse_diff.bytes());
+            bytes <= bytes_max
+        },
+    );
 
     let count = fitting.count();
-    state.kept.keep_newest(count);
+    state.kept_revisions.keep_newest(count);
 }
 
 fn write_diff(encoded: &[u8], write: &mut dyn FnMut(&[u8])) {
@@ -145,16 +147,16 @@ fn write_tree(tree: &Tree, schema: &Schema, write: &mut dyn FnMut(&[u8])) {
 }
 
 /// Returns the models of a snapshot that begins with these bytes, or `None` if more bytes are needed.
-pub fn schema_id_of(beginning: &[u8]) -> Option<Digest> {
-    let head = beginning.get(START_BYTES..)?;
-    postcard::from_bytes::<(FeatureLevel, Digest)>(head).ok().map(|(_, schema_id)| schema_id)
+pub fn peek_schema_id(beginning: &[u8]) -> Option<Digest> {
+    let header = beginning.get(START_BYTES..)?;
+    postcard::from_bytes::<(FeatureLevel, Digest)>(header).ok().map(|(_, schema_id)| schema_id)
 }
 
 /// Returns the feature level and the members of a snapshot that begins with these bytes, or `None` if
 /// more bytes are needed.
-pub fn members_of(beginning: &[u8]) -> Option<(FeatureLevel, Vec<Member>)> {
-    type HeadStart = (FeatureLevel, Digest, Seed, Revision, Vec<Member>);
-    let (level, .., members): HeadStart =
+pub fn peek_members(beginning: &[u8]) -> Option<(FeatureLevel, Vec<Member>)> {
+    type HeaderStart = (FeatureLevel, Digest, Seed, Revision, Vec<Member>);
+    let (level, .., members): HeaderStart =
         postcard::from_bytes(beginning.get(START_BYTES..)?).ok()?;
     Some((level, members))
 }
@@ -179,26 +181,26 @@ pub struct SnapshotDecoder<'a> {
     /// The received bytes of a part that is not complete.
     buffer: Vec<u8>,
     expected: Expected,
-    head: Option<StateHeader>,
-    holders: HoldersHead,
-    local: LocalHead,
-    device: DeviceHead,
+    header: Option<StateHeader>,
+    holders: HoldersPart,
+    local: LocalPart,
+    device: DevicePart,
     /// The part of the head that the feature level `PARTIAL_LOCKS` has added.
     partial: Option<(NamedLocks, NamedEtagRevisions)>,
     web_logins: WebLogins,
     event_time: EventTime,
     rollback: StoredRollbackState,
-    candidate: CandidateHead,
+    candidate: CandidatePart,
     validators: Arc<Validators>,
     voting_site: Option<Arc<VotingSite>>,
     is_read_only: bool,
     part: Part<'a>,
     running: Option<Running>,
     /// The shared data that a pending confirmed commit restores.
-    restored: Option<Tree>,
+    rollback_target: Option<Tree>,
     spill: Option<Arc<SpillConfig>>,
-    /// Exists together with `running`. It takes the revisions out of `head`.
-    kept: Option<RevisionsBuilder>,
+    /// Exists together with `running`. It takes the revisions out of `header`.
+    kept_revisions: Option<RevisionsBuilder>,
 }
 
 /// The part to which the next pieces belong.
@@ -215,7 +217,7 @@ enum Part<'a> {
 enum Expected {
     /// The magic number and the length of the head.
     Start,
-    Head(usize),
+    Header(usize),
     /// The length of a piece of a tree.
     Length,
     Chunk(usize),
@@ -234,7 +236,7 @@ impl<'a> SnapshotDecoder<'a> {
             previous_schema: None,
             buffer: Vec::new(),
             expected,
-            head: None,
+            header: None,
             holders,
             local,
             device,
@@ -242,15 +244,15 @@ impl<'a> SnapshotDecoder<'a> {
             web_logins: WebLogins::default(),
             event_time,
             rollback: StoredRollbackState::Common,
-            candidate: CandidateHead::default(),
+            candidate: CandidatePart::default(),
             validators: Arc::default(),
             voting_site: None,
             is_read_only: false,
             part,
             running: None,
-            restored: None,
+            rollback_target: None,
             spill: None,
-            kept: None,
+            kept_revisions: None,
         }
     }
 
@@ -268,7 +270,7 @@ impl<'a> SnapshotDecoder<'a> {
             if self.expected == Expected::End {
                 break;
             }
-            self.take(part)?;
+            self.read_part(part)?;
             rest = after;
         }
         if self.expected == Expected::End && !rest.is_empty() {
@@ -281,9 +283,9 @@ impl<'a> SnapshotDecoder<'a> {
     /// Returns the decoded state. Call this after the last bytes.
     pub fn finish(self) -> Result<State, SnapshotError> {
         let short = || error("it ends too early");
-        let head = self.head.filter(|_| self.expected == Expected::End).ok_or_else(short)?;
+        let header = self.header.filter(|_| self.expected == Expected::End).ok_or_else(short)?;
         let running = self.running.ok_or_else(short)?;
-        let confirmed = match head.confirmed {
+        let confirmed = match header.confirmed {
             Some(pending) => Some(ConfirmedCommit {
                 generation: pending.generation,
                 persist_id: pending.persist_id,
@@ -291,52 +293,57 @@ impl<'a> SnapshotDecoder<'a> {
                 holder: self.holders.confirmed,
                 base: running
                     .with_difference(
-                        self.restored.ok_or_else(short)?,
+                        self.rollback_target.ok_or_else(short)?,
                         &self.local.confirmed,
                         self.schema,
                     )
                     .map_err(error)?,
                 base_revision: pending.base_revision,
                 timeout_s: pending.timeout_s,
-                alive: pending.alive,
+                alive_boots: pending.alive_boots,
             }),
             None => None,
         };
-        let candidate =
-            self.device.candidate.map(|it| self.rollback.with(&it, self.schema, &running));
-        let CandidateHead { editors, lost_edits } = self.candidate;
+        let candidate = self
+            .device
+            .candidate
+            .map(|it| self.rollback.into_candidate(&it, self.schema, &running));
+        let CandidatePart { editors, lost_edits } = self.candidate;
         let candidate = candidate.transpose().map_err(error)?;
         let (partial_locks, etag_revisions) = self.partial.unzip();
         Ok(State {
             partial_locks: partial_locks.unwrap_or_default().resolve(self.schema),
             etag_revisions: etag_revisions
-                .map_or(EtagRevisions::since(head.revision), |it| it.resolve(self.schema)),
+                .map_or(EtagRevisions::since(header.revision), |it| it.resolve(self.schema)),
             candidate: candidate.map(|shared| Arc::new(SharedCandidate { editors, ..shared })),
             lost_edits,
             host_keys: self.device.host_keys,
             web_logins: self.web_logins,
             validators: self.validators,
-            level: head.level,
-            schema_id: head.schema_id,
+            level: header.level,
+            schema_id: header.schema_id,
             previous_schema: self.previous_schema,
-            revision: head.revision,
+            revision: header.revision,
             memory_bound: running.bytes_not_shared_with(&Running::default(), usize::MAX),
             running,
-            members: head.members,
-            locks: head.locks,
+            members: header.members,
+            locks: header.locks,
             confirmed,
-            outcomes: head.outcomes.into_iter().collect(),
-            applied_requests: head.applied_requests.into_iter().collect(),
-            kept: self.kept.ok_or_else(short)?.finish(),
-            history: head.history.into_iter().collect(),
-            names: Names::restore(head.names.0, head.names.1),
-            time: head.time,
+            outcomes: header.outcomes.into_iter().collect(),
+            applied_requests: header.applied_requests.into_iter().collect(),
+            kept_revisions: self.kept_revisions.ok_or_else(short)?.finish(),
+            history: header.history.into_iter().collect(),
+            idempotency_keys: IdempotencyKeys::from_parts(
+                header.idempotency_keys.0,
+                header.idempotency_keys.1,
+            ),
+            time: header.time,
             event_time: self.event_time,
-            next_session_id: head.next_session_id,
-            next_incarnation: head.next_incarnation,
-            cluster_identity: head.cluster_identity,
-            tokens: head.tokens,
-            policy: head.policy,
+            next_session_id: header.next_session_id,
+            next_incarnation: header.next_incarnation,
+            cluster_identity: header.cluster_identity,
+            tokens: header.tokens,
+            policy: header.policy,
             is_read_only: self.is_read_only,
             voting_site: self.voting_site,
         })
@@ -347,22 +354,22 @@ impl<'a> SnapshotDecoder<'a> {
         match self.expected {
             Expected::Start => START_BYTES,
             Expected::Length => LENGTH_BYTES,
-            Expected::Head(length) | Expected::Chunk(length) => length,
+            Expected::Header(length) | Expected::Chunk(length) => length,
             Expected::End => 0,
         }
     }
 
-    fn take(&mut self, part: &[u8]) -> Result<(), SnapshotError> {
+    fn read_part(&mut self, part: &[u8]) -> Result<(), SnapshotError> {
         self.expected = match self.expected {
             Expected::Start => {
                 let length = part
                     .strip_prefix(MAGIC)
                     .and_then(|length| length.first_chunk::<8>())
                     .ok_or_else(|| error("it does not begin with the magic number"))?;
-                Expected::Head(usize::try_from(u64::from_le_bytes(*length)).map_err(error)?)
+                Expected::Header(usize::try_from(u64::from_le_bytes(*length)).map_err(error)?)
             }
-            Expected::Head(_) => {
-                self.take_head(part)?;
+            Expected::Header(_) => {
+                self.read_header(part)?;
                 Expected::Length
             }
             Expected::Length => {
@@ -386,30 +393,32 @@ impl<'a> SnapshotDecoder<'a> {
         Ok(())
     }
 
-    fn take_head(&mut self, part: &[u8]) -> Result<(), SnapshotError> {
+    fn read_header(&mut self, part: &[u8]) -> Result<(), SnapshotError> {
         let (level, _) = postcard::take_from_bytes::<FeatureLevel>(part).map_err(error)?;
         if let Some(why) = level.too_new_for(level::NEWEST) {
             return Err(SnapshotError::TooNew(why));
         }
-        let (mut head, mut rest) = postcard::take_from_bytes::<StateHeader>(part).map_err(error)?;
+        let (mut header, mut rest) =
+            postcard::take_from_bytes::<StateHeader>(part).map_err(error)?;
         if level >= HOLDERS {
             (self.holders, rest) = postcard::take_from_bytes(rest).map_err(error)?;
             let users = std::mem::take(&mut self.holders.locks);
-            head.locks.iter_mut().zip(users).for_each(|(lock, user)| lock.user = user);
+            header.locks.iter_mut().zip(users).for_each(|(lock, user)| lock.user = user);
         }
         if level >= LOCAL_DATA {
             (self.local, rest) = postcard::take_from_bytes(rest).map_err(error)?;
         }
         if level >= ROLES {
-            let roles: RolesHead;
+            let roles: RolesPart;
             (roles, rest) = postcard::take_from_bytes(rest).map_err(error)?;
-            head.members.iter_mut().zip(roles.members).for_each(|(it, role)| it.role = role);
+            header.members.iter_mut().zip(roles.members).for_each(|(it, role)| it.role = role);
             self.is_read_only = roles.is_read_only;
         }
         if level >= SEEDS {
             let learner_tokens: Vec<Digest>;
             (learner_tokens, rest) = postcard::take_from_bytes(rest).map_err(error)?;
-            head.tokens
+            header
+                .tokens
                 .iter_mut()
                 .for_each(|it| it.is_learner = learner_tokens.contains(&it.digest));
         }
@@ -424,7 +433,7 @@ impl<'a> SnapshotDecoder<'a> {
         if level >= WEB_LOGINS {
             (self.web_logins, rest) = postcard::take_from_bytes(rest).map_err(error)?;
         }
-        let times = head.history.iter().map(|line| line.at);
+        let times = header.history.iter().map(|line| line.at);
         (self.event_time, rest) = postcard::take_from_bytes(rest)
             .unwrap_or_else(|_| (times.fold(EventTime(0), EventTime::followed_by), &[]));
         if !rest.is_empty() {
@@ -436,14 +445,16 @@ impl<'a> SnapshotDecoder<'a> {
         if level >= level::ONE_CANDIDATE {
             (self.candidate, self.validators) = postcard::from_bytes(rest).map_err(error)?;
         }
-        if let Some(previous_schema) =
-            self.earlier.iter().find(|previous_schema| previous_schema.schema_id == head.schema_id)
+        if let Some(previous_schema) = self
+            .earlier
+            .iter()
+            .find(|previous_schema| previous_schema.schema_id == header.schema_id)
         {
             self.previous_schema = Some(Arc::clone(previous_schema));
             self.schema = previous_schema;
         }
-        self.part = Part::Tree(TreeDecoder::new(self.schema, head.seed));
-        self.head = Some(head);
+        self.part = Part::Tree(TreeDecoder::new(self.schema, header.seed));
+        self.header = Some(header);
         Ok(())
     }
 
@@ -455,35 +466,38 @@ impl<'a> SnapshotDecoder<'a> {
                 let shared = tree.finish().map_err(error)?;
                 let running =
                     self.local.running.join_with_shared(shared, self.schema).map_err(error)?;
-                self.kept = Some(RevisionsBuilder::new(running.clone(), self.spill.take()));
+                self.kept_revisions =
+                    Some(RevisionsBuilder::new(running.clone(), self.spill.take()));
                 self.running = Some(running);
             }
-            Part::Diff(bytes) => self.take_difference(bytes)?,
+            Part::Diff(bytes) => self.read_difference(bytes)?,
         }
 
-        let has_revisions = self.head.as_ref().is_some_and(|head| !head.kept.is_empty());
-        if !self.is_restored_next() && !has_revisions {
+        let has_revisions = self.header.as_ref().is_some_and(|header| !header.kept.is_empty());
+        if !self.expects_rollback_diff() && !has_revisions {
             return Ok(Expected::End);
         }
         self.part = Part::Diff(Vec::new());
         Ok(Expected::Length)
     }
 
-    fn is_restored_next(&self) -> bool {
-        self.restored.is_none() && self.head.as_ref().is_some_and(|head| head.confirmed.is_some())
+    fn expects_rollback_diff(&self) -> bool {
+        self.rollback_target.is_none()
+            && self.header.as_ref().is_some_and(|header| header.confirmed.is_some())
     }
 
-    fn take_difference(&mut self, bytes: Vec<u8>) -> Result<(), SnapshotError> {
+    fn read_difference(&mut self, bytes: Vec<u8>) -> Result<(), SnapshotError> {
         let misplaced = || error("a difference belongs to no revision");
-        if self.is_restored_next() {
+        if self.expects_rollback_diff() {
             let newer = &self.running.as_ref().ok_or_else(misplaced)?.shared;
-            self.restored = Some(apply_encoded(&bytes, self.schema, newer).map_err(error)?);
+            self.rollback_target = Some(apply_encoded(&bytes, self.schema, newer).map_err(error)?);
             return Ok(());
         }
 
-        let revision = self.head.as_mut().and_then(|head| head.kept.pop()).ok_or_else(misplaced)?;
+        let revision =
+            self.header.as_mut().and_then(|header| header.kept.pop()).ok_or_else(misplaced)?;
         let local = self.local.kept.remove(&revision.0).unwrap_or_default();
-        let kept = self.kept.as_mut().ok_or_else(misplaced)?;
-        kept.add_or_spill(revision, WayBack::new(bytes, local), self.schema).map_err(error)
+        let kept = self.kept_revisions.as_mut().ok_or_else(misplaced)?;
+        kept.add_or_spill(revision, ReverseDiff::new(bytes, local), self.schema).map_err(error)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::candidate::SharedCandidate;
 use super::lost_edits::LostEdits;
-use super::names::Names;
+use super::names::IdempotencyKeys;
 use super::outcomes::Outcomes;
 use super::revisions::{EarlierRevisions, RevisionHandle};
 use super::validators::Validators;
@@ -10,7 +10,7 @@ use super::voting_site::VotingSite;
 use super::window::Window;
 use crate::level::FeatureLevel;
 use crate::replication::confirmed::ConfirmedCommit;
-use crate::replication::entry::RequestHead;
+use crate::replication::entry::RequestHeader;
 use crate::replication::limits::{
     EARLY_SESSION_IDS, EARLY_SESSION_MEMBERS, HISTORY_MAX, SESSION_ID_BLOCK,
 };
@@ -99,9 +99,9 @@ pub struct Member {
     /// The newest feature level that the program of this boot supports.
     pub newest_level: FeatureLevel,
     /// True if the member counts as running: the log has no `NodeDown` since its last `NodeUp`.
-    pub up: bool,
+    pub is_up: bool,
     /// The number of the last `NodeUp` of this boot.
-    pub announced: u64,
+    pub node_up_number: u64,
     /// Requests with a lower number are closed: they cannot take effect any more (PROTOCOL F3).
     pub floor: u64,
     /// The ended sessions of the newest boot, with the number of the request in which the member
@@ -109,11 +109,11 @@ pub struct Member {
     /// its requests are closed then. The number is `None` if somebody else ended the session and
     /// its member has not reported the end yet.
     #[serde(deserialize_with = "quorate_model::base::maps::decode_map")]
-    pub ended: imbl::OrdMap<SessionId, Option<u64>>,
+    pub ended_sessions: imbl::OrdMap<SessionId, Option<u64>>,
     /// The last block of session-ids of the newest boot.
     pub session_ids: Range<u32>,
     /// The blocks of the newest boot in which sessions may be open, each by its first id.
-    pub blocks: Arc<Vec<u32>>,
+    pub id_blocks: Arc<Vec<u32>>,
     /// The participants on this member, which vote on changes.
     pub participants: Arc<[RegisteredParticipant]>,
     /// A snapshot has it in a later part of its head.
@@ -197,7 +197,7 @@ impl Token {
 
 /// A line of the commit history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Committed {
+pub struct HistoryRecord {
     /// The number of the line, counted from 1. `State::push_history` sets it. Several lines can have the
     /// same revision.
     pub number: u64,
@@ -209,7 +209,7 @@ pub struct Committed {
     pub at: WallTime,
     pub origin: SmolStr,
     pub comment: Option<String>,
-    /// The `message_id` of the `RequestHead`.
+    /// The `message_id` of the `RequestHeader`.
     pub message_id: Option<SmolStr>,
 }
 
@@ -243,13 +243,13 @@ pub struct State {
     pub outcomes: Outcomes,
     /// The ids of requests that took effect and are not closed by the floor of their origin yet.
     pub applied_requests: imbl::OrdSet<TxId>,
-    pub kept: EarlierRevisions,
+    pub kept_revisions: EarlierRevisions,
     /// At least about the bytes of memory that running takes. Members need not agree on it.
     pub memory_bound: usize,
     /// The newest `HISTORY_MAX` commits, oldest first.
-    pub history: Window<Arc<Committed>>,
+    pub history: Window<Arc<HistoryRecord>>,
     /// The changes that clients gave a name.
-    pub names: Names,
+    pub idempotency_keys: IdempotencyKeys,
     /// The time of the last decision.
     pub time: LogTime,
     /// The time of the events of the last line of `history` (PROTOCOL N4).
@@ -301,12 +301,12 @@ impl Member {
             key: Digest::default(),
             boot: Boot::default(),
             newest_level: FeatureLevel::default(),
-            up: false,
-            announced: 0,
+            is_up: false,
+            node_up_number: 0,
             floor: 0,
-            ended: imbl::OrdMap::new(),
+            ended_sessions: imbl::OrdMap::new(),
             session_ids: 0..0,
-            blocks: Arc::default(),
+            id_blocks: Arc::default(),
             participants: Arc::default(),
             role: ElectionRole::default(),
         }
@@ -321,7 +321,7 @@ impl Member {
 impl State {
     /// Returns the oldest revision whose content is kept.
     pub(crate) fn oldest_revision(&self) -> Revision {
-        self.kept.info().next().map_or(self.revision, |it| it.revision)
+        self.kept_revisions.info().next().map_or(self.revision, |it| it.revision)
     }
 
     /// Returns running as a member and its clients see it.
@@ -373,10 +373,10 @@ impl State {
             confirmed: None,
             outcomes: Outcomes::default(),
             applied_requests: imbl::OrdSet::new(),
-            kept: EarlierRevisions::default(),
+            kept_revisions: EarlierRevisions::default(),
             memory_bound: 0,
             history: Window::default(),
-            names: Names::default(),
+            idempotency_keys: IdempotencyKeys::default(),
             time: LogTime::default(),
             event_time: EventTime::default(),
             next_session_id: 1,
@@ -408,7 +408,7 @@ impl State {
     /// Returns true if the state still contains the end of the session.
     pub(crate) fn has_ended(&self, session: SessionKey) -> bool {
         self.member(session.incarnation).is_some_and(|member| {
-            member.boot.counter == session.boot && member.ended.contains_key(&session.id)
+            member.boot.counter == session.boot && member.ended_sessions.contains_key(&session.id)
         })
     }
 
@@ -426,13 +426,17 @@ impl State {
 
     /// Returns the user in a request, if the state of this feature level contains users who hold
     /// something.
-    pub(super) fn holder(&self, request: &RequestHead) -> SmolStr {
+    pub(super) fn holder_name(&self, request: &RequestHeader) -> SmolStr {
         if self.level >= HOLDERS { request.user.clone() } else { SmolStr::default() }
     }
 
     /// Returns running at a revision, if this revision is in memory.
     pub(crate) fn running_at(&self, revision: Revision) -> Option<&Running> {
-        if revision == self.revision { Some(&self.running) } else { self.kept.in_memory(revision) }
+        if revision == self.revision {
+            Some(&self.running)
+        } else {
+            self.kept_revisions.in_memory(revision)
+        }
     }
 
     /// Returns the way to running at a revision, if this revision is kept.
@@ -440,14 +444,14 @@ impl State {
         if revision == self.revision {
             return Some(RevisionHandle::from_running(self.running.clone()));
         }
-        self.kept.handle(revision, &self.running)
+        self.kept_revisions.handle(revision, &self.running)
     }
 
     /// Makes `running` the next revision. `cost` is the number of bytes of the change. Returns the new
     /// revision, and the configuration before it.
-    pub(crate) fn next_revision(&mut self, running: Running, cost: u64) -> (Revision, Running) {
+    pub(crate) fn push_revision(&mut self, running: Running, cost: u64) -> (Revision, Running) {
         let before = std::mem::replace(&mut self.running, running);
-        self.kept.push(self.revision, cost, before.clone(), &self.running);
+        self.kept_revisions.push(self.revision, cost, before.clone(), &self.running);
 
         let growth = usize::try_from(cost.saturating_mul(MEMORY_PER_CHANGED_BYTE));
         self.memory_bound = self.memory_bound.saturating_add(growth.unwrap_or(usize::MAX));
@@ -496,7 +500,7 @@ impl State {
     /// or to the reserved ids of a member.
     pub(crate) fn session(&self, id: SessionId) -> Option<SessionKey> {
         let has = |member: &&Member| {
-            member.blocks.iter().any(|first| id.0 >= *first && id.0 - first < SESSION_ID_BLOCK)
+            member.id_blocks.iter().any(|first| id.0 >= *first && id.0 - first < SESSION_ID_BLOCK)
                 || early_session_ids(member.incarnation).contains(&id.0)
         };
         let member = self.members.iter().find(has)?;
@@ -507,7 +511,7 @@ impl State {
     /// Returns true if the member of the session counts as running. When a member is taken for
     /// lost, everything that its sessions hold is released.
     pub(crate) fn is_up(&self, session: SessionKey) -> bool {
-        self.member(session.incarnation).is_some_and(|member| member.up)
+        self.member(session.incarnation).is_some_and(|member| member.is_up)
     }
 
     /// Returns the lock on `target`.
@@ -531,9 +535,9 @@ impl State {
 
     /// Ends the pending confirmed commit, because running becomes again what it was before. The
     /// names of its changes stay known, so that a repeated request is not carried out again.
-    pub(super) fn take_back(&mut self) -> Option<ConfirmedCommit> {
+    pub(super) fn undo_confirmed(&mut self) -> Option<ConfirmedCommit> {
         let undone = self.confirmed.take()?;
-        self.names.undo_after(undone.base_revision);
+        self.idempotency_keys.undo_after(undone.base_revision);
         Some(undone)
     }
 
@@ -544,7 +548,7 @@ impl State {
 
     /// Adds a line to the commit history. If the history then has more than `HISTORY_MAX` lines,
     /// removes the oldest line, and removes the outcome of its transaction from `outcomes`.
-    pub(crate) fn push_history(&mut self, mut line: Committed) {
+    pub(crate) fn push_history(&mut self, mut line: HistoryRecord) {
         line.number = self.last_line().saturating_add(1);
         if let Some(txid) = line.txid {
             self.outcomes.insert(txid, line.revision);

@@ -2,7 +2,7 @@
 
 use super::apply_candidate::follow_rollback;
 use super::limits::{FOLLOWER_TOKEN_S, REVISION_JUMP};
-use super::state::{Committed, Member, State, Token};
+use super::state::{HistoryRecord, Member, State, Token};
 use super::validators::forget_removed_members_validators;
 use super::web_logins::withdraw_cookie_key;
 use crate::rules::{Rule, Rules};
@@ -67,13 +67,13 @@ impl Takeover {
             |it: &Follower| Token { is_learner: it.is_learner, ..Token::new(it.token, expires) };
         state.tokens = self.followers.iter().map(token).collect();
         let tried = state.running.clone();
-        let undone = state.take_back();
+        let undone = state.undo_confirmed();
         let running = undone.as_ref().map_or(&state.running, |undone| &undone.base).clone();
         // Revision 0 means that there is no configuration yet.
         if state.revision != Revision(0) {
             let steps =
                 if rules.hold(Rule::RevisionsJump) { self.random % REVISION_JUMP } else { 0 };
-            let (next, _) = state.next_revision(running, 0);
+            let (next, _) = state.push_revision(running, 0);
             state.revision = Revision(next.0.saturating_add((steps + 1) * REVISION_JUMP));
         }
         if let Some(undone) = &undone {
@@ -81,7 +81,7 @@ impl Takeover {
         }
         state.etag_revisions = EtagRevisions::since(state.revision);
         state.event_time = state.event_time.followed_by(self.at);
-        state.push_history(Committed {
+        state.push_history(HistoryRecord {
             number: 0,
             revision: state.revision,
             txid: None,

@@ -2,9 +2,10 @@
 
 mod snapshots;
 
-use super::apply::{Applied, Knowledge, Position, apply};
+use super::apply::{Applied, ApplyContext, Position, apply};
 use super::entry::{
-    Author, Body, Decision, Entry, MemberChange, NamedRequest, NewData, RequestHead, Task,
+    AgentTask, Author, Body, ConvertedData, Decision, Entry, KeyedRequest, MemberChange,
+    RequestHeader,
 };
 use super::snapshot;
 use super::state::{FIRST_EARLY_ID, LockTarget, Member, State, Token, early_session_ids};
@@ -59,11 +60,15 @@ impl Log {
         let entry = Entry { level: level::NEWEST, term: TERM, body };
         let entry = Entry::decode(&entry.encode().unwrap()).unwrap();
         let position = Position { index: LogIndex(self.index), term };
-        let knowledge =
-            Knowledge { schema: &schema(), result: None, settled: None, rules: Rules::default() };
+        let ctx = ApplyContext {
+            schema: &schema(),
+            result: None,
+            majority_digest: None,
+            rules: Rules::default(),
+        };
         let before = self.state.clone();
         let revision = self.state.revision;
-        let (state, applied) = apply(&self.state, position, &entry, knowledge);
+        let (state, applied) = apply(&self.state, position, &entry, ctx);
         self.state = state;
         match &applied {
             Applied::Done(effect) => {
@@ -71,7 +76,10 @@ impl Log {
                 let expected = new.map(|_| Revision(revision.0 + 1));
                 assert_eq!((new, self.state.revision), (expected, new.unwrap_or(revision)));
             }
-            Applied::Void | Applied::Known | Applied::Diverged { .. } | Applied::Unreadable(_) => {
+            Applied::Void
+            | Applied::Duplicate
+            | Applied::Diverged { .. }
+            | Applied::Unreadable(_) => {
                 assert_eq!(
                     bytes(&self.state),
                     bytes(&before),
@@ -101,20 +109,20 @@ impl Log {
     #[track_caller]
     fn known(&mut self, body: Body) {
         let applied = self.apply(body);
-        assert!(matches!(applied, Applied::Known), "{applied:?}");
+        assert!(matches!(applied, Applied::Duplicate), "{applied:?}");
     }
 
-    fn request(&mut self, session: Option<SessionKey>) -> RequestHead {
+    fn request(&mut self, session: Option<SessionKey>) -> RequestHeader {
         self.seq += 1;
         let txid = TxId { incarnation: NODE, boot: self.boot, seq: self.seq };
-        RequestHead {
+        RequestHeader {
             txid,
-            low: self.seq,
-            author: session.map_or(Author::Agent(Task::Rollback), Author::Session),
+            lowest_open: self.seq,
+            author: session.map_or(Author::Agent(AgentTask::Rollback), Author::Session),
             user: "admin".into(),
             at: WallTime(9),
             message_id: Some("7".into()),
-            transaction: session.map(|_| NamedRequest {
+            transaction: session.map(|_| KeyedRequest {
                 name: self.seq.to_string().into(),
                 request: RequestDigest::default(),
             }),
@@ -141,7 +149,7 @@ impl Log {
             base_digest: self.state.running.digest(&schema),
             result_digest: Running::from(after.clone()).digest(&schema),
             schema_id: SCHEMA,
-            held: Vec::new(),
+            held_locks: Vec::new(),
             confirmed,
             time: LogTime(self.index),
             origin: "node".into(),
@@ -163,7 +171,7 @@ impl Log {
     /// The same, while the request `low` is still open.
     fn end_while_open(&mut self, session: SessionKey, low: u64) -> Body {
         let mut request = self.request(None);
-        request.low = low;
+        request.lowest_open = low;
         Body::SessionEnd { request, session }
     }
 
@@ -218,7 +226,7 @@ fn a_long_diff_moves_into_the_same_bytes() {
 fn converted_data_are_the_next_revision() {
     let (mut log, mut tree_bytes) = (Log::new(), Vec::new());
     encode_tree(&tree("top=a"), &*schema(), &mut |chunk| tree_bytes.extend_from_slice(chunk));
-    let data = NewData {
+    let data = ConvertedData {
         at: WallTime(1),
         comment: "converted".to_owned(),
         tree: tree_bytes,
@@ -280,7 +288,7 @@ fn a_decision_takes_effect_only_on_the_state_on_which_it_was_evaluated() {
         [(two, LogIndex(fence.0 + 1), false), (one, fence, false), (two, fence, true)]
     {
         let mut decision = log.decision(Some(holder), "top=x", None);
-        decision.held = vec![(LockTarget::Running, fence)];
+        decision.held_locks = vec![(LockTarget::Running, fence)];
         if holds { log.done(decide(decision)) } else { log.void(decide(decision)) }
     }
     let crossing = log.decision(Some(two), "top=y", None);
@@ -368,13 +376,13 @@ fn an_agent_passes_a_lock_only_for_a_rollback_or_the_initial_configuration() {
     let mut log = Log::new();
     let lock = log.lock(session(1, 1));
     log.done(lock);
-    for task in [Task::Membership, Task::SessionEnd] {
+    for task in [AgentTask::Membership, AgentTask::SessionEnd] {
         let mut decision = log.decision(None, "top=agent", None);
         decision.request.author = Author::Agent(task);
         log.void(decide(decision));
     }
     let mut decision = log.decision(None, "top=agent", None);
-    decision.request.author = Author::Agent(Task::InitialConfiguration);
+    decision.request.author = Author::Agent(AgentTask::InitialConfiguration);
     log.done(decide(decision));
 }
 
@@ -419,17 +427,17 @@ fn an_open_transaction_takes_effect_once_even_if_the_history_has_forgotten_it() 
     let mut log = Log::new();
     let mut first = log.decision(None, "top=first", None);
     let open = first.request.txid.seq;
-    first.request.low = open;
+    first.request.lowest_open = open;
     log.done(decide(first.clone()));
     for number in 0..=HISTORY_MAX {
         let mut decision = log.decision(None, &format!("top=x{number}"), None);
-        decision.request.low = open;
+        decision.request.lowest_open = open;
         log.done(decide(decision));
     }
     assert!(!log.state.outcomes.contains_key(&first.request.txid));
     let mut again = log.decision(None, "top=first", None);
     again.request.txid = first.request.txid;
-    again.request.low = open;
+    again.request.lowest_open = open;
     log.known(decide(again));
 }
 
@@ -446,7 +454,7 @@ fn an_ended_session_is_remembered_only_while_its_requests_can_arrive() {
         let end = log.end(holder);
         log.done(end);
         log.known(crossing);
-        let remembered = log.state.member(NODE).map_or(0, |member| member.ended.len());
+        let remembered = log.state.member(NODE).map_or(0, |member| member.ended_sessions.len());
         assert!(remembered <= 1, "{remembered} sessions are remembered");
     }
 }
@@ -461,7 +469,7 @@ fn a_new_boot_ends_the_sessions_of_earlier_boots_and_changes_no_data() {
     log.done(decide(decision));
     log.start();
     let pending = log.state.confirmed.as_ref().expect("only an entry of its own rolls it back");
-    assert!(pending.alive.is_empty() && log.state.locks.is_empty());
+    assert!(pending.alive_boots.is_empty() && log.state.locks.is_empty());
     assert_eq!(log.state.running.shared, tree("top=tried"));
     let end = log.end(owner);
     log.void(end);
@@ -506,7 +514,7 @@ fn learners_that_become_voters_together_have_one_line_in_the_history() {
         assert_eq!(last.comment.as_deref(), Some(line));
     }
     let lines = log.state.history.len();
-    let settled = member_change(&mut log, MemberChange::Settled);
+    let settled = member_change(&mut log, MemberChange::LeftJoint);
     log.done(settled.clone());
     log.known(settled);
     assert_eq!(log.state.history.len(), lines, "the new voters have a line already");
@@ -577,13 +585,13 @@ fn the_history_and_its_outcomes_are_bounded() {
         log.index += 1;
         let position = Position { index: LogIndex(log.index), term: TERM };
         let entry = Entry { level: level::NEWEST, term: TERM, body: decide(decision) };
-        let knowledge = Knowledge {
+        let ctx = ApplyContext {
             schema: &schema,
             result: Some(after),
-            settled: None,
+            majority_digest: None,
             rules: Rules::default(),
         };
-        log.state = apply(&log.state, position, &entry, knowledge).0;
+        log.state = apply(&log.state, position, &entry, ctx).0;
         let unlock = log.unlock(session(1, 1));
         log.done(unlock);
     }

@@ -9,21 +9,21 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequiredValidators {
     /// These have taken part in the vote.
-    pub(crate) present: BTreeSet<String>,
+    pub(crate) consulted: BTreeSet<String>,
     /// These are required, and have not attached since the start of the member. Each needs a stand-in.
     pub(crate) starting: BTreeSet<String>,
 }
 
 /// Returns a starting application, with its member, in whose place nobody has voted.
-pub(crate) fn without_stand_in<'a>(
-    turnouts: &'a BTreeMap<Incarnation, RequiredValidators>,
+pub(crate) fn find_without_stand_in<'a>(
+    required_by_member: &'a BTreeMap<Incarnation, RequiredValidators>,
     state: &State,
 ) -> Option<(Incarnation, &'a str)> {
-    for (member, required) in turnouts {
+    for (member, required) in required_by_member {
         for name in &required.starting {
             let has_validated = stand_ins(state, *member, name)
-                .filter_map(|other| turnouts.get(&other.incarnation))
-                .any(|other| other.present.contains(name));
+                .filter_map(|other| required_by_member.get(&other.incarnation))
+                .any(|other| other.consulted.contains(name));
             if !has_validated {
                 return Some((*member, name));
             }
@@ -42,7 +42,7 @@ pub(crate) fn stand_ins<'a>(
     state.members.iter().filter(move |other| {
         let paths = required_paths(other, application).zip(needed);
         other.incarnation != member
-            && other.up
+            && other.is_up
             && paths.is_some_and(|(theirs, needed)| covers(theirs, needed))
     })
 }

@@ -1,8 +1,8 @@
 //! The known validators of all members, and the applications that an operator has released
 //! (PROTOCOL L19, L21).
 
-use super::apply::{Applied, Effect, is_closed, note};
-use super::entry::RequestHead;
+use super::apply::{Applied, Effect, add_history_note, is_closed};
+use super::entry::RequestHeader;
 use super::state::{Member, State};
 use quorate_model::base::ids::{Incarnation, TxId};
 use quorate_model::base::validators::{KnownValidators, ValidatorOptions};
@@ -81,11 +81,11 @@ impl Validators {
 /// Applies a change. Only a release gets a line in the history.
 pub(super) fn change_validators(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     change: &ValidatorChange,
 ) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
 
     let validators = Arc::make_mut(&mut state.validators);
@@ -93,7 +93,7 @@ pub(super) fn change_validators(
         ValidatorChange::Update(update) => validators.update(request.txid, update),
         ValidatorChange::Release { name, .. } => {
             validators.release(request.txid, &state.members, name);
-            note(state, request, format!("the application {name} was released"));
+            add_history_note(state, request, format!("the application {name} was released"));
         }
     }
 

@@ -1,7 +1,7 @@
 //! The log entries that end logins (PROTOCOL H2 to H4).
 
-use super::apply::{Applied, Effect, is_closed, note};
-use super::entry::RequestHead;
+use super::apply::{Applied, Effect, add_history_note, is_closed};
+use super::entry::RequestHeader;
 use super::limits::{LOGIN_EPOCH_KEPT_H, LOGIN_EPOCHS_MAX, SIGN_OUTS};
 use super::state::State;
 use crate::replication::stored_levels::WEB_LOGINS;
@@ -37,11 +37,11 @@ impl WebLoginChange {
 /// Applies a change. Only that of an operator gets a line in the history.
 pub(super) fn change_logins(
     state: &mut State,
-    request: &RequestHead,
+    request: &RequestHeader,
     change: &WebLoginChange,
 ) -> Applied {
     if is_closed(state, request) {
-        return Applied::Known;
+        return Applied::Duplicate;
     }
 
     let logins = &mut state.web_logins;
@@ -54,11 +54,11 @@ pub(super) fn change_logins(
         }
         WebLoginChange::ReplaceKey(secret) => {
             logins.key = CookieKeyState::Random(secret);
-            note(state, request, "the key for cookies was replaced".to_owned());
+            add_history_note(state, request, "the key for cookies was replaced".to_owned());
         }
         WebLoginChange::EndAllOf(ref user) if change.fits(logins, request.at) => {
             raise_epoch(logins, user, request.at);
-            note(state, request, format!("the logins of {user:?} were ended"));
+            add_history_note(state, request, format!("the logins of {user:?} were ended"));
         }
         WebLoginChange::SignOut(_) | WebLoginChange::RenewKey(_) | WebLoginChange::EndAllOf(_) => {
             return Applied::Void;

@@ -81,7 +81,7 @@ impl World {
             boot.counter,
             raft.last()
         ));
-        let room = match RESERVE.hold(&*disk) {
+        let room = match RESERVE.allocate(&*disk) {
             Ok(()) => FreeSpace::ENOUGH,
             Err(_) => FreeSpace::NONE,
         };
@@ -206,7 +206,7 @@ impl World {
     ) -> Result<State, Violation> {
         if base == LogIndex(0) {
             let mut state = self.oracle.history.initial().clone();
-            state.kept.set_spill(shelving_of(n));
+            state.kept_revisions.set_spill(shelving_of(n));
             return Ok(state);
         }
         let bad = |what: String| Violation::new("S6", format!("snapshot {base}: {what}"));
@@ -277,7 +277,7 @@ impl World {
         let free = disk.free_bytes();
         if life.agent.free_space().is_full()
             && free.is_ok_and(|free| free > 2 * RESERVE.bytes)
-            && RESERVE.hold(disk).is_ok()
+            && RESERVE.allocate(disk).is_ok()
         {
             life.agent.set_free_space(FreeSpace::ENOUGH);
         }

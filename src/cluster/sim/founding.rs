@@ -61,7 +61,7 @@ pub(super) fn check(chance: &mut SplitMix64, count: usize, rules: Rules) -> Resu
         seeds[n].round.push(answer);
         if asked + 1 == count && !seeds[n].has_data {
             let round = std::mem::take(&mut seeds[n].round);
-            if seeds[n].founding.is_due(&round, rules) {
+            if seeds[n].founding.should_found(&round, rules) {
                 let knows_cluster = |seed: &SimSeed| {
                     seed.has_data || seed.called_at.is_some_and(|at| at < seeds[n].round_began)
                 };

@@ -9,9 +9,9 @@ use super::model::{Model, Spot};
 use super::oracle::{Violation, ensure};
 use super::views::Intent;
 use crate::raft::{EntryKind, LogEntry, LogPosition, MembershipChange, RoleChange};
-use crate::replication::apply::{Applied, Knowledge, Position, apply};
+use crate::replication::apply::{Applied, ApplyContext, Position, apply};
 use crate::replication::confirmed::ConfirmedStep;
-use crate::replication::entry::{Body, Decision, Entry, MemberChange, RequestHead};
+use crate::replication::entry::{Body, Decision, Entry, MemberChange, RequestHeader};
 use crate::replication::state::{LockTarget, State};
 use crate::rules::Rules;
 use quorate_model::api::hook::ParticipantId;
@@ -331,16 +331,16 @@ impl History {
         let entry = Entry::decode(data)
             .map_err(|error| Violation::new("S14", format!("entry {}: {error}", raw.index)))?;
         let position = Position { index: raw.index, term: raw.term };
-        let knowledge = Knowledge {
+        let knowledge = ApplyContext {
             schema: &self.model.schema,
             result: None,
-            settled: None,
+            majority_digest: None,
             rules: self.rules,
         };
         let (after, applied) = apply(before, position, &entry, knowledge);
         match applied {
             Applied::Done(_) => {}
-            Applied::Void | Applied::Known => return Ok(after),
+            Applied::Void | Applied::Duplicate => return Ok(after),
             Applied::Diverged { .. } | Applied::Unreadable(_) => {
                 return Err(Violation::new("S14", format!("entry {}: {applied:?}", raw.index)));
             }
@@ -371,7 +371,7 @@ impl History {
     fn took_effect(
         &mut self,
         index: LogIndex,
-        request: &RequestHead,
+        request: &RequestHeader,
         body: &Body,
     ) -> Result<(), Violation> {
         let first = self.outcomes.insert(request.txid);
@@ -487,7 +487,7 @@ impl History {
     }
 
     fn sessions_after(&mut self, body: &Body, after: &State) {
-        let mut count = |request: &RequestHead, what| {
+        let mut count = |request: &RequestHeader, what| {
             if let Some(session) = request.session() {
                 *self.effective.entry((session, what)).or_default() += 1;
             }
@@ -507,7 +507,10 @@ impl History {
             }
             Body::NodeDown { incarnation, boot, .. } => {
                 self.lost += 1;
-                let ended = after.member(*incarnation).into_iter().flat_map(|member| &member.ended);
+                let ended = after
+                    .member(*incarnation)
+                    .into_iter()
+                    .flat_map(|member| &member.ended_sessions);
                 let key = |id: &SessionId| (*incarnation, *boot, *id);
                 self.over.extend(
                     ended.map(|(id, _)| key(id)).map(|(incarnation, boot, id)| SessionKey {

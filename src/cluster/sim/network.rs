@@ -5,7 +5,7 @@ use super::node::NodeInput;
 use super::oracle::Violation;
 use super::world::{MS, World, WorldEvent};
 use crate::agent::effects::SendSnapshot;
-use crate::raft::{Delivery, EntryPayload, SplitMix64};
+use crate::raft::{EntryPayload, SnapshotDelivery, SplitMix64};
 use crate::replication::message::{Lane, PeerMessage};
 use crate::storage::{SnapshotReader, SnapshotWriter};
 use quorate_model::base::ids::{Incarnation, LogIndex};
@@ -165,7 +165,7 @@ impl World {
     /// Encodes a message and sends it, if there is a connection.
     pub(super) fn send(&mut self, from: usize, to: Incarnation, message: &PeerMessage) {
         let Some(to) = self.node_of(to).filter(|to| *to != from) else { return };
-        if let PeerMessage::ScopedPrepare(prepare, _) | PeerMessage::PrepareFor(_, prepare, _) =
+        if let PeerMessage::ScopedPrepare(prepare, _) | PeerMessage::PrepareForView(_, prepare, _) =
             message
         {
             let asked = (prepare.term, prepare.result_digest, self.nodes[to].incarnation);
@@ -177,7 +177,7 @@ impl World {
                 .entry((asked.0, asked.2))
                 .or_insert(self.time);
         }
-        if let PeerMessage::PrepareFor(_, _, scope) = message {
+        if let PeerMessage::PrepareForView(_, _, scope) = message {
             self.oracle
                 .history
                 .view_validation_requests
@@ -197,8 +197,8 @@ impl World {
         let is_request = matches!(
             message,
             PeerMessage::Request(_)
-                | PeerMessage::RequestFor(..)
-                | PeerMessage::RequestIf(..)
+                | PeerMessage::RequestForView(..)
+                | PeerMessage::ConditionalRequest(..)
                 | PeerMessage::ExemptRequest(..)
         );
         if may_stray
@@ -284,7 +284,7 @@ impl World {
     /// Sends a snapshot from the disk of the sender.
     pub(super) fn send_snapshot(&mut self, from: usize, snapshot: SendSnapshot) {
         let Some(to) = self.node_of(snapshot.to) else {
-            return self.give(from, NodeInput::SnapshotSent(snapshot.to, Delivery::Failed));
+            return self.give(from, NodeInput::SnapshotSent(snapshot.to, SnapshotDelivery::Failed));
         };
         let disk = Arc::new(self.nodes[from].disk.clone());
         let mut bytes = Vec::new();
@@ -305,7 +305,7 @@ impl World {
 
     fn snapshot_failed(&mut self, from: usize, to: usize) {
         let to = self.nodes[to].incarnation;
-        self.give(from, NodeInput::SnapshotSent(to, Delivery::Failed));
+        self.give(from, NodeInput::SnapshotSent(to, SnapshotDelivery::Failed));
     }
 
     fn dispatch(&mut self, from: usize, to: usize, what: Cargo) {
@@ -330,7 +330,7 @@ impl World {
         let mut takes = low + self.chance.below(high - low + 1);
         let bulk_us = self.network.weather.bulk_us;
         let lane = match &packet.what {
-            Cargo::Message(Lane::Prompt, ..) => Lane::Prompt,
+            Cargo::Message(Lane::Urgent, ..) => Lane::Urgent,
             Cargo::Message(Lane::Bulk, ..) => {
                 takes += if bulk_us > 0 { self.chance.below(bulk_us) } else { 0 };
                 Lane::Bulk
@@ -409,7 +409,7 @@ impl World {
             self.nodes[to].snapshots.insert(index, meta.clone());
             let state = Box::new(state);
             self.give(to, NodeInput::SnapshotArrived { from: sender, meta, state, frame });
-            self.give(from, NodeInput::SnapshotSent(receiver, Delivery::Arrived));
+            self.give(from, NodeInput::SnapshotSent(receiver, SnapshotDelivery::Arrived));
         } else {
             self.snapshot_failed(from, to);
         }

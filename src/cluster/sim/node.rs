@@ -11,7 +11,7 @@ use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::event::{ReplyTo, SessionEvent};
 use crate::agent::input::{Input, SnapshotContent};
-use crate::raft::{Delivery, ReadyNumber, SnapshotMeta};
+use crate::raft::{ReadyNumber, SnapshotDelivery, SnapshotMeta};
 use crate::replication::fork::Fork;
 use crate::replication::message::PeerMessage;
 use crate::replication::state::State;
@@ -95,7 +95,7 @@ pub(super) enum NodeInput {
         state: Box<State>,
         frame: Vec<u8>,
     },
-    SnapshotSent(Incarnation, Delivery),
+    SnapshotSent(Incarnation, SnapshotDelivery),
     SnapshotWritten(SnapshotMeta),
     Persisted(ReadyNumber),
     /// An entry that a former leader has proposed.

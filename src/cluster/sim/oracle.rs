@@ -535,7 +535,7 @@ fn difference(a: &State, b: &State, whole: bool) -> Option<&'static str> {
             let base = pending.base.clone();
             let owner = (pending.owner, pending.holder.clone());
             let head = (pending.generation, pending.persist_id.clone(), owner);
-            (head, base, pending.base_revision, pending.timeout_s, pending.alive.clone())
+            (head, base, pending.base_revision, pending.timeout_s, pending.alive_boots.clone())
         })
     };
     let parts = [
@@ -547,7 +547,7 @@ fn difference(a: &State, b: &State, whole: bool) -> Option<&'static str> {
         ("confirmed commit", confirmed(a) == confirmed(b)),
         ("outcomes", a.outcomes.len() == b.outcomes.len()),
         ("outcomes of locks", a.applied_requests.len() == b.applied_requests.len()),
-        ("names", a.names.len() == b.names.len()),
+        ("names", a.idempotency_keys.len() == b.idempotency_keys.len()),
         ("time", a.time == b.time),
         ("history", a.history.len() == b.history.len()),
         ("session-ids", a.next_session_id == b.next_session_id),
@@ -568,7 +568,7 @@ fn difference(a: &State, b: &State, whole: bool) -> Option<&'static str> {
         [
             ("outcomes", a.outcomes == b.outcomes),
             ("outcomes of locks", a.applied_requests == b.applied_requests),
-            ("names", a.names == b.names),
+            ("names", a.idempotency_keys == b.idempotency_keys),
             ("history", a.history == b.history),
         ]
     };

@@ -165,12 +165,12 @@ impl History {
     ) -> Result<(), Violation> {
         let Position { index, term } = position;
         let Some(reach) = self.reach.get(&LogPosition { index, term }) else { return Ok(()) };
-        let is_up = |it: &Incarnation| before.member(*it).is_some_and(|member| member.up);
+        let is_up = |it: &Incarnation| before.member(*it).is_some_and(|member| member.is_up);
         let asked = reach.iter().copied().filter(is_up).collect();
         self.verdicts.revisions.insert(Revision(before.revision.0 + 1), (term, asked));
         let votes = |member: &&Member| {
             let mut all = member.participants.iter();
-            member.up && all.any(|it| it.has_started && it.is_linked())
+            member.is_up && all.any(|it| it.has_started && it.is_linked())
         };
         let mut voters = before.members.iter().filter(votes).map(|member| member.incarnation);
         let skipped = voters.find(|it| {

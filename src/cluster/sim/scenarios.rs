@@ -14,7 +14,7 @@ use super::views::{ViewAction, remove};
 use super::world::{MS, World, WorldPhase};
 use super::{CALM_US, QUIET_US};
 use crate::level;
-use crate::limits::{KEEPALIVE_MS, LEADER_STAYS_MS};
+use crate::limits::{KEEPALIVE_MS, TRANSFER_COOLDOWN_MS};
 use crate::rules::Rule;
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::datastore::layout::DataClass;
@@ -210,7 +210,7 @@ impl World {
 
         // The origin must commit nothing now, or its floor would close the request (A2).
         self.set_writable(successor)?;
-        self.run_until(self.time + LEADER_STAYS_MS * MS)?;
+        self.run_until(self.time + TRANSFER_COOLDOWN_MS * MS)?;
         self.complete(successor, Action::Transfer(Some(leader)))?;
         self.run_until(self.time.max(arrival) + EXCHANGE_US)
     }

@@ -33,7 +33,7 @@ impl World {
             let mut bytes: usize = frames.iter().map(|(own_bytes, _)| own_bytes).sum();
             let mut held: Vec<&EntryPayload> = Vec::new();
             for payload in frames.iter().flat_map(|(_, large)| *large) {
-                if held.iter().any(|known| known.is(payload)) {
+                if held.iter().any(|known| known.ptr_eq(payload)) {
                     continue;
                 }
                 ensure("S50", !held.contains(&payload), || format!("{n} holds an entry twice"))?;

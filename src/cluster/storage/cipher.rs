@@ -26,18 +26,18 @@ pub struct Cipher {
     /// This key is only used to read.
     previous: Option<StorageKey>,
     /// True if a record that no key opens is clear text. Otherwise, it is damaged.
-    pub(super) accepts_clear: bool,
+    pub(super) accepts_plaintext: bool,
 }
 
 /// The key from a key file.
 #[derive(Debug, Clone)]
 pub struct StorageKey {
     secret: hmac::Key,
-    draw_salt: DrawSalt,
+    salt_source: SaltSource,
 }
 
 /// A source of unpredictable bytes.
-type DrawSalt = fn() -> io::Result<[u8; SALT_BYTES]>;
+type SaltSource = fn() -> io::Result<[u8; SALT_BYTES]>;
 
 /// The place of a record. It cannot be decrypted at another one.
 #[derive(Debug, Clone, Copy)]
@@ -68,7 +68,7 @@ pub(super) struct Encryptor<W> {
 
 impl Cipher {
     pub fn new(key: Option<StorageKey>, previous: Option<StorageKey>) -> Self {
-        Self { accepts_clear: key.is_none(), key, previous }
+        Self { accepts_plaintext: key.is_none(), key, previous }
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &StorageKey> {
@@ -81,7 +81,7 @@ impl Cipher {
     }
 
     /// Returns a record in the form for the disk. Fails if the system has no random numbers.
-    pub(super) fn stored<'a>(
+    pub(super) fn to_stored<'a>(
         &self,
         location: RecordLocation,
         clear: &'a [u8],
@@ -93,14 +93,14 @@ impl Cipher {
     }
 
     /// Reverts `stored`. Returns `None` if the record was changed, or needs another key.
-    pub(super) fn clear<'a>(
+    pub(super) fn to_plaintext<'a>(
         &self,
         location: RecordLocation,
         stored: Cow<'a, [u8]>,
     ) -> Option<Cow<'a, [u8]>> {
         match self.decrypt(location, &stored) {
             Some(clear) => Some(Cow::Owned(clear)),
-            None => self.accepts_clear.then_some(stored),
+            None => self.accepts_plaintext.then_some(stored),
         }
     }
 
@@ -118,10 +118,10 @@ impl Default for Cipher {
 
 impl StorageKey {
     /// Derives the key from a random secret (RFC 5869, 2.2).
-    pub fn new(secret: &[u8], draw_salt: DrawSalt) -> Self {
+    pub fn new(secret: &[u8], draw_salt: SaltSource) -> Self {
         let purpose = hmac::Key::new(hmac::HMAC_SHA256, b"quorate storage key");
         let secret = hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&purpose, secret).as_ref());
-        Self { secret, draw_salt }
+        Self { secret, salt_source: draw_salt }
     }
 
     /// Returns a name for the key that need not be kept secret.
@@ -136,7 +136,7 @@ impl StorageKey {
         location: RecordLocation,
         mut out: W,
     ) -> io::Result<Encryptor<W>> {
-        let salt = (self.draw_salt)()?;
+        let salt = (self.salt_source)()?;
         let key = self.record_key(location, &salt).ok_or_else(cannot_encrypt)?;
         out.write_all(&salt)?;
         Ok(Encryptor { out, key, chunks: 0, chunk: Vec::new() })

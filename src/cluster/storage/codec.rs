@@ -31,15 +31,15 @@ pub(super) fn encoded_len_max(write: &LogWrite) -> usize {
 /// Appends the encoded `write`. The caller has checked that it fits into a record, so all lengths
 /// are below 2^32.
 pub(super) fn encode(write: &LogWrite, out: &mut Vec<u8>) {
-    encode_head(write, out);
+    encode_header(write, out);
     for entry in &write.entries {
-        encode_entry_head(entry, out);
+        encode_entry_header(entry, out);
         out.extend_from_slice(&entry.data);
     }
 }
 
 /// Appends the part of `write` before its entries.
-pub(super) fn encode_head(write: &LogWrite, out: &mut Vec<u8>) {
+pub(super) fn encode_header(write: &LogWrite, out: &mut Vec<u8>) {
     let mut flags = 0;
     if write.hard_state.is_some() {
         flags |= HAS_HARD_STATE;
@@ -58,7 +58,7 @@ pub(super) fn encode_head(write: &LogWrite, out: &mut Vec<u8>) {
 }
 
 /// Appends the part of `entry` before its data.
-pub(super) fn encode_entry_head(entry: &LogEntry, out: &mut Vec<u8>) {
+pub(super) fn encode_entry_header(entry: &LogEntry, out: &mut Vec<u8>) {
     encode_position(LogPosition { index: entry.index, term: entry.term }, out);
     out.push(match entry.kind {
         EntryKind::Normal => NORMAL,

@@ -425,24 +425,24 @@ fn the_reserve_takes_space_until_it_is_released() {
     let disk = SimulatedDisk::new();
     let reserve = Reserve { bytes: 5000 };
     assert!(!Reserve::release(&disk).unwrap());
-    reserve.hold(&disk).unwrap();
-    reserve.hold(&disk).unwrap();
-    assert!(reserve.is_held(&disk).unwrap());
+    reserve.allocate(&disk).unwrap();
+    reserve.allocate(&disk).unwrap();
+    assert!(reserve.is_allocated(&disk).unwrap());
     disk.limit(Some(disk.used()));
     assert!(disk.create("other", 1).is_err());
     assert!(Reserve::release(&disk).unwrap());
     disk.create("other", 5000).unwrap();
-    assert!(reserve.hold(&disk).unwrap_err().is_no_space());
+    assert!(reserve.allocate(&disk).unwrap_err().is_no_space());
     disk.limit(None);
-    reserve.hold(&disk).unwrap();
+    reserve.allocate(&disk).unwrap();
     disk.limit(Some(disk.used() + 5000));
-    assert!(Reserve { bytes: 9000 }.hold(&disk).unwrap_err().is_no_space());
-    assert!(reserve.is_held(&disk).unwrap(), "the smaller reserve must be kept");
+    assert!(Reserve { bytes: 9000 }.allocate(&disk).unwrap_err().is_no_space());
+    assert!(reserve.is_allocated(&disk).unwrap(), "the smaller reserve must be kept");
     disk.limit(None);
     for bytes in [5000, 200, 0] {
         let reserve = Reserve { bytes };
-        reserve.hold(&disk).unwrap();
-        assert!(reserve.is_held(&disk).unwrap());
+        reserve.allocate(&disk).unwrap();
+        assert!(reserve.is_allocated(&disk).unwrap());
     }
     assert!(!Reserve::release(&disk).unwrap());
 }

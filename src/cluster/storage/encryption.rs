@@ -14,7 +14,7 @@ use super::record::{FoundRecord, HEADER_BYTES, RecordId, find, seal};
 use super::recovery::{NOT_AUTHENTIC, RecoveryError, corrupt, read_segment, recover};
 use super::reserve::Reserve;
 use super::secret_files::{is_encrypted, is_secret, read_file, stored_file};
-use super::segment::{SEGMENT_HEAD_BYTES, segment_file, segment_number};
+use super::segment::{SEGMENT_HEADER_BYTES, segment_file, segment_number};
 use super::snapshot::{SnapshotFileError, SnapshotReader, SnapshotWriter, snapshot_index};
 use super::{u64_of, usize_of};
 use quorate_model::base::ids::LogIndex;
@@ -66,7 +66,7 @@ impl Cipher {
     pub fn for_directory(&self, disk: &dyn Disk) -> Result<Cipher, EncryptionError> {
         let mut needed = read_forms(disk)?;
         let mut cipher = self.clone();
-        cipher.accepts_clear = needed.remove(CLEAR) || self.key.is_none();
+        cipher.accepts_plaintext = needed.remove(CLEAR) || self.key.is_none();
 
         let known: BTreeSet<String> = self.keys().map(StorageKey::fingerprint).collect();
         match needed.len() {
@@ -90,7 +90,7 @@ pub fn apply_key(disk: &Arc<dyn Disk>, private_keys: &[String]) -> Result<bool, 
         // An operator may have added a file.
         for file in disk.list()? {
             if key.is_some() && has_secrets(&file) && !is_encrypted(&**disk, &file) {
-                Reserve::use_for(&**disk, || rewrite_file(&**disk, &file))?;
+                Reserve::release_if_needed(&**disk, || rewrite_file(&**disk, &file))?;
             }
         }
         return Ok(false);
@@ -156,7 +156,7 @@ fn check_free_space(
         }
     }
 
-    let released = Reserve::held_bytes(disk)? + disk.size(SPARE).unwrap_or(0);
+    let released = Reserve::allocated_bytes(disk)? + disk.size(SPARE).unwrap_or(0);
     match (largest + growth).saturating_sub(disk.free_bytes()?.saturating_add(released)) {
         0 => Ok(()),
         missing => Err(EncryptionError::NoSpace(missing)),
@@ -197,15 +197,15 @@ fn rewrite_segment(disk: &dyn Disk, number: u64) -> Result<(), EncryptionError> 
 
     let mut new = head.encode();
     let mut id = RecordId { segment: number, sequence: head.first_sequence };
-    let mut at = SEGMENT_HEAD_BYTES;
+    let mut at = SEGMENT_HEADER_BYTES;
     while let FoundRecord::Record { payload, next } = find(&old, at, id) {
         let location = RecordLocation::Log { sequence: id.sequence };
         let clear = disk
             .cipher()
-            .clear(location, payload)
+            .to_plaintext(location, payload)
             .ok_or_else(|| corrupt(&file, at, NOT_AUTHENTIC))?;
         let stored =
-            disk.cipher().stored(location, &clear).map_err(DiskError::for_encryption(&file))?;
+            disk.cipher().to_stored(location, &clear).map_err(DiskError::for_encryption(&file))?;
 
         let mut record = vec![0; HEADER_BYTES];
         record.extend_from_slice(&stored);

@@ -135,15 +135,15 @@ fn a_record_is_only_read_whole_at_its_place_and_with_its_key() {
     let location = RecordLocation::Log { sequence: 7 };
     for length in [0, 1, CIPHER_CHUNK_BYTES - 1, CIPHER_CHUNK_BYTES, 2 * CIPHER_CHUNK_BYTES + 1] {
         let clear = vec![3_u8; length];
-        let stored = own.stored(location, &clear).unwrap();
+        let stored = own.to_stored(location, &clear).unwrap();
         assert_eq!(stored.len(), own.stored_len(length));
-        assert_ne!(stored, own.stored(location, &clear).unwrap());
+        assert_ne!(stored, own.to_stored(location, &clear).unwrap());
         assert_eq!(own.decrypt(location, &stored).unwrap(), clear);
 
         assert!(own.decrypt(location, &stored[..stored.len() - 16]).is_none());
         assert!(own.decrypt(RecordLocation::Log { sequence: 8 }, &stored).is_none());
         assert!(own.decrypt(RecordLocation::Event { number: 7 }, &stored).is_none());
-        assert!(own.clear(location, clear.as_slice().into()).is_none());
+        assert!(own.to_plaintext(location, clear.as_slice().into()).is_none());
         assert!(cipher(Some(2), None).decrypt(location, &stored).is_none());
     }
 }

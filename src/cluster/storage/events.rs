@@ -73,7 +73,7 @@ pub struct EventCursor {
     /// The number of the next record for the reader.
     pub next: u64,
     /// The first number of a segment, and an offset in it that is not behind this record.
-    known: (u64, u64),
+    resume_at: (u64, u64),
 }
 
 impl EventLog {
@@ -89,7 +89,7 @@ impl EventLog {
         now: EventTime,
     ) -> Result<(Self, Option<EventRecord>), DiskError> {
         let (mut segments, mut created) = (Vec::new(), now);
-        for (segment, segment_owner, since) in segments_on(&*disk)? {
+        for (segment, segment_owner, since) in list_segments(&*disk)? {
             match segment.read(&*disk, 0)?.0.first() {
                 Some(record) if segment_owner == owner && record.number >= segment.first => {
                     created = since;
@@ -99,7 +99,7 @@ impl EventLog {
             }
         }
         let (used, last) = match segments.last() {
-            Some(segment) => Reserve::use_for(&*disk, || segment.recover(&*disk))?,
+            Some(segment) => Reserve::release_if_needed(&*disk, || segment.recover(&*disk))?,
             None => (0, None),
         };
         let log = Self {
@@ -225,7 +225,7 @@ impl EventFiles {
     }
 
     /// Returns the number of the first record in each segment, with the latest time before it.
-    pub fn beginnings(&self) -> impl Iterator<Item = (u64, EventTime)> {
+    pub fn segment_starts(&self) -> impl Iterator<Item = (u64, EventTime)> {
         self.segments.iter().map(|segment| (segment.first, segment.latest_before))
     }
 
@@ -235,7 +235,8 @@ impl EventFiles {
     pub fn read(&self, cursor: &mut EventCursor) -> Vec<EventRecord> {
         let from = self.segments.partition_point(|segment| segment.first <= cursor.next);
         for segment in self.segments.iter().skip(from.saturating_sub(1)) {
-            let mut offset = if cursor.known.0 == segment.first { cursor.known.1 } else { 0 };
+            let mut offset =
+                if cursor.resume_at.0 == segment.first { cursor.resume_at.1 } else { 0 };
             // The file may have been deleted in the meantime.
             while let Ok((mut records, end)) = segment.read(&*self.disk, offset)
                 && end > offset
@@ -244,7 +245,7 @@ impl EventFiles {
                 records.retain(|record| record.number >= cursor.next);
                 if let Some(last) = records.last() {
                     let next = last.number.saturating_add(1);
-                    *cursor = EventCursor { next, known: (segment.first, end) };
+                    *cursor = EventCursor { next, resume_at: (segment.first, end) };
                     return records;
                 }
             }
@@ -256,7 +257,7 @@ impl EventFiles {
 impl EventCursor {
     /// Returns the position before the record `next`.
     pub fn before(next: u64) -> Self {
-        Self { next, known: (0, 0) }
+        Self { next, resume_at: (0, 0) }
     }
 }
 
@@ -311,7 +312,8 @@ impl EventRecord {
     }
 
     fn encode(&self, cipher: &Cipher, out: &mut Vec<u8>) -> Result<(), DiskError> {
-        let content = cipher.stored(RecordLocation::Event { number: self.number }, &self.content);
+        let content =
+            cipher.to_stored(RecordLocation::Event { number: self.number }, &self.content);
         let content = content.map_err(DiskError::for_encryption("an event"))?;
         let head = [self.number, self.time.0, self.latest_before.0].map(u64::to_le_bytes);
         let mut checksum = crc32fast::Hasher::new();
@@ -334,13 +336,14 @@ impl EventRecord {
         let number = take_u64(&mut body)?;
         let (time, latest_before) = (take_u64(&mut body)?, take_u64(&mut body)?);
         let (time, latest_before) = (EventTime(time), EventTime(latest_before));
-        let content = cipher.clear(RecordLocation::Event { number }, body.into())?.into_owned();
+        let content =
+            cipher.to_plaintext(RecordLocation::Event { number }, body.into())?.into_owned();
         Some((Self { number, time, latest_before, content }, rest))
     }
 }
 
 /// Returns the segments in the order of their names, each with its owner and the creation time of its log.
-fn segments_on(disk: &dyn Disk) -> Result<Vec<(EventSegment, u64, EventTime)>, DiskError> {
+fn list_segments(disk: &dyn Disk) -> Result<Vec<(EventSegment, u64, EventTime)>, DiskError> {
     let mut segments = Vec::new();
     for file in disk.list()? {
         let parts = file.strip_prefix(PREFIX).unwrap_or_default().split('-');
@@ -359,7 +362,7 @@ fn segments_on(disk: &dyn Disk) -> Result<Vec<(EventSegment, u64, EventTime)>, D
 
 /// Writes the valid records of each segment again, with the present key.
 pub(super) fn rewrite_events(disk: &dyn Disk) -> Result<(), DiskError> {
-    for (segment, ..) in segments_on(disk)? {
+    for (segment, ..) in list_segments(disk)? {
         let old = disk.read(&segment.file, 0, usize_of(segment.size))?;
         let mut rest = old.as_slice();
         let mut new = Vec::new();
@@ -381,7 +384,7 @@ pub(super) fn rewrite_events(disk: &dyn Disk) -> Result<(), DiskError> {
 /// A file cannot be read.
 pub fn verify_events(disk: &dyn Disk) -> Result<Vec<String>, DiskError> {
     let (mut incomplete, mut previous) = (Vec::new(), None);
-    for (segment, ..) in segments_on(disk)? {
+    for (segment, ..) in list_segments(disk)? {
         let next =
             segment.scan(disk)?.1.map_or(segment.first, |last| last.number.saturating_add(1));
         let before = previous.replace((segment.file, next));

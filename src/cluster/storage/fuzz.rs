@@ -80,14 +80,15 @@ fn log() {
 #[ignore = "slow"]
 fn encrypted() {
     let cipher = Cipher::new(Some(StorageKey::new(b"key", || Ok([1; 16]))), None);
-    let record =
-        |length: usize| cipher.stored(RecordLocation::File, &vec![7; length]).unwrap().into_owned();
+    let record = |length: usize| {
+        cipher.to_stored(RecordLocation::File, &vec![7; length]).unwrap().into_owned()
+    };
     let records = [0, 1, 300, 65_536].map(record);
     let check = |input: &[u8], _: &mut Chance| {
         let is_valid = cipher.decrypt(RecordLocation::File, input).is_some();
         assert_eq!(is_valid, records.iter().any(|record| record == input));
 
-        let stored = cipher.stored(RecordLocation::File, input).unwrap();
+        let stored = cipher.to_stored(RecordLocation::File, input).unwrap();
         assert_eq!(cipher.decrypt(RecordLocation::File, &stored).unwrap(), input);
         true
     };

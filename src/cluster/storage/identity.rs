@@ -162,7 +162,7 @@ impl MemberIdentity {
         // Postcard only fails for sequences of unknown length, and there are none here.
         let body = postcard::to_vec(&(number, self)).unwrap_or_default();
         let body = cipher
-            .stored(RecordLocation::Identity, &body)
+            .to_stored(RecordLocation::Identity, &body)
             .map_err(DiskError::for_encryption(FILE))?;
         let format = if cipher.key.is_some() { ENCRYPTED_FORMAT } else { FORMAT };
         let mut bytes = MAGIC.to_vec();

@@ -5,7 +5,7 @@ use super::codec::{encode, encoded_len_max};
 use super::disk::{Disk, DiskError};
 use super::long_record::{LongRecord, WrittenLongRecord, write_segment};
 use super::record::{HEADER_BYTES, RecordId, record_len, seal, unseal};
-use super::segment::{SEGMENT_HEAD_BYTES, SegmentHead, segment_file};
+use super::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, segment_file};
 use super::{temporary, u64_of};
 use crate::limits::{LOG_RECORD_BYTES_MAX, LOG_SEGMENT_BYTES_MIN};
 use crate::raft::{HardState, LogPosition, LogWrite};
@@ -169,7 +169,7 @@ impl Log {
             return Ok(());
         }
         let bytes = self.flush_if_full(write)?;
-        self.pending.take(write);
+        self.pending.include(write);
         self.buffer.reserve(bytes);
         encode(write, &mut self.buffer);
         Ok(())
@@ -228,7 +228,7 @@ impl Log {
         }
         match outcome {
             Ok(record) => {
-                self.record_is_written(needed);
+                self.mark_record_written(needed);
                 self.has_unsynced_record = record.is_some();
                 Ok(record)
             }
@@ -266,10 +266,10 @@ impl Log {
     pub fn begin_long_record(&mut self, write: LogWrite) -> Result<LongRecord, LogError> {
         assert!(!self.has_unsynced_record, "no record follows another before that is durable");
         self.flush_if_full(&write)?;
-        self.pending.take(&write);
+        self.pending.include(&write);
         self.writes_long_record = true;
         let earlier = std::mem::replace(&mut self.buffer, vec![0; HEADER_BYTES]);
-        Ok(LongRecord { disk: Arc::clone(&self.disk), head: self.next_head(), earlier, write })
+        Ok(LongRecord { disk: Arc::clone(&self.disk), head: self.next_header(), earlier, write })
     }
 
     /// Ends a long write. If the disk was full, all its writes are pending again, as after `flush`.
@@ -278,8 +278,8 @@ impl Log {
         self.writes_long_record = false;
         match outcome {
             Ok(bytes) => {
-                self.segment_begins(bytes.saturating_add(u64_of(SEGMENT_HEAD_BYTES)));
-                self.record_is_written(bytes);
+                self.push_segment(bytes.saturating_add(u64_of(SEGMENT_HEADER_BYTES)));
+                self.mark_record_written(bytes);
                 Ok(())
             }
             Err(DiskError::NoSpace { .. }) => {
@@ -341,7 +341,7 @@ impl Log {
 
     /// Returns how many bytes still fit into the last segment. Their space is allocated, so they
     /// can be written even if the disk is full.
-    pub fn rest_bytes(&self) -> u64 {
+    pub fn segment_free_bytes(&self) -> u64 {
         let last = self.segments.back().filter(|_| !self.sealed);
         let rest = last.map_or(0, |last| last.bytes.saturating_sub(self.offset));
         rest.saturating_sub(u64_of(self.buffer.len()))
@@ -350,7 +350,7 @@ impl Log {
     /// Returns how many bytes can be freed after the next write, if there is a snapshot at the
     /// index `snapshot`. This is the size of the last segment if it is full: the next write begins
     /// a new one, and the snapshot then replaces the old one.
-    pub fn returning_bytes(&self, snapshot: LogIndex) -> u64 {
+    pub fn reclaimable_bytes(&self, snapshot: LogIndex) -> u64 {
         let Some(last) = self.segments.back() else { return 0 };
         let is_full = self.offset.saturating_add(u64_of(record_len(0))) > last.bytes;
         if is_full && last.index_max <= snapshot { last.bytes } else { 0 }
@@ -399,24 +399,24 @@ impl Log {
     /// is durable.
     fn begin_segment(&mut self, record_bytes: u64) -> Result<(), DiskError> {
         let number = self.next_segment;
-        let needed = record_bytes.saturating_add(u64_of(SEGMENT_HEAD_BYTES));
+        let needed = record_bytes.saturating_add(u64_of(SEGMENT_HEADER_BYTES));
         let (file, bytes) = self.empty_file(number, needed)?;
         let id = RecordId { segment: number, sequence: self.sequence };
         let payload = self.buffer.len().saturating_sub(HEADER_BYTES);
-        let mask = seal(&mut self.buffer, id, u64_of(SEGMENT_HEAD_BYTES));
-        let write_record = || self.disk.write(&file, u64_of(SEGMENT_HEAD_BYTES), &self.buffer);
-        if let Err(error) = write_segment(&*self.disk, &file, &self.next_head(), write_record) {
+        let mask = seal(&mut self.buffer, id, u64_of(SEGMENT_HEADER_BYTES));
+        let write_record = || self.disk.write(&file, u64_of(SEGMENT_HEADER_BYTES), &self.buffer);
+        if let Err(error) = write_segment(&*self.disk, &file, &self.next_header(), write_record) {
             unseal(&mut self.buffer, payload, mask);
             return Err(error);
         }
         self.spare_wanted = true;
-        self.segment_begins(bytes);
+        self.push_segment(bytes);
         Ok(())
     }
 
     /// Returns the head of the next segment.
-    fn next_head(&self) -> SegmentHead {
-        SegmentHead {
+    fn next_header(&self) -> SegmentHeader {
+        SegmentHeader {
             number: self.next_segment,
             first_sequence: self.sequence,
             hard_state: self.durable.hard_state,
@@ -424,11 +424,11 @@ impl Log {
         }
     }
 
-    fn segment_begins(&mut self, bytes: u64) {
+    fn push_segment(&mut self, bytes: u64) {
         let number = self.next_segment;
         self.next_segment = number.saturating_add(1);
         self.segments.push_back(Segment { number, bytes, index_max: LogIndex(0) });
-        self.offset = u64_of(SEGMENT_HEAD_BYTES);
+        self.offset = u64_of(SEGMENT_HEADER_BYTES);
         self.sealed = false;
     }
 
@@ -453,7 +453,7 @@ impl Log {
         }
     }
 
-    fn record_is_written(&mut self, bytes: u64) {
+    fn mark_record_written(&mut self, bytes: u64) {
         self.offset = self.offset.saturating_add(bytes);
         self.sequence = self.sequence.saturating_add(1);
         self.durable = self.pending.state;
@@ -475,7 +475,7 @@ impl Log {
 }
 
 impl PendingWrites {
-    fn take(&mut self, write: &LogWrite) {
+    fn include(&mut self, write: &LogWrite) {
         if let Some(hard_state) = write.hard_state {
             self.state.hard_state = hard_state;
         }

@@ -3,7 +3,7 @@
 use super::log::prepare_spare;
 use super::record::record_len;
 use super::recovery::{RecoveryError, verify};
-use super::segment::{SEGMENT_HEAD_BYTES, segment_file};
+use super::segment::{SEGMENT_HEADER_BYTES, segment_file};
 use super::simulated_disk::{SimulatedDisk, Unsynced};
 use super::{Disk, Log, LogError, LogOptions, Recovered, SnapshotWriter, recover};
 use crate::raft::{
@@ -115,7 +115,7 @@ fn sample_disk() -> SimulatedDisk {
 fn an_empty_directory_gives_an_empty_log() {
     let recovered = open(&SimulatedDisk::new()).unwrap();
     assert_eq!(recovered.raft, RecoveredLog::default());
-    assert_eq!(recovered.cut, None);
+    assert_eq!(recovered.torn_record, None);
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn the_segment_of_a_long_record_can_be_deleted_after_the_next_write() {
     write_all(&mut log, &writes[..1]);
     let record = log.begin_long_record(writes[1].clone()).unwrap();
     log.end_long_record(record.write()).unwrap();
-    assert!(log.returning_bytes(LogIndex(1)) > 5000);
+    assert!(log.reclaimable_bytes(LogIndex(1)) > 5000);
     write_all(&mut log, &writes[2..]);
     assert!(log.prune(LogIndex(1)).unwrap() > 0);
     assert!(log.bytes() < 5000);
@@ -238,13 +238,13 @@ fn every_prefix_of_the_log_returns_its_complete_records() {
     let files = whole.list().unwrap();
     // The segment and the offset where each record ends.
     let mut ends = Vec::new();
-    let mut location = (0, SEGMENT_HEAD_BYTES);
+    let mut location = (0, SEGMENT_HEADER_BYTES);
     for write in sample() {
         let mut payload = Vec::new();
         super::codec::encode(&write, &mut payload);
         let length = record_len(payload.len());
         if location.1 + length > 1536 {
-            location = (location.0 + usize::from(!ends.is_empty()), SEGMENT_HEAD_BYTES);
+            location = (location.0 + usize::from(!ends.is_empty()), SEGMENT_HEADER_BYTES);
         }
         location.1 += length;
         ends.push(location);
@@ -262,7 +262,7 @@ fn every_prefix_of_the_log_returns_its_complete_records() {
             let recovered = open(&disk).unwrap();
             assert_eq!(recovered.raft, model(&sample()[..count]), "{length} bytes of {file}");
             let is_cut = !ends.contains(&(number, length));
-            assert_eq!(recovered.cut.is_some(), is_cut, "{length} bytes of {file}");
+            assert_eq!(recovered.torn_record.is_some(), is_cut, "{length} bytes of {file}");
             // Recovery has removed the torn record completely, even if the next record is shorter,
             // and the log can grow again.
             let mut log = recovered.log;
@@ -271,7 +271,7 @@ fn every_prefix_of_the_log_returns_its_complete_records() {
             write_all(&mut log, &writes[count..]);
             disk.restart(Unsynced::Lost);
             let again = open(&disk).unwrap();
-            assert_eq!(again.cut, None);
+            assert_eq!(again.torn_record, None);
             assert_eq!(again.raft, model(&writes));
         }
     }
@@ -310,7 +310,7 @@ fn no_flipped_bit_changes_or_loses_durable_data() {
 fn the_error_for_damage_names_the_place_and_the_remedy() {
     let disk = sample_disk();
     let file = segment_file(1);
-    disk.flip(&file, (SEGMENT_HEAD_BYTES + 50) * 8);
+    disk.flip(&file, (SEGMENT_HEADER_BYTES + 50) * 8);
     let Err(error) = open(&disk) else { panic!("damage was not found") };
     let text = error.to_string();
     assert!(text.starts_with(&format!("{file} is damaged at byte 512: ")), "{text}");
@@ -373,7 +373,7 @@ fn a_write_that_fails_halfway_on_a_full_disk_has_no_effect() {
     write_all(&mut log, &[entries(2, 2, 1, 3)]);
     disk.restart(Unsynced::Lost);
     let recovered = open(&disk).unwrap();
-    assert_eq!(recovered.cut, None);
+    assert_eq!(recovered.torn_record, None);
     assert_eq!(recovered.raft.entries, [entry(1, 1, 300), entry(2, 1, 3)]);
 }
 

@@ -2,13 +2,13 @@
 //! gets its name when it is durable. So a crash leaves all of the record or nothing.
 
 use super::cipher::RecordLocation;
-use super::codec::{encode_entry_head, encode_head};
+use super::codec::{encode_entry_header, encode_header};
 use super::disk::{Disk, DiskError};
 use super::record::{
-    HEADER_BYTES, Header, RecordId, SECTOR, append_end, choose_mask, combine, excluded_masks,
+    HEADER_BYTES, Header, RecordId, SECTOR, append_end, apply_mask, choose_mask, excluded_masks,
     record_len,
 };
-use super::segment::{SEGMENT_HEAD_BYTES, SegmentHead, segment_file};
+use super::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, segment_file};
 use super::{temporary, u64_of};
 use crate::raft::LogWrite;
 use std::collections::BTreeSet;
@@ -18,13 +18,13 @@ use std::sync::Arc;
 /// The record is encoded in pieces of about this size, so that it needs no copy of its entries.
 const CHUNK_BYTES: usize = 256 << 10;
 /// The offset of the payload in the file.
-const PAYLOAD_AT: usize = SEGMENT_HEAD_BYTES + HEADER_BYTES;
+const PAYLOAD_AT: usize = SEGMENT_HEADER_BYTES + HEADER_BYTES;
 
 /// A long record of the log. `Log::begin_long_record` returns it, and `Log::end_long_record` gets it
 /// back when it is written.
 pub struct LongRecord {
     pub(super) disk: Arc<dyn Disk>,
-    pub(super) head: SegmentHead,
+    pub(super) head: SegmentHeader,
     /// Free space for the header, then the earlier writes that were not durable.
     pub(super) earlier: Vec<u8>,
     pub(super) write: LogWrite,
@@ -51,7 +51,7 @@ impl LongRecord {
         write_segment(disk, &file, &self.head, || {
             let mut crc = crc32fast::Hasher::new();
             self.for_each_stored_chunk(|offset, chunk| {
-                combine(chunk, header.mask);
+                apply_mask(chunk, header.mask);
                 crc.update(chunk);
                 disk.write(&file, u64_of(offset), chunk)
             })?;
@@ -59,7 +59,7 @@ impl LongRecord {
             let mut end = Vec::new();
             append_end(&mut end, header.length);
             disk.write(&file, u64_of(PAYLOAD_AT + header.length), &end)?;
-            disk.write(&file, u64_of(SEGMENT_HEAD_BYTES), &header.encode())
+            disk.write(&file, u64_of(SEGMENT_HEADER_BYTES), &header.encode())
         })?;
         Ok(u64_of(record_len(header.length)))
     }
@@ -107,9 +107,9 @@ impl LongRecord {
     ) -> Result<(), DiskError> {
         let mut offset = PAYLOAD_AT;
         let mut chunk = self.earlier.get(HEADER_BYTES..).unwrap_or_default().to_vec();
-        encode_head(&self.write, &mut chunk);
+        encode_header(&self.write, &mut chunk);
         for entry in &self.write.entries {
-            encode_entry_head(entry, &mut chunk);
+            encode_entry_header(entry, &mut chunk);
             for data in entry.data.chunks(CHUNK_BYTES) {
                 chunk.extend_from_slice(data);
                 if chunk.len() >= CHUNK_BYTES {
@@ -129,7 +129,7 @@ impl LongRecord {
 pub(super) fn write_segment(
     disk: &dyn Disk,
     file: &str,
-    head: &SegmentHead,
+    head: &SegmentHeader,
     write_record: impl FnOnce() -> Result<(), DiskError>,
 ) -> Result<(), DiskError> {
     let write = || {
@@ -150,7 +150,7 @@ pub(super) fn write_segment(
 #[cfg(test)]
 mod tests {
     use super::{
-        CHUNK_BYTES, HEADER_BYTES, LongRecord, RecordId, SEGMENT_HEAD_BYTES, SegmentHead,
+        CHUNK_BYTES, HEADER_BYTES, LongRecord, RecordId, SEGMENT_HEADER_BYTES, SegmentHeader,
         segment_file,
     };
     use crate::raft::{EntryKind, HardState, LogEntry, LogPosition, LogWrite};
@@ -175,16 +175,16 @@ mod tests {
         let mut expected = [&[0; HEADER_BYTES], earlier].concat();
         let last = LogPosition { index: LogIndex(0), term: Term(0) };
         let head =
-            SegmentHead { number: 3, first_sequence: 9, hard_state: HardState::default(), last };
+            SegmentHeader { number: 3, first_sequence: 9, hard_state: HardState::default(), last };
         let long =
             LongRecord { disk: Arc::new(disk.clone()), head, earlier: expected.clone(), write };
         let id = RecordId { segment: long.head.number, sequence: long.head.first_sequence };
         codec::encode(&long.write, &mut expected);
-        let mask = record::seal(&mut expected, id, SEGMENT_HEAD_BYTES.try_into().unwrap());
+        let mask = record::seal(&mut expected, id, SEGMENT_HEADER_BYTES.try_into().unwrap());
         assert_eq!(long.write().outcome.unwrap(), u64::try_from(expected.len()).unwrap());
         let file = segment_file(id.segment);
         let written = disk.read(&file, 0, disk.size(&file).unwrap().try_into().unwrap()).unwrap();
-        assert!(written[SEGMENT_HEAD_BYTES..] == expected);
+        assert!(written[SEGMENT_HEADER_BYTES..] == expected);
         mask
     }
 

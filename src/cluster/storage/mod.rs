@@ -61,8 +61,8 @@ pub use secret_files::{read_file, undecryptable_files};
 #[cfg(any(test, feature = "sim"))]
 pub(crate) use snapshot::SnapshotFileError;
 pub use snapshot::{
-    SnapshotReader, SnapshotWriter, delete_snapshots, passing_snapshot_bytes, prune_snapshots,
-    snapshot_index, snapshots_before, verify_snapshot,
+    SnapshotReader, SnapshotWriter, delete_snapshots, prune_snapshots, snapshot_index,
+    snapshots_before, transient_snapshot_bytes, verify_snapshot,
 };
 
 /// Returns the name under which `file` is written until it is complete.

@@ -73,7 +73,7 @@ pub(super) fn seal(buffer: &mut Vec<u8>, id: RecordId, offset: u64) -> u32 {
     let payload = buffer.get_mut(HEADER_BYTES..).unwrap_or_default();
     let payload_offset = offset.saturating_add(u64_of(HEADER_BYTES));
     let mask = choose_mask(&excluded_masks(payload, payload_offset).collect());
-    combine(payload, mask);
+    apply_mask(payload, mask);
     let header = Header { id, length, crc: crc32fast::hash(payload), mask };
     if let Some(free) = buffer.first_chunk_mut::<HEADER_BYTES>() {
         free.copy_from_slice(&header.encode());
@@ -91,7 +91,7 @@ pub(super) fn append_end(out: &mut Vec<u8>, length: usize) {
 /// Reverts `seal`. `length` is the length of the payload.
 pub(super) fn unseal(buffer: &mut Vec<u8>, length: usize, mask: u32) {
     buffer.truncate(HEADER_BYTES.saturating_add(length));
-    combine(buffer.get_mut(HEADER_BYTES..).unwrap_or_default(), mask);
+    apply_mask(buffer.get_mut(HEADER_BYTES..).unwrap_or_default(), mask);
 }
 
 /// Looks for the record `expected` at the offset `at` of `segment`.
@@ -188,7 +188,7 @@ impl Header {
         }
         let mut payload = Cow::Borrowed(payload);
         if self.mask != 0 {
-            combine(payload.to_mut(), self.mask);
+            apply_mask(payload.to_mut(), self.mask);
         }
         Some(payload)
     }
@@ -265,11 +265,11 @@ pub(super) fn excluded_masks(payload: &[u8], offset: u64) -> impl Iterator<Item 
     let sector = u64_of(SECTOR);
     let skip = usize_of((sector - offset % sector) % sector);
     let (sectors, _rest) = payload.get(skip..).unwrap_or_default().as_chunks();
-    sectors.iter().filter_map(prevailing_word)
+    sectors.iter().filter_map(dominant_word)
 }
 
 /// Returns the word that fills a whole sector, with at most one exception.
-fn prevailing_word(sector: &[u8; SECTOR]) -> Option<u32> {
+fn dominant_word(sector: &[u8; SECTOR]) -> Option<u32> {
     let words =
         || sector.as_chunks::<4>().0.iter().filter_map(|word| take_u32(&mut word.as_slice()));
     let mut first = words();
@@ -281,7 +281,7 @@ fn prevailing_word(sector: &[u8; SECTOR]) -> Option<u32> {
 
 /// Combines every word of the payload with the mask by exclusive or. A second call reverts the
 /// first.
-pub(super) fn combine(payload: &mut [u8], mask: u32) {
+pub(super) fn apply_mask(payload: &mut [u8], mask: u32) {
     if mask == 0 {
         return;
     }

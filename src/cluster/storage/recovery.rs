@@ -8,7 +8,7 @@ use super::identity;
 use super::log::{Log, LogEnd, LogOptions, LogState, SPARE, Segment};
 use super::record::{FoundRecord, RecordId, find};
 use super::reserve::Reserve;
-use super::segment::{SEGMENT_HEAD_BYTES, SegmentHead, segment_file, segment_number};
+use super::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, segment_file, segment_number};
 use super::snapshot::{SnapshotFileError, snapshot_index, verify_snapshot};
 use super::{u64_of, usize_of};
 use crate::raft::{HardState, LogEntry, LogPosition, LogWrite, RecoveredLog, SnapshotMeta};
@@ -69,7 +69,7 @@ pub struct Recovered {
     /// The log and the snapshot from which Raft continues. The snapshot is complete and verified.
     pub raft: RecoveredLog,
     /// The torn record that was removed from the end of the log, if there was one.
-    pub cut: Option<TornRecord>,
+    pub torn_record: Option<TornRecord>,
     /// Newer snapshots that are damaged. An older snapshot and the log replace them.
     pub damaged_snapshots: Vec<String>,
 }
@@ -79,7 +79,7 @@ pub struct Verified {
     /// See `Recovered`.
     pub raft: RecoveredLog,
     /// See `Recovered`. The torn record is still in the log.
-    pub cut: Option<TornRecord>,
+    pub torn_record: Option<TornRecord>,
     /// See `Recovered`.
     pub damaged_snapshots: Vec<String>,
     /// The number of segments that the log needs.
@@ -92,13 +92,13 @@ pub struct Verified {
 /// directory. No process may be using the directory.
 pub fn verify(disk: &dyn Disk) -> Result<Verified, RecoveryError> {
     let files = disk.list()?;
-    let scan = Scan::read(disk, &files)?;
+    let scan = LogScan::read(disk, &files)?;
     let snapshots = Snapshots::read(disk, &files)?;
     let (raft, _) = combine(&scan, &snapshots, read_commit_index(disk))?;
     check_complete(&files, &scan, &raft, read_commit_index(disk))?;
     Ok(Verified {
         raft,
-        cut: scan.cut(),
+        torn_record: scan.torn_record(),
         damaged_snapshots: snapshots.damaged,
         segments: scan.segments.len(),
         log_bytes: scan.segments.iter().map(|segment| segment.bytes).sum(),
@@ -116,7 +116,7 @@ pub(super) fn remove_unfinished(disk: &dyn Disk) -> Result<(), DiskError> {
 /// Removes unfinished files and records.
 pub fn recover(disk: Arc<dyn Disk>, options: LogOptions) -> Result<Recovered, RecoveryError> {
     let files = disk.list()?;
-    let scan = Scan::read(&*disk, &files)?;
+    let scan = LogScan::read(&*disk, &files)?;
     let snapshots = Snapshots::read(&*disk, &files)?;
     let committed = read_commit_index(&*disk);
     let (raft, matches_log) = combine(&scan, &snapshots, committed)?;
@@ -126,7 +126,7 @@ pub fn recover(disk: Arc<dyn Disk>, options: LogOptions) -> Result<Recovered, Re
     for number in &scan.superfluous {
         disk.remove(&segment_file(*number))?;
     }
-    let cut = Reserve::use_for(&*disk, || scan.repair(&*disk))?;
+    let cut = Reserve::release_if_needed(&*disk, || scan.repair(&*disk))?;
     // An earlier process may have been killed between a rename and the sync that makes it durable.
     disk.sync_directory()?;
 
@@ -138,14 +138,14 @@ pub fn recover(disk: Arc<dyn Disk>, options: LogOptions) -> Result<Recovered, Re
         let appended = log.append(&reset);
         assert!(appended.is_ok(), "cannot append the reset to the recovered log: {appended:?}");
     }
-    Ok(Recovered { log, raft, cut, damaged_snapshots: snapshots.damaged })
+    Ok(Recovered { log, raft, torn_record: cut, damaged_snapshots: snapshots.damaged })
 }
 
 /// Returns an error if a part of the log is missing. Each directory with an identity has a segment,
 /// and the log is never shorter than the commit index beside it.
 fn check_complete(
     files: &[String],
-    scan: &Scan,
+    scan: &LogScan,
     raft: &RecoveredLog,
     committed: LogPosition,
 ) -> Result<(), RecoveryError> {
@@ -178,7 +178,7 @@ pub fn empty_log(number: u64) -> (String, Vec<u8>) {
     let (hard_state, last) = (HardState::default(), LogPosition::default());
     (
         segment_file(number),
-        SegmentHead { number, first_sequence: 1, hard_state, last }.encode().to_vec(),
+        SegmentHeader { number, first_sequence: 1, hard_state, last }.encode().to_vec(),
     )
 }
 
@@ -187,7 +187,7 @@ pub(super) fn has_data(disk: &dyn Disk) -> Result<bool, DiskError> {
     for file in disk.list()? {
         // A segment that has only a head is left over from an interrupted first start.
         let is_used =
-            segment_number(&file).is_some() && disk.size(&file)? > u64_of(SEGMENT_HEAD_BYTES);
+            segment_number(&file).is_some() && disk.size(&file)? > u64_of(SEGMENT_HEADER_BYTES);
         if is_used || snapshot_index(&file).is_some() {
             return Ok(true);
         }
@@ -210,7 +210,7 @@ pub fn erase(disk: &dyn Disk) -> Result<(), DiskError> {
 
 /// The content of the log on the disk.
 #[derive(Default)]
-struct Scan {
+struct LogScan {
     segments: VecDeque<Segment>,
     /// Old segments that are no longer needed. Their deletion was interrupted.
     superfluous: Vec<u64>,
@@ -231,12 +231,12 @@ struct Scan {
     last_bytes: Vec<u8>,
 }
 
-impl Scan {
-    fn read(disk: &dyn Disk, files: &[String]) -> Result<Scan, RecoveryError> {
+impl LogScan {
+    fn read(disk: &dyn Disk, files: &[String]) -> Result<LogScan, RecoveryError> {
         let mut numbers: Vec<u64> = files.iter().filter_map(|file| segment_number(file)).collect();
         numbers.sort_unstable();
         let needed = contiguous_end(&numbers);
-        let mut scan = Scan { sequence: 1, ..Scan::default() };
+        let mut scan = LogScan { sequence: 1, ..LogScan::default() };
         let superfluous = numbers.len().saturating_sub(needed.len());
         scan.superfluous = numbers.iter().copied().take(superfluous).collect();
         let mut segment = needed.first().map(|number| read_segment(disk, *number)).transpose()?;
@@ -244,7 +244,7 @@ impl Scan {
         while let Some((head, bytes)) = segment {
             let next = later.next().map(|number| read_segment(disk, *number)).transpose()?;
             let until = next.as_ref().map(|(head, _)| head.first_sequence);
-            scan.take_segment(&head, &bytes, until, disk.cipher())?;
+            scan.read_records(&head, &bytes, until, disk.cipher())?;
             segment = next;
         }
         Ok(scan)
@@ -252,9 +252,9 @@ impl Scan {
 
     /// Reads the records of a segment: those before the sequence number `until` if a later segment
     /// begins with it, and all of them otherwise.
-    fn take_segment(
+    fn read_records(
         &mut self,
-        head: &SegmentHead,
+        head: &SegmentHeader,
         bytes: &[u8],
         until: Option<u64>,
         cipher: &Cipher,
@@ -271,16 +271,16 @@ impl Scan {
         let number = head.number;
         let length = u64_of(bytes.len());
         self.segments.push_back(Segment { number, bytes: length, index_max: LogIndex(0) });
-        let mut at = SEGMENT_HEAD_BYTES;
+        let mut at = SEGMENT_HEADER_BYTES;
         self.last_record = at..at;
         while until.is_none_or(|until| self.sequence < until) {
             match find(bytes, at, RecordId { segment: number, sequence: self.sequence }) {
                 FoundRecord::Record { payload, next } => {
                     let location = RecordLocation::Log { sequence: self.sequence };
-                    let Some(payload) = cipher.clear(location, payload) else {
+                    let Some(payload) = cipher.to_plaintext(location, payload) else {
                         return corrupt(at, NOT_AUTHENTIC);
                     };
-                    if let Err(what) = self.take_record(&payload) {
+                    if let Err(what) = self.replay_record(&payload) {
                         return corrupt(at, &what);
                     }
                     self.last_record = at..next;
@@ -305,17 +305,17 @@ impl Scan {
         Ok(())
     }
 
-    fn take_record(&mut self, mut payload: &[u8]) -> Result<(), String> {
+    fn replay_record(&mut self, mut payload: &[u8]) -> Result<(), String> {
         while !payload.is_empty() {
             let Some(write) = decode(&mut payload) else {
                 return Err("the checksum of a record is valid, but its content is not".to_owned());
             };
-            self.take_write(write)?;
+            self.replay_write(write)?;
         }
         Ok(())
     }
 
-    fn take_write(&mut self, write: LogWrite) -> Result<(), String> {
+    fn replay_write(&mut self, write: LogWrite) -> Result<(), String> {
         if let Some(hard_state) = write.hard_state {
             self.hard_state = hard_state;
         }
@@ -392,11 +392,11 @@ impl Scan {
         }
         disk.write(&file, u64_of(self.last_record.start), &self.last_bytes)?;
         disk.sync(&file)?;
-        Ok(self.cut())
+        Ok(self.torn_record())
     }
 
     /// Returns the record at the end that never became durable, if there is one.
-    fn cut(&self) -> Option<TornRecord> {
+    fn torn_record(&self) -> Option<TornRecord> {
         let last = self.segments.back().filter(|_| self.torn_until.is_some())?;
         Some(TornRecord { file: segment_file(last.number), offset: u64_of(self.last_record.end) })
     }
@@ -416,11 +416,11 @@ fn contiguous_end(numbers: &[u64]) -> &[u64] {
 pub(super) fn read_segment(
     disk: &dyn Disk,
     number: u64,
-) -> Result<(SegmentHead, Vec<u8>), RecoveryError> {
+) -> Result<(SegmentHeader, Vec<u8>), RecoveryError> {
     let file = segment_file(number);
     let size = disk.size(&file)?;
     let bytes = disk.read(&file, 0, usize_of(size))?;
-    match SegmentHead::decode(&bytes) {
+    match SegmentHeader::decode(&bytes) {
         Some(head) if head.number == number => Ok((head, bytes)),
         Some(_) => Err(corrupt(&file, 0, "the file contains another segment")),
         None => Err(corrupt(&file, 0, "the head of the segment is not valid")),
@@ -462,7 +462,7 @@ impl Snapshots {
 /// Combines the snapshot and the log. `committed` is the commit index from the file beside the log.
 /// Also returns whether the log continues from the snapshot.
 fn combine(
-    scan: &Scan,
+    scan: &LogScan,
     snapshots: &Snapshots,
     committed: LogPosition,
 ) -> Result<(RecoveredLog, bool), RecoveryError> {

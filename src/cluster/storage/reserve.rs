@@ -17,14 +17,14 @@ pub struct Reserve {
 
 impl Reserve {
     /// Returns whether the reserve exists in its full size.
-    pub fn is_held(self, disk: &dyn Disk) -> Result<bool, DiskError> {
-        Ok(Self::held_bytes(disk)? == self.bytes)
+    pub fn is_allocated(self, disk: &dyn Disk) -> Result<bool, DiskError> {
+        Ok(Self::allocated_bytes(disk)? == self.bytes)
     }
 
     /// Creates the reserve, unless it exists. A smaller one is kept until the new one is complete.
     /// Do not call this on the agent's thread: it allocates the whole size.
-    pub fn hold(self, disk: &dyn Disk) -> Result<(), DiskError> {
-        let held = Self::held_bytes(disk)?;
+    pub fn allocate(self, disk: &dyn Disk) -> Result<(), DiskError> {
+        let held = Self::allocated_bytes(disk)?;
         // Earlier versions have filled the reserve with zeros.
         let has_zeros = held > 0 && is_zero(&disk.read(FILE, 0, usize_of(held.min(8)))?);
         if held == self.bytes && !has_zeros {
@@ -78,7 +78,7 @@ impl Reserve {
 
     /// Calls `write`. If the disk is full, releases the reserve and calls it again. File systems for
     /// flash need space even to overwrite a part of a file.
-    pub(super) fn use_for<T>(
+    pub(super) fn release_if_needed<T>(
         disk: &dyn Disk,
         write: impl Fn() -> Result<T, DiskError>,
     ) -> Result<T, DiskError> {
@@ -91,7 +91,7 @@ impl Reserve {
     /// Returns whether there is room for `bytes`. Releases the reserve if they only fit without it.
     pub fn make_room(disk: &dyn Disk, bytes: u64) -> Result<bool, DiskError> {
         let free = disk.free_bytes()?;
-        let has_room = free.saturating_add(Self::held_bytes(disk)?) >= bytes;
+        let has_room = free.saturating_add(Self::allocated_bytes(disk)?) >= bytes;
         if has_room && free < bytes {
             Self::release(disk)?;
         }
@@ -99,7 +99,7 @@ impl Reserve {
     }
 
     /// Returns the current size of the reserve.
-    pub fn held_bytes(disk: &dyn Disk) -> Result<u64, DiskError> {
+    pub fn allocated_bytes(disk: &dyn Disk) -> Result<u64, DiskError> {
         match disk.size(FILE) {
             Err(DiskError::Missing { .. }) => Ok(0),
             size => size,

@@ -8,14 +8,14 @@ use super::{take, take_u32, take_u64};
 use crate::raft::{HardState, LogPosition};
 
 /// The offset of the first record in a segment.
-pub(super) const SEGMENT_HEAD_BYTES: usize = 512;
+pub(super) const SEGMENT_HEADER_BYTES: usize = 512;
 /// Marks a file as a segment. The version of the format is in the file `identity`.
 const MAGIC: [u8; 8] = *b"QUORLOG\n";
 const PREFIX: &str = "log-";
 
 /// The head of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct SegmentHead {
+pub(super) struct SegmentHeader {
     /// The number of this segment.
     pub(super) number: u64,
     /// The sequence number of its first record. If the previous segment has records from this
@@ -27,7 +27,7 @@ pub(super) struct SegmentHead {
     pub(super) last: LogPosition,
 }
 
-impl SegmentHead {
+impl SegmentHeader {
     /// Encodes the head, with padding up to the first record.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = MAGIC.to_vec();
@@ -37,12 +37,12 @@ impl SegmentHead {
         encode_position(self.last, &mut bytes);
         let crc = crc32fast::hash(&bytes);
         bytes.extend_from_slice(&crc.to_le_bytes());
-        bytes.resize(SEGMENT_HEAD_BYTES, 0);
+        bytes.resize(SEGMENT_HEADER_BYTES, 0);
         bytes
     }
 
     /// Decodes the head of `segment`. Returns `None` if it is not valid.
-    pub(super) fn decode(segment: &[u8]) -> Option<SegmentHead> {
+    pub(super) fn decode(segment: &[u8]) -> Option<SegmentHeader> {
         let mut input = segment;
         if take::<8>(&mut input)? != MAGIC {
             return None;
@@ -54,7 +54,7 @@ impl SegmentHead {
         let covered = segment.len().checked_sub(input.len())?;
         let crc = take_u32(&mut input)?;
         let is_valid = crc == crc32fast::hash(segment.get(..covered)?);
-        is_valid.then_some(SegmentHead { number, first_sequence, hard_state, last })
+        is_valid.then_some(SegmentHeader { number, first_sequence, hard_state, last })
     }
 }
 
@@ -72,12 +72,12 @@ pub(super) fn segment_number(file: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{SegmentHead, segment_file, segment_number};
+    use super::{SegmentHeader, segment_file, segment_number};
     use crate::raft::{HardState, LogPosition};
     use quorate_model::base::ids::{Incarnation, LogIndex, Term};
 
-    fn head() -> SegmentHead {
-        SegmentHead {
+    fn head() -> SegmentHeader {
+        SegmentHeader {
             number: 7,
             first_sequence: 130,
             hard_state: HardState {
@@ -92,14 +92,14 @@ mod tests {
     #[test]
     fn a_head_is_decoded_unchanged_and_any_flipped_bit_is_detected() {
         let bytes = head().encode();
-        assert_eq!(SegmentHead::decode(&bytes), Some(head()));
+        assert_eq!(SegmentHeader::decode(&bytes), Some(head()));
         let covered = 8 + 8 + 8 + 24 + 16 + 4;
         for bit in 0..covered * 8 {
             let mut flipped = bytes.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
-            assert!(SegmentHead::decode(&flipped).is_none(), "bit {bit}");
+            assert!(SegmentHeader::decode(&flipped).is_none(), "bit {bit}");
         }
-        assert_eq!(SegmentHead::decode(&bytes[..20]), None);
+        assert_eq!(SegmentHeader::decode(&bytes[..20]), None);
     }
 
     #[test]

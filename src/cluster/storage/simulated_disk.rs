@@ -155,18 +155,18 @@ impl SimulatedDisk {
         let mut state = self.state();
         match unsynced {
             Unsynced::Kept => return state.end_faults(),
-            Unsynced::Lost => state.lose(&mut || false),
+            Unsynced::Lost => state.lose_unsynced(&mut || false),
             Unsynced::Torn(seed) => {
                 let mut generator = SplitMix64::new(seed);
-                state.lose(&mut || generator.next() & 1 == 1);
+                state.lose_unsynced(&mut || generator.next() & 1 == 1);
             }
             Unsynced::Prefix(bytes) => {
                 if let Some((file, write)) = state.last_write.take() {
-                    state.cut(file, &write, bytes);
+                    state.truncate_write(file, &write, bytes);
                 }
             }
         }
-        state.settle();
+        state.mark_all_synced();
     }
 
     fn state(&self) -> MutexGuard<'_, DiskState> {
@@ -175,7 +175,7 @@ impl SimulatedDisk {
 
     /// Counts an operation that changes or syncs something. Fails after a power failure. Also
     /// returns whether the power fails during this operation.
-    fn operate(
+    fn begin_operation(
         &self,
         what: &'static str,
         file: &str,
@@ -218,7 +218,7 @@ impl DiskState {
 
     /// Reverts to the synced content. For each later sector and each later change of a name, `keep`
     /// decides whether it is kept.
-    fn lose(&mut self, keep: &mut dyn FnMut() -> bool) {
+    fn lose_unsynced(&mut self, keep: &mut dyn FnMut() -> bool) {
         self.names = std::mem::take(&mut self.synced_names);
         // File systems write changes of names to a journal. So they are kept in order, up to some
         // point.
@@ -242,7 +242,7 @@ impl DiskState {
     }
 
     /// Keeps all writes to a file, but only the first `length` bytes of `write`.
-    fn cut(&mut self, number: u64, write: &DiskWrite, length: usize) {
+    fn truncate_write(&mut self, number: u64, write: &DiskWrite, length: usize) {
         if let Some(file) = self.files.get_mut(&number) {
             let mut bytes = std::mem::take(&mut file.synced);
             for earlier in &file.unsynced {
@@ -256,7 +256,7 @@ impl DiskState {
     }
 
     /// Makes the current content the synced content.
-    fn settle(&mut self) {
+    fn mark_all_synced(&mut self) {
         for file in self.files.values_mut() {
             file.synced = file.bytes.clone();
             file.unsynced.clear();
@@ -325,7 +325,7 @@ impl Disk for SimulatedDisk {
     }
 
     fn create(&self, file: &str, size: u64) -> Result<(), DiskError> {
-        let (mut state, dies) = self.operate("creation", file)?;
+        let (mut state, dies) = self.begin_operation("creation", file)?;
         if state.full || !state.has_room(size) {
             return Err(DiskError::NoSpace { file: file.to_owned() });
         }
@@ -351,7 +351,7 @@ impl Disk for SimulatedDisk {
     }
 
     fn write(&self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        let (mut state, dies) = self.operate("writing", file)?;
+        let (mut state, dies) = self.begin_operation("writing", file)?;
         let number = state.number(file)?;
         let offset = usize::try_from(offset).unwrap_or(usize::MAX);
         let length = state.files.get(&number).map_or(0, |file| file.bytes.len());
@@ -369,7 +369,7 @@ impl Disk for SimulatedDisk {
     }
 
     fn sync(&self, file: &str) -> Result<(), DiskError> {
-        let (mut state, dies) = self.operate("sync", file)?;
+        let (mut state, dies) = self.begin_operation("sync", file)?;
         state.syncs += 1;
         let number = state.number(file)?;
         let fails = state.fail_syncs;
@@ -390,7 +390,7 @@ impl Disk for SimulatedDisk {
     }
 
     fn sync_directory(&self) -> Result<(), DiskError> {
-        let (mut state, dies) = self.operate("sync", ".")?;
+        let (mut state, dies) = self.begin_operation("sync", ".")?;
         state.syncs += 1;
         if dies || state.fail_syncs {
             let source = io::Error::other("the disk is gone");
@@ -402,7 +402,7 @@ impl Disk for SimulatedDisk {
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<(), DiskError> {
-        let (mut state, dies) = self.operate("renaming", from)?;
+        let (mut state, dies) = self.begin_operation("renaming", from)?;
         let number = state.number(from)?;
         state.names.remove(from);
         state.names.insert(to.to_owned(), number);
@@ -411,7 +411,7 @@ impl Disk for SimulatedDisk {
     }
 
     fn remove(&self, file: &str) -> Result<(), DiskError> {
-        let (mut state, dies) = self.operate("removal", file)?;
+        let (mut state, dies) = self.begin_operation("removal", file)?;
         state.number(file)?;
         state.names.remove(file);
         state.name_changes.push(NameChange::Gone(file.to_owned()));

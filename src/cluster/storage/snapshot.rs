@@ -40,7 +40,7 @@ const META_BYTES_MAX: usize = 1 << 20;
 /// snapshot.
 const SYNC_BYTES: u64 = 4 << 20;
 /// The size of the length and the checksum before a chunk.
-const CHUNK_HEAD_BYTES: usize = 8;
+const CHUNK_HEADER_BYTES: usize = 8;
 
 /// The reason why a snapshot could not be written or read.
 #[derive(Debug, thiserror::Error)]
@@ -121,10 +121,10 @@ impl SnapshotWriter {
         for chunk in bytes.chunks(CHUNK_BYTES_MAX) {
             let location =
                 RecordLocation::Snapshot { index: self.meta.position.index.0, chunk: self.chunks };
-            let stored = self.disk.cipher().stored(location, chunk);
+            let stored = self.disk.cipher().to_stored(location, chunk);
             let stored = stored.map_err(DiskError::for_encryption("a snapshot"))?;
             let chunk: &[u8] = &stored;
-            let mut framed = Vec::with_capacity(CHUNK_HEAD_BYTES.saturating_add(chunk.len()));
+            let mut framed = Vec::with_capacity(CHUNK_HEADER_BYTES.saturating_add(chunk.len()));
             framed.extend_from_slice(&u32_of(chunk.len()).to_le_bytes());
             framed.extend_from_slice(&chunk_crc(self.chunks, chunk).to_le_bytes());
             framed.extend_from_slice(chunk);
@@ -226,7 +226,7 @@ impl ReadPosition {
         if position.take(disk, MAGIC.len())? != MAGIC {
             return Err(position.corrupt("it is not a snapshot"));
         }
-        let (length, crc) = position.take_head(disk)?;
+        let (length, crc) = position.take_header(disk)?;
         if length > META_BYTES_MAX {
             return Err(position.corrupt("its metadata is too long"));
         }
@@ -243,15 +243,15 @@ impl ReadPosition {
         if self.ended {
             return Ok(None);
         }
-        let (length, crc) = self.take_head(disk)?;
+        let (length, crc) = self.take_header(disk)?;
         if length > encrypted_len(CHUNK_BYTES_MAX) {
             return Err(self.corrupt("a chunk is too long"));
         }
         if length == 0 {
             let expected = end_record(self.chunks, self.bytes);
-            let rest = self.take(disk, expected.len().saturating_sub(CHUNK_HEAD_BYTES))?;
+            let rest = self.take(disk, expected.len().saturating_sub(CHUNK_HEADER_BYTES))?;
             let is_end = expected.get(4..8) == Some(&crc.to_le_bytes())
-                && expected.get(CHUNK_HEAD_BYTES..) == Some(&rest)
+                && expected.get(CHUNK_HEADER_BYTES..) == Some(&rest)
                 && self.offset == self.size;
             self.ended = is_end;
             return if is_end { Ok(None) } else { Err(self.corrupt("its end is not valid")) };
@@ -263,14 +263,14 @@ impl ReadPosition {
         let location = RecordLocation::Snapshot { index: self.index.0, chunk: self.chunks };
         self.chunks = self.chunks.saturating_add(1);
         self.bytes = self.bytes.saturating_add(u64_of(chunk.len()));
-        match disk.cipher().clear(location, chunk.into()) {
+        match disk.cipher().to_plaintext(location, chunk.into()) {
             Some(clear) => Ok(Some(clear.into_owned())),
             None => Err(self.corrupt(NOT_AUTHENTIC)),
         }
     }
 
-    fn take_head(&mut self, disk: &dyn Disk) -> Result<(usize, u32), SnapshotFileError> {
-        let bytes = self.take(disk, CHUNK_HEAD_BYTES)?;
+    fn take_header(&mut self, disk: &dyn Disk) -> Result<(usize, u32), SnapshotFileError> {
+        let bytes = self.take(disk, CHUNK_HEADER_BYTES)?;
         let mut input = bytes.as_slice();
         let length = take_u32(&mut input).unwrap_or_default();
         Ok((usize_of(u64::from(length)), take_u32(&mut input).unwrap_or_default()))
@@ -323,7 +323,7 @@ pub fn delete_snapshots(disk: &dyn Disk, snapshots: &[LogIndex]) -> Result<(), D
 
 /// Returns the size of all snapshots except the largest. There is more than one only for some time:
 /// while a new snapshot is written, received or sent to a member.
-pub fn passing_snapshot_bytes(disk: &dyn Disk) -> Result<u64, DiskError> {
+pub fn transient_snapshot_bytes(disk: &dyn Disk) -> Result<u64, DiskError> {
     let files = disk.list()?;
     let snapshots = files.iter().filter(|file| file.starts_with(PREFIX));
     // A file that was deleted in the meantime takes no space.

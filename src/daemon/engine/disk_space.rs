@@ -12,7 +12,7 @@ use crate::runtime::clock;
 use quorate_cluster::agent::input::Input;
 use quorate_cluster::replication::message::FreeSpace;
 use quorate_cluster::storage::{
-    Disk, DiskError, LogError, Reserve, passing_snapshot_bytes, prune_snapshots, snapshots_before,
+    Disk, DiskError, LogError, Reserve, prune_snapshots, snapshots_before, transient_snapshot_bytes,
 };
 use quorate_model::base::ids::{LogIndex, Revision};
 use quorate_model::base::time::{Now, Timestamp};
@@ -59,7 +59,7 @@ impl Usage {
         grown: usize,
     ) -> Result<Self, DiskError> {
         let grown = u64::try_from(grown).unwrap_or(u64::MAX);
-        let (free, held) = (disk.free_bytes()?, Reserve::held_bytes(disk)?);
+        let (free, held) = (disk.free_bytes()?, Reserve::allocated_bytes(disk)?);
         let (revision, covered, returning, clients_wait) = (Revision(0), 0, 0, None);
         let measured_at = Timestamp(0);
         Ok(Self {
@@ -178,10 +178,10 @@ impl Engine {
 
     fn measure(&mut self) -> Result<(), EngineError> {
         self.usage.free = self.disk.free_bytes()?;
-        self.usage.held = Reserve::held_bytes(&*self.disk)?;
-        self.usage.returning = self.log.returning_bytes(self.usage.snapshot);
+        self.usage.held = Reserve::allocated_bytes(&*self.disk)?;
+        self.usage.returning = self.log.reclaimable_bytes(self.usage.snapshot);
         if !self.usage.has_free(&self.space, 0) {
-            let passing = passing_snapshot_bytes(&*self.disk)?;
+            let passing = transient_snapshot_bytes(&*self.disk)?;
             self.usage.returning = self.usage.returning.saturating_add(passing);
         }
         Ok(())
@@ -195,7 +195,7 @@ impl Engine {
             // another thread.
             let reserve = Reserve { bytes: self.space.reserve_bytes };
             self.spare.request(self.log.options(), Some(reserve));
-            if reserve.is_held(&*self.disk)? {
+            if reserve.is_allocated(&*self.disk)? {
                 tracing::info!("the disk has free space again, accepting changes");
                 self.agent.take_in(
                     now(&self.peers),
@@ -206,7 +206,8 @@ impl Engine {
             }
         }
         let left = self.usage.free.saturating_add(self.usage.held);
-        let rest = self.log.rest_bytes().min(SHORT_ENTRY_BYTES).saturating_sub(LOG_LAST_BYTES);
+        let rest =
+            self.log.segment_free_bytes().min(SHORT_ENTRY_BYTES).saturating_sub(LOG_LAST_BYTES);
         let entry = self.usage.entry_bytes(&self.space, 0).max(rest);
         let removal = left.saturating_sub(STORAGE_LAST_BYTES).min(entry);
         self.agent.take_in(
@@ -301,7 +302,7 @@ impl Engine {
 /// the reserve if it is missing.
 fn has_enough_space(disk: &dyn Disk, space: &Space) -> bool {
     let reserve = Reserve { bytes: space.reserve_bytes };
-    let missing = if reserve.is_held(disk).unwrap_or(false) { 0 } else { reserve.bytes };
+    let missing = if reserve.is_allocated(disk).unwrap_or(false) { 0 } else { reserve.bytes };
     let wanted = space.needed_bytes.saturating_add(space.segment_bytes.saturating_mul(2));
     disk.free_bytes().is_ok_and(|free| free >= wanted.saturating_add(missing))
 }
@@ -356,7 +357,7 @@ mod tests {
         assert!(!has_enough_space(&disk, &SPACE));
         disk.limit(Some(164_000 + 64_000));
         assert!(has_enough_space(&disk, &SPACE));
-        Reserve { bytes: 64_000 }.hold(&disk).unwrap();
+        Reserve { bytes: 64_000 }.allocate(&disk).unwrap();
         assert!(has_enough_space(&disk, &SPACE));
         disk.create("other", 1).unwrap();
         assert!(!has_enough_space(&disk, &SPACE));

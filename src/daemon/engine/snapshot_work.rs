@@ -92,7 +92,7 @@ impl Engine {
         self.in_background(move || {
             let _permit = permit;
             events.make_durable();
-            memory::yield_to_requests(state.kept.largest_bytes());
+            memory::yield_to_requests(state.kept_revisions.largest_bytes());
             match snapshots::write(&disk, meta.clone(), state, space, &schema) {
                 Ok(bytes) => SnapshotOutcome::Taken(meta, bytes),
                 // The full disk has been reported already.

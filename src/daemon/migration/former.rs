@@ -10,7 +10,7 @@ use crate::daemon::startup::memory_need::InsufficientMemory;
 use crate::daemon::startup::previous::PreviousModels;
 use crate::runtime::allocator;
 use quorate_cluster::replication::entry::{Body, Entry};
-use quorate_cluster::replication::snapshot::schema_id_of;
+use quorate_cluster::replication::snapshot::peek_schema_id;
 use quorate_cluster::storage::{
     Disk, DiskError, MemberIdentity, Reserve, SnapshotReader, replace_file, verify,
 };
@@ -83,7 +83,7 @@ pub(in crate::daemon) fn for_snapshot(
     let (mut reader, mut beginning) = (SnapshotReader::open(Arc::clone(disk), index)?, Vec::new());
     while let Some(chunk) = reader.read()? {
         beginning.extend(chunk);
-        if let Some(schema_id) = schema_id_of(&beginning) {
+        if let Some(schema_id) = peek_schema_id(&beginning) {
             return Ok(Some(schema_id));
         }
     }

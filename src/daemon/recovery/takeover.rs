@@ -24,7 +24,7 @@ use quorate_cluster::agent::replay::replay;
 use quorate_cluster::agent::takeover::{first_snapshot, fork_point};
 use quorate_cluster::level::NEWEST;
 use quorate_cluster::raft::{RecoveredLog, SnapshotMeta};
-use quorate_cluster::replication::history_marks::new_beginning;
+use quorate_cluster::replication::history_marks::takeover_comment;
 use quorate_cluster::replication::state::State;
 use quorate_cluster::replication::takeover::Takeover;
 use quorate_cluster::rules::Rules;
@@ -144,7 +144,7 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
         name: own.map_or_else(|| name.as_str().into(), |own| own.name.clone()),
         user: Default::default(),
         at: clock::wall(),
-        comment: new_beginning(
+        comment: takeover_comment(
             &format!("restored from a backup of revision {}", last.revision),
             &lost,
         ),

@@ -363,7 +363,7 @@ impl Verification<'_> {
                  loses nothing. But the disk may be failing: check it"
             ));
         }
-        if let Some(cut) = &stored.cut {
+        if let Some(cut) = &stored.torn_record {
             self.report.notes.push(format!(
                 "{} ends with an unfinished write at byte {}, which the next start removes. Unless \
                  the file was damaged, it was never acknowledged to a client",

@@ -8,7 +8,7 @@ use crate::runtime::disk::read_only::ReadOnlyDisk;
 use quorate_cluster::level::{FIRST_STORED, FeatureLevel, OLDEST, OLDEST_RELEASE};
 use quorate_cluster::raft::EntryKind;
 use quorate_cluster::replication::entry::{Body, Entry};
-use quorate_cluster::replication::snapshot::members_of;
+use quorate_cluster::replication::snapshot::peek_members;
 use quorate_cluster::replication::state::Member;
 use quorate_cluster::storage::{Disk, MemberIdentity, SnapshotReader, snapshot_index, verify};
 use std::sync::Arc;
@@ -80,7 +80,7 @@ fn newest_snapshot(disk: &Arc<dyn Disk>) -> Option<(FeatureLevel, Vec<Member>)> 
     let mut beginning = Vec::new();
     loop {
         beginning.extend(reader.read().ok()??);
-        if let Some(head) = members_of(&beginning) {
+        if let Some(head) = peek_members(&beginning) {
             return Some(head);
         }
     }

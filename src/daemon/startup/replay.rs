@@ -24,7 +24,7 @@ pub(in crate::daemon) fn recovered_state(
     let Some(snapshot) = &raft.snapshot else {
         let seed = Seed(u128::from_le_bytes(identity.tree_seed));
         let mut state = State::new(Tree::empty(seed));
-        state.kept.set_spill(disk.spill());
+        state.kept_revisions.set_spill(disk.spill());
         return Ok(state);
     };
     let index = snapshot.position.index;

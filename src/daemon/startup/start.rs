@@ -188,7 +188,7 @@ pub(crate) fn start(
         super::models::warn_of_requirements(schema, &state.running.shared);
     }
     // Clients wait during a switch, so the reserve grows later, as it does after any snapshot.
-    let keeps_reserve = ended.is_some() && Reserve::held_bytes(&*disk)? > 0;
+    let keeps_reserve = ended.is_some() && Reserve::allocated_bytes(&*disk)? > 0;
     // Only after the conversion, which may need the space of the old reserve.
     let room = if keeps_reserve { FreeSpace::ENOUGH } else { hold_reserve(&*disk, space)? };
     let (base, last_index) = (raft.base(), raft.last().index);
@@ -401,7 +401,7 @@ fn recovered(settings: &Settings, disk: &Arc<dyn Disk>) -> anyhow::Result<Recove
     let directory = &settings.data_dir;
     let recovered = recover(Arc::clone(disk), LogOptions::default())
         .with_context(|| format!("the log in {} cannot be used", directory.display()))?;
-    if let Some(cut) = &recovered.cut {
+    if let Some(cut) = &recovered.torn_record {
         tracing::info!(
             file = cut.file,
             offset = cut.offset,
@@ -462,7 +462,7 @@ fn snapshot_bytes(disk: &Arc<dyn Disk>, raft: &RecoveredLog) -> anyhow::Result<u
 /// Reserves disk space for the time when the disk is full. If the disk is full already, the node
 /// still serves reads, but accepts no changes.
 fn hold_reserve(disk: &dyn Disk, space: Space) -> anyhow::Result<FreeSpace> {
-    match (Reserve { bytes: space.reserve_bytes }).hold(disk) {
+    match (Reserve { bytes: space.reserve_bytes }).allocate(disk) {
         Ok(()) => Ok(FreeSpace::ENOUGH),
         Err(error) if error.is_no_space() => {
             tracing::error!("disk full: refusing changes until there is free space");

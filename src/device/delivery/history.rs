@@ -201,7 +201,7 @@ impl RunningHistory {
         let compute = move || {
             let grant =
                 || if memory::is_exhausted_since(size_at_start) { 0 } else { STEPS_PER_LOOK };
-            way.compute(&schema, &Steps::granted_by(&grant)).map(Result::ok)
+            way.load(&schema, &Steps::granted_by(&grant)).map(Result::ok)
         };
         self.computations.work(&Arc::from(application), compute).await
     }

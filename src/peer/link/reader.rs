@@ -54,7 +54,7 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
         frame_received: Arc<Notify>,
     ) -> Self {
         let (limit, large_limit) = match lane {
-            Lane::Prompt => (PEER_PROMPT_BYTES_MAX, 0),
+            Lane::Urgent => (PEER_PROMPT_BYTES_MAX, 0),
             Lane::Bulk => (PEER_BULK_BYTES_MAX, PEER_LARGE_BYTES_MAX),
         };
         let share = memory::shares().member_queue();

@@ -32,7 +32,7 @@ fn start(streams: [DuplexStream; 2]) -> LinkEnd {
     let link = Arc::new(Link::new(identity, MemberList::default(), String::new()));
     link.advance(LinkStage::Announced);
 
-    for (lane, stream) in [Lane::Prompt, Lane::Bulk].into_iter().zip(streams) {
+    for (lane, stream) in [Lane::Urgent, Lane::Bulk].into_iter().zip(streams) {
         let links = Arc::clone(&links);
         let link = Arc::clone(&link);
         let memory = AdmissionControl::default().account(Owner::Member);

@@ -13,7 +13,7 @@ async fn refusal(
     first.set_members(vec![without_address(authority, &own(2))]);
     let mut stream =
         dial(&first, &Tls::new(&credentials(authority, &certified), &certified).unwrap()).await;
-    let purpose = ConnectionPurpose::Lane { lane: Lane::Prompt, pair: 1 };
+    let purpose = ConnectionPurpose::Lane { lane: Lane::Urgent, pair: 1 };
     match greet(&mut stream, greets, Incarnation(to), purpose).await {
         Some(Opening::Refused(why) | Opening::OtherModels(_, why)) => why,
         other => panic!("{other:?}"),
@@ -144,7 +144,7 @@ async fn closes_the_link(length: u32) -> bool {
     first.set_members(vec![without_address(&authority, &own(2))]);
     let mut prompt = dial(&first, &tls).await;
     let mut bulk = dial(&first, &tls).await;
-    for (stream, lane) in [(&mut prompt, Lane::Prompt), (&mut bulk, Lane::Bulk)] {
+    for (stream, lane) in [(&mut prompt, Lane::Urgent), (&mut bulk, Lane::Bulk)] {
         let purpose = ConnectionPurpose::Lane { lane, pair: 1 };
         greet(stream, own(2), Incarnation(1), purpose).await.unwrap();
     }

@@ -58,7 +58,7 @@ async fn a_received_snapshot_is_durable_and_decoded_and_both_sides_know_it() {
     handle.set_peers(list);
     second.connected().await;
 
-    for (index, expected) in [(7, Delivery::Arrived), (8, Delivery::Failed)] {
+    for (index, expected) in [(7, SnapshotDelivery::Arrived), (8, SnapshotDelivery::Failed)] {
         let (to, frame) = (Incarnation(2), vec![9; 9]);
         handle.send_snapshot(SendSnapshot { to, index: LogIndex(index), frame }).unwrap();
         let sent = loop {
@@ -123,7 +123,7 @@ fn begin_snapshot(sender: &Member, frame_bytes: usize) {
     sender.handle.send_snapshot(SendSnapshot { to, index, frame }).unwrap();
 }
 
-async fn delivery(sender: &mut Member) -> Delivery {
+async fn delivery(sender: &mut Member) -> SnapshotDelivery {
     loop {
         if let PeerEvent::SnapshotSent { delivery, .. } = sender.event().await {
             return delivery;
@@ -160,10 +160,10 @@ async fn a_frozen_transfer_makes_way_when_either_end_returns_at_another_address(
             if returning == 1 {
                 write_snapshot(&first.directory, Arc::clone(&first.disk), 7);
             } else {
-                assert_eq!(delivery(&mut first).await, Delivery::Failed);
+                assert_eq!(delivery(&mut first).await, SnapshotDelivery::Failed);
             }
             begin_snapshot(&first, 1);
-            while delivery(&mut first).await == Delivery::Failed {
+            while delivery(&mut first).await == SnapshotDelivery::Failed {
                 begin_snapshot(&first, 1);
             }
         });

@@ -15,7 +15,7 @@ async fn a_certificate_with_another_key_is_refused() {
     let name = own(2).name;
     let tls = Tls::new(&forged(&authority, &name), &name).unwrap();
     for purpose in
-        [ConnectionPurpose::Lane { lane: Lane::Prompt, pair: 1 }, ConnectionPurpose::Snapshot]
+        [ConnectionPurpose::Lane { lane: Lane::Urgent, pair: 1 }, ConnectionPurpose::Snapshot]
     {
         let mut stream = dial(&first, &tls).await;
         let answer = greet(&mut stream, own(2), Incarnation(1), purpose).await;

@@ -281,7 +281,7 @@ impl Published {
     /// Returns the numbers of the records at which a search can begin, each with the latest time before it.
     fn beginnings(&self) -> impl Iterator<Item = (u64, EventTime)> {
         let in_memory = self.ring.front().map(|first| (first.number, first.latest_before));
-        let stored = self.files.iter().flat_map(EventFiles::beginnings);
+        let stored = self.files.iter().flat_map(EventFiles::segment_starts);
         stored.chain(in_memory).chain([(self.next, self.latest)])
     }
 

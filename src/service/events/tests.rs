@@ -5,7 +5,7 @@ use crate::runtime::clock;
 use crate::runtime::memory;
 use quorate_cluster::limits::EVENT_RING_BYTES_MAX;
 use quorate_cluster::notification::feed::{DataChange, FeedEntry};
-use quorate_cluster::replication::state::Committed;
+use quorate_cluster::replication::state::HistoryRecord;
 use quorate_cluster::storage::simulated_disk::{SimulatedDisk, Unsynced};
 use quorate_cluster::storage::{Disk, EventLog};
 use quorate_model::base::ids::{LogIndex, Revision};
@@ -36,7 +36,8 @@ fn feed_at(stream: &EventStream, times: impl IntoIterator<Item = u64>) {
 fn item(number: u64) -> FeedItem {
     let (txid, session, user, origin, comment, message_id) = Default::default();
     let (revision, at) = (Revision(number), WallTime(0));
-    let line = Committed { number, revision, txid, session, user, at, origin, comment, message_id };
+    let line =
+        HistoryRecord { number, revision, txid, session, user, at, origin, comment, message_id };
     let (previous, data) = (number - 1, DataChange::Converted);
     let entry =
         Some(FeedEntry { previous, data, confirmed: None, changes_cluster: false, bytes: 0 });

@@ -47,7 +47,7 @@ impl ClientSession {
             };
 
         let compute = move |service: &SessionService, steps: &Steps<'_>| {
-            handle.compute(&service.server.schema, steps)
+            handle.load(&service.server.schema, steps)
         };
         match self.compute(compute).await {
             Ok(running) => Ok((revision, running)),

@@ -368,7 +368,7 @@ impl Evaluation {
             RequestedChange::Restore(_) => {
                 let restored = match &self.kind {
                     EvaluationKind::Change { restored: Some((recall, member)), .. } => {
-                        match recall.compute(schema, steps)? {
+                        match recall.load(schema, steps)? {
                             Ok(running) => running.view(member),
                             Err(why) => return Ok(Err(vec![fault::operation_failed(why)])),
                         }

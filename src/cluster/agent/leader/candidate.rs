@@ -16,9 +16,9 @@ use crate::level::{FeatureLevel, ONE_CANDIDATE};
 use crate::limits::TX_QUEUE_MAX;
 use crate::logging;
 use crate::replication::candidate::{
-    CandidateAtRaise, CandidateUpdate, SharedCandidate, SharedRequest,
+    CandidateAtRaise, CandidateRequest, CandidateUpdate, SharedCandidate,
 };
-use crate::replication::entry::{Author, Body, Task};
+use crate::replication::entry::{AgentTask, Author, Body};
 use crate::replication::lost_edits::{LossCause, LostEdits};
 use crate::replication::state::{LockTarget, State};
 use crate::rules::Rule;
@@ -118,7 +118,7 @@ pub(super) fn candidate_at_level_raise(
 
     let raised = State { level, ..head.clone() };
     CandidateAtRaise {
-        stays: ctx.shares_candidate_in(head) && ctx.shares_candidate_in(&raised),
+        is_kept: ctx.shares_candidate_in(head) && ctx.shares_candidate_in(&raised),
         lost_edits: ctx.candidate_losses.logged_losses(head),
     }
 }
@@ -133,21 +133,21 @@ pub(in crate::agent) fn discard_unsaved(ctx: &mut AgentContext) -> bool {
     // Only a decision can empty the candidate without a session at every feature level.
     let change = RequestedChange::Replace(unchanged.after.clone(), ExplicitData::Everything);
     let comment = "discarded the changes in the candidate at the start";
-    let request = LeaderRequest::for_task(ctx, Task::InitialConfiguration, comment, change);
+    let request = LeaderRequest::for_task(ctx, AgentTask::InitialConfiguration, comment, change);
     let request = LeaderRequest { empties_candidate: true, ..request };
     matches!(propose_decision(ctx, &request, unchanged, None, None), ProposalResult::Proposed)
 }
 
 /// Proposes an update that no client has requested.
 fn propose_update(ctx: &mut AgentContext, update: CandidateUpdate) -> Result<(), ProposalError> {
-    let (author, at) = (Author::Agent(Task::Candidate), ctx.now.wall);
+    let (author, at) = (Author::Agent(AgentTask::Candidate), ctx.now.wall);
     let request = ctx.next_request_header(author, SmolStr::default(), at);
     propose(ctx, Body::CandidateUpdate { request, update }).map(drop)
 }
 
 /// Lets the next edit begin a whole change, because a client is about to learn of the loss (Q6).
 fn report_loss(ctx: &mut AgentContext) {
-    ctx.candidate_losses.logged_edits.notice();
+    ctx.candidate_losses.logged_edits.mark_noticed();
 
     let is_unnoticed = matches!(ctx.head.expect_state().lost_edits, LostEdits::Unnoticed(_));
     if is_unnoticed && let Err(error) = propose_update(ctx, CandidateUpdate::LossReported) {
@@ -181,8 +181,8 @@ impl LeaderRole {
         let permission = check_candidate_access(head, &request);
 
         let commits =
-            matches!(content, SharedRequest::Commit { .. } | SharedRequest::CopyToRunning);
-        let needs_edits = commits || content == SharedRequest::Validate;
+            matches!(content, CandidateRequest::Commit { .. } | CandidateRequest::CopyToRunning);
+        let needs_edits = commits || content == CandidateRequest::Validate;
         if let Some(cause) =
             ctx.candidate_losses.logged_losses(head).cause().filter(|_| needs_edits)
         {
@@ -195,30 +195,30 @@ impl LeaderRole {
 
         match content {
             // Only the raise of the feature level ends the lock of an open session (Q8).
-            SharedRequest::Unlock if has_lost_candidate_lock(head, &request) => {
+            CandidateRequest::Unlock if has_lost_candidate_lock(head, &request) => {
                 self.reply_unchanged(ctx, request.txid());
             }
-            SharedRequest::Unlock => self.handle_unlock(ctx, &request, LockTarget::Candidate),
-            SharedRequest::Discard => {
+            CandidateRequest::Unlock => self.handle_unlock(ctx, &request, LockTarget::Candidate),
+            CandidateRequest::Discard => {
                 permission?;
                 self.propose_discard(ctx, &request);
             }
             _ if is_out_of_use(head) => {
                 return Err(fault::candidate_discarded(LossCause::Replaced));
             }
-            SharedRequest::Lock => self.handle_lock(ctx, &request, LockTarget::Candidate),
-            SharedRequest::Edit { .. } => {
+            CandidateRequest::Lock => self.handle_lock(ctx, &request, LockTarget::Candidate),
+            CandidateRequest::Edit { .. } => {
                 permission?;
                 self.evaluate_candidate_edit(ctx, request);
             }
-            SharedRequest::Validate => self.submit_candidate(ctx, request, |candidate| {
+            CandidateRequest::Validate => self.submit_candidate(ctx, request, |candidate| {
                 let (tree, explicit) = (candidate.tree().clone(), candidate.explicit().clone());
                 RequestedChange::Validate(ValidatedContent::Tree(tree, explicit))
             }),
-            SharedRequest::CopyToRunning => self.submit_candidate(ctx, request, |candidate| {
+            CandidateRequest::CopyToRunning => self.submit_candidate(ctx, request, |candidate| {
                 RequestedChange::Replace(candidate.tree().clone(), candidate.explicit().clone())
             }),
-            SharedRequest::Commit { parameters, confirms } => {
+            CandidateRequest::Commit { parameters, confirms } => {
                 permission?;
                 self.submit_candidate(ctx, request, |candidate| RequestedChange::Candidate {
                     candidate: Box::new(candidate),

@@ -11,7 +11,7 @@ use crate::agent::leader::candidate::{candidate_for, check_candidate_access, is_
 use crate::agent::surroundings::AgentContext;
 use crate::agent::views::ChangeView;
 use crate::level::ONE_CANDIDATE;
-use crate::replication::candidate::{CandidateUpdate, SharedCandidate, SharedRequest};
+use crate::replication::candidate::{CandidateRequest, CandidateUpdate, SharedCandidate};
 use crate::replication::candidate_step::{CandidateStep, ExplicitForm, StepBase};
 use crate::replication::entry::Body;
 use crate::replication::footing::PendingCommitId;
@@ -135,7 +135,7 @@ fn entry_for_edit(
         return Err(fault::storage_full());
     }
 
-    ctx.free_space = ctx.free_space.without(step.bytes());
+    ctx.free_space = ctx.free_space.after_entry(step.bytes());
     let request = request.header.clone();
     Ok(Some(match form {
         ExplicitForm::Tree => Body::Candidate { request, step: Some(step) },
@@ -153,7 +153,7 @@ impl LeaderRole {
         ctx: &mut AgentContext,
         request: LeaderRequest,
     ) {
-        let RequestContent::SharedCandidate(SharedRequest::Edit { edit, is_tested }) =
+        let RequestContent::SharedCandidate(CandidateRequest::Edit { edit, is_tested }) =
             request.content.clone()
         else {
             unreachable!("the caller has matched the content")

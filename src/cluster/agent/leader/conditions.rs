@@ -7,7 +7,7 @@ use crate::agent::leader::partial;
 use crate::agent::leader::proposals::decision_state;
 use crate::agent::status::{lock_holder, pending_commit};
 use crate::agent::surroundings::AgentContext;
-use crate::replication::confirmed::{ConfirmedStep, NotYours, cancel_step, commit_step};
+use crate::replication::confirmed::{ConfirmError, ConfirmedStep, cancel_step, commit_step};
 use crate::replication::entry::Author;
 use crate::replication::message::FreeSpace;
 use crate::replication::state::{LockTarget, Member, State};
@@ -87,7 +87,7 @@ pub(super) fn check_unchanged(
         // Without node-local data, the view is the whole revision.
         && head.running.layout().is_some()
         && let Some(recall) = head.revision_handle(*revision)
-        && let Ok(Ok(earlier)) = recall.compute(&ctx.schema, &Steps::only(u64::MAX))
+        && let Ok(Ok(earlier)) = recall.load(&ctx.schema, &Steps::only(u64::MAX))
     {
         let member = request.view_owner(head);
         return check_idle_rollback(&ctx.schema, revision.0, &earlier, &head.running, member);
@@ -111,7 +111,7 @@ pub(super) fn absent_member<'a>(ctx: &AgentContext, head: &'a State) -> Option<&
     let own = ctx.parameters.incarnation;
     head.members.iter().find(|member| {
         // The connection to a fenced card may not have timed out yet.
-        let is_fenced = !member.up && ctx.pair.partner_in_pair(ctx).is_some();
+        let is_fenced = !member.is_up && ctx.pair.partner_in_pair(ctx).is_some();
         member.incarnation != own
             && (!ctx.peers.is_connected_follower(member.incarnation)
                 || ctx.peers.has_diverged(member.incarnation)
@@ -187,7 +187,7 @@ pub(super) fn check_locks_and_session(
         | RequestedChange::Restore(_)
         | RequestedChange::Rollback(_)
         | RequestedChange::Validate(..) => match pending {
-            Some(_) => Err(NotYours::Pending),
+            Some(_) => Err(ConfirmError::Pending),
             None => Ok(None),
         },
     };
@@ -211,7 +211,7 @@ fn check_agent_change(head: &State, request: &LeaderRequest) -> Result<(), Reque
         Err(fault::operation_failed(
             "an agent must not change the configuration itself for this reason",
         ))
-    } else if head.member(request.txid().incarnation).is_none_or(|member| !member.up) {
+    } else if head.member(request.txid().incarnation).is_none_or(|member| !member.is_up) {
         // The participants of a member that counts as lost would not be asked.
         Err(fault::not_ready())
     } else {
@@ -239,7 +239,7 @@ pub(super) fn check_not_blocked(
 
 /// Returns the error for a request that the pending confirmed commit does not allow. Nobody can end a
 /// persistent one without its persist-id, so a recovery session that tries to cancel it gets that id.
-fn pending_commit_error(head: &State, request: &LeaderRequest, why: &NotYours) -> RequestError {
+fn pending_commit_error(head: &State, request: &LeaderRequest, why: &ConfirmError) -> RequestError {
     let mut error =
         fault::blocked_by_pending_commit(why, pending_commit(head).as_ref(), request.session());
     let persist_id = head.confirmed.as_ref().and_then(|pending| pending.persist_id.as_ref());

@@ -110,7 +110,7 @@ impl LeaderRole {
         request: TxRequest,
         view: Option<SmolStr>,
     ) {
-        let txid = request.head.txid;
+        let txid = request.header.txid;
         let is_for_this_term =
             request.to_term == ctx.node.term() || !ctx.rules.hold(Rule::ToOneTerm);
         if !is_for_this_term || txid.incarnation != from {
@@ -119,8 +119,11 @@ impl LeaderRole {
         if ctx.head.state().is_none() {
             // Without a head, this node does not lead, or has not applied the first entry of its
             // term yet.
-            let is_copy =
-                self.term_state.early_requests.iter().any(|(_, early, _)| early.head.txid == txid);
+            let is_copy = self
+                .term_state
+                .early_requests
+                .iter()
+                .any(|(_, early, _)| early.header.txid == txid);
             if ctx.node.is_leader()
                 && !is_copy
                 && self.term_state.early_requests.len() < TX_QUEUE_MAX
@@ -232,7 +235,7 @@ impl LeaderRole {
         if closed && !is_node_up {
             return self.conclude(ctx, txid, Conclusion::Abort(vec![fault::expired(txid)]));
         }
-        self.forget_below(txid, request.header.low);
+        self.forget_below(txid, request.header.lowest_open);
         self.term_state.requests.insert(txid, RequestState::InProgress);
         match &request.content {
             RequestContent::SessionEnd(session) => {

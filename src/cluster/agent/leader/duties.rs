@@ -10,7 +10,7 @@ use crate::agent::surroundings::AgentContext;
 use crate::limits::START_WAIT_MS;
 use crate::logging;
 use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
-use crate::replication::entry::{Body, Task};
+use crate::replication::entry::{AgentTask, Body};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::{Now, Timestamp};
@@ -73,9 +73,9 @@ fn is_confirm_timer_lost(ctx: &AgentContext) -> bool {
     let has_reported = |(member, _): &(Incarnation, u64)| {
         ctx.peers.last_seen_at(*member).is_some_and(|at| at > ctx.head.elected_at())
     };
-    let silent = !pending.alive.iter().any(|alive| *alive == own || has_reported(alive));
+    let silent = !pending.alive_boots.iter().any(|alive| *alive == own || has_reported(alive));
     let waited = ctx.now.monotonic.ms_since(ctx.head.elected_at()) >= START_WAIT_MS;
-    pending.alive.is_empty() || silent && waited
+    pending.alive_boots.is_empty() || silent && waited
 }
 
 /// Rolls the pending confirmed commit back if it has timed out. Returns false if its age is
@@ -91,7 +91,7 @@ pub(super) fn check_confirm_timeout(ctx: &mut AgentContext) -> bool {
         let knows = |alive: &(Incarnation, u64)| {
             *alive == own || ctx.peers.has_reported_age(alive.0, pending.generation)
         };
-        pending.alive.iter().any(knows)
+        pending.alive_boots.iter().any(knows)
     })
 }
 
@@ -132,7 +132,7 @@ pub(super) fn roll_back(ctx: &mut AgentContext, cause: RollbackCause) {
         RollbackCause::SessionEnd => "rollback: the session of the confirmed commit ended",
     };
     let change = RequestedChange::Rollback(step.clone());
-    let request = LeaderRequest::for_task(ctx, Task::Rollback, comment, change);
+    let request = LeaderRequest::for_task(ctx, AgentTask::Rollback, comment, change);
     if let Some(rollback) = rollback_change(ctx) {
         // If the entry cannot be proposed now, the leader tries again later.
         propose_decision(ctx, &request, rollback, Some(step), None);

@@ -7,7 +7,7 @@ use crate::agent::leader::conditions::{absent_member, check_not_blocked};
 use crate::agent::leader::proposals::propose;
 use crate::agent::status::pending_commit;
 use crate::agent::surroundings::AgentContext;
-use crate::replication::entry::{Author, Body, LayoutChange, Task};
+use crate::replication::entry::{AgentTask, Author, Body, LayoutChange};
 use crate::replication::state::State;
 use quorate_model::datastore::layout::{Layout, LayoutPaths, initial_paths};
 use quorate_model::management::error::RequestError;
@@ -30,7 +30,7 @@ impl LeaderRole {
         let paths = Layout::fitted(&ctx.schema, &current).paths().clone();
         self.term_state.has_marked_paths = paths == current || {
             let request = ctx.core.next_request_header(
-                Author::Agent(Task::Membership),
+                Author::Agent(AgentTask::Membership),
                 SmolStr::default(),
                 ctx.core.now.wall,
             );
@@ -65,7 +65,7 @@ pub(super) fn adopt_initial_layout(ctx: &mut AgentContext) -> Result<(), Request
         return Err(fault::in_use(fault::pending_commit_message(&pending, None)));
     }
 
-    let author = Author::Agent(Task::Membership);
+    let author = Author::Agent(AgentTask::Membership);
     let request = ctx.core.next_request_header(author, SmolStr::default(), ctx.core.now.wall);
     match propose(ctx, Body::Layout { request, change: LayoutChange::Paths(paths) }) {
         Ok(_) => Ok(()),

@@ -15,7 +15,7 @@ use crate::agent::surroundings::AgentContext;
 use crate::limits::{SECOND_LEARNER_WAIT_MS, SUSPECT_SILENCE_MS};
 use crate::logging;
 use crate::raft::{ConfState, MembershipChange, RoleChange};
-use crate::replication::entry::{Author, Body, MemberChange, Task};
+use crate::replication::entry::{AgentTask, Author, Body, MemberChange};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use smol_str::SmolStr;
@@ -36,7 +36,7 @@ impl LeaderRole {
         let conf = ctx.node.conf_state();
         if conf.is_joint() {
             let leave = |context| MembershipChange::LeaveJoint { context };
-            return propose_voter_change(ctx, leave, MemberChange::Settled);
+            return propose_voter_change(ctx, leave, MemberChange::LeftJoint);
         }
         let is_removable = |member: &Incarnation| {
             conf.learners.contains(member)
@@ -97,7 +97,7 @@ fn is_ready_to_vote(ctx: &AgentContext, learner: Incarnation) -> bool {
     let is_busy = ctx.parameters.seeds.is_pair()
         && applied.saturating_add(CAUGHT_UP_ENTRIES) <= ctx.applied.0;
 
-    member.is_some_and(|member| member.up)
+    member.is_some_and(|member| member.is_up)
         && !is_busy
         && ctx.peers.connected().contains(&learner)
         && !ctx.pair.withholds_vote(ctx, &ctx.peers)
@@ -120,7 +120,7 @@ pub(super) fn propose_voter_change(
     membership: MemberChange,
 ) {
     let request = ctx.core.next_request_header(
-        Author::Agent(Task::Membership),
+        Author::Agent(AgentTask::Membership),
         SmolStr::default(),
         ctx.core.now.wall,
     );

@@ -7,7 +7,7 @@ use crate::agent::surroundings::AgentContext;
 use crate::level::OLDEST;
 use crate::logging;
 use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
-use crate::replication::entry::{Author, Body, Task};
+use crate::replication::entry::{AgentTask, Author, Body};
 use crate::rules::Rule;
 use smol_str::SmolStr;
 
@@ -30,7 +30,7 @@ pub(in crate::agent) fn raise_stored_level(ctx: &mut AgentContext) {
         return;
     }
 
-    let author = Author::Agent(Task::Membership);
+    let author = Author::Agent(AgentTask::Membership);
     let request = ctx.core.next_request_header(author, SmolStr::default(), ctx.core.now.wall);
     let candidate = candidate_at_level_raise(ctx, OLDEST);
     if propose(ctx, Body::Level { request, level: OLDEST, candidate }).is_ok() {

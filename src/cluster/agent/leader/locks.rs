@@ -60,7 +60,7 @@ impl LeaderRole {
             Ok(step) => self.propose_or_abort(
                 ctx,
                 request,
-                Body::Partial { request: request.header.clone(), step },
+                Body::PartialLock { request: request.header.clone(), step },
             ),
             Err(error) => self.abort(ctx, request.txid(), vec![error]),
         }

@@ -16,10 +16,10 @@ use crate::agent::notice::RoleEvent;
 use crate::agent::status::pending_commit;
 use crate::agent::surroundings::AgentContext;
 use crate::level::FeatureLevel;
-use crate::limits::LEADER_STAYS_MS;
+use crate::limits::TRANSFER_COOLDOWN_MS;
 use crate::logging;
 use crate::raft::{MembershipChange, RoleChange};
-use crate::replication::entry::{Body, MemberChange, Switch};
+use crate::replication::entry::{Body, MemberChange, Toggle};
 use crate::replication::message::{Applicant, Control, Invitee};
 use crate::replication::state::{Member, RegisteredParticipant, State};
 use crate::replication::validators::ValidatorChange;
@@ -57,7 +57,7 @@ impl LeaderRole {
                     StartedMember { boot, name, address, participants, key, newest_level };
                 return self.handle_node_up(ctx, &request, schema_id, started);
             }
-            Control::Partial(step) => return self.handle_partial_lock(ctx, &request, step),
+            Control::PartialLock(step) => return self.handle_partial_lock(ctx, &request, step),
             Control::SessionIds { lowest } => {
                 let TxId { incarnation, boot, .. } = header.txid;
                 Body::SessionIds { incarnation, boot, lowest }
@@ -132,8 +132,8 @@ impl LeaderRole {
                 Ok(None) => return self.reply_unchanged(ctx, header.txid),
                 Err(error) => return self.abort(ctx, header.txid, vec![error]),
             },
-            Control::Switch(switch) => match ctx.head.is_switch_changed(header.txid, switch) {
-                Ok(true) => Body::Switch { request: header, switch },
+            Control::Toggle(switch) => match ctx.head.is_switch_changed(header.txid, switch) {
+                Ok(true) => Body::Toggle { request: header, toggle: switch },
                 Ok(false) => return self.reply_unchanged(ctx, header.txid),
                 Err(error) => return self.abort(ctx, header.txid, vec![error]),
             },
@@ -470,15 +470,15 @@ fn majority_lost_without(ctx: &AgentContext, member: Incarnation) -> Option<Requ
 
 impl Head {
     /// Returns whether the switch is in another position now.
-    fn is_switch_changed(&self, txid: TxId, switch: Switch) -> Result<bool, RequestError> {
+    fn is_switch_changed(&self, txid: TxId, switch: Toggle) -> Result<bool, RequestError> {
         let head = self.state().ok_or_else(fault::no_leader)?;
         match (switch, pending_commit(head)) {
             // Nobody could confirm the commit.
-            (Switch::ReadOnly(true), Some(pending)) => {
+            (Toggle::ReadOnly(true), Some(pending)) => {
                 Err(fault::in_use(fault::pending_commit_message(&pending, None)))
             }
-            (Switch::ReadOnly(is_on), _) => Ok(head.is_read_only != is_on),
-            (Switch::Leads(leads), _) => Ok(head.role_of(txid.incarnation).is_witness == leads),
+            (Toggle::ReadOnly(is_on), _) => Ok(head.is_read_only != is_on),
+            (Toggle::Leads(leads), _) => Ok(head.role_of(txid.incarnation).is_witness == leads),
         }
     }
 
@@ -556,6 +556,6 @@ impl Head {
     /// contradicting requests do not move leadership back and forth for ever. The origin asks
     /// again.
     fn is_newly_elected(&self, now: Now) -> bool {
-        now.monotonic.ms_since(self.elected_at()) < LEADER_STAYS_MS
+        now.monotonic.ms_since(self.elected_at()) < TRANSFER_COOLDOWN_MS
     }
 }

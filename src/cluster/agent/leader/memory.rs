@@ -34,7 +34,7 @@ pub(super) fn check_memory(
     let is_full_import = growth > bytes_max / 2 && after.memory_bound - bytes_max <= bytes_max / 64;
     if growth == 0
         || is_full_import
-        || before.kept.is_restored_by(&before.running, &after.running, schema)
+        || before.kept_revisions.is_restored_by(&before.running, &after.running, schema)
         || is_small && fits_access_reserve(schema, before, after, bytes_max)
     {
         return Ok(());

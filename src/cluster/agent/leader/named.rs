@@ -5,8 +5,8 @@ use crate::agent::asked::LeaderRequest;
 use crate::agent::fault;
 use crate::agent::status::pending_commit;
 use crate::agent::surroundings::AgentContext;
-use crate::replication::confirmed::{ConfirmedCommit, NotYours};
-use crate::replication::message::Age;
+use crate::replication::confirmed::{ConfirmError, ConfirmedCommit};
+use crate::replication::message::RequestAge;
 use crate::rules::Rule;
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::management::error::RequestError;
@@ -34,7 +34,7 @@ pub(super) fn find_idempotency_key(ctx: &AgentContext, request: &LeaderRequest) 
     if request.test_only {
         return KeyStatus::New;
     }
-    if let Some(known) = head.names.find(&request.header.user, &key.name) {
+    if let Some(known) = head.idempotency_keys.find(&request.header.user, &key.name) {
         if known.request != key.request {
             return KeyStatus::Refused(fault::idempotency_key_reused(&key.name));
         }
@@ -46,7 +46,7 @@ pub(super) fn find_idempotency_key(ctx: &AgentContext, request: &LeaderRequest) 
             .filter(|pending| other_session_may_roll_back(pending, revision, request.session()))
         {
             Some(_) => KeyStatus::Refused(fault::blocked_by_pending_commit(
-                &NotYours::Pending,
+                &ConfirmError::Pending,
                 pending_commit(head).as_ref(),
                 request.session(),
             )),
@@ -54,14 +54,14 @@ pub(super) fn find_idempotency_key(ctx: &AgentContext, request: &LeaderRequest) 
         };
     }
     let time = ctx.head.log_time(ctx.now);
-    let Age { ms, on_way_ms: transit_ms, .. } = request.age_at(ctx.now.monotonic);
-    let is_new = head.names.knows_since(time, ms.saturating_add(transit_ms));
+    let RequestAge { ms, in_transit_ms: transit_ms, .. } = request.age_at(ctx.now.monotonic);
+    let is_new = head.idempotency_keys.covers_age(time, ms.saturating_add(transit_ms));
     if is_new || !ctx.rules.hold(Rule::AgeOfNames) {
         KeyStatus::New
-    } else if head.names.knows_since(time, ms) {
+    } else if head.idempotency_keys.covers_age(time, ms) {
         KeyStatus::Uncertain
     } else {
-        KeyStatus::Refused(fault::outcome_forgotten(head.names.window_s(time)))
+        KeyStatus::Refused(fault::outcome_forgotten(head.idempotency_keys.window_s(time)))
     }
 }
 

@@ -5,10 +5,10 @@ use crate::agent::leader::LeaderRole;
 use crate::agent::leader::learners::propose_voter_change;
 use crate::agent::leader::proposals::propose;
 use crate::agent::surroundings::AgentContext;
-use crate::limits::PAIR_AGAIN_MS;
+use crate::limits::PAIRED_RETRY_MS;
 use crate::logging;
 use crate::raft::{MembershipChange, RoleChange};
-use crate::replication::entry::{Author, Body, MemberChange, Task};
+use crate::replication::entry::{AgentTask, Author, Body, MemberChange};
 use quorate_model::base::ids::{Boot, Incarnation, LogIndex};
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::error::RequestError;
@@ -57,13 +57,13 @@ impl LeaderRole {
         let now = ctx.now.monotonic;
         let is_in_flight = self.pairing.is_some_and(|last| {
             let is_applied = ctx.peers.applied_by(partner) >= last.index;
-            last.boots == boots && (!is_applied || now.ms_since(last.at) < PAIR_AGAIN_MS)
+            last.boots == boots && (!is_applied || now.ms_since(last.at) < PAIRED_RETRY_MS)
         });
         if is_in_flight {
             return;
         }
 
-        let author = Author::Agent(Task::Membership);
+        let author = Author::Agent(AgentTask::Membership);
         let request = ctx.core.next_request_header(author, SmolStr::default(), ctx.core.now.wall);
         match propose(ctx, Body::Membership { request, change: MemberChange::Paired { boots } }) {
             Ok(index) => self.pairing = Some(ProposedPairing { boots, index, at: now }),

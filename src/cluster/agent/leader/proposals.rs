@@ -8,8 +8,8 @@ use crate::agent::surroundings::AgentContext;
 use crate::level::OLDEST;
 use crate::limits::LOG_ENTRY_BYTES_MAX;
 use crate::raft::{MembershipChange, MembershipError, ProposeError, RaftNode};
-use crate::replication::apply::{Applied, Knowledge, Position, apply};
-use crate::replication::entry::{Author, Task};
+use crate::replication::apply::{Applied, ApplyContext, Position, apply};
+use crate::replication::entry::{AgentTask, Author};
 use crate::replication::entry::{Body, Entry};
 use crate::replication::state::State;
 use crate::rules::Rule;
@@ -86,7 +86,8 @@ fn propose_with(
     let mut entry = Entry { level: state.level, term, body };
     let next = LogIndex(ctx.node.last_index().0.saturating_add(1));
     let expected = Position { index: next, term };
-    let knowledge = Knowledge { schema: &ctx.schema, result, settled: None, rules: ctx.rules };
+    let knowledge =
+        ApplyContext { schema: &ctx.schema, result, majority_digest: None, rules: ctx.rules };
     let (mut after, applied) = apply(state, expected, &entry, knowledge);
     let takes_effect = matches!(applied, Applied::Done(_));
     let decides = matches!(entry.body, Body::Decision(_) | Body::Lock { .. } | Body::Unlock { .. });
@@ -97,10 +98,10 @@ fn propose_with(
     // The next save would overwrite a startup that was not loaded.
     if let Body::Decision(decision) = &entry.body
         && !decision.diff.is_empty()
-        && decision.request.author != Author::Agent(Task::InitialConfiguration)
+        && decision.request.author != Author::Agent(AgentTask::InitialConfiguration)
     {
         check_memory(ctx, state, &mut after)?;
-        if !decision.restores() {
+        if !decision.is_rollback() {
             check_replicated_size(ctx, state, decision.diff.len())?;
         }
     }

@@ -86,7 +86,7 @@ impl SuccessorSearch {
             !peers.applications.is_fitness_changing(voter)
                 && peers.compare(ctx, voter, own).is_clearly_better()
         };
-        let has_better_voter = ctx.node.best_voter_of(is_better).is_some();
+        let has_better_voter = ctx.node.best_voter_where(is_better).is_some();
         self.better_voter_since = has_better_voter.then(|| self.better_voter_since.unwrap_or(now));
 
         // A restart, or a change that the other member has yet to answer, makes a short difference.
@@ -115,7 +115,7 @@ impl SuccessorSearch {
             return;
         }
 
-        if let Some(tried) = ctx.node.best_voter_of(failed_as_leader) {
+        if let Some(tried) = ctx.node.best_voter_where(failed_as_leader) {
             self.has_logged_stay = true;
             logging::warn!(
                 application,

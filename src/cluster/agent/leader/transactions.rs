@@ -271,7 +271,7 @@ pub(super) fn propose_decision(
         base_digest: difference.base_digest,
         result_digest: difference.result_digest,
         schema_id: ctx.schema.schema_id,
-        held: request.held_locks.clone(),
+        held_locks: request.held_locks.clone(),
         confirmed: step,
         time: ctx.head.log_time(ctx.now),
         view: member.clone().filter(|member| *member != origin),
@@ -284,7 +284,7 @@ pub(super) fn propose_decision(
     let body = Body::Decision(Box::new(decision));
     match propose_with_result(ctx, body, Some(&after)) {
         Ok(_) => {
-            ctx.free_space = ctx.free_space.without(bytes);
+            ctx.free_space = ctx.free_space.after_entry(bytes);
             let indexes = other_indexes.into_iter().map(|(member, index)| (Some(member), index));
             for (member, index) in indexes.chain(index.map(|index| (member, index))) {
                 match member.filter(|member| *member != ctx.parameters.name) {

@@ -4,7 +4,7 @@ use crate::agent::member::MemberRole;
 use crate::agent::peers::tenure::Tenure;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{KEEPALIVE_MS, PARTICIPANTS_MAX, PERMIT_STEP_MS};
-use crate::replication::activity::Hooks;
+use crate::replication::activity::HookState;
 use crate::rules::Rule;
 use quorate_model::api::hook::{Attached, Hook, HookCall, ParticipantId, RoleOrder, RoleStep};
 use quorate_model::base::time::Timestamp;
@@ -62,10 +62,10 @@ impl ActiveOnly {
         self.instances.values_mut().find(|it| it.connection == Some(connection))
     }
 
-    fn hooks(&self) -> BTreeMap<String, Hooks> {
+    fn hooks(&self) -> BTreeMap<String, HookState> {
         let hooks = |it: &ActiveOnlyApplication| match it.stage {
-            Stage::Active(_) | Stage::Releasing => Hooks::MayRun,
-            Stage::New | Stage::Standby => Hooks::Rest,
+            Stage::Active(_) | Stage::Releasing => HookState::MayRun,
+            Stage::New | Stage::Standby => HookState::Idle,
         };
         self.instances.iter().map(|(name, it)| (name.clone(), hooks(it))).collect()
     }

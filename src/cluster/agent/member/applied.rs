@@ -6,7 +6,7 @@ use crate::agent::member::feed::append_to_feed;
 use crate::agent::member::start::unreadable_entry_error;
 use crate::agent::surroundings::AgentContext;
 use crate::raft::SnapshotMeta;
-use crate::replication::apply::{Applied, Effect, Knowledge, Position, apply};
+use crate::replication::apply::{Applied, ApplyContext, Effect, Position, apply};
 use crate::replication::entry::{Body, Entry};
 use quorate_model::api::hook::ProposedChange;
 use quorate_model::base::ids::{LogIndex, Revision};
@@ -82,10 +82,10 @@ impl MemberRole {
                 };
                 self.forget_conversion_at(ctx, &entry);
                 let result = result.or_else(|| self.validated_result(ctx, &entry.body));
-                let knowledge = Knowledge {
+                let knowledge = ApplyContext {
                     schema: &ctx.schema,
                     result: result.as_ref(),
-                    settled: self.majority_digest.take(),
+                    majority_digest: self.majority_digest.take(),
                     rules: ctx.rules,
                 };
                 let (state, applied) = apply(&ctx.state, position, &entry, knowledge);
@@ -99,7 +99,9 @@ impl MemberRole {
                 ctx.track_candidate_losses(&before, &entry.body);
                 return Some(AppliedEntry { entry, effect: Some(effect) });
             }
-            Applied::Void | Applied::Known => return Some(AppliedEntry { entry, effect: None }),
+            Applied::Void | Applied::Duplicate => {
+                return Some(AppliedEntry { entry, effect: None });
+            }
             Applied::Diverged { expected, found } if ctx.peers.is_alone => {
                 let why = format!("it states the digest {expected}, but the data have {found}");
                 stop_at_entry(ctx, position.index, &why);
@@ -155,7 +157,8 @@ impl MemberRole {
     ) {
         ctx.info.committed = ctx.info.committed.saturating_add(1);
         ctx.core.info.headroom.record_change(&ctx.core.state);
-        ctx.info.replaced_bytes += ctx.state.kept.newest().map_or(0, |kept| kept.weight());
+        ctx.info.replaced_bytes +=
+            ctx.state.kept_revisions.newest().map_or(0, |kept| kept.weight());
         let (user, session) = author(body);
         let change = ProposedChange {
             before: before.view(ctx.own_name()),
@@ -218,11 +221,11 @@ fn author(body: &Body) -> (String, Option<quorate_model::base::ids::SessionId>) 
         | Body::Logins { .. }
         | Body::Validators { .. }
         | Body::Site { .. }
-        | Body::Partial { .. }
+        | Body::PartialLock { .. }
         | Body::Policy { .. }
         | Body::Level { .. }
         | Body::Layout { .. }
-        | Body::Switch { .. }
+        | Body::Toggle { .. }
         | Body::Membership { .. } => (String::new(), None),
     }
 }

@@ -159,11 +159,11 @@ impl MemberRole {
         if let Some((validation, calls)) = participants.validations.get_mut(&slot).zip(calls) {
             (validation.stage, validation.queued_calls) = (ValidationStage::Calling, calls);
             let applications = &participants.applications;
-            validation.required_validators.present =
+            validation.required_validators.consulted =
                 applications.present_among(&validation.validators);
             validation
                 .required_validators
-                .present
+                .consulted
                 .extend(applications.validating_among(&validation.validators));
         }
         !self.refuse_for_missing(ctx, slot)
@@ -198,7 +198,8 @@ impl MemberRole {
                 } else {
                     APPLICATION_AWAY
                 };
-                let verdict = Verdict::No { participant: name.clone(), reason: reason.to_owned() };
+                let verdict =
+                    Verdict::Refused { participant: name.clone(), reason: reason.to_owned() };
                 self.finish_validation(ctx, slot, verdict);
                 return true;
             }
@@ -238,7 +239,7 @@ impl MemberRole {
         };
         let Some(participant) = participant else {
             if let Some(gone) = participants.applications.attached.get(&validator) {
-                validation.required_validators.present.remove(&gone.registration.name);
+                validation.required_validators.consulted.remove(&gone.registration.name);
             }
             return false;
         };
@@ -288,12 +289,12 @@ impl MemberRole {
             let verdict = match answer {
                 HookAnswer::Yes => None,
                 HookAnswer::Amend(edit) => Some(Verdict::Amend(edit)),
-                HookAnswer::No(reason) => Some(Verdict::No { participant: name(), reason }),
+                HookAnswer::No(reason) => Some(Verdict::Refused { participant: name(), reason }),
                 HookAnswer::Refuses { reason, tag, app_tag, path } => {
                     let refusal = DetailedRefusal { participant: name(), reason, app_tag, path };
                     Some(match tag {
-                        Some(tag) => Verdict::RefusesWithTag(Box::new(refusal), tag),
-                        None => Verdict::Refuses(Box::new(refusal)),
+                        Some(tag) => Verdict::RefusedWithTag(Box::new(refusal), tag),
+                        None => Verdict::RefusedWithDetails(Box::new(refusal)),
                     })
                 }
             };
@@ -364,7 +365,7 @@ impl MemberRole {
         let waits = |it: &Validation| it.open_call.is_some_and(|call| call.validator == validator);
         while let Some((&slot, _)) = self.participants.validations.iter().find(|(_, it)| waits(it))
         {
-            let verdict = Verdict::No { participant: name.clone(), reason: reason.clone() };
+            let verdict = Verdict::Refused { participant: name.clone(), reason: reason.clone() };
             self.finish_validation(ctx, slot, verdict);
         }
     }

@@ -19,7 +19,7 @@ use crate::agent::member::MemberRole;
 use crate::agent::notice::RoleEvent;
 use crate::agent::peers::claims::{DivergenceReport, ReceivedDivergence};
 use crate::agent::surroundings::AgentContext;
-use crate::limits::{DIVERGED_AGAIN_MS, DIVERGED_COUNTS_MS, REBUILD_PAUSE_MS};
+use crate::limits::{DIVERGED_REPEAT_MS, DIVERGED_TTL_MS, RESYNC_PAUSE_MS};
 use crate::logging;
 use crate::raft::{CommittedEntry, EntryToApply};
 use crate::replication::entry::{Body, Entry};
@@ -140,7 +140,7 @@ impl MemberRole {
         if self.divergence.is_none()
             && let Some((accepted, reported_at)) = self.accepted_divergence
             && accepted == report
-            && ctx.now.monotonic.ms_since(reported_at) >= DIVERGED_AGAIN_MS / 2
+            && ctx.now.monotonic.ms_since(reported_at) >= DIVERGED_REPEAT_MS / 2
         {
             // The member does not know yet that others have found the same data. Members with other
             // data may not know it either, so repeat the report to all.
@@ -149,7 +149,7 @@ impl MemberRole {
         }
         let decides = ctx.leading_term().is_some() && self.divergence.is_none();
         if decides && report.index <= ctx.applied && self.is_log_right(ctx, report.index) {
-            let message = PeerMessage::Rebuild { index: report.index };
+            let message = PeerMessage::Resync { index: report.index };
             ctx.effects.sends.push(ToPeer { to: from, message });
         }
     }
@@ -161,7 +161,7 @@ impl MemberRole {
         from: Incarnation,
         index: LogIndex,
     ) {
-        let may_repeat = |at: Timestamp| ctx.now.monotonic.ms_since(at) >= REBUILD_PAUSE_MS;
+        let may_repeat = |at: Timestamp| ctx.now.monotonic.ms_since(at) >= RESYNC_PAUSE_MS;
         if ctx.node.leader() == Some(from)
             && self.resynced_at.is_none_or(may_repeat)
             && let Some(own) = self.divergence.as_mut().filter(|own| own.report.index == index)
@@ -218,7 +218,7 @@ impl MemberRole {
         if ctx.now.monotonic < own.next_report_at {
             return;
         }
-        own.next_report_at = ctx.now.monotonic.plus_ms(DIVERGED_AGAIN_MS);
+        own.next_report_at = ctx.now.monotonic.plus_ms(DIVERGED_REPEAT_MS);
         if own.own_schema_id.is_none() {
             let report = own.report;
             broadcast_report(ctx, report);
@@ -290,7 +290,7 @@ impl MemberRole {
         let own = self.divergence.as_ref().filter(|own| own.own_schema_id.is_none());
         let own = own.map(|own| (ctx.parameters.incarnation, own.report));
         let counts = move |received: &ReceivedDivergence| {
-            ctx.now.monotonic.ms_since(received.at) < DIVERGED_COUNTS_MS
+            ctx.now.monotonic.ms_since(received.at) < DIVERGED_TTL_MS
         };
         let others =
             ctx.peers.divergence_reports.iter().filter(move |(_, received)| counts(received));

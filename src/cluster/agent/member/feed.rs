@@ -41,7 +41,7 @@ pub(in crate::agent) fn append_to_feed(
 
 /// Returns the bytes that an item keeps in memory, because it holds the revision before.
 fn memory_of_change(before: &State, after: &State) -> usize {
-    let replaced = after.kept.newest().filter(|kept| kept.revision == before.revision);
+    let replaced = after.kept_revisions.newest().filter(|kept| kept.revision == before.revision);
     replaced.map_or(0, |kept| kept.memory)
 }
 

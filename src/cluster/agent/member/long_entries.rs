@@ -71,7 +71,7 @@ impl LongEntries {
 
     /// Removes and returns an entry, if it was read before.
     pub(super) fn take(&mut self, payload: &EntryPayload) -> Option<DecodedEntry> {
-        let index = self.decoded.iter().position(|(read, _)| read.is(payload))?;
+        let index = self.decoded.iter().position(|(read, _)| read.ptr_eq(payload))?;
         self.decoded.remove(index).map(|(_, entry)| entry)
     }
 
@@ -110,7 +110,7 @@ impl MemberRole {
         mut frame: RaftFrame,
     ) {
         let waits = self.long_entries.arriving.contains_key(&from);
-        if frame.large.is_empty() && (!waits || lane == Lane::Prompt) {
+        if frame.large.is_empty() && (!waits || lane == Lane::Urgent) {
             return self.step_raft(ctx, from, &frame.bytes, frame.large);
         }
         let frames = self.long_entries.arriving.entry(from).or_default();
@@ -189,8 +189,12 @@ fn waiting_bytes_max(ctx: &AgentContext) -> usize {
 
 /// Reads long log entries that have arrived from a member, and applies the last one to running.
 fn decode_in_background(ctx: &mut AgentContext, from: Incarnation, payloads: Vec<EntryPayload>) {
-    let previous =
-        ctx.state.kept.previous().filter(|_| ctx.state.previous_schema.is_none()).cloned();
+    let previous = ctx
+        .state
+        .kept_revisions
+        .previous()
+        .filter(|_| ctx.state.previous_schema.is_none())
+        .cloned();
     let mut evaluation =
         ctx.evaluation_on_applied(EvaluationKind::DecodeEntries(ReceivedEntries {
             payloads,

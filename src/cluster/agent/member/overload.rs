@@ -12,9 +12,7 @@
 use crate::agent::member::MemberRole;
 use crate::agent::peers::MemberCondition;
 use crate::agent::surroundings::AgentContext;
-use crate::limits::{
-    KEEPALIVE_MS, LEAD_AT_LEAST_MS, THROTTLED_COUNTS_MS, THROTTLED_ELECTION_TICKS,
-};
+use crate::limits::{KEEPALIVE_MS, LEAD_AT_LEAST_MS, THROTTLED_ELECTION_TICKS, THROTTLED_HOLD_MS};
 use crate::logging;
 use quorate_model::base::limits::{SLOW_DISK_MS, SLOW_THREAD_MS};
 use quorate_model::base::time::Timestamp;
@@ -100,7 +98,7 @@ impl Overload {
     fn is_throttled(&mut self, now: Timestamp, late_ms: u64) -> bool {
         self.late_wake_ups = self.late_wake_ups << 1 | u32::from(late_ms >= SLOW_THREAD_MS / 2);
         if self.late_wake_ups.count_ones() >= u32::BITS / 4 {
-            self.throttled_until = now.plus_ms(THROTTLED_COUNTS_MS);
+            self.throttled_until = now.plus_ms(THROTTLED_HOLD_MS);
         }
         now < self.throttled_until
     }

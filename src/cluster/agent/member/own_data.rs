@@ -16,7 +16,7 @@ use crate::agent::views::ChangeView;
 use crate::limits::OWN_DATA_RETRY_MS;
 use crate::logging;
 use crate::replication::confirmed::CommitParameters;
-use crate::replication::entry::Task;
+use crate::replication::entry::AgentTask;
 use crate::rules::Rule;
 use quorate_model::api::hook::ProposedChange;
 use quorate_model::base::ids::{Lineage, Revision, SessionKey};
@@ -437,8 +437,11 @@ impl MemberRole {
             parameters,
             confirms: false,
         };
-        let mut new_request =
-            NewRequest::for_task(ctx.now, Task::Provisional, RequestContent::from_change(change));
+        let mut new_request = NewRequest::for_task(
+            ctx.now,
+            AgentTask::Provisional,
+            RequestContent::from_change(change),
+        );
         new_request.identity.user = user.clone();
         new_request.comment = Some(match back_to {
             Some(revision) => format!("rollback to revision {revision}, made without a leader"),

@@ -104,9 +104,9 @@ impl Validation {
         if is_rewrite && !ctx.tracks_validators(&ctx.state)
             || self.required_validators == RequiredValidators::default()
         {
-            return Verdict::Yes;
+            return Verdict::Accepted;
         }
-        Verdict::YesWith(self.required_validators.clone())
+        Verdict::AcceptedWith(self.required_validators.clone())
     }
 }
 
@@ -474,7 +474,7 @@ impl MemberRole {
             return;
         }
         let revision: Revision = ctx.state.revision;
-        let bytes = ctx.state.kept.newest().map_or(0, |kept| kept.weight());
+        let bytes = ctx.state.kept_revisions.newest().map_or(0, |kept| kept.weight());
         for linked in affected.into_iter().filter_map(|number| participants.linked(number)) {
             let call = Hook::Commit { revision, change: change.clone(), bytes };
             ctx.effects.hooks.push(HookCall { participant: linked.id, call });

@@ -10,7 +10,7 @@ use crate::agent::member::MemberRole;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{PREVIEWS_MAX, RAFT_LARGE_BYTES};
 use crate::raft::EntryKind;
-use crate::replication::apply::{Applied, Knowledge, Position, apply};
+use crate::replication::apply::{Applied, ApplyContext, Position, apply};
 use crate::replication::entry::{Body, Entry};
 use crate::replication::state::State;
 use crate::rules::Rule;
@@ -86,10 +86,10 @@ impl MemberRole {
         let position = Position { index, term: logged.term };
         let entry = Entry::decode(&logged.data).ok()?;
         let result = self.validated_result(ctx, &entry.body);
-        let knowledge = Knowledge {
+        let knowledge = ApplyContext {
             schema: &ctx.schema,
             result: result.as_ref(),
-            settled: None,
+            majority_digest: None,
             rules: ctx.rules,
         };
 
@@ -99,7 +99,7 @@ impl MemberRole {
         }
 
         let (state, applied) = apply(before, position, &entry, knowledge);
-        let is_applied = matches!(applied, Applied::Done(_) | Applied::Void | Applied::Known);
+        let is_applied = matches!(applied, Applied::Done(_) | Applied::Void | Applied::Duplicate);
         let is_usable = is_applied
             && !changes_timer(ctx, before, &state)
             && !changes_access(ctx, &before.running, &state.running);
@@ -115,7 +115,7 @@ fn may_apply_late(body: &Body) -> bool {
         | Body::CandidateUpdate { .. }
         | Body::Lock { .. }
         | Body::Unlock { .. }
-        | Body::Partial { .. }
+        | Body::PartialLock { .. }
         | Body::SessionEnd { .. }
         | Body::SessionIds { .. }
         | Body::NodeUp { .. }
@@ -134,7 +134,7 @@ fn may_apply_late(body: &Body) -> bool {
         | Body::Layout { .. }
         | Body::Level { .. }
         | Body::Schema { .. }
-        | Body::Switch { .. } => false,
+        | Body::Toggle { .. } => false,
     }
 }
 

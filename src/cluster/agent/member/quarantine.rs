@@ -14,7 +14,7 @@ use crate::agent::context::Phase;
 use crate::agent::effects::{Rejoin, ToPeer};
 use crate::agent::member::MemberRole;
 use crate::agent::surroundings::AgentContext;
-use crate::limits::{QUARANTINED_AGAIN_MS, REJOIN_PAUSE_MS};
+use crate::limits::{QUARANTINED_REPEAT_MS, REJOIN_PAUSE_MS};
 use crate::logging;
 use crate::replication::message::PeerMessage;
 use quorate_model::base::advice::shell_operand;
@@ -48,7 +48,7 @@ impl MemberRole {
         if ctx.now.monotonic < self.next_quarantine_report {
             return;
         }
-        self.next_quarantine_report = ctx.now.monotonic.plus_ms(QUARANTINED_AGAIN_MS);
+        self.next_quarantine_report = ctx.now.monotonic.plus_ms(QUARANTINED_REPEAT_MS);
         let token = secret_digest(&ctx.parameters.rejoin_secret);
         for to in ctx.peers.connected().clone() {
             ctx.effects.sends.push(ToPeer { to, message: PeerMessage::Quarantined { token } });

@@ -83,7 +83,7 @@ impl MemberRole {
             Some(result) => result,
             None => running
                 .changed(&member, &diff, &ctx.schema, ctx.rules.local_owner())
-                .map_err(|reason| Verdict::No { participant: String::new(), reason })?,
+                .map_err(|reason| Verdict::Refused { participant: String::new(), reason })?,
         };
         let is_current =
             base == ctx.state.revision && !is_stacked && !self.local_data.is_provisional();
@@ -218,8 +218,8 @@ pub(super) fn send_verdict(
 /// Returns the answer of a member that cannot ask its participants, for this reason.
 fn default_verdict(policy: Policy, kind: PrepareKind, reason: &str) -> Verdict {
     if policy == Policy::FullySynchronous || kind == PrepareKind::Validate {
-        Verdict::No { participant: String::new(), reason: reason.to_owned() }
+        Verdict::Refused { participant: String::new(), reason: reason.to_owned() }
     } else {
-        Verdict::Yes
+        Verdict::Accepted
     }
 }

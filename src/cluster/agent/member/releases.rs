@@ -45,9 +45,9 @@ impl MemberRole {
         // The leader names a released participant that the turnout lacks, also a linked one.
         let is_linked = participants.linked.iter().any(|linked| linked.number() == validator);
         if is_fatal {
-            validation.required_validators.present.remove(&name);
+            validation.required_validators.consulted.remove(&name);
         } else if is_linked {
-            validation.required_validators.present.insert(name);
+            validation.required_validators.consulted.insert(name);
         }
         is_fatal
     }

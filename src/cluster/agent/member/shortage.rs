@@ -7,7 +7,7 @@
 use crate::agent::member::MemberRole;
 use crate::agent::peers::Peers;
 use crate::agent::surroundings::AgentContext;
-use crate::limits::SHORTAGE_MS;
+use crate::limits::DISK_SHORTAGE_MS;
 use crate::logging;
 use crate::raft::EntryPayload;
 use crate::replication::state::Member;
@@ -25,7 +25,10 @@ impl MemberRole {
                      there is space"
                 );
             }
-        } else if last_full.take_if(|at| ctx.now.monotonic.ms_since(*at) >= SHORTAGE_MS).is_some() {
+        } else if last_full
+            .take_if(|at| ctx.now.monotonic.ms_since(*at) >= DISK_SHORTAGE_MS)
+            .is_some()
+        {
             logging::info!("the disk has space again: this member catches up");
         }
     }
@@ -46,7 +49,7 @@ impl MemberRole {
             return;
         }
         let since = *self.low_space_since.get_or_insert(ctx.now.monotonic);
-        if ctx.now.monotonic.ms_since(since) < SHORTAGE_MS {
+        if ctx.now.monotonic.ms_since(since) < DISK_SHORTAGE_MS {
             return;
         }
         if leads {

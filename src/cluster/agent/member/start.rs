@@ -3,7 +3,7 @@
 use crate::agent::effects::ModelSwitchRecord;
 use crate::agent::member::MemberRole;
 use crate::agent::surroundings::AgentContext;
-use crate::replication::entry::{Body, Entry, NewData};
+use crate::replication::entry::{Body, ConvertedData, Entry};
 use quorate_model::base::ids::{Digest, LogIndex, Revision};
 use quorate_model::datastore::running::{LocalDifference, Running};
 use quorate_model::yang::tree::{Tree, encode_tree};
@@ -91,7 +91,7 @@ impl MemberRole {
     ///
     /// # Errors
     /// Returns the reason why this node cannot convert the data.
-    fn converted_data(&self, ctx: &AgentContext) -> Result<Option<Box<NewData>>, String> {
+    fn converted_data(&self, ctx: &AgentContext) -> Result<Option<Box<ConvertedData>>, String> {
         let (state, own) = (&ctx.state, &ctx.schema);
         match &self.conversion {
             // Before the first revision, running is empty. It is not checked, because the modules
@@ -106,7 +106,12 @@ impl MemberRole {
                     let mut keep = |chunk: &[u8]| tree.extend_from_slice(chunk);
                     encode_tree(&running.shared, &**own, &mut keep);
                     let local = LocalDifference::from_running(running, own);
-                    Box::new(NewData { at: ctx.now.wall, comment: comment.clone(), tree, local })
+                    Box::new(ConvertedData {
+                        at: ctx.now.wall,
+                        comment: comment.clone(),
+                        tree,
+                        local,
+                    })
                 }))
             }
             Some(_) | None => {
@@ -120,7 +125,7 @@ impl MemberRole {
 
 /// Checks whether stored data that could be read without earlier YANG modules are valid under
 /// the modules of this node.
-fn check_stored_data(ctx: &AgentContext) -> Result<Option<Box<NewData>>, String> {
+fn check_stored_data(ctx: &AgentContext) -> Result<Option<Box<ConvertedData>>, String> {
     let restored = ctx.state.confirmed.as_ref();
     let restored = restored.map(|pending| (pending.base_revision, &pending.base));
     let mismatches: Vec<String> = [Some((ctx.state.revision, &ctx.state.running)), restored]

@@ -91,7 +91,7 @@ impl Pairing {
 
     /// Extends the timeout of this card before and after the start with new models (P7).
     pub(super) fn track_model_switch(&mut self, core: &mut Core) {
-        let is_announced = self.reports.last_card().is_some_and(|card| card.switches);
+        let is_announced = self.reports.last_card().is_some_and(|card| card.is_switching_models);
         let is_near = is_announced || core.switchover.is_ordered();
         if is_near && self.arming == Arming::Armed && core.rules.hold(Rule::SwitchIsAwaited) {
             self.arming = Arming::Switching { extra_timeout_ms: SWITCH_SILENCE_MS };

@@ -4,7 +4,7 @@
 //!
 //! A card that is pulled looks like one that stalls. So the delay grows only after a sign of slowness.
 
-use crate::limits::{STALL_COUNTS_MS, VOTE_BACK_OFF_MS};
+use crate::limits::{STALL_TTL_MS, VOTE_BACK_OFF_MS};
 use quorate_model::base::time::Timestamp;
 
 /// The stalls of the partner for which this card has fenced it.
@@ -21,7 +21,7 @@ pub(super) struct VoteBackOff {
 impl VoteBackOff {
     /// Records a fence of a partner that was still connected, and returns the delay.
     pub(super) fn record_stall(&mut self, now: Timestamp) -> u64 {
-        let is_recent = self.ends_at.take().is_some_and(|end| now.ms_since(end) < STALL_COUNTS_MS);
+        let is_recent = self.ends_at.take().is_some_and(|end| now.ms_since(end) < STALL_TTL_MS);
         let was_slow = std::mem::take(&mut self.was_slow);
 
         let delay_ms = match self.delay_ms {

@@ -8,7 +8,7 @@ use crate::limits::{
 };
 use crate::logging;
 use crate::raft::{MembershipChange, RoleChange};
-use crate::replication::entry::{Author, Body, Entry, MemberChange, Task};
+use crate::replication::entry::{AgentTask, Author, Body, Entry, MemberChange};
 use crate::replication::pair::FenceHealth;
 use crate::rules::Rule;
 use quorate_model::base::ids::{Incarnation, LogIndex, Term};
@@ -149,7 +149,7 @@ impl Pairing {
             && is_stalled
             && core.node.is_leader()
         {
-            core.node.is_at_work(partner);
+            core.node.mark_busy(partner);
         }
     }
 
@@ -242,7 +242,7 @@ impl Pairing {
         partner: Incarnation,
         term: Term,
     ) -> Result<MembershipChange, String> {
-        let author = Author::Agent(Task::Membership);
+        let author = Author::Agent(AgentTask::Membership);
         let request = core.next_request_header(author, SmolStr::default(), core.now.wall);
         let body =
             Body::Membership { request, change: MemberChange::Fenced { incarnation: partner } };

@@ -35,7 +35,7 @@ struct FenceRun {
 impl Fence {
     pub(super) fn health(&self) -> FenceHealth {
         match (self.timeout_ms, &self.failure) {
-            (None, _) if !self.has_helper => FenceHealth::Unattended,
+            (None, _) if !self.has_helper => FenceHealth::HelperDown,
             (None, _) => FenceHealth::Missing,
             (Some(_), Some(_)) => FenceHealth::Failed,
             (Some(_), None) => FenceHealth::Ready,

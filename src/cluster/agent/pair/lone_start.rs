@@ -148,7 +148,7 @@ fn has_caught_up(core: &Core) -> bool {
 fn is_up_after_log(core: &Core) -> bool {
     let me = core.parameters.incarnation;
     let own = core.state.member(me);
-    let mut is_up = own.is_some_and(|it| it.up);
+    let mut is_up = own.is_some_and(|it| it.is_up);
     let mut last_boot = 0;
 
     let tail = core.applied.0.saturating_add(1)..=core.node.last_index().0;

@@ -6,7 +6,7 @@ use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
 use crate::limits::PAIR_REPORT_MS;
 use crate::logging;
-use crate::raft::is_frame_of_leader;
+use crate::raft::is_leader_frame;
 use crate::replication::message::PeerMessage;
 use crate::replication::pair::{CardState, PairReport, YieldReason};
 use crate::replication::shared::Serial;
@@ -103,16 +103,16 @@ impl Pairing {
         }
 
         // A quarantined partner runs, but never acknowledges an entry again.
-        if !matches!(message, PeerMessage::Quarantined { .. } | PeerMessage::Restored) {
+        if !matches!(message, PeerMessage::Quarantined { .. } | PeerMessage::StaleDisk) {
             self.on_partner_alive(core);
         }
 
         match message {
             PeerMessage::Consensus { frame, .. } => {
-                self.accepts_leader(core) || !is_frame_of_leader(frame)
+                self.accepts_leader(core) || !is_leader_frame(frame)
             }
             PeerMessage::SwitchModels(_) | PeerMessage::Stored(_) => self.accepts_leader(core),
-            PeerMessage::TriedOffer { .. } => !self.is_split(),
+            PeerMessage::ModelOffer { .. } => !self.is_split(),
             _ => true,
         }
     }
@@ -136,7 +136,7 @@ impl Pairing {
         }
 
         self.reports.has_reported = true;
-        if report.card.yields == Some(YieldReason::Disk) {
+        if report.card.yield_reason == Some(YieldReason::Disk) {
             self.back_off.record_slow_partner();
         }
 
@@ -185,10 +185,10 @@ impl Pairing {
             fence: self.fence.health(),
             lacks_application: self.is_application_missing,
             lacks_interface: peers.vip_problem(core) == Some(HelperProblem::NoInterface),
-            yields: self.yield_reason(core, peers),
+            yield_reason: self.yield_reason(core, peers),
             decides_alone: Self::leads_alone(core),
             lets_partner_stop: self.lets_partner_stop(core, peers),
-            switches: core.switchover.is_decided(),
+            is_switching_models: core.switchover.is_decided(),
             tests_fence: self.fence_test.is_some(),
             fenced_boot: self.reports.fenced_boot,
             has_survived_fence: self.reports.has_survived_fence,

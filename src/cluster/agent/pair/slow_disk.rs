@@ -1,7 +1,7 @@
 //! Decides whether the disk of a card is too slow for a vote (PROTOCOL P1). A card is silent while it
 //! waits for a slow flush, so its partner would reset it again and again.
 
-use crate::limits::{FLUSH_PROBE_MS, SLOW_FLUSH_COUNTS_MS, SLOW_FLUSH_PERCENT};
+use crate::limits::{FLUSH_PROBE_MS, SLOW_FLUSH_PERCENT, SLOW_FLUSH_TTL_MS};
 use quorate_model::base::time::Timestamp;
 
 /// The speed of the last flushes.
@@ -25,7 +25,7 @@ impl DiskSpeed {
         if is_slow && (!self.was_last_fast || self.is_slow()) {
             self.slow_at = Some(now);
         }
-        self.slow_at.take_if(|at| now.ms_since(*at) >= SLOW_FLUSH_COUNTS_MS);
+        self.slow_at.take_if(|at| now.ms_since(*at) >= SLOW_FLUSH_TTL_MS);
 
         self.was_last_fast = !is_slow;
         self.probe_at = now.plus_ms(FLUSH_PROBE_MS);

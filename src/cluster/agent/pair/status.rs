@@ -4,7 +4,7 @@ use crate::agent::context::Core;
 use crate::agent::pair::Pairing;
 use crate::agent::pair::other_member;
 use crate::agent::peers::Peers;
-use crate::limits::PAIR_AGAIN_MS;
+use crate::limits::PAIRED_RETRY_MS;
 use crate::replication::pair::{CardState, FenceHealth, YieldReason};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::policy::Policy;
@@ -89,7 +89,7 @@ impl Pairing {
             } else {
                 self.partner_card(core, peers)
             };
-            let blames_disk = card.is_some_and(|card| card.yields == Some(YieldReason::Disk));
+            let blames_disk = card.is_some_and(|card| card.yield_reason == Some(YieldReason::Disk));
             let name = core.state.name_of(*learner).into();
             if blames_disk && !peers.disks_full(core).contains(learner) {
                 return Err(FailoverObstacle::SlowDisk(name));
@@ -111,7 +111,7 @@ impl Pairing {
 
     /// The first report of a card may still be on its way after it has connected.
     fn obstacle_without_report(&self, core: &Core, partner: Incarnation) -> FailoverObstacle {
-        if core.now.monotonic.ms_since(self.reports.connected_at) < PAIR_AGAIN_MS {
+        if core.now.monotonic.ms_since(self.reports.connected_at) < PAIRED_RETRY_MS {
             FailoverObstacle::NotArmed(core.state.name_of(partner).into())
         } else {
             FailoverObstacle::PartnerIsNoPair
@@ -121,9 +121,9 @@ impl Pairing {
 
 fn check_card(card: CardState, name: &str) -> Result<(), FailoverObstacle> {
     let obstacle: fn(SmolStr) -> FailoverObstacle = match card.fence {
-        _ if card.yields == Some(YieldReason::Stop) => FailoverObstacle::Stopping,
+        _ if card.yield_reason == Some(YieldReason::Stop) => FailoverObstacle::Stopping,
         _ if card.is_armed && !card.is_healthy => FailoverObstacle::Unhealthy,
-        FenceHealth::Unattended => FailoverObstacle::Unattended,
+        FenceHealth::HelperDown => FailoverObstacle::Unattended,
         FenceHealth::Missing => FailoverObstacle::NoFence,
         FenceHealth::Failed => FailoverObstacle::FenceFailed,
         FenceHealth::Ready if !card.is_armed => FailoverObstacle::NotArmed,

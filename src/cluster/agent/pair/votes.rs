@@ -3,7 +3,7 @@
 use crate::agent::context::Core;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
-use crate::limits::SHORTAGE_MS;
+use crate::limits::DISK_SHORTAGE_MS;
 use crate::replication::pair::YieldReason;
 use quorate_model::base::ids::Incarnation;
 
@@ -13,7 +13,8 @@ impl Pairing {
         self.partner_in_pair(core)?;
 
         // A disk that is nearly full must not move the vote with each change.
-        let is_full = self.full_at.is_some_and(|at| core.now.monotonic.ms_since(at) < SHORTAGE_MS);
+        let is_full =
+            self.full_at.is_some_and(|at| core.now.monotonic.ms_since(at) < DISK_SHORTAGE_MS);
         if self.is_stopping {
             Some(YieldReason::Stop)
         } else if is_full || self.disk_speed.is_slow() {
@@ -25,7 +26,7 @@ impl Pairing {
 
     /// Returns whether the partner of this leader should have no vote.
     pub(in crate::agent) fn partner_yields(&self, core: &Core, peers: &Peers) -> bool {
-        let reason = self.partner_card(core, peers).and_then(|card| card.yields);
+        let reason = self.partner_card(core, peers).and_then(|card| card.yield_reason);
 
         // If both stop, the leader keeps its vote, and can start without its partner.
         reason == Some(YieldReason::Stop) || reason > self.yield_reason(core, peers)
@@ -46,7 +47,7 @@ impl Pairing {
     /// holds even for a partner that is slow, or whose health check fails.
     pub(in crate::agent) fn successor(&self, core: &Core, peers: &Peers) -> Option<Incarnation> {
         let partner = self.partner_in_pair(core).filter(|partner| peers.reaches(core, *partner))?;
-        let reason = self.partner_card(core, peers).and_then(|card| card.yields);
+        let reason = self.partner_card(core, peers).and_then(|card| card.yield_reason);
         let can_lead = !peers.has_diverged(partner) && !core.state.role_of(partner).stays_learner;
         (self.yield_reason(core, peers) > reason && can_lead && !self.is_split()).then_some(partner)
     }
@@ -78,7 +79,7 @@ impl Pairing {
     pub(super) fn lets_partner_stop(&self, core: &Core, peers: &Peers) -> bool {
         let stops = self
             .partner_card(core, peers)
-            .is_some_and(|card| card.yields == Some(YieldReason::Stop));
+            .is_some_and(|card| card.yield_reason == Some(YieldReason::Stop));
         stops && Self::leads_alone(core) && !core.node.has_pending_membership()
     }
 

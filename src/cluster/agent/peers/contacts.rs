@@ -135,7 +135,7 @@ impl Peers {
         core.state
             .members
             .iter()
-            .filter(|member| member.incarnation != own && member.up)
+            .filter(|member| member.incarnation != own && member.is_up)
             .filter(|member| self.last_seen_at(member.incarnation).is_some_and(lost))
             .map(|member| (member.incarnation, member.boot.counter))
             .collect()

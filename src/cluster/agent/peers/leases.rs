@@ -48,7 +48,7 @@ impl Peers {
             sent: core.now.monotonic,
             applied: core.applied,
             confirmed: core.confirmed_age(core.now),
-            overloaded: own.is_overloaded || own.has_long_write,
+            is_overloaded: own.is_overloaded || own.has_long_write,
             free_space: FreeSpace {
                 is_short: core.node.lacks_space() || cannot_read,
                 ..core.free_space
@@ -95,7 +95,7 @@ impl Peers {
         let follower = self.followers.entry(from).or_default();
         follower.applied = follower.applied.max(keepalive.applied);
         follower.confirmed_age = keepalive.confirmed;
-        follower.is_overloaded = keepalive.overloaded;
+        follower.is_overloaded = keepalive.is_overloaded;
         if let Some((in_term, at)) = keepalive.last_seen
             && in_term == term
         {

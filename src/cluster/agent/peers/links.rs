@@ -8,8 +8,8 @@ use crate::agent::peers::settings::{ABSENT_CAPACITY, CAPACITY, STATE_CAPACITY};
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::agent::statements::{ADDRESSES, decode_member_info, encode_member_info};
 use crate::limits::{
-    BROKEN_LINK_MS, IDLE_LINKS_DELAY_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS,
-    LOG_REPORT_AFTER_MS, UNSTEADY_LINK_MS,
+    BROKEN_LINK_MS, IDLE_LINKS_DELAY_MS, LINKS_REPORT_MS, LINKS_REPORT_TTL_MS, LOG_REPORT_AFTER_MS,
+    UNSTEADY_LINK_MS,
 };
 use crate::logging;
 use crate::replication::message::{CommonSettings, PeerMessage};
@@ -123,7 +123,7 @@ impl KnownLinks {
 
     /// Finds the broken links between these members. Returns whether they have changed.
     fn update(&mut self, now: Timestamp, members: &BTreeSet<Incarnation>) -> bool {
-        let is_recent = |at| now.ms_since(at) < LINKS_REPORT_COUNTS_MS;
+        let is_recent = |at| now.ms_since(at) < LINKS_REPORT_TTL_MS;
         self.reports.retain(|from, report| is_recent(report.at) && members.contains(from));
         let runs = |member: &&Incarnation| {
             self.reports.values().any(|report| report.reached.contains(*member))
@@ -177,7 +177,7 @@ impl Peers {
             if !self.links.idle_peers.contains(&to) {
                 core.effects
                     .sends
-                    .push(ToPeer { to, message: PeerMessage::Reaches(reached.clone()) });
+                    .push(ToPeer { to, message: PeerMessage::Reachable(reached.clone()) });
             }
             // For a takeover, the members must know who has the longest log.
             if core.leaderless_ms() >= LOG_REPORT_AFTER_MS {
@@ -213,7 +213,9 @@ impl Peers {
         let preference = core.parameters.preference;
         let wants_to_lead = preference > 0 && !condition.is_overloaded;
         if let Some(to) = core.node.leader().filter(|it| wants_to_lead && *it != own) {
-            core.effects.sends.push(ToPeer { to, message: PeerMessage::Prefers(preference) });
+            core.effects
+                .sends
+                .push(ToPeer { to, message: PeerMessage::LeaderPreference(preference) });
         }
         if core.rules.hold(Rule::BestConnectedLeads) {
             hand_over_to_better_voter(core, self);
@@ -307,7 +309,7 @@ fn better_connected_voter(core: &Core, peers: &Peers) -> Option<Incarnation> {
             core.rules.hold(Rule::PreferredLeads).then_some(preference),
         ))
     };
-    let lately = Timestamp(core.now.monotonic.0.saturating_sub(LINKS_REPORT_COUNTS_MS));
+    let lately = Timestamp(core.now.monotonic.0.saturating_sub(LINKS_REPORT_TTL_MS));
     let is_fit = |voter: &Incarnation| {
         peers.is_fit_to_lead(*voter, lately)
             && peers.can_store(core, *voter)

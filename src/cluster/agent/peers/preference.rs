@@ -1,6 +1,6 @@
 //! The setting `leader-preference` of the other members, as a leader knows it (PROTOCOL L15).
 
-use crate::limits::{LINKS_REPORT_COUNTS_MS, PREFERENCE_FIT_MS};
+use crate::limits::{LINKS_REPORT_TTL_MS, PREFERENCE_FIT_MS};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
@@ -36,7 +36,7 @@ impl Preferences {
     }
 
     fn recent(&self, now: Timestamp, member: Incarnation) -> Option<ReportedPreference> {
-        self.0.get(&member).copied().filter(|it| now.ms_since(it.last) < LINKS_REPORT_COUNTS_MS)
+        self.0.get(&member).copied().filter(|it| now.ms_since(it.last) < LINKS_REPORT_TTL_MS)
     }
 }
 

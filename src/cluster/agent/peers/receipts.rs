@@ -7,7 +7,7 @@
 use crate::agent::context::{Core, Phase};
 use crate::agent::effects::{Lease, ToPeer};
 use crate::agent::peers::{MemberCondition, Peers};
-use crate::limits::{COMMIT_DEFERRED_MS, READER_STAYS_MS};
+use crate::limits::{COMMIT_DEFERRED_MS, RECEIPT_PAUSE_MS};
 use crate::raft::LogPosition;
 use crate::replication::apply::Position;
 use crate::replication::message::{Lane, PeerMessage};
@@ -44,7 +44,7 @@ impl Receipts {
 impl Peers {
     /// Notes a read through RESTCONF, gNMI or the socket for applications. These open no session.
     pub(in crate::agent) fn record_sessionless_read(&mut self, core: &Core) {
-        self.receipts.read_until = core.now.monotonic.plus_ms(READER_STAYS_MS);
+        self.receipts.read_until = core.now.monotonic.plus_ms(RECEIPT_PAUSE_MS);
     }
 
     /// Sends a receipt for the new entries that have a preview, if this member may. The lease must be
@@ -60,7 +60,7 @@ impl Peers {
         let last = LogPosition { index, term };
         self.receipts.last_sent = Some(last);
         self.reported_applied = index;
-        core.effects.sends.push(ToPeer { to, message: PeerMessage::Received(last) });
+        core.effects.sends.push(ToPeer { to, message: PeerMessage::Receipt(last) });
     }
 
     /// Returns whether this member gives receipts now.

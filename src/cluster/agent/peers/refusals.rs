@@ -54,7 +54,7 @@ impl Peers {
     /// it contradicts that of the other member, that one must give way.
     pub(in crate::agent) fn on_stale_disk_claim(core: &mut Core, why: &str) {
         let own = core.state.member(core.parameters.incarnation);
-        let is_accepted = own.is_some_and(|own| own.up && own.boot == core.parameters.boot);
+        let is_accepted = own.is_some_and(|own| own.is_up && own.boot == core.parameters.boot);
         if is_accepted && core.node.conf_state().voters.len() > 1 {
             return logging::warn!("a member contradicts the majority: according to it, {why}");
         }

@@ -14,7 +14,7 @@ impl Peers {
     pub(in crate::agent) fn track_receipt_use(&mut self, from: Incarnation, message: &PeerMessage) {
         let Some(follower) = self.followers.get_mut(&from) else { return };
         follower.gives_receipts = match message {
-            PeerMessage::Received(_) => true,
+            PeerMessage::Receipt(_) => true,
             PeerMessage::Applied { .. } => false,
             _ if message.is_request() => false,
             _ => return,

@@ -16,7 +16,7 @@ impl Peers {
         core: &Core,
         may_lead: impl Fn(Incarnation) -> bool,
     ) -> Option<Incarnation> {
-        let best_log = core.node.best_voter_of(&may_lead)?;
+        let best_log = core.node.best_voter_where(&may_lead)?;
 
         let own = core.parameters.incarnation;
         let mut rivals = core.node.conf_state().voters;
@@ -27,7 +27,7 @@ impl Peers {
             let mut able = rivals.iter().filter(|rival| is_fit(**rival) || !is_fit(voter));
             able.any(|rival| *rival != voter && self.compare(core, *rival, voter).is_preferable())
         };
-        core.node.best_voter_of(|it| may_lead(it) && !has_better_rival(it)).or(Some(best_log))
+        core.node.best_voter_where(|it| may_lead(it) && !has_better_rival(it)).or(Some(best_log))
     }
 
     /// Returns whether a member has just said that it is fit to lead, and has not diverged.

@@ -4,7 +4,7 @@ use crate::agent::context::Core;
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::Peers;
 use crate::limits::LINKS_REPORT_MS;
-use crate::replication::activity::{ActivityReport, Hooks};
+use crate::replication::activity::{ActivityReport, HookState};
 use crate::replication::message::PeerMessage;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::limits::PARTICIPANT_DEADLINE_MS;
@@ -56,7 +56,7 @@ impl RemoteHooks {
         }
 
         for (name, hooks) in &report.hooks {
-            if *hooks == Hooks::MayRun {
+            if *hooks == HookState::MayRun {
                 received.maybe_running.insert(name.clone());
             } else {
                 self.ended.extend(received.maybe_running.take(name));
@@ -74,7 +74,7 @@ impl Peers {
     pub(in crate::agent) fn end_hooks_of(&mut self, partner: Incarnation) {
         self.remote_hooks.fenced = self.boots.get(&partner).map(|boot| (partner, *boot));
         if let Some(received) = self.remote_hooks.others.get_mut(&partner) {
-            received.report.hooks.values_mut().for_each(|hooks| *hooks = Hooks::Rest);
+            received.report.hooks.values_mut().for_each(|hooks| *hooks = HookState::Idle);
             self.remote_hooks.ended.append(&mut received.maybe_running);
         }
     }
@@ -86,7 +86,7 @@ impl Peers {
         for (member, received) in others {
             let has_left = !self.connected.contains(member) && !received.report.is_active;
             if has_left && now.ms_since(received.at) >= PARTICIPANT_DEADLINE_MS {
-                received.report.hooks.values_mut().for_each(|hooks| *hooks = Hooks::Rest);
+                received.report.hooks.values_mut().for_each(|hooks| *hooks = HookState::Idle);
                 ended.append(&mut received.maybe_running);
             }
         }
@@ -104,7 +104,7 @@ impl Peers {
         let has_open_hook = |(member, received): (&Incarnation, &ReceivedReport)| {
             let has_just_left = !received.report.is_active
                 && core.now.monotonic.ms_since(received.at) < deadline_ms;
-            received.report.hooks.get(name) == Some(&Hooks::MayRun)
+            received.report.hooks.get(name) == Some(&HookState::MayRun)
                 && (self.connected.contains(member) || has_just_left)
         };
         let has_not_reported = |member: &Incarnation| {
@@ -125,7 +125,7 @@ impl Peers {
     pub(in crate::agent) fn report_hooks(
         &mut self,
         core: &mut Core,
-        hooks: BTreeMap<String, Hooks>,
+        hooks: BTreeMap<String, HookState>,
     ) {
         let (now, term) = (core.now.monotonic, core.node.term());
         let is_active = self.tenures.current.is_some();

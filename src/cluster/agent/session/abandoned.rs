@@ -6,7 +6,7 @@ use crate::agent::origin::NewRequest;
 use crate::agent::session::SessionRole;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::CLOSING_PAUSE_MS;
-use crate::replication::entry::Task;
+use crate::replication::entry::AgentTask;
 use quorate_model::base::ids::{SessionId, SessionKey, TxId};
 use quorate_model::base::time::Timestamp;
 
@@ -42,6 +42,6 @@ impl SessionRole {
         let no_session =
             SessionKey { incarnation: txid.incarnation, boot: txid.boot, id: SessionId(0) };
         let content = RequestContent::SessionEnd(no_session);
-        self.submit(ctx, NewRequest::for_task(ctx.now, Task::SessionEnd, content));
+        self.submit(ctx, NewRequest::for_task(ctx.now, AgentTask::SessionEnd, content));
     }
 }

@@ -13,7 +13,7 @@ use crate::agent::status::blocker;
 use crate::agent::surroundings::AgentContext;
 use crate::logging;
 use crate::replication::editors::{Editor, Editors};
-use crate::replication::footing::{PendingCommitId, RollbackState, Undoing};
+use crate::replication::footing::{PendingCommitId, RollbackState, UndoneCommit};
 use crate::replication::lost_edits::{LossCause, LostEdits};
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::base::steps::{Steps, Stopped};
@@ -39,7 +39,7 @@ pub(in crate::agent) struct NodeCandidate {
     /// The confirmed commit that was pending after the last revision.
     confirmed_commit: Option<PendingCommitId>,
     /// A rollback during the evaluation of an edit, whose result may still contain the undone commit.
-    rollback: Option<Undoing>,
+    rollback: Option<UndoneCommit>,
     lock: Option<(SessionKey, Blocker)>,
     /// The session that has made the last edit.
     editor: Option<SessionKey>,
@@ -209,7 +209,8 @@ impl SessionRole {
             ConfirmedCommitEnd::Unknown => {}
         }
 
-        let rollback = Undoing { commit, revision: ctx.state.revision, running: ctx.own_view() };
+        let rollback =
+            UndoneCommit { commit, revision: ctx.state.revision, running: ctx.own_view() };
         own.rollback_state.undo(&ctx.schema, &mut own.candidate, &rollback);
         if own.is_busy {
             own.rollback.get_or_insert(rollback);
@@ -318,7 +319,7 @@ impl SessionRole {
                 let is_reader = rights.is_some_and(|rights| rights.are_read_only());
                 if let Some(own) = self.candidate.as_mut().filter(|_| is_kept && !is_reader) {
                     own.store_edit(ctx, session, *edited);
-                    ctx.candidate_losses.own_edits.edited();
+                    ctx.candidate_losses.own_edits.record_edit();
                     // Running may have changed during a long evaluation.
                     self.sync_candidate(ctx, false);
                     ctx.view_is_stale = true;
@@ -378,7 +379,7 @@ impl SessionRole {
         // The new owner must not inherit edits that have changed nothing.
         own.reset(ctx);
         own.lock = Some((from.session, holder));
-        ctx.candidate_losses.own_edits.notice();
+        ctx.candidate_losses.own_edits.mark_noticed();
         ctx.view_is_stale = true;
         ctx.answer(from.reply, Answer::Ok);
         Ok(())

@@ -12,7 +12,7 @@ use crate::agent::session::requests::not_ready_error;
 use crate::agent::session::{LeaveReason, SessionRole};
 use crate::agent::surroundings::AgentContext;
 use crate::level::KNOWN_VALIDATORS;
-use crate::replication::entry::{Author, LayoutChange, Switch, Task};
+use crate::replication::entry::{AgentTask, Author, LayoutChange, Toggle};
 use crate::replication::message::{Applicant, Control, Invitee};
 use crate::replication::state::{ClusterIdentity, Token};
 use crate::replication::validators::ValidatorChange;
@@ -119,7 +119,7 @@ impl SessionRole {
                 }
                 Control::Validators(ValidatorChange::Release { name, may_release_required })
             }
-            ClusterRequest::SetReadOnly { is_on } => Control::Switch(Switch::ReadOnly(is_on)),
+            ClusterRequest::SetReadOnly { is_on } => Control::Toggle(Toggle::ReadOnly(is_on)),
             ClusterRequest::SetHostKeys { .. } if ctx.state.cluster_identity.is_none() => {
                 return Err(fault::not_founded());
             }
@@ -200,7 +200,7 @@ impl SessionRole {
         }
 
         let content = RequestContent::Control(Box::new(Control::Logins(change)));
-        let new_request = NewRequest::for_task(ctx.now, Task::SessionEnd, content);
+        let new_request = NewRequest::for_task(ctx.now, AgentTask::SessionEnd, content);
         self.submit(ctx, NewRequest { reply: Some(reply), ..new_request });
     }
 
@@ -251,7 +251,7 @@ impl SessionRole {
         let body = Control::Join(applicant);
         let mut new_request = NewRequest::for_task(
             ctx.now,
-            Task::Membership,
+            AgentTask::Membership,
             RequestContent::Control(Box::new(body)),
         );
         new_request.reply = Some(reply);
@@ -278,7 +278,7 @@ impl SessionRole {
                 Control::Invite(self.new_token(ctx.now, secret, JOIN_TOKEN_DEFAULT_S), invitee);
             let new_request = NewRequest::for_task(
                 ctx.now,
-                Task::Membership,
+                AgentTask::Membership,
                 RequestContent::Control(Box::new(body)),
             );
             return self.submit(ctx, NewRequest { reply: Some(reply), ..new_request });
@@ -288,7 +288,7 @@ impl SessionRole {
 
     /// Returns the answer to a committed request of this node.
     pub(super) fn success_answer(&mut self, ctx: &AgentContext, request: &LeaderRequest) -> Answer {
-        if request.header.author == Author::Agent(Task::InitialConfiguration)
+        if request.header.author == Author::Agent(AgentTask::InitialConfiguration)
             && !ctx.state.outcomes.contains_key(&request.txid())
         {
             return Answer::Output(Vec::new());
@@ -297,7 +297,7 @@ impl SessionRole {
             return Answer::Ok;
         };
         match &**body {
-            Control::Partial(_) => {
+            Control::PartialLock(_) => {
                 let mut own = request
                     .session()
                     .into_iter()
@@ -346,7 +346,7 @@ impl SessionRole {
             | Control::SwitchModels(_)
             | Control::Remove(_)
             | Control::Layout(_)
-            | Control::Switch(_)
+            | Control::Toggle(_)
             | Control::Role { .. }
             | Control::Transfer(_) => Answer::Ok,
         }
@@ -417,7 +417,7 @@ fn transaction_outcome(
         ])
     };
     let other = |outcome: &str| Answer::Output(vec![("outcome", outcome.to_owned())]);
-    let found = |predicate: &dyn Fn(&crate::replication::state::Committed) -> bool| {
+    let found = |predicate: &dyn Fn(&crate::replication::state::HistoryRecord) -> bool| {
         ctx.state.history.iter().rev().find(|line| predicate(line)).map(|line| line.revision)
     };
     match transaction {
@@ -440,13 +440,13 @@ fn transaction_outcome(
             Ok(other(if closed { "never-or-forgotten" } else { "open" }))
         }
         TransactionName::Message { session, message_id } => {
-            let is_match = |line: &crate::replication::state::Committed| {
+            let is_match = |line: &crate::replication::state::HistoryRecord| {
                 line.session == Some(*session) && line.message_id.as_deref() == Some(message_id)
             };
             Ok(found(&is_match).map_or_else(|| other("open-or-never"), committed))
         }
         TransactionName::Client(name) => {
-            Ok(match ctx.state.names.find(user, name).map(|change| change.revision) {
+            Ok(match ctx.state.idempotency_keys.find(user, name).map(|change| change.revision) {
                 Some(Some(revision)) => committed(revision),
                 // It was rolled back.
                 Some(None) => other("never-or-forgotten"),

@@ -120,7 +120,7 @@ impl SessionRole {
                 .push(SessionClose { session: session.id, cause: EndCause::Killed(None) });
         }
 
-        let message = PeerMessage::SessionIs { session, open: is_open };
+        let message = PeerMessage::SessionReply { session, open: is_open };
         ctx.effects.sends.push(ToPeer { to: from, message });
     }
 

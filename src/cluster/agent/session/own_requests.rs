@@ -9,7 +9,7 @@ use crate::agent::session::SessionRole;
 use crate::agent::surroundings::AgentContext;
 use crate::agent::{asked, fault};
 use crate::logging;
-use crate::replication::entry::{Switch, Task};
+use crate::replication::entry::{AgentTask, Toggle};
 use crate::replication::message::Control;
 use crate::replication::state::Token;
 use quorate_model::base::ids::{Digest, Incarnation, Revision};
@@ -23,7 +23,7 @@ impl SessionRole {
     /// Makes a request about the membership, for which no client waits.
     pub(in crate::agent) fn submit_control(&mut self, ctx: &mut AgentContext, body: Control) {
         let content = RequestContent::Control(Box::new(body));
-        self.submit(ctx, NewRequest::for_task(ctx.now, Task::Membership, content));
+        self.submit(ctx, NewRequest::for_task(ctx.now, AgentTask::Membership, content));
     }
 
     /// Requests the commit of the initial configuration, if running is empty.
@@ -36,7 +36,7 @@ impl SessionRole {
 
         let mut new_request = NewRequest::for_task(
             ctx.now,
-            Task::InitialConfiguration,
+            AgentTask::InitialConfiguration,
             RequestContent::from_change(asked::RequestedChange::Initial(edit.into())),
         );
         new_request.comment = Some("initial configuration".to_owned());
@@ -63,7 +63,7 @@ impl SessionRole {
         } else {
             let content = RequestContent::from_change(asked::RequestedChange::Initial(edit.into()));
             let mut new_request =
-                NewRequest::for_task(ctx.now, Task::InitialConfiguration, content);
+                NewRequest::for_task(ctx.now, AgentTask::InitialConfiguration, content);
             (new_request.reply, new_request.identity.user) = (Some(reply), user);
             new_request.comment = Some("first configuration".to_owned());
             return self.submit(ctx, new_request);
@@ -76,20 +76,20 @@ impl SessionRole {
         let keys = &ctx.parameters.host_keys;
         if ctx.state.cluster_identity.is_none() && !keys.private.is_empty() {
             let content = RequestContent::Control(Box::new(Control::HostKeys(Arc::clone(keys))));
-            self.submit(ctx, NewRequest::for_task(ctx.now, Task::Membership, content));
+            self.submit(ctx, NewRequest::for_task(ctx.now, AgentTask::Membership, content));
         }
     }
 
     /// Brings the setting `leads` of this member into the log.
     pub(in crate::agent) fn submit_leads_setting(&mut self, ctx: &mut AgentContext) {
         let leads = ctx.parameters.may_lead;
-        let is_report = |content: &RequestContent| matches!(content, RequestContent::Control(body) if matches!(**body, Control::Switch(Switch::Leads(_))));
+        let is_report = |content: &RequestContent| matches!(content, RequestContent::Control(body) if matches!(**body, Control::Toggle(Toggle::Leads(_))));
         if ctx.state.role_of(ctx.parameters.incarnation).is_witness == leads
             && ctx.phase == Phase::Ready
             && !self.has_pending(is_report)
         {
-            let content = RequestContent::Control(Box::new(Control::Switch(Switch::Leads(leads))));
-            self.submit(ctx, NewRequest::for_task(ctx.now, Task::Membership, content));
+            let content = RequestContent::Control(Box::new(Control::Toggle(Toggle::Leads(leads))));
+            self.submit(ctx, NewRequest::for_task(ctx.now, AgentTask::Membership, content));
         }
     }
 

@@ -12,9 +12,9 @@ use crate::agent::session::private::transaction_answer;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::RESEND_MS;
 use crate::logging;
-use crate::replication::candidate::SharedRequest;
+use crate::replication::candidate::CandidateRequest;
 use crate::replication::entry::Author;
-use crate::replication::message::{Age, Control};
+use crate::replication::message::{Control, RequestAge};
 use crate::replication::state::LockTarget;
 use crate::rules::Rule;
 use quorate_model::base::ids::{LogIndex, SessionKey, Term, TxId};
@@ -100,7 +100,7 @@ impl SessionRole {
         head.message_id = open.and_then(|open| open.message_id.clone());
         head.transaction = open.and_then(|open| open.transaction.clone());
 
-        let is_new = Age { ms: 0, on_way_ms: 0, at: ctx.now.monotonic };
+        let is_new = RequestAge { ms: 0, in_transit_ms: 0, at: ctx.now.monotonic };
         let age = open.and_then(|open| open.age).unwrap_or(is_new);
         let view =
             open.and_then(|open| open.scope.member.clone()).filter(|_| content.change().is_some());
@@ -236,7 +236,7 @@ impl SessionRole {
         if pending.request.header.author.is_provisional() {
             ctx.role_events.push(RoleEvent::ProvisionalDecided(Ok(())));
         }
-        if let (RequestContent::SharedCandidate(SharedRequest::Unlock), Some(session)) =
+        if let (RequestContent::SharedCandidate(CandidateRequest::Unlock), Some(session)) =
             (&pending.request.content, pending.request.session())
         {
             ctx.candidate_losses.ended_locks.remove(&session);

@@ -9,7 +9,7 @@ use crate::agent::session::pending::PendingRequest;
 use crate::agent::session::requests::{commit_parameters, may_confirm};
 use crate::agent::status::pending_commit;
 use crate::agent::surroundings::AgentContext;
-use crate::replication::confirmed::{CommitParameters, NotYours};
+use crate::replication::confirmed::{CommitParameters, ConfirmError};
 use crate::replication::entry::Body;
 use crate::replication::history_marks;
 use quorate_model::base::ids::{Revision, SessionKey};
@@ -68,7 +68,7 @@ impl SessionRole {
         if is_own && persist_id.is_none() && kind != TransactionKind::Check {
             let pending = pending_commit(&ctx.state);
             let error = fault::blocked_by_pending_commit(
-                &NotYours::Pending,
+                &ConfirmError::Pending,
                 pending.as_ref(),
                 Some(from.session),
             );
@@ -125,7 +125,7 @@ impl SessionRole {
         reply: ReplyTo,
         name: RevisionName,
     ) {
-        let kept = &ctx.state.kept;
+        let kept = &ctx.state.kept_revisions;
         let revision = match name {
             RevisionName::Number(number) => Some(Revision(number)),
             RevisionName::Undoing(number) => self.undone.undone_by(number),

@@ -102,7 +102,7 @@ impl SessionRole {
                 Ok(())
             }
             Request::Partial(step) => {
-                let content = RequestContent::Control(Box::new(Control::Partial(step)));
+                let content = RequestContent::Control(Box::new(Control::PartialLock(step)));
                 self.submit(ctx, self.session_request(ctx, from, content));
                 Ok(())
             }

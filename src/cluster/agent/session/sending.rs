@@ -19,7 +19,7 @@ use crate::agent::views::ChangeView;
 use crate::level::KNOWN_VALIDATORS;
 use crate::limits::{ACK_REPORT_MS, NO_LEADER_WAIT_MS, RESEND_LONG_MS, RESEND_MAX_MS};
 use crate::logging;
-use crate::replication::message::{Age, PeerMessage};
+use crate::replication::message::{PeerMessage, RequestAge};
 use quorate_model::base::ids::{Term, TxId};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::Timestamp;
@@ -129,9 +129,9 @@ impl SessionRole {
                     }
                     view if !conditions.is_empty() => {
                         let on_data = (conditions.etags.clone(), conditions.contents.clone());
-                        PeerMessage::RequestIf(on_data, view, request)
+                        PeerMessage::ConditionalRequest(on_data, view, request)
                     }
-                    Some(member) => PeerMessage::RequestFor(member, request),
+                    Some(member) => PeerMessage::RequestForView(member, request),
                     None => PeerMessage::Request(request),
                 };
                 ctx.effects.sends.push(ToPeer { to: forwarding.to, message });
@@ -266,7 +266,7 @@ fn encode_in_background(ctx: &mut AgentContext, forwarding: Forwarding, request:
 /// Returns the age of a request in the form for the leader of this term. `at` is the latest
 /// time of the leader's clock that this member has received. The leader adds the time since
 /// then.
-fn age_for_leader(ctx: &AgentContext, request: &LeaderRequest) -> Age {
+fn age_for_leader(ctx: &AgentContext, request: &LeaderRequest) -> RequestAge {
     let at = ctx.peers.leader_clock_in(ctx.node.term()).unwrap_or_default();
-    Age { at, ..request.age_at(ctx.now.monotonic) }
+    RequestAge { at, ..request.age_at(ctx.now.monotonic) }
 }

@@ -8,9 +8,9 @@ use crate::agent::origin::NewRequest;
 use crate::agent::session::SessionRole;
 use crate::agent::surroundings::AgentContext;
 use crate::limits::EARLY_SESSIONS_MAX;
-use crate::replication::entry::{NamedRequest, Task};
+use crate::replication::entry::{AgentTask, KeyedRequest};
 use crate::replication::limits::SESSION_ID_BLOCK;
-use crate::replication::message::{Age, Control};
+use crate::replication::message::{Control, RequestAge};
 use crate::replication::state::{FIRST_EARLY_ID, Member, early_session_ids};
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{SessionId, SessionKey};
@@ -42,13 +42,13 @@ pub(in crate::agent) struct OpenSession {
     /// The message-id of the last request. A client can find the outcome by it, or by
     /// `transaction`.
     pub(in crate::agent) message_id: Option<SmolStr>,
-    pub(in crate::agent) transaction: Option<NamedRequest>,
+    pub(in crate::agent) transaction: Option<KeyedRequest>,
     /// The view that the last request is for.
     pub(super) scope: ViewScope,
     /// The transaction ids on which that request depends.
     pub(super) conditions: ChangeConditions,
     /// The age of the last request, if it has a name.
-    pub(in crate::agent) age: Option<Age>,
+    pub(in crate::agent) age: Option<RequestAge>,
 }
 
 impl OpenSession {
@@ -67,9 +67,9 @@ impl OpenSession {
 
 /// Returns the age of a named request: the age that its client states, counted from the time when
 /// the request began to arrive. The client counts whole seconds, so one second is added.
-fn idempotency_key_age(key: &ClientName) -> Age {
+fn idempotency_key_age(key: &ClientName) -> RequestAge {
     let ms = key.age_s.map_or(0, |age_s| (u64::from(age_s) + 1) * 1000);
-    Age { ms, on_way_ms: 0, at: key.came }
+    RequestAge { ms, in_transit_ms: 0, at: key.came }
 }
 
 /// Returns the record of this member, once the log has its boot. Until then, the record has the ended
@@ -103,7 +103,8 @@ impl SessionRole {
         // For sessions that another member has ended, this member must confirm that it sends no
         // more of their requests.
         let unconfirmed = record_of_this_boot(ctx).into_iter().flat_map(|member| {
-            let unconfirmed = member.ended.iter().filter(|(_, closed_by)| closed_by.is_none());
+            let unconfirmed =
+                member.ended_sessions.iter().filter(|(_, closed_by)| closed_by.is_none());
             unconfirmed.map(|(id, _)| SessionKey { incarnation: own, boot, id: *id })
         });
         let mut left: Vec<SessionKey> =
@@ -115,7 +116,7 @@ impl SessionRole {
                 ctx,
                 NewRequest::for_task(
                     ctx.now,
-                    Task::SessionEnd,
+                    AgentTask::SessionEnd,
                     RequestContent::SessionEnd(session),
                 ),
             );
@@ -128,7 +129,7 @@ impl SessionRole {
         let open = self.open.get(&session.id);
         let known = open.and_then(|open| {
             let key = open.transaction.as_ref()?;
-            ctx.state.names.find(&open.client.identity.user, &key.name)
+            ctx.state.idempotency_keys.find(&open.client.identity.user, &key.name)
         });
         known.is_some()
     }
@@ -287,7 +288,7 @@ impl SessionRole {
     /// Closes all sessions of this boot that the applied log has ended.
     pub(in crate::agent) fn close_ended_sessions(&mut self, ctx: &mut AgentContext) {
         let record = record_of_this_boot(ctx);
-        let ids = record.into_iter().flat_map(|member| member.ended.keys());
+        let ids = record.into_iter().flat_map(|member| member.ended_sessions.keys());
         let ended: Vec<SessionKey> = ids.map(|id| session_key(ctx, *id)).collect();
         for session in ended {
             self.on_session_ended_by_log(ctx, session, None);
@@ -312,7 +313,7 @@ impl SessionRole {
             open.source.operation = operation;
             open.message_id = Some(message_id.into());
             open.age = transaction.as_ref().map(idempotency_key_age);
-            open.transaction = transaction.map(|ClientName { name, request, .. }| NamedRequest {
+            open.transaction = transaction.map(|ClientName { name, request, .. }| KeyedRequest {
                 name: name.into(),
                 request,
             });

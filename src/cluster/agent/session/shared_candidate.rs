@@ -7,7 +7,7 @@ use crate::agent::origin::NewRequest;
 use crate::agent::session::SessionRole;
 use crate::agent::session::requests::{check_running_writable, commit_parameters, may_confirm};
 use crate::agent::surroundings::AgentContext;
-use crate::replication::candidate::SharedRequest;
+use crate::replication::candidate::CandidateRequest;
 use quorate_model::base::ids::SessionKey;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::management::error::RequestError;
@@ -49,12 +49,12 @@ impl SessionRole {
         let (shared, test_only) = match request {
             Request::EditConfig { test_option, edit, .. } => {
                 let is_tested = test_option == TestOption::TestOnly;
-                (SharedRequest::Edit { edit: Arc::new(edit), is_tested }, is_tested)
+                (CandidateRequest::Edit { edit: Arc::new(edit), is_tested }, is_tested)
             }
             Request::DiscardChanges
             | Request::CopyConfig { source: ConfigSource::Datastore(Datastore::Running), .. } => {
                 ctx.candidate_losses.own_edits.forget();
-                (SharedRequest::Discard, false)
+                (CandidateRequest::Discard, false)
             }
             Request::CopyConfig {
                 source: ConfigSource::Datastore(_),
@@ -62,19 +62,19 @@ impl SessionRole {
             } => {
                 check_running_writable(ctx)?;
                 check_no_lost_edits(ctx, from.session)?;
-                (SharedRequest::CopyToRunning, false)
+                (CandidateRequest::CopyToRunning, false)
             }
-            Request::Lock { .. } => (SharedRequest::Lock, false),
-            Request::Unlock { .. } => (SharedRequest::Unlock, false),
+            Request::Lock { .. } => (CandidateRequest::Lock, false),
+            Request::Unlock { .. } => (CandidateRequest::Unlock, false),
             Request::Validate { .. } => {
                 check_no_lost_edits(ctx, from.session)?;
-                (SharedRequest::Validate, true)
+                (CandidateRequest::Validate, true)
             }
             Request::Commit(commit) if !self.is_key_applied(ctx, from.session) => {
                 check_no_lost_edits(ctx, from.session)?;
                 let parameters = commit_parameters(commit);
                 (
-                    SharedRequest::Commit {
+                    CandidateRequest::Commit {
                         confirms: may_confirm(ctx, from.session, &parameters),
                         parameters,
                     },
@@ -132,7 +132,7 @@ fn update_lost_edits(ctx: &mut AgentContext, session: SessionKey, request: &Requ
     let Some(lost) = ctx.candidate_losses.by_session.get_mut(&session) else { return };
     match request {
         Request::EditConfig { test_option: TestOption::TestOnly, .. } => {}
-        Request::EditConfig { .. } => lost.edited(),
+        Request::EditConfig { .. } => lost.record_edit(),
         Request::DiscardChanges
         | Request::Unlock { .. }
         | Request::CopyConfig { target: Datastore::Candidate, .. } => lost.forget(),
@@ -150,11 +150,11 @@ pub(super) fn check_no_lost_edits(
     let is_logged =
         ctx.shares_candidate() && ctx.candidate_losses.logged_losses(&ctx.state).cause().is_some();
     let session_cause = ctx.candidate_losses.by_session.get_mut(&session).and_then(|lost| {
-        lost.notice();
+        lost.mark_noticed();
         lost.cause().filter(|_| !is_logged)
     });
 
-    ctx.candidate_losses.own_edits.notice();
+    ctx.candidate_losses.own_edits.mark_noticed();
     match ctx.candidate_losses.own_edits.cause().or(session_cause) {
         Some(cause) => Err(vec![fault::candidate_discarded(cause)]),
         None => Ok(()),

@@ -185,7 +185,7 @@ impl CopyStore {
         } else if self.is_missing(ctx, &name, serial) && ctx.connected.contains(&holder) {
             let until = ctx.now.plus_ms(COPY_RETRY_MS);
             self.fetches.insert(name.clone(), PendingFetch { holder, until, newest });
-            ctx.send(holder, SharedMessage::Wants(name));
+            ctx.send(holder, SharedMessage::CopyRequest(name));
         }
     }
 
@@ -210,7 +210,7 @@ impl CopyStore {
                 // Any member may be the one that waits for this.
                 announce(ctx, &name, serial);
             } else if ctx.connected.contains(&name.0) {
-                ctx.send(name.0, SharedMessage::Holds(vec![(name.clone(), serial)]));
+                ctx.send(name.0, SharedMessage::CopyVersions(vec![(name.clone(), serial)]));
             }
         }
         if let Some(fetch) = self.fetches.remove(&name) {
@@ -273,7 +273,7 @@ impl CopyStore {
             return;
         }
         for to in self.recipients.take_unsent(ctx.connected) {
-            ctx.send(to, SharedMessage::Holds(self.serials.clone().into_iter().collect()));
+            ctx.send(to, SharedMessage::CopyVersions(self.serials.clone().into_iter().collect()));
         }
     }
 }
@@ -281,7 +281,7 @@ impl CopyStore {
 /// Tells all connected members that this one holds a version.
 fn announce(ctx: &mut ShareContext<'_>, name: &CopyName, serial: Serial) {
     for to in ctx.connected {
-        ctx.send(*to, SharedMessage::Holds(vec![(name.clone(), serial)]));
+        ctx.send(*to, SharedMessage::CopyVersions(vec![(name.clone(), serial)]));
     }
 }
 
@@ -314,10 +314,10 @@ mod tests {
                 vec![(n2_copy(), serial(number))],
             );
         }
-        assert_eq!(fixture.sent(), [(2, SharedMessage::Wants(n2_copy()))]);
-        let holds = |number| (2, SharedMessage::Holds(vec![(n2_copy(), serial(number))]));
+        assert_eq!(fixture.sent(), [(2, SharedMessage::CopyRequest(n2_copy()))]);
+        let holds = |number| (2, SharedMessage::CopyVersions(vec![(n2_copy(), serial(number))]));
         deliver(&mut store, &mut fixture, 2);
-        assert_eq!(fixture.sent(), [holds(2), (3, SharedMessage::Wants(n2_copy()))]);
+        assert_eq!(fixture.sent(), [holds(2), (3, SharedMessage::CopyRequest(n2_copy()))]);
         deliver(&mut store, &mut fixture, 3);
         deliver(&mut store, &mut fixture, 1);
         assert_eq!(fixture.sent(), [holds(3)]);

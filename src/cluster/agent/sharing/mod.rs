@@ -27,7 +27,7 @@ use crate::agent::sharing::copies::CopyStore;
 use crate::agent::sharing::relay::Relay;
 use crate::agent::sharing::reports::HealthReports;
 use crate::agent::sharing::waits::WaitWatch;
-use crate::limits::SHARING_LOOK_MS;
+use crate::limits::SHARING_POLL_MS;
 use crate::raft::ConfState;
 use crate::replication::message::PeerMessage;
 use crate::replication::shared::{CopyName, RelayedReply, RelayedRequest, Serial, SharedMessage};
@@ -236,8 +236,8 @@ impl Sharing {
                 self.relay.on_request(ctx, RelayOrigin(from, serial), it)
             }
             SharedMessage::Reply(serial, it) => self.relay.on_reply(ctx, from, serial, it),
-            SharedMessage::Holds(all) => self.copies.on_holds(ctx, from, all),
-            SharedMessage::Wants(name) => self.copies.on_wants(ctx, from, name),
+            SharedMessage::CopyVersions(all) => self.copies.on_holds(ctx, from, all),
+            SharedMessage::CopyRequest(name) => self.copies.on_wants(ctx, from, name),
             SharedMessage::Copy { name, serial, age_ms, bytes } => {
                 let copy = StateCopy::new(bytes, ctx.now, age_ms);
                 self.copies.on_copy(ctx, name, serial, copy);
@@ -253,7 +253,7 @@ impl Sharing {
 
     /// Does the regular work. `waits` are the present waits of commits, each with the number of what it waits for.
     fn poll(&mut self, ctx: &mut ShareContext<'_>, waits: BTreeSet<(CommitWait, u64)>) {
-        self.next_poll_at = ctx.now.plus_ms(SHARING_LOOK_MS);
+        self.next_poll_at = ctx.now.plus_ms(SHARING_POLL_MS);
         if ctx.should_resend {
             self.resent_at = ctx.now;
         }

@@ -13,7 +13,7 @@ use crate::limits::{EMPTY_MEMBER_MS, HISTORY_SHOWN_MAX, KEEPALIVE_MS};
 use crate::raft::{PeerState, RaftStatus, Role};
 use crate::replication::editors::Editors;
 use crate::replication::history_marks;
-use crate::replication::state::{Committed, Member, State};
+use crate::replication::state::{HistoryRecord, Member, State};
 use quorate_model::attend::HelperProblem;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, Term};
 use quorate_model::base::limits::CLOCK_DIFFERENCE_MS_MAX;
@@ -352,7 +352,7 @@ impl StatusSnapshot {
             connected: own || connected,
             stays_learner: member.role.stays_learner,
             is_witness: member.role.is_witness,
-            is_down: !member.up,
+            is_down: !member.is_up,
             broken_links: others.map(|other| self.name_of(*other)).collect(),
             newest_feature_level: member.newest_level.0,
             active: own || connected && last_seen_ms.is_none_or(|ms| ms <= ACTIVE_MS),
@@ -394,7 +394,7 @@ fn history(state: &State) -> Vec<HistoryLine> {
     state.history.iter().rev().take(HISTORY_SHOWN_MAX).map(|line| history_line(line)).collect()
 }
 
-fn history_line(line: &Committed) -> HistoryLine {
+fn history_line(line: &HistoryRecord) -> HistoryLine {
     let (comment, confirmed) = history_marks::split(line.comment.as_deref());
     HistoryLine {
         number: line.number,

@@ -50,7 +50,7 @@ impl OfferExchange {
             (self.repeat_at, self.sent_to) = (now.plus_ms(LINKS_REPORT_MS), BTreeSet::new());
         }
 
-        let message = || PeerMessage::TriedOffer {
+        let message = || PeerMessage::ModelOffer {
             boot,
             offer: Box::new(offer.clone()),
             prospect: offer.prospect.clone().unwrap_or_default(),

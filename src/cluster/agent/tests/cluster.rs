@@ -36,7 +36,7 @@ use crate::agent::event::{Admission, EndCause, Entropy, JoinRequest};
 use crate::agent::input::SnapshotContent;
 use crate::level::{self, FeatureLevel};
 use crate::limits::LOG_ENTRY_BYTES_MAX;
-use crate::raft::Delivery;
+use crate::raft::SnapshotDelivery;
 use crate::replication::entry::Body;
 use crate::replication::message::PeerMessage;
 use crate::replication::state::{Authority, ClusterIdentity};
@@ -310,7 +310,7 @@ impl Cluster {
                 let receiver = &mut self.nodes.get_mut(&to.0).unwrap().agent;
                 receiver.on_snapshot_received(now, Incarnation(id), snapshot, &frame);
                 let sender = &mut self.nodes.get_mut(&id).unwrap().agent;
-                sender.on_snapshot_sent(now, to, Delivery::Arrived);
+                sender.on_snapshot_sent(now, to, SnapshotDelivery::Arrived);
                 self.carry_out(to.0);
             }
             if last.is_none() && !started && !was_evaluated {

@@ -1,7 +1,7 @@
 //! Members of two releases work together, so the numbers of their messages must not change.
 
 use super::{Control, PeerMessage, RequestBody, Verdict};
-use crate::replication::candidate::SharedRequest;
+use crate::replication::candidate::CandidateRequest;
 use crate::replication::entry::{Body, MemberChange};
 use crate::replication::shared::SharedMessage;
 use serde::de::DeserializeOwned;
@@ -36,7 +36,7 @@ fn a_new_message_or_entry_comes_last_and_none_is_removed() {
     check::<SharedMessage>(
         "RetiredReport Request Reply Holds Wants Copy RetiredDeviceReport HealthReport",
     );
-    check::<SharedRequest>("Edit Discard Lock Unlock Validate Commit CopyToRunning");
+    check::<CandidateRequest>("Edit Discard Lock Unlock Validate Commit CopyToRunning");
     check::<Body>(
         "NodeUp NodeDown SessionIds Schema Decision Lock Unlock SessionEnd Init Token Policy
          Level Seat Layout Switch LearnerToken Candidate HostKeys Partial Logins Site
@@ -55,6 +55,6 @@ fn the_content_of_a_retired_message_is_ignored() {
 /// Otherwise, a cluster with replicated state would never count as idle.
 #[test]
 fn the_repeated_list_of_copies_counts_as_a_report() {
-    let holds = SharedMessage::Holds(Vec::new());
+    let holds = SharedMessage::CopyVersions(Vec::new());
     assert!(PeerMessage::Shared(Box::new(holds)).is_report());
 }

@@ -12,7 +12,7 @@ fn random_entry(log: &mut Log, dice: &mut Dice) -> Body {
     match dice.below(13) {
         12 => {
             let votes = MemberChange::Promoted { members: vec![NODE, NODE] };
-            let change = [votes, MemberChange::Settled][dice.below(2)].clone();
+            let change = [votes, MemberChange::LeftJoint][dice.below(2)].clone();
             Body::Membership { request: log.request(None), change }
         }
         0 => log.lock(by),
@@ -109,20 +109,20 @@ fn an_undo_shares_the_earlier_tree_and_a_start_without_memory_keeps_the_revision
     let spill = spill_without_memory(usize::MAX);
     let mut decoder = snapshot::SnapshotDecoder::new(&schema, &[]).with_spill(Some(spill));
     decoder.push(&bytes(&log.state)).unwrap();
-    let kept = decoder.finish().unwrap().kept;
+    let kept = decoder.finish().unwrap().kept_revisions;
 
     for state in &states[..3] {
         let handle = kept.handle(state.revision, &log.state.running).unwrap();
         assert!(handle.in_memory().is_none());
         let steps = quorate_model::base::steps::Steps::only(u64::MAX);
-        assert!(handle.compute(&schema, &steps) == Ok(Ok(state.running.clone())));
+        assert!(handle.load(&schema, &steps) == Ok(Ok(state.running.clone())));
     }
 }
 
 #[test]
 fn without_memory_even_the_last_revision_goes_to_the_disk_and_comes_back() {
     let mut log = Log::new();
-    log.state.kept.set_spill(Some(spill_without_memory(300)));
+    log.state.kept_revisions.set_spill(Some(spill_without_memory(300)));
     let [first, second] = ["a", "b"].map(|letter| format!("top={}", letter.repeat(400)));
     let states = [&first, &second, "", &second].map(|content| {
         let decision = log.decision(None, content, None);
@@ -131,12 +131,15 @@ fn without_memory_even_the_last_revision_goes_to_the_disk_and_comes_back() {
     });
 
     // Only the deletion has added nothing.
-    assert!(states[1].kept.previous().is_none() && states[2].kept.previous().is_some());
+    assert!(
+        states[1].kept_revisions.previous().is_none()
+            && states[2].kept_revisions.previous().is_some()
+    );
     for (number, state) in states.iter().enumerate() {
         for earlier in &states[..number] {
             let steps = quorate_model::base::steps::Steps::only(u64::MAX);
-            let handle = state.kept.handle(earlier.revision, &state.running).unwrap();
-            assert!(handle.compute(&schema(), &steps) == Ok(Ok(earlier.running.clone())));
+            let handle = state.kept_revisions.handle(earlier.revision, &state.running).unwrap();
+            assert!(handle.load(&schema(), &steps) == Ok(Ok(earlier.running.clone())));
         }
     }
 }
@@ -144,21 +147,21 @@ fn without_memory_even_the_last_revision_goes_to_the_disk_and_comes_back() {
 #[test]
 fn a_revision_on_the_disk_can_be_computed_from_a_later_one() {
     let mut log = Log::new();
-    log.state.kept.set_spill(Some(spill_without_memory(0)));
+    log.state.kept_revisions.set_spill(Some(spill_without_memory(0)));
     let states = ["top=a", "top=b", "top=c", "top=d"].map(|content| {
         let decision = log.decision(None, content, None);
         log.done(decide(decision));
         log.state.clone()
     });
-    let way_to = |at: usize| log.state.revision_handle(states[at].revision).unwrap();
+    let handle_for = |at: usize| log.state.revision_handle(states[at].revision).unwrap();
 
-    let same = way_to(1).shortened_by(&way_to(1), &states[1].running);
+    let same = handle_for(1).shortened_by(&handle_for(1), &states[1].running);
     assert!(same.in_memory() == Some(&states[1].running));
 
     for (wanted, known) in [(0, 1), (0, 2), (0, 3), (2, 0)] {
-        let way = way_to(wanted).shortened_by(&way_to(known), &states[known].running);
+        let handle = handle_for(wanted).shortened_by(&handle_for(known), &states[known].running);
         let steps = quorate_model::base::steps::Steps::only(u64::MAX);
-        assert!(way.compute(&schema(), &steps) == Ok(Ok(states[wanted].running.clone())));
+        assert!(handle.load(&schema(), &steps) == Ok(Ok(states[wanted].running.clone())));
     }
 }
 

@@ -98,7 +98,7 @@ impl World {
     fn knows_of_gap(&self, n: usize) -> bool {
         let node = &self.nodes[n];
         let seen = node.life.as_ref().map(|life| life.agent.inspect());
-        seen.is_some_and(|seen| seen.state.member(node.incarnation).is_some_and(|own| !own.up))
+        seen.is_some_and(|seen| seen.state.member(node.incarnation).is_some_and(|own| !own.is_up))
     }
 
     /// Cuts the power, and lets a card return that must wait for its partner.

@@ -38,7 +38,7 @@ fn the_log_keeps_its_newest_records_within_its_part_of_the_file_system() {
         append(&mut log, 20).unwrap();
         let numbers = check(&log);
         assert!(numbers.len() >= 20 && numbers.iter().copied().eq(numbers[0]..round * 20));
-        assert_eq!(log.files().beginnings().next(), Some((numbers[0], EventTime(numbers[0]))));
+        assert_eq!(log.files().segment_starts().next(), Some((numbers[0], EventTime(numbers[0]))));
         assert!(disk.used() <= SMALL / EVENT_LOG_PART);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::files::length_of;
 use super::{ModelChange, ParsedConfiguration};
-use quorate_cluster::misfits::{CHUNK_BYTES, rival_case};
+use quorate_cluster::misfits::{CHUNK_BYTES, find_case_conflict};
 use quorate_model::base::growth;
 use quorate_model::document::{stream_document, write_document};
 use quorate_model::yang::pieces::each_chunk;
@@ -39,7 +39,7 @@ impl ModelChange<'_> {
             sum = sum.take().and_then(|sum| self.with_chunk(sum, stored.schema, &chunk));
         });
 
-        match sum.filter(|sum| rival_case(self.schema, sum.tree.root.as_ref()).is_none()) {
+        match sum.filter(|sum| find_case_conflict(self.schema, sum.tree.root.as_ref()).is_none()) {
             Some(sum) => Ok(sum),
             None => self.parse(stored.text()?, seed),
         }

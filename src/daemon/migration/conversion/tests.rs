@@ -28,13 +28,13 @@ fn saving_earlier_data_uses_the_reserve_or_is_skipped() {
         is_written
     };
     let reserve = Reserve { bytes: 4000 };
-    reserve.hold(&disk).unwrap();
+    reserve.allocate(&disk).unwrap();
     disk.limit(Some(disk.used() + 500));
-    assert!(keep("former-1-a.xml") && !reserve.is_held(&disk).unwrap());
+    assert!(keep("former-1-a.xml") && !reserve.is_allocated(&disk).unwrap());
     disk.limit(Some(disk.used() + 2500));
     assert!(keep("former-2-a.xml"), "there is room without the reserve");
     // The log entry with the new data needs the rest.
-    Reserve { bytes: 400 }.hold(&disk).unwrap();
+    Reserve { bytes: 400 }.allocate(&disk).unwrap();
     disk.limit(Some(disk.used() + 1500));
     let before = disk.used();
     assert!(!keep("former-3-a.xml"));

@@ -7,14 +7,14 @@
 use anyhow::Context;
 use quorate_cluster::level::FIRST_STORED;
 use quorate_cluster::raft::{EntryKind, LogEntry, MembershipChange};
-use quorate_cluster::replication::apply::{Applied, Knowledge, Position, apply};
+use quorate_cluster::replication::apply::{Applied, ApplyContext, Position, apply};
 use quorate_cluster::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
 use quorate_cluster::replication::entry::{
-    Author, Body, Decision, Entry, MemberChange, NamedRequest, RequestHead, Task,
+    AgentTask, Author, Body, Decision, Entry, KeyedRequest, MemberChange, RequestHeader,
 };
-use quorate_cluster::replication::revisions::WayBack;
+use quorate_cluster::replication::revisions::ReverseDiff;
 use quorate_cluster::replication::state::{
-    ClusterIdentity, Committed, Lock, LockTarget, Member, State, Token,
+    ClusterIdentity, HistoryRecord, Lock, LockTarget, Member, State, Token,
 };
 use quorate_cluster::rules::Rules;
 use quorate_cluster::storage::MemberIdentity;
@@ -43,7 +43,7 @@ struct OldState {
     applied_requests: Vec<TxId>,
     kept: Vec<(Revision, u64)>,
     /// Each line with its `transaction-id`.
-    history: Vec<(Committed, Option<SmolStr>)>,
+    history: Vec<(HistoryRecord, Option<SmolStr>)>,
     next_session_id: u32,
     next_incarnation: u64,
     cluster_identity: Option<Arc<ClusterIdentity>>,
@@ -170,19 +170,24 @@ pub(super) fn snapshot(bytes: &[u8], schema: &Schema) -> anyhow::Result<State> {
             base: take_tree(&mut rest, schema, old.seed)?.into(),
             base_revision: pending.base_revision,
             timeout_s: pending.timeout_s,
-            alive: pending.alive,
+            alive_boots: pending.alive,
         });
     }
-    let mut kept = state.kept.rebuild(state.running.clone());
+    let mut kept = state.kept_revisions.rebuild(state.running.clone());
     for revision in old.kept.into_iter().rev() {
-        let way_back = WayBack::new(take_chunks(&mut rest)?.concat(), Arc::default());
+        let way_back = ReverseDiff::new(take_chunks(&mut rest)?.concat(), Arc::default());
         kept.add(revision, way_back, schema).map_err(anyhow::Error::msg)?;
     }
-    state.kept = kept.finish();
+    state.kept_revisions = kept.finish();
     anyhow::ensure!(rest.is_empty(), "there are bytes after its end");
     for (line, name) in old.history {
         if let Some(name) = name {
-            state.names.insert(&line.user, &named(name), line.revision, LogTime::default());
+            state.idempotency_keys.insert(
+                &line.user,
+                &named(name),
+                line.revision,
+                LogTime::default(),
+            );
         }
         state.event_time = state.event_time.followed_by(line.at);
         state.history.push_back(Arc::new(line));
@@ -228,11 +233,12 @@ pub(super) fn apply_entry(
     let (term, body): (Term, OldBody) = postcard::from_bytes(take_chunk(&mut bytes)?)?;
     let current = Entry { level: FIRST_STORED, term, body: body.into_current(entry.index, bytes) };
     let position = Position { index: entry.index, term: entry.term };
-    let knowledge = Knowledge { schema, result: None, settled: None, rules: Rules::default() };
+    let knowledge =
+        ApplyContext { schema, result: None, majority_digest: None, rules: Rules::default() };
     let (mut next, applied) = apply(&state, position, &current, knowledge);
     match applied {
         Applied::Done(_) => {}
-        Applied::Void | Applied::Known => return Ok(state),
+        Applied::Void | Applied::Duplicate => return Ok(state),
         Applied::Unreadable(reason) => anyhow::bail!(reason),
         Applied::Diverged { expected, found } => {
             anyhow::bail!("it states the digest {expected}, but the data have {found}")
@@ -251,8 +257,8 @@ pub(super) fn apply_entry(
 }
 
 /// Format 2 has no digests of requests, so every further request with this name is refused.
-fn named(name: SmolStr) -> NamedRequest {
-    NamedRequest { name, request: RequestDigest::default() }
+fn named(name: SmolStr) -> KeyedRequest {
+    KeyedRequest { name, request: RequestDigest::default() }
 }
 
 impl OldBody {
@@ -279,7 +285,7 @@ impl OldBody {
                 base_digest: old.base_digest,
                 result_digest: old.result_digest,
                 schema_id: old.schema_id,
-                held: old.held,
+                held_locks: old.held,
                 confirmed: old.confirmed,
                 time: LogTime::default(),
                 origin: old.origin,
@@ -303,13 +309,21 @@ impl OldBody {
     }
 }
 
-impl From<OldRequest> for RequestHead {
+impl From<OldRequest> for RequestHeader {
     fn from(
         OldRequest { txid, low, session, user, at, message_id, transaction }: OldRequest,
     ) -> Self {
         // In format 2, every request of an agent passes the locks, as a rollback does.
-        let author = session.map_or(Author::Agent(Task::Rollback), Author::Session);
-        Self { txid, low, author, user, at, message_id, transaction: transaction.map(named) }
+        let author = session.map_or(Author::Agent(AgentTask::Rollback), Author::Session);
+        Self {
+            txid,
+            lowest_open: low,
+            author,
+            user,
+            at,
+            message_id,
+            transaction: transaction.map(named),
+        }
     }
 }
 
@@ -320,7 +334,7 @@ impl From<OldMembership> for MemberChange {
                 Self::Joined { incarnation, name, address, token, key: Digest::default() }
             }
             OldMembership::Promoted(members) => Self::Promoted { members },
-            OldMembership::Settled => Self::Settled,
+            OldMembership::Settled => Self::LeftJoint,
             OldMembership::Removed(incarnation) => Self::Removed { incarnation },
         }
     }
@@ -337,11 +351,11 @@ impl From<OldMember> for Member {
         Self {
             boot: old.boot,
             newest_level: FIRST_STORED,
-            up: old.up,
+            is_up: old.up,
             floor: old.floor,
-            ended: old.ended.into_iter().collect(),
+            ended_sessions: old.ended.into_iter().collect(),
             session_ids: old.session_ids,
-            blocks: old.blocks,
+            id_blocks: old.blocks,
             ..Self::joining(old.incarnation, &old.name, &old.address)
         }
     }

@@ -23,7 +23,7 @@ use crate::logging;
 use crate::replication::message::{
     DetailedRefusal, PeerMessage, Prepare, PrepareKind, ValidationScope, Verdict,
 };
-use crate::replication::turnout::without_stand_in;
+use crate::replication::turnout::find_without_stand_in;
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::policy::Policy;
@@ -115,7 +115,8 @@ impl Validations {
     /// (PROTOCOL M8).
     fn finish_slot(&mut self, ctx: &mut AgentContext, number: u64) -> Option<ValidationEnd> {
         let required_validators = &self.slot(number).required_validators;
-        let lacking = ctx.head.state().and_then(|head| without_stand_in(required_validators, head));
+        let lacking =
+            ctx.head.state().and_then(|head| find_without_stand_in(required_validators, head));
         let Some((member, name)) = lacking.filter(|_| ctx.rules.hold(Rule::StandInVotes)) else {
             return Some(ValidationEnd::Accepted(number));
         };
@@ -212,7 +213,7 @@ impl Validations {
         let scope = ValidationScope {
             txid: request.txid(),
             validators: validators.map(|validator| validator.participant).collect(),
-            below: slot.parent,
+            base_slot: slot.parent,
             within_ms: wait_ms.saturating_sub(VALIDATION_MARGIN_MS),
             policy: ctx.state.policy,
         };
@@ -226,7 +227,7 @@ impl Validations {
         }
 
         let message = if evaluated.result.layout().is_some() {
-            PeerMessage::PrepareFor(evaluated.views.member.clone(), prepare, Box::new(scope))
+            PeerMessage::PrepareForView(evaluated.views.member.clone(), prepare, Box::new(scope))
         } else {
             PeerMessage::ScopedPrepare(prepare, Box::new(scope))
         };
@@ -271,11 +272,13 @@ impl Validations {
 
         match verdict {
             _ if !expected => return false,
-            Verdict::YesWith(_) if matches!(kind, PrepareKind::Rewrite { .. }) => {}
-            Verdict::Yes if slot.deadline().is_some() || slot.parent.is_some() => return false,
-            Verdict::Yes => {}
-            Verdict::YesWith(required) => {
-                slot.participation.validated.extend(required.present.iter().cloned());
+            Verdict::AcceptedWith(_) if matches!(kind, PrepareKind::Rewrite { .. }) => {}
+            Verdict::Accepted if slot.deadline().is_some() || slot.parent.is_some() => {
+                return false;
+            }
+            Verdict::Accepted => {}
+            Verdict::AcceptedWith(required) => {
+                slot.participation.validated.extend(required.consulted.iter().cloned());
                 slot.required_validators.insert(member, required);
                 if slot.deadline().is_some() || slot.parent.is_some() {
                     return false;
@@ -289,13 +292,13 @@ impl Validations {
                 slot.attempt.may_stack = false;
                 self.restart_slot(ctx, number);
             }
-            Verdict::No { participant, reason } => {
+            Verdict::Refused { participant, reason } => {
                 let refusal = DetailedRefusal { participant, reason, app_tag: None, path: None };
                 self.refuse_slot(ctx, number, member, refusal);
             }
-            Verdict::Refuses(refusal) => self.refuse_slot(ctx, number, member, *refusal),
-            Verdict::RefusesWithTag(..) if !ctx.rules.hold(Rule::TaggedIsNo) => {}
-            Verdict::RefusesWithTag(refusal, tag) => {
+            Verdict::RefusedWithDetails(refusal) => self.refuse_slot(ctx, number, member, *refusal),
+            Verdict::RefusedWithTag(..) if !ctx.rules.hold(Rule::TaggedIsNo) => {}
+            Verdict::RefusedWithTag(refusal, tag) => {
                 self.refuse_slot(ctx, number, member, *refusal);
                 if let Some(Slot { stage: SlotStage::Refused(error), .. }) =
                     self.open.get_mut(&number)
@@ -466,7 +469,7 @@ fn amender_name(
     let participants = &ctx.head.state()?.member(member)?.participants;
     let name = &participants.iter().find(|participant| participant.number == number)?.name;
     let has_answered = matches!(verdict, Verdict::Amend(_))
-        || matches!(verdict, Verdict::YesWith(required) if required.present.contains(name));
+        || matches!(verdict, Verdict::AcceptedWith(required) if required.consulted.contains(name));
     has_answered.then(|| name.clone())
 }
 

@@ -54,7 +54,7 @@ fn affected_participants<'a>(
     is_reachable: &dyn Fn(Incarnation) -> bool,
 ) -> Vec<AffectedParticipant<'a>> {
     let mut found = Vec::new();
-    let has_any = |member: &&Member| member.up && !member.participants.is_empty();
+    let has_any = |member: &&Member| member.is_up && !member.participants.is_empty();
     for member in
         head.members.iter().filter(has_any).filter(|member| is_reachable(member.incarnation))
     {

@@ -13,7 +13,7 @@ use crate::agent::question::ValidationId;
 use crate::agent::surroundings::AgentContext;
 use crate::agent::tests::set;
 use crate::level::NEWEST;
-use crate::replication::entry::{Author, Task};
+use crate::replication::entry::{AgentTask, Author};
 use crate::replication::message::{PeerMessage, PrepareKind, Verdict};
 use crate::replication::state::{FIRST_APPLICATION, Member, RegisteredParticipant};
 use quorate_model::base::ids::Incarnation;
@@ -110,7 +110,7 @@ impl Fixture {
 /// Returns a request for a new value of a leaf, with its result on the head.
 fn evaluate(ctx: &mut AgentContext, leaf: &str) -> (LeaderRequest, Arc<EvaluatedChange>) {
     let head = ctx.core.next_request_header(
-        Author::Agent(Task::Provisional),
+        Author::Agent(AgentTask::Provisional),
         "".into(),
         ctx.core.now.wall,
     );
@@ -148,14 +148,14 @@ fn member_with_validator(id: u64, leaf: &str) -> Member {
         has_started: true,
     };
     Member {
-        up: true,
+        is_up: true,
         participants: vec![application].into(),
         ..Member::joining(Incarnation(id), &format!("n{id}"), "")
     }
 }
 
 fn no() -> Verdict {
-    Verdict::No { participant: "app".to_owned(), reason: "no such port".to_owned() }
+    Verdict::Refused { participant: "app".to_owned(), reason: "no such port".to_owned() }
 }
 
 #[track_caller]
@@ -170,9 +170,9 @@ fn a_vote_ends_when_every_concerned_member_has_agreed() {
     assert!(fixture.open("both"));
     assert_eq!(fixture.sent(), ["n2 prepare 1", "n3 prepare 1"]);
 
-    assert_eq!(fixture.answer(2, 1, Verdict::Yes), []);
-    assert_eq!(fixture.answer(2, 1, Verdict::Yes), [], "an answer counts once");
-    assert_eq!(fixture.answer(3, 1, Verdict::Yes), [ValidationEnd::Accepted(1)]);
+    assert_eq!(fixture.answer(2, 1, Verdict::Accepted), []);
+    assert_eq!(fixture.answer(2, 1, Verdict::Accepted), [], "an answer counts once");
+    assert_eq!(fixture.answer(3, 1, Verdict::Accepted), [ValidationEnd::Accepted(1)]);
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn one_refusal_releases_all_members_and_later_answers_are_ignored() {
 
     check_refused(&fixture.answer(3, 1, no()), "no such port");
     assert_eq!(fixture.sent(), ["n2 abort 1", "n3 abort 1"]);
-    assert_eq!(fixture.answer(2, 1, Verdict::Yes), []);
+    assert_eq!(fixture.answer(2, 1, Verdict::Accepted), []);
     assert!(fixture.validations.is_idle());
 }
 
@@ -192,7 +192,7 @@ fn changes_without_a_common_voter_do_not_wait_for_each_other() {
     let mut fixture = Fixture::new();
     fixture.open("second");
     assert!(fixture.open("third"));
-    assert_eq!(fixture.answer(3, 2, Verdict::Yes), [ValidationEnd::Accepted(2)]);
+    assert_eq!(fixture.answer(3, 2, Verdict::Accepted), [ValidationEnd::Accepted(2)]);
 }
 
 #[test]
@@ -209,8 +209,8 @@ fn a_stacked_vote_ends_after_the_change_below_it_is_proposed() {
     let mut fixture = Fixture::new();
     fixture.open("second");
     assert!(fixture.open("second"));
-    assert_eq!(fixture.answer(2, 2, Verdict::Yes), []);
-    assert_eq!(fixture.answer(2, 1, Verdict::Yes), [ValidationEnd::Accepted(1)]);
+    assert_eq!(fixture.answer(2, 2, Verdict::Accepted), []);
+    assert_eq!(fixture.answer(2, 1, Verdict::Accepted), [ValidationEnd::Accepted(1)]);
 
     let accepted = fixture.validations.take_accepted(1);
     fixture.validations.on_proposed(accepted.slot);
@@ -237,10 +237,10 @@ fn a_refusal_restarts_the_votes_on_top_of_it_newest_first() {
 fn a_withdrawn_agreement_restarts_the_vote() {
     let mut fixture = Fixture::new();
     fixture.open("both");
-    fixture.answer(2, 1, Verdict::Yes);
+    fixture.answer(2, 1, Verdict::Accepted);
     fixture.answer(2, 1, Verdict::Stale);
 
-    assert_eq!(fixture.answer(3, 1, Verdict::Yes), []);
+    assert_eq!(fixture.answer(3, 1, Verdict::Accepted), []);
     assert_eq!(fixture.validations.blocked_count(), 1);
 }
 

@@ -141,7 +141,7 @@ impl Peers {
         }
 
         let within_ms = self.virtual_ip.expiry.expiry_before(term).ms_since(core.now.monotonic);
-        let message = PeerMessage::ExpiryIs { term, within_ms };
+        let message = PeerMessage::ExpiryReply { term, within_ms };
         core.effects.sends.push(ToPeer { to: from, message });
     }
 

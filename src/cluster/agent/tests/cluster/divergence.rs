@@ -2,7 +2,7 @@
 //! gets the data of the others (PROTOCOL A7, F36).
 
 use super::*;
-use crate::limits::{DIVERGED_COUNTS_MS, LEASE_MS, REBUILD_PAUSE_MS};
+use crate::limits::{DIVERGED_TTL_MS, LEASE_MS, RESYNC_PAUSE_MS};
 use quorate_model::management::view::NodePhase;
 
 impl Cluster {
@@ -70,10 +70,10 @@ fn a_member_that_diverges_again_waits_before_the_next_resync() {
     for (value, soon) in [("1", NodePhase::Ready), ("2", NodePhase::Diverged)] {
         cluster.corrupt(follower);
         cluster.ok_after_lease(at, value);
-        cluster.wait(REBUILD_PAUSE_MS / 3);
+        cluster.wait(RESYNC_PAUSE_MS / 3);
         assert_eq!(cluster.phase(follower), soon);
     }
-    cluster.wait(REBUILD_PAUSE_MS);
+    cluster.wait(RESYNC_PAUSE_MS);
     cluster.check_running("a=2");
 }
 
@@ -258,7 +258,7 @@ fn leadership_is_not_transferred_to_a_diverged_member() {
 
 #[test]
 fn reports_of_divergence_form_a_majority_only_if_they_are_recent() {
-    for (pause_ms, diverges) in [(DIVERGED_COUNTS_MS - 1, true), (DIVERGED_COUNTS_MS, false)] {
+    for (pause_ms, diverges) in [(DIVERGED_TTL_MS - 1, true), (DIVERGED_TTL_MS, false)] {
         let mut cluster = Cluster::new(3);
         let follower = cluster.follower();
         let index = cluster.nodes[&follower].agent.ctx.applied;

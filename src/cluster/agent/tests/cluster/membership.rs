@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::level;
-use crate::replication::entry::{Author, Decision, Entry, Task};
+use crate::replication::entry::{AgentTask, Author, Decision, Entry};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::limits::MEMBERS_MAX;
 use quorate_model::base::time::LogTime;
@@ -199,7 +199,9 @@ fn a_delivered_snapshot_ends_a_refusal() {
     let agent = &mut cluster.nodes.get_mut(&1).unwrap().agent;
     let now = Now::default();
     agent.peer_refused(now, Incarnation(2), "other modules".to_owned());
-    for (delivery, is_refused) in [(Delivery::Failed, true), (Delivery::Arrived, false)] {
+    for (delivery, is_refused) in
+        [(SnapshotDelivery::Failed, true), (SnapshotDelivery::Arrived, false)]
+    {
         agent.on_snapshot_sent(now, Incarnation(2), delivery);
         assert_eq!(agent.ctx.info.refused.contains_key(&Incarnation(2)), is_refused);
     }
@@ -283,8 +285,11 @@ fn followers_do_not_log_an_entry_that_cannot_be_decoded() {
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let decision = {
         let agent = &mut cluster.nodes.get_mut(&leader).unwrap().agent;
-        let head =
-            agent.ctx.next_request_header(Author::Agent(Task::Rollback), "".into(), WallTime(0));
+        let head = agent.ctx.next_request_header(
+            Author::Agent(AgentTask::Rollback),
+            "".into(),
+            WallTime(0),
+        );
         let digest = Digest::default();
         Body::Decision(Box::new(Decision {
             view: None,
@@ -294,7 +299,7 @@ fn followers_do_not_log_an_entry_that_cannot_be_decoded() {
             base_digest: digest,
             result_digest: digest,
             schema_id: cluster.schema.schema_id,
-            held: Vec::new(),
+            held_locks: Vec::new(),
             confirmed: None,
             time: LogTime(0),
             origin: "node-1".into(),

@@ -3,7 +3,7 @@
 use super::*;
 use crate::limits::{ACK_TIMEOUT_MS, CLOSING_PAUSE_MS, NO_LEADER_WAIT_MS, RESEND_MS};
 use crate::replication::limits::{
-    HISTORY_MAX, NAME_BYTES, NAMES_BYTES_MAX, NAMES_KEPT_S, NAMES_SPARE_S,
+    HISTORY_MAX, KEY_BYTES, KEYS_BYTES_MAX, KEYS_KEPT_S, KEYS_SPARE_S,
 };
 use crate::rules::{Rule, Rules};
 use quorate_model::base::ids::RequestDigest;
@@ -246,7 +246,7 @@ fn many_names_shorten_the_time_for_which_names_are_kept() {
     cluster.named = named("change-7", None);
     cluster.ok(at, first.clone());
     cluster.wait(10_000);
-    for number in 0..NAMES_BYTES_MAX / NAME_BYTES {
+    for number in 0..KEYS_BYTES_MAX / KEY_BYTES {
         cluster.named = named(&number.to_string(), None);
         cluster.ok(at, other.clone());
     }
@@ -365,7 +365,7 @@ impl Cluster {
     /// Lets so much time pass that all earlier names are forgotten when the next one arrives.
     fn forget_names(&mut self) {
         let leader = self.leader();
-        self.clock_ms += (NAMES_KEPT_S + NAMES_SPARE_S + 1) * 1000;
+        self.clock_ms += (KEYS_KEPT_S + KEYS_SPARE_S + 1) * 1000;
         self.wait(1000);
         assert_eq!(self.leader(), leader, "the leader has changed");
         let at = self.open(leader);

@@ -90,7 +90,13 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
     let request = ValidationRequest {
         term: cluster.nodes[&follower].agent.ctx.node.term(),
         slot: 99,
-        scope: ValidationScope { txid, validators: vec![0], below: None, within_ms: 5000, policy },
+        scope: ValidationScope {
+            txid,
+            validators: vec![0],
+            base_slot: None,
+            within_ms: 5000,
+            policy,
+        },
         deadline: cluster.now().monotonic.plus_ms(5000),
         before: change.before,
         result: change.after.clone().into(),
@@ -104,7 +110,7 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
         node.agent.member_validation_requested(now, Incarnation(leader), request.clone());
         cluster.carry_out(follower);
         let is_yes = |sent: ToPeer| {
-            matches!(sent.message, PeerMessage::Verdict { verdict: Verdict::Yes, .. })
+            matches!(sent.message, PeerMessage::Verdict { verdict: Verdict::Accepted, .. })
         };
         cluster.network.drain(..).any(|(_, sent)| is_yes(sent))
     };

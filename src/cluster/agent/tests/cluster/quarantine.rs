@@ -184,7 +184,7 @@ fn a_member_with_an_accepted_boot_is_not_quarantined_by_another_one() {
     let id = cluster.follower();
     let now = cluster.now();
     let agent = &mut cluster.nodes.get_mut(&id).unwrap().agent;
-    agent.on_peer_message(now, Incarnation(1 + id % 3), PeerMessage::Restored);
+    agent.on_peer_message(now, Incarnation(1 + id % 3), PeerMessage::StaleDisk);
     cluster.settle();
     assert_eq!(cluster.phase(id), NodePhase::Ready);
 }
@@ -195,7 +195,7 @@ fn a_member_that_accepted_its_boot_alone_is_quarantined() {
     let (mut cluster, _) = Cluster::single_member();
     let now = cluster.now();
     let agent = &mut cluster.nodes.get_mut(&1).unwrap().agent;
-    agent.on_peer_message(now, Incarnation(2), PeerMessage::Restored);
+    agent.on_peer_message(now, Incarnation(2), PeerMessage::StaleDisk);
     assert!(!agent.ctx.is_operating());
 }
 

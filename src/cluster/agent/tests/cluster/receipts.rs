@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::agent::input::Input;
-use crate::limits::{RAFT_LARGE_BYTES, READER_STAYS_MS};
+use crate::limits::{RAFT_LARGE_BYTES, RECEIPT_PAUSE_MS};
 use crate::replication::web_logins::WebLoginChange;
 
 /// Returns a cluster, a session on its leader, and a follower.
@@ -59,7 +59,7 @@ fn a_read_without_a_session_stops_the_receipts_for_a_while() {
     let now = cluster.now();
     cluster.nodes.get_mut(&follower).unwrap().agent.handle_input(now, Input::SessionlessRead);
 
-    cluster.wait(READER_STAYS_MS - 100);
+    cluster.wait(RECEIPT_PAUSE_MS - 100);
     assert!(!is_ahead_of(&mut cluster, at, follower, "1"));
     cluster.wait(100);
     announce_receipts(&mut cluster, at);

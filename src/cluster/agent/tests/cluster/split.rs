@@ -111,7 +111,7 @@ fn a_connected_member_with_a_newer_change_does_not_follow() {
     cluster.wait(TAKEOVER_WAIT_MS);
 
     let now = cluster.now();
-    let follow = |by| Input::Peer(Incarnation(by), PeerMessage::Follow([1; 16]));
+    let follow = |by| Input::Peer(Incarnation(by), PeerMessage::FollowTakeover([1; 16]));
     let agent = &mut cluster.nodes.get_mut(&ahead).unwrap().agent;
     agent.handle_input(now, follow(behind));
     agent.on_peer_lost(now, Incarnation(behind));

@@ -131,7 +131,7 @@ pub(crate) const SSH_INPUT_PACKETS_MAX: usize = 4096;
 /// Sources of failed SSH authentication that are remembered. The source with the oldest failure is
 /// forgotten first.
 pub(crate) const SSH_BACKOFF_SOURCES_MAX: usize = 4096;
-/// Log lines about failed logins within `STRANGER_LINE_MS`.
+/// Log lines about failed logins within `LOG_RATE_WINDOW_MS`.
 pub(crate) const FAILED_LOGINS_LOGGED: u32 = 100;
 /// The longest delay in milliseconds before the next password from the same source is checked.
 pub(crate) const SSH_BACKOFF_MS_MAX: u64 = 8_000;
@@ -155,11 +155,11 @@ pub(crate) const ACCOUNT_LOOKUP_BYTES_MAX: u64 = 16 << 20;
 pub(crate) const OPERATOR_FILE_BYTES_MAX: u64 = 1 << 20;
 /// Milliseconds between two log lines of a kind that any stranger can cause. The lines in between
 /// are counted.
-pub(crate) const STRANGER_LINE_MS: u64 = 60_000;
-/// Warnings or errors from one place in the code within `STRANGER_LINE_MS`.
+pub(crate) const LOG_RATE_WINDOW_MS: u64 = 60_000;
+/// Warnings or errors from one place in the code within `LOG_RATE_WINDOW_MS`.
 pub(crate) const REPEATED_LINES_MAX: u64 = 200;
 /// Characters of a name or version that another node states about itself, when it is logged.
-pub(crate) const STRANGER_NAME_CHARS_MAX: usize = NODE_NAME_BYTES_MAX;
+pub(crate) const LOGGED_NAME_CHARS_MAX: usize = NODE_NAME_BYTES_MAX;
 /// Seconds that a node that wants to join waits for a member to accept its request, and then for
 /// the answer.
 pub(crate) const JOIN_TIMEOUT_S: u64 = 60;
@@ -176,7 +176,7 @@ pub(crate) const READ_WAITS_FOR_ELECTION: u32 = 5;
 /// Milliseconds that the agent may be busy with one step without a line in the log.
 pub(crate) const HANG_MS: u64 = 3_000;
 /// Milliseconds between two looks at the causes of alarms.
-pub(crate) const ALARM_LOOK_MS: u64 = 1_000;
+pub(crate) const ALARM_POLL_MS: u64 = 1_000;
 
 /// Seconds that a flip waits for the votes of a site, and then for its leader.
 pub(crate) const FLIP_STEP_S: u64 = 10;
@@ -200,7 +200,7 @@ pub(crate) const DISCARDED_FILES_MAX: usize = 4;
 pub(crate) const CONVERTED_BYTES_MAX: u64 = 1 << 30;
 /// Seconds that a data converter may take by default.
 pub(crate) const DATA_CONVERTER_TIMEOUT_S: u64 = 60;
-/// Log lines about denied requests of one user within `STRANGER_LINE_MS`.
+/// Log lines about denied requests of one user within `LOG_RATE_WINDOW_MS`.
 pub(crate) const DENIALS_LOGGED: u32 = 200;
 /// Milliseconds that a log line waits for the reader of the log. Then lines are dropped until it reads
 /// again.
@@ -209,7 +209,7 @@ pub(crate) const LOG_READER_WAIT_MS: i32 = 50;
 // Virtual addresses
 
 /// Milliseconds before the end of a permit at which the connections to the addresses are closed.
-pub(crate) const ADDRESS_LAST_CALL_MS: u64 = 100;
+pub(crate) const VIP_CLOSE_MARGIN_MS: u64 = 100;
 /// Milliseconds by which a follower delays the answer to a repeated report of `quorate attend`.
 pub(crate) const VIP_FOLLOWER_DELAY_MS: u64 = 200;
 /// The same for a leader. The delay shortens the permit.
@@ -293,7 +293,7 @@ pub(crate) const MEMORY_USABLE_MIN: u64 = 16 << 20;
 /// The largest budget in which the allocator saves memory instead of time.
 pub(crate) const FRUGAL_BUDGET_MAX: u64 = 256 << 20;
 /// Milliseconds between two requests to the allocator for its unused memory.
-pub(crate) const GIVE_BACK_PAUSE_MS: u64 = 100;
+pub(crate) const MEMORY_RELEASE_PAUSE_MS: u64 = 100;
 /// Milliseconds for which a client may read nothing while memory is tight. Its reply keeps an old
 /// revision in memory.
 pub(crate) const TIGHT_STALL_MS: u64 = 2_000;
@@ -303,7 +303,7 @@ pub(crate) const SPILL_FILE_BYTES_MAX: u64 = 4 << 20;
 pub(crate) const SPILL_SHORT_BYTES: usize = 512;
 /// Limits the earlier revisions in a snapshot, and those on the shelf, to the size of the file
 /// system divided by this number.
-pub(crate) const KEPT_DISK_PART: u64 = 32;
+pub(crate) const HISTORY_DISK_DIVISOR: u64 = 32;
 
 // NETCONF
 /// Bytes of the edits in the private candidate of a NETCONF session.
@@ -324,7 +324,7 @@ pub(crate) const FENCE_TIMEOUT_S: u64 = 60;
 /// The highest setting for that time.
 pub(crate) const FENCE_TIMEOUT_S_MAX: u64 = 600;
 /// Milliseconds before a reply asks again for the active member, while the leader is not active yet.
-pub(crate) const ACTIVE_AGAIN_MS: u64 = 20;
+pub(crate) const ACTIVE_RETRY_MS: u64 = 20;
 /// Seconds for which a card with an absence check waits for its partner after a start, by default.
 pub(crate) const PARTNER_WAIT_S: u64 = 60;
 /// The range of that wait.
@@ -359,7 +359,7 @@ pub(crate) const FILE_TIME_STEP_MS: u64 = 2_000;
 // Reports, requests and state that members share outside the log
 
 /// Milliseconds between two looks of a member for changes of the alarms that it reports.
-pub(crate) const REPORT_LOOK_MS: u64 = 500;
+pub(crate) const REPORT_POLL_MS: u64 = 500;
 /// Bytes of the replicated state of one application, encoded. Each push sends all of them.
 pub(crate) const COPY_BYTES_MAX: usize = 4 << 20;
 /// Milliseconds for which a push on a joining node waits for the data of the cluster.

@@ -8,7 +8,7 @@ use crate::daemon::configuration::value::NodeName;
 use crate::daemon::configuration::{DEFAULT_SOCKET, Overrides, Settings};
 use crate::daemon::recovery::backup::{is_encrypted, write_backup};
 use crate::daemon::recovery::takeover::{RestoredNode, restore};
-use crate::runtime::pace::Pace;
+use crate::runtime::pace::Throttle;
 use crate::runtime::progress_line::{self, ProgressLine};
 use anyhow::Context;
 use clap::Args;
@@ -82,9 +82,9 @@ impl BackupArguments {
         // The backup does not depend on either of these.
         drop(client.close());
         rustix::process::setpriority_process(None, NICENESS).ok();
-        let pace = Pace::default();
-        pace.slow_down();
-        pace.apply();
+        let pace = Throttle::default();
+        pace.enable();
+        pace.attach_to_thread();
         let directory = Path::new(reply.value("data-directory").unwrap_or_default());
         write_backup(directory, &self.file)?;
         drop(progress);

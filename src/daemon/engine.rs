@@ -33,7 +33,7 @@ use crate::device::delivery::linked::ParticipantThreads;
 use crate::limits::{AGENT_BATCH_MAX, AGENT_QUEUE_MAX, PEER_BULK_EVENTS_MAX};
 use crate::peer::{LargeEntryPermit, PeerEvent, PeerEvents, PeerHandle, ReceivedSnapshot};
 use crate::runtime::clock;
-use crate::runtime::handle::{AgentHandle, AgentRequest, Pulse, ReadLease, ReplySender};
+use crate::runtime::handle::{AgentHandle, AgentRequest, ReadLease, ReplySender, StepTimer};
 use crate::service::events::EventStream;
 use quorate_cluster::agent::effects::ToPeer;
 use quorate_cluster::agent::event::{ReplyTo, SessionClose, SessionEvent};
@@ -140,7 +140,7 @@ struct Engine {
     /// The times that durable writes took, for the metrics.
     flush_times: Arc<Durations>,
     changes: broadcast::Sender<Arc<View>>,
-    pulse: Arc<Pulse>,
+    pulse: Arc<StepTimer>,
     ends: broadcast::Sender<SessionClose>,
     unfounded: Option<oneshot::Sender<()>>,
     ready: Option<oneshot::Sender<()>>,
@@ -242,7 +242,7 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
         lease: handle.lease(),
         flush_times: handle.flushes(),
         changes: handle.changes(),
-        pulse: handle.pulse(),
+        pulse: handle.step_timer(),
         ends,
         unfounded: Some(unfounded_sender),
         ready: Some(ready_sender),
@@ -285,8 +285,8 @@ struct Inbox {
 impl Engine {
     fn run(&mut self, mut inbox: Inbox, replayed: oneshot::Sender<()>) -> Result<(), EngineError> {
         self.pulse.progress.watch_this_thread();
-        self.peers.work().progress.watch_this_thread();
-        self.peers.work().progress.watch_counted_steps();
+        self.peers.activity().progress.watch_this_thread();
+        self.peers.activity().progress.watch_counted_steps();
 
         if self.agent.free_space().is_full() {
             self.free_log_space();
@@ -298,17 +298,17 @@ impl Engine {
 
         let sleeper = Sleeper::new();
         loop {
-            self.peers.work().rests();
-            self.peers.work().set_leading(self.agent.is_leader());
-            self.pulse.rests();
+            self.peers.activity().set_waiting();
+            self.peers.activity().set_leading(self.agent.is_leader());
+            self.pulse.end_step();
             let batch = self.next_batch(&sleeper, &mut inbox);
             let is_idle = self.agent.is_idle() && !batch.has_work();
             let has_only_messages = batch.requests.is_empty();
             if !is_idle {
-                self.peers.work().stirs();
+                self.peers.activity().mark_active();
             }
-            self.peers.work().computes();
-            self.pulse.beats();
+            self.peers.activity().begin_computation();
+            self.pulse.begin_step();
             match batch.synced {
                 Some(synced) => self.flush_ended(synced?)?,
                 None => self.await_slow_flush(clock::now())?,
@@ -369,7 +369,7 @@ impl Engine {
                 self.agent.take_in(now, Input::PeerConnected { peer, version })
             }
             PeerEvent::Lost(peer) => self.agent.take_in(now, Input::PeerLost(peer)),
-            PeerEvent::Stranger(peer) => self.agent.take_in(now, Input::UnknownPeer(peer)),
+            PeerEvent::UnknownNode(peer) => self.agent.take_in(now, Input::UnknownPeer(peer)),
             PeerEvent::ForeignMember(at, side) => {
                 self.agent.take_in(now, Input::ForeignMember(at, side))
             }

@@ -107,7 +107,11 @@ fn run_within_memory(evaluation: &Evaluation, is_stopped: &AtomicBool) -> Result
     let run = || evaluation.run(&Steps::granted_by(&grant));
     if !evaluation.may_be_refused() {
         memory::trim();
-        return if evaluation.ends_without_steps() { memory::watched(run) } else { run() };
+        return if evaluation.ends_without_steps() {
+            memory::with_growth_limit(run)
+        } else {
+            run()
+        };
     }
 
     let run_or_refuse = || {
@@ -118,9 +122,9 @@ fn run_within_memory(evaluation: &Evaluation, is_stopped: &AtomicBool) -> Result
         }
     };
     if evaluation.restores() {
-        return memory::watched_for_stored_data(run_or_refuse);
+        return memory::with_stored_data_limit(run_or_refuse);
     }
-    memory::watched(run_or_refuse)
+    memory::with_growth_limit(run_or_refuse)
 }
 
 /// Stops all evaluations, because the engine has stopped.

@@ -60,7 +60,7 @@ impl Program {
         super::migration::encryption::convert_directory(&self.settings)?;
         let (settings, compiler, before) = (&self.settings, self.compiler, self.models.take());
         let (mut models, cache) =
-            allocator::on_passing_thread(|| NodeModels::choose(settings, compiler, before))??;
+            allocator::on_temporary_thread(|| NodeModels::choose(settings, compiler, before))??;
         let node = match RunningNode::start(self, &models) {
             Err(error)
                 if (error.is::<NoMemory>() || error.is::<KeepsModels>())
@@ -78,7 +78,7 @@ impl Program {
         // The engine decides how long they are needed.
         models.earlier = None;
         self.models = Some(models);
-        allocator::give_back();
+        allocator::release_unused();
 
         match self.applications.drain(..).try_for_each(|linked| self.socket.connector.start(linked))
         {

@@ -4,7 +4,7 @@ use super::space::Space;
 use crate::limits::{SNAPSHOT_BYTES_PER_ENTRY, SNAPSHOT_ENTRIES};
 use crate::peer::snapshot_files::{ensure_space, write_snapshot};
 use crate::runtime::memory;
-use crate::runtime::pace::Pace;
+use crate::runtime::pace::Throttle;
 use quorate_cluster::raft::SnapshotMeta;
 use quorate_cluster::replication::snapshot::forget_revisions_beyond;
 use quorate_cluster::replication::state::State;
@@ -34,7 +34,7 @@ pub(super) struct Schedule {
     /// The index that `take-snapshot` has promised last.
     pub(super) promised: LogIndex,
     /// The speed of the work on a snapshot.
-    pub(super) pace: Pace,
+    pub(super) pace: Throttle,
     /// The time when the last work on a snapshot began.
     pub(super) began: Timestamp,
     /// No snapshot starts before this time, because the last one has failed.
@@ -66,7 +66,7 @@ impl Schedule {
             next_index: LogIndex(from.0.saturating_add(SNAPSHOT_ENTRIES)),
             is_requested: false,
             promised: LogIndex(0),
-            pace: Pace::default(),
+            pace: Throttle::default(),
             began: Timestamp(0),
             not_before: Timestamp(0),
             not_urgent_before: Timestamp(0),
@@ -102,7 +102,7 @@ impl Schedule {
         // If a member needs an even newer snapshot, the agent requests it again.
         self.is_requested = index < self.promised;
         if self.is_requested {
-            self.pace.slow_down();
+            self.pace.enable();
         }
     }
 
@@ -118,7 +118,7 @@ impl Schedule {
 
     /// Notes that the work on a snapshot has ended.
     pub(super) fn ended(&mut self, now: Timestamp) {
-        self.pace.hurry();
+        self.pace.disable();
         let pause = now.ms_since(self.began).saturating_mul(URGENT_PAUSE);
         self.not_urgent_before = self.not_urgent_before.max(now.plus_ms(pause));
     }
@@ -134,7 +134,7 @@ impl Schedule {
     pub(super) fn received(&mut self, index: LogIndex, log_bytes: u64) {
         self.snapshot_exists(index, 0, log_bytes);
         self.received = Some(index);
-        self.pace.hurry();
+        self.pace.disable();
     }
 
     /// Returns the next work on existing files, and removes it from the schedule. `newest` is the
@@ -280,13 +280,13 @@ mod tests {
     #[test]
     fn a_backup_slows_down_neither_a_received_snapshot_nor_the_next_one() {
         let mut schedule = Schedule::new(1000, LogIndex(0));
-        schedule.pace.slow_down();
-        assert!(schedule.pace.is_slow());
+        schedule.pace.enable();
+        assert!(schedule.pace.is_enabled());
         schedule.received(LogIndex(9), 0);
-        assert!(!schedule.pace.is_slow());
-        schedule.pace.slow_down();
+        assert!(!schedule.pace.is_enabled());
+        schedule.pace.enable();
         schedule.ended(NOW);
-        assert!(!schedule.pace.is_slow());
+        assert!(!schedule.pace.is_enabled());
     }
 
     /// A snapshot can arrive after this member has received the same entries in the log. Then

@@ -3,7 +3,7 @@
 
 use super::configuration::StorageSettings;
 use crate::limits::{
-    KEPT_DISK_PART, LOG_SEGMENT_BYTES_MAX, SNAPSHOT_LOG_BYTES_MIN, STORAGE_RESERVE_BYTES_MAX,
+    HISTORY_DISK_DIVISOR, LOG_SEGMENT_BYTES_MAX, SNAPSHOT_LOG_BYTES_MIN, STORAGE_RESERVE_BYTES_MAX,
     STORAGE_RESERVE_BYTES_MIN,
 };
 use crate::runtime::memory;
@@ -57,7 +57,7 @@ impl Space {
             .clamp(STORAGE_RESERVE_BYTES_MIN, STORAGE_RESERVE_BYTES_MAX)
             .min(total / RESERVE_PART);
         let reserve_bytes = settings.reserve_bytes.unwrap_or(reserve);
-        let kept_bytes = KEPT_BYTES_MAX.min(total / KEPT_DISK_PART);
+        let kept_bytes = KEPT_BYTES_MAX.min(total / HISTORY_DISK_DIVISOR);
         Self { log_bytes, segment_bytes, reserve_bytes, kept_bytes, needed_bytes }
     }
 

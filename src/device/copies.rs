@@ -77,7 +77,7 @@ impl ReplicatedState {
         // without members has no votes that this wait could delay. After it, the agent refuses.
         let wait = Duration::from_millis(COPY_JOIN_WAIT_MS);
         let has_members = |view: &View| view.is_open || !view.cluster.members.is_empty();
-        self.agent.seen(wait, |view| has_members(view).then_some(())).await;
+        self.agent.wait_for_view(wait, |view| has_members(view).then_some(())).await;
 
         let request = ShareRequest::Push(application.into(), bytes);
         match self.agent.request(SessionEvent::Share(request)).await {

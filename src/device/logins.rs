@@ -75,7 +75,7 @@ impl LoginChecker {
 
         let answer = async {
             // The limit of unauthenticated connections is that of this queue.
-            let Ok(permit) = self.queue.enter(&source).await else { return ResponseChunk::Gone };
+            let Ok(permit) = self.queue.acquire(&source).await else { return ResponseChunk::Gone };
             let mut pending = self.link.request("login", params.to_string());
             pending.keep(Arc::new(permit));
             pending.next().await

@@ -10,7 +10,7 @@ use crate::limits::{PROVIDER_CHUNKS_MAX, PROVIDER_FAILURES_LOGGED};
 use crate::runtime::clock;
 use crate::runtime::fair_queue::{FairQueue, QueuePermit};
 use crate::runtime::memory;
-use crate::runtime::rare_line::RareLine;
+use crate::runtime::rare_line::LogRateLimit;
 use quorate_model::management::filter::demand::KeyValues;
 use quorate_model::management::keyed_path::KeyedPath;
 use quorate_model::yang::schema::Schema;
@@ -51,7 +51,7 @@ pub(super) struct Provider {
     pub(super) has_own_cursors: AtomicBool,
     open: Mutex<BTreeMap<ProviderQuery, Weak<SharedAnswer>>>,
     cache: Mutex<Option<CachedAnswer>>,
-    log: Mutex<RareLine>,
+    log: Mutex<LogRateLimit>,
 }
 
 /// The state that a provider is asked for.
@@ -136,7 +136,7 @@ impl Provider {
             has_own_cursors: AtomicBool::new(false),
             open: Mutex::default(),
             cache: Mutex::default(),
-            log: Mutex::new(RareLine::up_to(PROVIDER_FAILURES_LOGGED)),
+            log: Mutex::new(LogRateLimit::new(PROVIDER_FAILURES_LOGGED)),
         }
     }
 
@@ -282,7 +282,7 @@ impl Provider {
         shared: &SharedAnswer,
     ) {
         loop {
-            let Ok(permit) = self.queue.enter(user).await.map(Arc::new) else {
+            let Ok(permit) = self.queue.acquire(user).await.map(Arc::new) else {
                 unreachable!("the queue has no limit");
             };
             if let Ok(_asker) = shared.asker.try_acquire() {

@@ -4,7 +4,7 @@ mod addresses;
 
 use self::addresses::TakenAddresses;
 use crate::limits::{
-    ADDRESS_LAST_CALL_MS, VIP_FOLLOWER_DELAY_MS, VIP_FRESH_PERMIT_MS, VIP_HOLDER_DELAY_MS,
+    VIP_CLOSE_MARGIN_MS, VIP_FOLLOWER_DELAY_MS, VIP_FRESH_PERMIT_MS, VIP_HOLDER_DELAY_MS,
     VIP_MESSAGE_BYTES_MAX, VIP_SILENCE_MS,
 };
 use crate::runtime::connection::{Connection, Service, SessionRefusal};
@@ -123,7 +123,7 @@ impl AttendService {
             let is_last = is_stopping && report.held.is_none();
             let mut gone = std::mem::replace(held, report.addresses());
             gone.retain(|it| !held.contains(it));
-            self.sessions.addresses.abandon(&gone);
+            self.sessions.addresses.close_now(&gone);
             let Some((permit_ms, fence)) = self.sessions.attend(Some(report.clone())).await else {
                 return Ok(());
             };
@@ -135,10 +135,10 @@ impl AttendService {
             memory.record_permit(&report, permit_ms);
             last = Some((report, permit_ms));
             if permit_ms == 0 {
-                self.sessions.addresses.vacate(held).await;
-            } else if permit_ms <= ADDRESS_LAST_CALL_MS {
+                self.sessions.addresses.drain(held).await;
+            } else if permit_ms <= VIP_CLOSE_MARGIN_MS {
                 // Once the permit has run out, the gate drops the packets that tell the clients.
-                self.sessions.addresses.abandon(held);
+                self.sessions.addresses.close_now(held);
             }
             let line = serde_json::to_string(&self.answer(permit_ms, fence, addresses))? + "\n";
             timeout(SILENCE, writer.write_all(line.as_bytes())).await??;
@@ -206,7 +206,7 @@ impl Service for AttendService {
             ended = self.converse(connection, &mut held, &mut memory) => tracing::debug!(?ended, "`quorate attend` has gone"),
             () = stopped => {}
         }
-        self.sessions.addresses.abandon(&held);
+        self.sessions.addresses.close_now(&held);
         drop(timeout(SILENCE, self.sessions.attend(None)).await);
         Ok(EndCause::Closed)
     }

@@ -84,9 +84,9 @@ pub(crate) const ITEM_REPAIRS_MAX: u32 = 6;
 /// The shortest and the longest pause before a repair, in milliseconds.
 pub(crate) const REPAIR_PAUSE_MS: std::ops::RangeInclusive<u64> = 1_000..=60_000;
 /// A repair delays votes, so the pause after it is this many times as long as the repair.
-pub(crate) const REPAIR_REST_FACTOR: u64 = 10;
+pub(crate) const REPAIR_COOLDOWN_FACTOR: u64 = 10;
 /// The longest such pause, in milliseconds, unless the repair has taken more than half as long.
-pub(crate) const REPAIR_REST_MS_MAX: u64 = 100_000;
+pub(crate) const REPAIR_COOLDOWN_MS_MAX: u64 = 100_000;
 /// Milliseconds for which a repair that is due lets revisions and votes go first.
 pub(crate) const REPAIR_DEFER_MS: u64 = 1_000;
 /// Milliseconds for which it then holds new votes back, so that the prepared changes can end.
@@ -102,9 +102,9 @@ pub(crate) const APPLICATION_STUCK_MS: u64 = 30_000;
 /// Milliseconds for which its commit hook may run until other members are better successors.
 pub(crate) const COMMIT_SUSPECT_MS: u64 = 5_000;
 /// The ends of an application that make a loop, if it has never run for that long in between.
-pub(crate) const RESTARTS_OF_LOOP: u32 = 3;
+pub(crate) const CRASH_LOOP_RESTARTS: u32 = 3;
 /// Milliseconds without a further end, after which they no longer count.
-pub(crate) const RESTART_COUNTS_MS: u64 = 60_000;
+pub(crate) const CRASH_LOOP_WINDOW_MS: u64 = 60_000;
 /// The shortest and the longest time for which the member avoids leading after that, in milliseconds.
 pub(crate) const STUCK_BACK_OFF_MS: std::ops::RangeInclusive<u64> = 5_000..=600_000;
 /// Milliseconds that another member has to report an outcome, in addition to the deadlines of its

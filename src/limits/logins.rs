@@ -29,7 +29,7 @@ pub(crate) const REMEMBERED_APPLICATION_LOGIN_MS: u64 = 10_000;
 /// Milliseconds for which the cookie of the web page is valid.
 pub(crate) const TICKET_VALID_MS: u64 = 15 * 60_000;
 /// Checks in a row after which a session ends, if its member has no room for committed changes.
-pub(crate) const DOUBTFUL_CHECKS_MAX: u32 = 3;
+pub(crate) const INCONCLUSIVE_CHECKS_MAX: u32 = 3;
 
 /// The classes of users that are tried as the exporter of a partial export.
 pub(crate) const EXPORTER_CLASSES_MAX: usize = 256;

@@ -25,7 +25,7 @@ pub(crate) const CALL_HOME_PAUSE_S_MAX: u64 = 60;
 /// Seconds that a manager has to accept a call.
 pub(crate) const CALL_HOME_CONNECT_S: u64 = 5;
 /// Milliseconds that the sessions on a virtual address get for their open requests before it moves, and then for their end.
-pub(crate) const ADDRESS_FAREWELL_MS: u64 = 50;
+pub(crate) const VIP_DRAIN_MS: u64 = 50;
 
 /// Bytes of warnings and errors that a node keeps for `show log`. It keeps as many of other lines.
 pub(crate) const RECENT_LOG_BYTES: usize = 64 << 10;

@@ -36,7 +36,7 @@ pub(crate) const PEER_PING_MS: u64 = 500;
 /// computation. An election timeout is several times as long.
 pub(crate) const PEER_WORKING_MS: u64 = 50;
 /// Milliseconds after the last work of the agent until it counts as idle.
-pub(crate) const PEER_STIRRED_MS: u64 = 1_000;
+pub(crate) const PEER_ACTIVE_MS: u64 = 1_000;
 /// Milliseconds for which an agent whose step makes no progress counts as alive.
 pub(crate) const AGENT_WORK_MS_MAX: u64 = 10_000;
 /// Milliseconds of processor time without a counted step after which members go on without an agent.
@@ -51,17 +51,17 @@ pub(crate) const DISK_MS_PER_MIB: u64 = 64;
 /// a slow disk.
 pub(crate) const PEER_WRITE_STALL_MS: u64 = 10_000;
 /// Milliseconds that a member has to accept the end of a connection that this node closes.
-pub(crate) const PEER_GOODBYE_MS: u64 = 250;
+pub(crate) const PEER_CLOSE_MS: u64 = 250;
 /// Milliseconds until a connection between members must be authenticated and must have exchanged
 /// greetings.
 pub(crate) const PEER_HANDSHAKE_MS: u64 = 3_000;
 /// Milliseconds that a new connection from a member waits for connections from others, which may
 /// know that this member was removed. The others try to connect more often than this.
-pub(crate) const PEER_DOUBT_MS: u64 = 2 * PEER_RETRY_MS_MAX;
+pub(crate) const PEER_CONFIRMATION_MS: u64 = 2 * PEER_RETRY_MS_MAX;
 /// Milliseconds for which a process on a copy of a member's disk stays refused after the member was
 /// last seen beside it. So it cannot take the place of the member while the member reconnects. If
 /// the two were seen together for longer than this, the process stays refused until it ends.
-pub(crate) const PEER_COPY_REFUSED_MS: u64 = 60_000;
+pub(crate) const PEER_CLONE_REFUSED_MS: u64 = 60_000;
 /// Milliseconds until the first new attempt to connect to a member, roughly. Each further delay is
 /// twice as long.
 pub(crate) const PEER_RETRY_MS_MIN: u64 = 10;

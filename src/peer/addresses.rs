@@ -18,12 +18,12 @@ use tokio::sync::watch;
 const FILE: &str = "addresses";
 
 /// Each `host:port` that a member advertises, with its IP address. The newest is the last.
-type Sightings = Vec<(String, SocketAddr)>;
+type CachedAddresses = Vec<(String, SocketAddr)>;
 
 /// The addresses that connections of members have had.
-pub(super) struct SeenAddresses(watch::Sender<Sightings>);
+pub(super) struct AddressCache(watch::Sender<CachedAddresses>);
 
-impl SeenAddresses {
+impl AddressCache {
     /// Reads the addresses of earlier boots. A missing or damaged file has none.
     pub(super) fn load(disk: &dyn Disk) -> Self {
         Self(watch::Sender::new(read(disk).unwrap_or_default()))
@@ -57,7 +57,7 @@ impl SeenAddresses {
     }
 
     /// Writes the file after each change, until the shutdown signal.
-    pub(super) async fn keep(&self, disk: &Arc<dyn Disk>, mut shutdown: Shutdown) {
+    pub(super) async fn persist_changes(&self, disk: &Arc<dyn Disk>, mut shutdown: Shutdown) {
         let mut changes = self.0.subscribe();
         loop {
             tokio::select! {
@@ -77,7 +77,7 @@ impl SeenAddresses {
     }
 }
 
-fn read(disk: &dyn Disk) -> Option<Sightings> {
+fn read(disk: &dyn Disk) -> Option<CachedAddresses> {
     let size = usize::try_from(disk.size(FILE).ok()?).ok()?;
     serde_json::from_slice(&read_file(disk, FILE, size.min(PEER_OPENING_BYTES_MAX)).ok()?).ok()
 }

@@ -59,7 +59,7 @@ pub(crate) struct Credentials {
 pub(crate) struct MemberKey(KeyPair);
 
 /// The means by which this node proves its identity.
-pub(crate) enum Proof {
+pub(crate) enum MemberProof {
     Certified(Credentials),
     /// A key without a certificate. It is certified as soon as the cluster has an authority.
     Key(Box<MemberKey>),
@@ -125,7 +125,7 @@ fn sign_for_lineages(
         &PKCS_ECDSA_P256_SHA256,
     )?;
     let issuer = Issuer::new(authority_parameters(&key), key);
-    let mut parameters = without_end();
+    let mut parameters = parameters_without_expiry();
     parameters
         .distinguished_name
         .push(DnType::CommonName, format!("Quorate member {}", name.incarnation));
@@ -165,7 +165,7 @@ pub(crate) fn fingerprint(certificate: &[u8]) -> Digest {
 /// key, so the authority does not need its own certificate to sign others.
 fn authority_parameters(key: &KeyPair) -> CertificateParams {
     let digest = fingerprint(key.public_key_raw()).to_string();
-    let mut parameters = without_end();
+    let mut parameters = parameters_without_expiry();
     let name = format!("Quorate authority {}", digest.get(..16).unwrap_or_default());
     parameters.distinguished_name.push(DnType::CommonName, name);
     parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -175,7 +175,7 @@ fn authority_parameters(key: &KeyPair) -> CertificateParams {
 
 /// Returns parameters of a certificate that is valid from 1970 and never expires (RFC 5280,
 /// 4.1.2.5).
-fn without_end() -> CertificateParams {
+fn parameters_without_expiry() -> CertificateParams {
     let mut parameters = CertificateParams::default();
     parameters.not_before = date_time_ymd(1970, 1, 1);
     parameters.not_after = date_time_ymd(9999, 12, 31);
@@ -238,7 +238,7 @@ impl MemberKey {
     }
 }
 
-impl Proof {
+impl MemberProof {
     /// Returns the digest of the public key.
     pub(crate) fn key_digest(&self) -> Digest {
         match self {
@@ -263,7 +263,7 @@ impl Credentials {
     /// any key, if the certificate is damaged.
     pub(crate) fn key_digest(&self) -> Digest {
         let certificate = CertificateDer::from(self.certificate.as_slice());
-        super::tls::key_of(&certificate).unwrap_or_default()
+        super::tls::certificate_key(&certificate).unwrap_or_default()
     }
 
     /// Returns credentials with the same key for the new lineage of `name`. The certificate keeps the
@@ -271,7 +271,7 @@ impl Credentials {
     ///
     /// # Errors
     /// If one of the keys is not valid.
-    pub(crate) fn taken_over(
+    pub(crate) fn reissue_for_lineage(
         self,
         authority: &Authority,
         name: &MemberName,
@@ -295,7 +295,7 @@ impl Credentials {
     }
 
     /// Returns whether these are the credentials of this member.
-    pub(crate) fn are_of(&self, member: &MemberName) -> bool {
+    pub(crate) fn belong_to(&self, member: &MemberName) -> bool {
         super::tls::is_certificate_of(&CertificateDer::from(self.certificate.as_slice()), member)
     }
 
@@ -353,8 +353,8 @@ impl std::fmt::Debug for Credentials {
 #[cfg(test)]
 mod tests {
     use super::{
-        AuthorityError, Credentials, MemberKey, MemberName, Proof, create, fingerprint, key_digest,
-        sign,
+        AuthorityError, Credentials, MemberKey, MemberName, MemberProof, create, fingerprint,
+        key_digest, sign,
     };
     use quorate_model::base::ids::{ClusterId, Incarnation, Lineage};
 
@@ -380,9 +380,9 @@ mod tests {
             (create("lab").unwrap(), u128::try_from(super::PREVIOUS_LINEAGES_MAX + 1).unwrap());
         let name = |lineage| MemberName { lineage: Lineage(lineage), ..NAME };
         let first = Credentials::issue(&authority, &name(0)).unwrap();
-        let last =
-            (1..=latest).fold(first, |it, next| it.taken_over(&authority, &name(next)).unwrap());
-        assert!((0..=latest).filter(|it| last.are_of(&name(*it))).eq(1..=latest));
+        let last = (1..=latest)
+            .fold(first, |it, next| it.reissue_for_lineage(&authority, &name(next)).unwrap());
+        assert!((0..=latest).filter(|it| last.belong_to(&name(*it))).eq(1..=latest));
     }
 
     #[test]
@@ -404,7 +404,7 @@ mod tests {
         assert_eq!(key_digest(key.public_key()).unwrap(), digest);
         let credentials = key.certified_by(&create("lab").unwrap(), &NAME).unwrap();
         assert_eq!(credentials.key_digest(), digest);
-        assert_eq!(Proof::Certified(credentials).key_digest(), digest);
+        assert_eq!(MemberProof::Certified(credentials).key_digest(), digest);
     }
 
     #[test]

@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 
 /// The bytes that a node has for running.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Capacity {
+pub(crate) struct MemoryCapacity {
     /// Keeps the place of `bytes` in a request.
-    retired: Option<u64>,
+    reserved: Option<u64>,
     bytes: Option<u64>,
 }
 
-impl Capacity {
+impl MemoryCapacity {
     /// Returns the capacity of this node.
-    pub(crate) fn own() -> Self {
-        Self { retired: None, bytes: u64::try_from(memory::shares().configuration()).ok() }
+    pub(crate) fn local() -> Self {
+        Self { reserved: None, bytes: u64::try_from(memory::shares().configuration()).ok() }
     }
 
     /// Checks that running fits. The error is a text for the operator of the new node.

@@ -1,19 +1,21 @@
 //! Connects to other members, and connects again when a connection was lost.
 
 use super::authority::MemberName;
-use super::doubt::{invites_back, is_removal_proved};
+use super::doubt::{is_removal_proved, query_removal};
 use super::frame::{self, FrameError};
-use super::greeting::{ConnectionPurpose, Greeting, Opening, PeerMismatch, TAKEN_OVER, one_line};
+use super::greeting::{
+    ConnectionPurpose, Greeting, OpeningFrame, PeerMismatch, TAKEN_OVER, sanitize_line,
+};
 use super::link::{LinkIdentity, LinkStage};
 use super::meeting::TakeoverInfo;
 use super::server::PeerContext;
-use super::tls::key_of;
+use super::tls::certificate_key;
 use super::{PeerEvent, meeting, models};
 use crate::limits::{
     PEER_HANDSHAKE_MS, PEER_OPENING_BYTES_MAX, PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN, PEER_YIELD_MS,
 };
 use crate::runtime::lookup::Lookup;
-use crate::runtime::outgoing::{Dialer, late};
+use crate::runtime::outgoing::{Dialer, timeout_error};
 use crate::runtime::random;
 use crate::runtime::shutdown::Shutdown;
 use quorate_cluster::agent::effects::PeerAddress;
@@ -48,7 +50,7 @@ pub(super) enum DialError {
     Unreachable(io::Error),
     #[error("TLS handshake failed, the address may belong to another node: {0}")]
     Tls(io::Error),
-    #[error("{}", late(.0))]
+    #[error("{}", timeout_error(.0))]
     TimedOut(&'static str),
     #[error(transparent)]
     Frame(#[from] FrameError),
@@ -89,8 +91,8 @@ impl DialError {
     /// Converts an error of the TLS handshake. Either the connection was lost, or the other side is
     /// not the expected member.
     fn from_handshake(error: io::Error) -> Self {
-        let is_proof = error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>());
-        if is_proof { Self::Tls(error) } else { Self::Unreachable(error) }
+        let is_tls_error = error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>());
+        if is_tls_error { Self::Tls(error) } else { Self::Unreachable(error) }
     }
 
     /// Returns whether the error needs no warning. `is_away` is true if the member has closed the
@@ -113,12 +115,12 @@ impl DialError {
     }
 
     /// Returns whether the member may have another address now.
-    fn is_elsewhere(&self) -> bool {
+    fn may_have_moved(&self) -> bool {
         matches!(self, Self::Unreachable(_) | Self::TimedOut(_) | Self::Tls(_) | Self::OtherKey)
     }
 
     /// Returns whether the reason will last, so that another attempt soon afterwards does not help.
-    fn is_lasting(&self) -> bool {
+    fn is_persistent(&self) -> bool {
         match self {
             Self::Refused(_)
             | Self::OtherModels(..)
@@ -149,11 +151,11 @@ impl RetryDelay {
     fn next(&mut self) -> Duration {
         let ms = self.0;
         self.0 = ms.saturating_mul(2).min(PEER_RETRY_MS_MAX);
-        let chance = random::number().unwrap_or_default() % ms.max(1);
-        Duration::from_millis((ms / 2).saturating_add(chance).min(PEER_RETRY_MS_MAX))
+        let jitter = random::number().unwrap_or_default() % ms.max(1);
+        Duration::from_millis((ms / 2).saturating_add(jitter).min(PEER_RETRY_MS_MAX))
     }
 
-    fn longest(&mut self) {
+    fn set_to_max(&mut self) {
         self.0 = PEER_RETRY_MS_MAX;
     }
 }
@@ -170,19 +172,19 @@ pub(super) async fn keep_connected(
     tokio::select! {
         biased;
         () = shutdown.requested() => {}
-        () = keep_trying(&shared, &peer, &mut stop) => {}
+        () = reconnect_loop(&shared, &peer, &mut stop) => {}
     }
 }
 
-/// Waits for `what`. Returns `None` if `stop` is requested before.
-async fn unless<T>(stop: &mut Shutdown, what: impl Future<Output = T>) -> Option<T> {
+/// Waits for `future`. Returns `None` if `stop` is requested before.
+async fn unless_stopped<T>(stop: &mut Shutdown, future: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         () = stop.requested() => None,
-        done = what => Some(done),
+        done = future => Some(done),
     }
 }
 
-async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut Shutdown) {
+async fn reconnect_loop(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut Shutdown) {
     let mut backoff = RetryDelay::START;
     let mut contacts = shared.contacts.iter().cycle();
     let mut was_connected = false;
@@ -191,16 +193,16 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
     loop {
         if let Some(link) = shared.links.current(peer.incarnation) {
             let ended = async {
-                if link.reached(LinkStage::Announced).await == LinkStage::Announced {
+                if link.wait_for_stage(LinkStage::Announced).await == LinkStage::Announced {
                     backoff = RetryDelay::START;
                     shared.clear_error(peer.incarnation);
                 }
-                link.reached(LinkStage::Over).await
+                link.wait_for_stage(LinkStage::Finished).await
             };
-            if unless(stop, ended).await.is_none() {
+            if unless_stopped(stop, ended).await.is_none() {
                 return;
             }
-            (was_connected, is_away) = (true, link.was_ended());
+            (was_connected, is_away) = (true, link.was_closed_by_peer());
         }
         if shared.own.name.incarnation < peer.incarnation && std::mem::take(&mut was_connected) {
             // Both members have noticed that the connection was lost. Let the younger one connect
@@ -210,7 +212,7 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
                 continue;
             }
         }
-        let attempt = Box::pin(connect_somewhere(shared, peer, &mut contacts)).await;
+        let attempt = Box::pin(connect_with_fallback(shared, peer, &mut contacts)).await;
         if stop.is_requested() {
             // The member was removed or has another address, so an error says nothing.
             return;
@@ -234,14 +236,14 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
                     shared.report_refusal(member, error.to_string());
                 }
                 shared.log_error(member, text, is_expected);
-                if error.is_lasting() {
-                    backoff.longest();
+                if error.is_persistent() {
+                    backoff.set_to_max();
                 }
-                act_on(shared, peer, error).await;
+                handle_refusal(shared, peer, error).await;
             }
         }
         if shared.links.current(peer.incarnation).is_none()
-            && unless(stop, sleep(backoff.next())).await.is_none()
+            && unless_stopped(stop, sleep(backoff.next())).await.is_none()
         {
             return;
         }
@@ -249,7 +251,7 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
 }
 
 /// Does what the refusal of a member asks for.
-async fn act_on(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError) {
+async fn handle_refusal(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError) {
     let member = peer.incarnation;
     // A node that was removed must not be able to stop the members.
     if let DialError::TakenOver(takeover) = &error
@@ -260,12 +262,12 @@ async fn act_on(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError)
         let TakeoverInfo { fork, side } = **takeover;
         shared.events.send(PeerEvent::TakenOver { by: member, fork, side }).await;
     }
-    if shows_removal(shared, peer, &error).await {
+    if proves_removal(shared, peer, &error).await {
         let (from, message) = (member, PeerMessage::Removed);
         shared.events.send(PeerEvent::Message { from, message, memory_permit: None }).await;
     }
     if let DialError::OtherModels(served, _, mut stream) = error
-        && let Err(error) = models::follow(shared, &mut stream, served).await
+        && let Err(error) = models::fetch_if_preferred(shared, &mut stream, served).await
     {
         shared.log_error(
             member,
@@ -276,11 +278,11 @@ async fn act_on(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError)
 }
 
 /// Returns whether this node must believe after an error that it was removed.
-async fn shows_removal(shared: &PeerContext, peer: &PeerAddress, error: &DialError) -> bool {
+async fn proves_removal(shared: &PeerContext, peer: &PeerAddress, error: &DialError) -> bool {
     if let DialError::Removed(_) = error {
         // With seeds, a removed node only waits for its admission, and serves nobody meanwhile.
-        if shared.links.is_removed(peer.incarnation)
-            && invites_back(shared, &peer.address).await != Some(false)
+        if shared.links.record_removal_report(peer.incarnation)
+            && query_removal(shared, &peer.address).await != Some(false)
         {
             return true;
         }
@@ -293,13 +295,13 @@ async fn shows_removal(shared: &PeerContext, peer: &PeerAddress, error: &DialErr
 }
 
 /// Connects to a member at its known address or, if it is not there, at the next one of `contacts`.
-async fn connect_somewhere(
+async fn connect_with_fallback(
     shared: &Arc<PeerContext>,
     peer: &PeerAddress,
     contacts: &mut impl Iterator<Item = &String>,
 ) -> Result<(), DialError> {
     let known = connect(shared, peer).await;
-    if !known.as_ref().is_err_and(DialError::is_elsewhere) {
+    if !known.as_ref().is_err_and(DialError::may_have_moved) {
         return known;
     }
     let Some(address) = contacts.next() else { return known };
@@ -311,28 +313,28 @@ async fn connect_somewhere(
     let fallback = PeerAddress { address: address.clone(), ..peer.clone() };
     match connect(shared, &fallback).await {
         // The address belongs to another member, or to nobody yet.
-        Err(error) if error.is_elsewhere() => known,
+        Err(error) if error.may_have_moved() => known,
         found => found,
     }
 }
 
 /// Opens the prompt connection and the bulk connection.
 async fn connect(shared: &Arc<PeerContext>, peer: &PeerAddress) -> Result<(), DialError> {
-    let pair = random::number().map_err(DialError::Random)?;
-    let purpose = |lane| ConnectionPurpose::Lane { lane, pair };
-    let (stream, greeting) = open_in_time(shared, peer, purpose(Lane::Urgent)).await?;
+    let link_id = random::number().map_err(DialError::Random)?;
+    let purpose = |lane| ConnectionPurpose::Lane { lane, link_id };
+    let (stream, greeting) = open_and_greet(shared, peer, purpose(Lane::Urgent)).await?;
     let boot = greeting.boot;
-    let dialler = shared.own.name.incarnation;
-    let identity = LinkIdentity { peer: peer.incarnation, key: peer.key, boot, dialler, pair };
-    let begun = shared.begin(identity, greeting).await;
+    let dialer = shared.own.name.incarnation;
+    let identity = LinkIdentity { peer: peer.incarnation, key: peer.key, boot, dialer, link_id };
+    let begun = shared.begin_link(identity, greeting).await;
     // If another process is already connected as the same member, that connection is kept.
     let link = begun.map_err(|_declined| DialError::Connected)?;
-    shared.run(&link, Lane::Urgent, stream);
-    let bulk = open_in_time(shared, peer, purpose(Lane::Bulk)).await;
+    shared.spawn_lane(&link, Lane::Urgent, stream);
+    let bulk = open_and_greet(shared, peer, purpose(Lane::Bulk)).await;
     match bulk {
         Ok((stream, _)) => {
-            if let Some(link) = shared.links.complete(peer.incarnation, pair) {
-                shared.run(&link, Lane::Bulk, stream);
+            if let Some(link) = shared.links.complete_link(peer.incarnation, link_id) {
+                shared.spawn_lane(&link, Lane::Bulk, stream);
             }
             Ok(())
         }
@@ -345,18 +347,18 @@ async fn connect(shared: &Arc<PeerContext>, peer: &PeerAddress) -> Result<(), Di
 
 /// Opens a connection to a member and exchanges greetings. Returns the connection, and the greeting
 /// of the member. Each step has its time limit.
-pub(super) async fn open_in_time(
+pub(super) async fn open_and_greet(
     shared: &PeerContext,
     peer: &PeerAddress,
     purpose: ConnectionPurpose,
 ) -> Result<(TlsStream<TcpStream>, Greeting), DialError> {
-    let stream = Box::pin(reach(shared, peer)).await?;
-    timeout(HANDSHAKE_TIMEOUT, greet(shared, peer, purpose, stream))
+    let stream = Box::pin(dial_member(shared, peer)).await?;
+    timeout(HANDSHAKE_TIMEOUT, exchange_greetings(shared, peer, purpose, stream))
         .await
         .map_err(|_elapsed| DialError::TimedOut("the greeting"))?
 }
 
-async fn greet(
+async fn exchange_greetings(
     shared: &PeerContext,
     peer: &PeerAddress,
     purpose: ConnectionPurpose,
@@ -368,38 +370,40 @@ async fn greet(
         return Err(DialError::Connected);
     }
 
-    let greeting = Opening::Greeting(shared.greeting(peer.incarnation, purpose));
+    let greeting = OpeningFrame::Greeting(shared.greeting(peer.incarnation, purpose));
     write_opening(&mut stream, &greeting).await?;
     match read_opening(&mut stream).await? {
-        Some(Opening::Greeting(greeting)) => {
+        Some(OpeningFrame::Greeting(greeting)) => {
             shared.own.check(&greeting, shared.roster.list().level)?;
             if greeting.from != peer.incarnation {
                 return Err(DialError::NoGreeting);
             }
             if let Ok(address) = stream.get_ref().0.peer_addr() {
-                shared.admission.remember(address.ip());
+                shared.admission.reserve_for_member(address.ip());
                 shared.addresses.learn(peer.incarnation, &greeting.members, address);
             }
-            shared.roster.learn(peer.incarnation, greeting.members.clone());
+            shared.roster.update_from_greeting(peer.incarnation, greeting.members.clone());
             Ok((stream, greeting))
         }
-        Some(Opening::Refused(why)) if why == TAKEN_OVER => {
+        Some(OpeningFrame::Refused(why)) if why == TAKEN_OVER => {
             let takeover = meeting::query_survivor(shared, &mut stream).await?;
             Err(DialError::TakenOver(Box::new(takeover)))
         }
-        Some(Opening::Refused(why)) => Err(DialError::Refused(one_line(&why))),
-        Some(Opening::Removed(why)) => Err(DialError::Removed(one_line(&why))),
-        Some(Opening::OtherModels(served, why)) => {
-            Err(DialError::OtherModels(served, one_line(&why), Box::new(stream)))
+        Some(OpeningFrame::Refused(why)) => Err(DialError::Refused(sanitize_line(&why))),
+        Some(OpeningFrame::Removed(why)) => Err(DialError::Removed(sanitize_line(&why))),
+        Some(OpeningFrame::OtherModels(served, why)) => {
+            Err(DialError::OtherModels(served, sanitize_line(&why), Box::new(stream)))
         }
-        Some(Opening::Connected) => Err(DialError::Connected),
-        Some(Opening::Meeting(..) | Opening::Retired) | None => Err(DialError::NoGreeting),
+        Some(OpeningFrame::AlreadyConnected) => Err(DialError::Connected),
+        Some(OpeningFrame::CompareSides(..) | OpeningFrame::Reserved) | None => {
+            Err(DialError::NoGreeting)
+        }
     }
 }
 
 /// Connects to a member at its advertised address, or where it was last seen (PROTOCOL M9). Both
 /// attempts run at once, because an outdated address may never answer. An error is that of the first.
-async fn reach(
+async fn dial_member(
     shared: &PeerContext,
     peer: &PeerAddress,
 ) -> Result<TlsStream<TcpStream>, DialError> {
@@ -439,20 +443,20 @@ pub(super) async fn authenticate(
     address: &str,
 ) -> Result<TlsStream<TcpStream>, DialError> {
     let handshake = |stream| async move {
-        timeout(HANDSHAKE_TIMEOUT, check_member(shared, lineage, peer, stream))
+        timeout(HANDSHAKE_TIMEOUT, tls_handshake(shared, lineage, peer, stream))
             .await
             .map_err(|_elapsed| DialError::TimedOut("the TLS handshake"))?
     };
     DIALER.open(address, handshake).await
 }
 
-async fn check_member(
+async fn tls_handshake(
     shared: &PeerContext,
     lineage: Lineage,
     peer: &PeerAddress,
     stream: TcpStream,
 ) -> Result<TlsStream<TcpStream>, DialError> {
-    set_options(&stream);
+    set_socket_options(&stream);
     let name =
         MemberName { lineage, ..shared.own.name.with_incarnation(peer.incarnation) }.server_name();
     let name = name.ok_or(DialError::NoGreeting)?;
@@ -469,13 +473,13 @@ async fn check_member(
 /// Returns the digest of the key that the other side has proved to have.
 pub(super) fn peer_key(stream: &TlsStream<TcpStream>) -> Option<Digest> {
     let certificates = stream.get_ref().1.peer_certificates();
-    certificates.and_then(<[_]>::first).and_then(key_of)
+    certificates.and_then(<[_]>::first).and_then(certificate_key)
 }
 
 /// Sends the first frame.
 pub(super) async fn write_opening(
     stream: &mut TlsStream<TcpStream>,
-    opening: &Opening,
+    opening: &OpeningFrame,
 ) -> Result<(), FrameError> {
     // Postcard only fails for sequences of unknown length, and a greeting contains none.
     let frame = postcard::to_vec(opening).unwrap_or_default();
@@ -485,14 +489,14 @@ pub(super) async fn write_opening(
 /// Reads the first frame. Returns `None` if it is not a valid opening.
 pub(super) async fn read_opening(
     stream: &mut TlsStream<TcpStream>,
-) -> Result<Option<Opening>, FrameError> {
+) -> Result<Option<OpeningFrame>, FrameError> {
     let frame = frame::read(stream, PEER_OPENING_BYTES_MAX, HANDSHAKE_TIMEOUT).await?;
     Ok(postcard::from_bytes(&frame).ok())
 }
 
 /// Sets options so that short messages are sent immediately, and a dead connection is noticed. If
 /// the kernel does not know an option, the connection works without it.
-pub(super) fn set_options(stream: &TcpStream) {
+pub(super) fn set_socket_options(stream: &TcpStream) {
     let options = stream.set_nodelay(true).and_then(|()| {
         sockopt::set_socket_keepalive(stream, true)?;
         sockopt::set_tcp_keepidle(stream, KEEPALIVE)?;

@@ -1,6 +1,6 @@
 //! Processes that run on a copy of a member's disk.
 
-use crate::limits::PEER_COPY_REFUSED_MS;
+use crate::limits::PEER_CLONE_REFUSED_MS;
 use quorate_model::base::ids::{Boot, Incarnation};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -9,25 +9,25 @@ use tokio::time::Instant;
 
 /// For each member, the last process that ran on a copy of its disk.
 #[derive(Debug, Default)]
-pub(super) struct Copies(Mutex<BTreeMap<Incarnation, Copied>>);
+pub(super) struct DiskClones(Mutex<BTreeMap<Incarnation, ClonedProcess>>);
 
 /// A process that tried to connect while the member itself was connected.
 #[derive(Debug, Clone, Copy)]
-struct Copied {
+struct ClonedProcess {
     boot: Boot,
     /// The first and the last time at which both were seen.
     first: Instant,
     last: Instant,
 }
 
-impl Copies {
+impl DiskClones {
     /// Records that this process tried to connect while the member itself was connected.
-    pub(super) fn found(&self, member: Incarnation, boot: Boot) {
+    pub(super) fn record(&self, member: Incarnation, boot: Boot) {
         let last = Instant::now();
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let earlier = known.get(&member).filter(|copied| copied.boot == boot);
-        let first = earlier.map_or(last, |copied| copied.first);
-        known.insert(member, Copied { boot, first, last });
+        let earlier = known.get(&member).filter(|process| process.boot == boot);
+        let first = earlier.map_or(last, |process| process.first);
+        known.insert(member, ClonedProcess { boot, first, last });
     }
 
     /// Returns whether this process must not take the place of the member, although that is not
@@ -35,18 +35,20 @@ impl Copies {
     /// reconnecting. If they were seen together for that long, the process is certainly a copy, and
     /// stays refused until it ends. A shorter overlap may come from a restart, because the last
     /// messages of a process can arrive after the start of the next one.
-    pub(super) fn contains(&self, member: Incarnation, boot: Boot) -> bool {
+    pub(super) fn is_refused(&self, member: Incarnation, boot: Boot) -> bool {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&member).copied();
-        let refused = Duration::from_millis(PEER_COPY_REFUSED_MS);
-        known.filter(|copied| copied.boot == boot).is_some_and(|Copied { first, last, .. }| {
-            last.elapsed() < refused || last.duration_since(first) >= refused
-        })
+        let refused = Duration::from_millis(PEER_CLONE_REFUSED_MS);
+        known.filter(|process| process.boot == boot).is_some_and(
+            |ClonedProcess { first, last, .. }| {
+                last.elapsed() < refused || last.duration_since(first) >= refused
+            },
+        )
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Boot, Copies, Duration, Incarnation, PEER_COPY_REFUSED_MS};
+    use super::{Boot, DiskClones, Duration, Incarnation, PEER_CLONE_REFUSED_MS};
     use tokio::time::advance;
 
     const MEMBER: Incarnation = Incarnation(2);
@@ -54,16 +56,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_process_that_was_seen_beside_the_member_for_long_stays_refused() {
         let [first, next] = [7, 8].map(|nonce| Boot { counter: 1, nonce });
-        let (copies, refused) = (Copies::default(), Duration::from_millis(PEER_COPY_REFUSED_MS));
-        copies.found(MEMBER, first);
-        assert!(copies.contains(MEMBER, first) && !copies.contains(MEMBER, next));
+        let (clones, refused) =
+            (DiskClones::default(), Duration::from_millis(PEER_CLONE_REFUSED_MS));
+        clones.record(MEMBER, first);
+        assert!(clones.is_refused(MEMBER, first) && !clones.is_refused(MEMBER, next));
         advance(refused).await;
-        assert!(!copies.contains(MEMBER, first), "it may be the member itself after a restart");
-        copies.found(MEMBER, first);
+        assert!(!clones.is_refused(MEMBER, first), "it may be the member itself after a restart");
+        clones.record(MEMBER, first);
         advance(refused * 100).await;
-        assert!(copies.contains(MEMBER, first) && !copies.contains(MEMBER, next));
-        copies.found(MEMBER, next);
+        assert!(clones.is_refused(MEMBER, first) && !clones.is_refused(MEMBER, next));
+        clones.record(MEMBER, next);
         advance(refused).await;
-        assert!(!copies.contains(MEMBER, next), "another process is judged anew");
+        assert!(!clones.is_refused(MEMBER, next), "another process is judged anew");
     }
 }

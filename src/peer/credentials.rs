@@ -1,6 +1,6 @@
 //! The file with the key and the certificates of this node.
 
-use super::authority::{AuthorityError, Credentials, MemberKey, MemberName, Proof};
+use super::authority::{AuthorityError, Credentials, MemberKey, MemberName, MemberProof};
 use super::tls::Tls;
 use crate::runtime::tasks::spawn_blocking;
 use quorate_cluster::replication::state::Authority;
@@ -51,15 +51,15 @@ pub(crate) fn write_credentials(
 }
 
 /// Waits until this node has a certificate. Returns `None` if that fails.
-pub(super) async fn certified(
-    proof: Proof,
+pub(super) async fn wait_for_certificate(
+    proof: MemberProof,
     own: MemberName,
     mut authority: watch::Receiver<Option<Authority>>,
     disk: Arc<dyn Disk>,
 ) -> Option<Tls> {
     let credentials = match proof {
-        Proof::Certified(credentials) => Ok(credentials),
-        Proof::Key(key) => {
+        MemberProof::Certified(credentials) => Ok(credentials),
+        MemberProof::Key(key) => {
             let authority = authority.wait_for(Option::is_some).await;
             // An error means that the agent has ended.
             let authority = authority.ok().and_then(|authority| authority.clone())?;

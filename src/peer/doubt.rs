@@ -3,7 +3,7 @@
 //! A member that was disconnected does not know which members were removed in the meantime. Its log
 //! still contains their keys. So a single connection proves nothing. Before the agent learns of a
 //! link, the other node is looked up in the member lists of the other members, which are part of
-//! their greetings. If some of these members are not connected, the link waits for `PEER_DOUBT_MS`.
+//! their greetings. If some of these members are not connected, the link waits for `PEER_CONFIRMATION_MS`.
 //! It is then accepted if enough lists contain the other node: without one of their senders, no
 //! majority could have removed it. A node decides in the same way whether it was removed itself.
 
@@ -12,25 +12,25 @@ use super::authority::MemberName;
 use super::link::{LinkIdentity, Links};
 use super::seeds::{SeedReply, SeedRequest};
 use super::server::PeerContext;
-use crate::limits::PEER_DOUBT_MS;
+use crate::limits::PEER_CONFIRMATION_MS;
 use quorate_cluster::agent::effects::MemberList;
 use quorate_model::base::ids::{Digest, Incarnation};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 /// The time that the other members have to connect.
-const DOUBT_TIMEOUT: Duration = Duration::from_millis(PEER_DOUBT_MS);
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_millis(PEER_CONFIRMATION_MS);
 
 /// The numbers of members that agree or disagree with a statement about the membership of a node.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Opinion {
+pub(super) struct Tally {
     agree: usize,
     contradict: usize,
     /// Members whose opinion is not known.
     unknown: usize,
 }
 
-impl Opinion {
+impl Tally {
     fn new(list: &MemberList, agree: usize, contradict: usize) -> Self {
         // The opinion of a node about itself does not count.
         let others = list.members.len().saturating_sub(1);
@@ -45,19 +45,19 @@ impl Opinion {
         log: &MemberList,
         greetings: &[(Incarnation, MemberList)],
     ) -> Self {
-        let names = |list: &MemberList| {
+        let contains_peer = |list: &MemberList| {
             list.members.iter().any(|it| (it.incarnation, it.key) == (peer, key))
         };
         let is_member =
             |member: Incarnation| log.members.iter().any(|known| known.incarnation == member);
-        let (mut agree, mut contradict) = (usize::from(names(log)), 0);
+        let (mut agree, mut contradict) = (usize::from(contains_peer(log)), 0);
         let mut counted = vec![peer];
         for (greeter, list) in greetings {
             if *greeter == peer || !is_member(*greeter) {
                 continue;
             }
             // If the list is not newer than the log of this node, the log counts instead.
-            if names(list) || list.at <= log.at && names(log) {
+            if contains_peer(list) || list.at <= log.at && contains_peer(log) {
                 agree += 1;
             } else if peer.0 < list.next_incarnation {
                 contradict += 1;
@@ -80,8 +80,8 @@ impl Opinion {
         let mut contradict = 0;
         for (greeter, list) in greetings {
             // Learners that were away together would keep each other from believing the voters.
-            let knows_no_more = log.learners.contains(greeter) && list.at <= log.at;
-            if !knows_no_more {
+            let is_stale_learner = log.learners.contains(greeter) && list.at <= log.at;
+            if !is_stale_learner {
                 contradict += 1;
                 counted.push(*greeter);
             }
@@ -100,48 +100,48 @@ impl Opinion {
     /// Returns whether the statement is accepted. It is accepted immediately if the unknown
     /// opinions cannot change the result. After the waiting time, it is also accepted if the
     /// opposite could not have been committed without one of the members that agree.
-    fn holds(self, waited: Duration) -> bool {
+    fn is_accepted(self, waited: Duration) -> bool {
         let Self { agree, contradict, unknown } = self;
         let is_possible = agree > contradict && 2 * agree >= agree + contradict + unknown;
-        agree > contradict + unknown || is_possible && waited >= DOUBT_TIMEOUT
+        agree > contradict + unknown || is_possible && waited >= CONFIRMATION_TIMEOUT
     }
 }
 
 impl Links {
-    fn opinion_of(&self, peer: Incarnation, key: Digest) -> Opinion {
-        Opinion::for_member(peer, key, &self.roster.list(), &self.greetings())
+    fn tally_for(&self, peer: Incarnation, key: Digest) -> Tally {
+        Tally::for_member(peer, key, &self.roster.list(), &self.greetings())
     }
 
     /// Returns whether a node that has no link is confirmed as a member within the waiting time.
     pub(super) async fn is_confirmed(&self, peer: Incarnation, key: Digest) -> bool {
-        let mut begun = self.begun();
+        let mut new_links = self.new_links();
         let at_once = async {
-            while !self.opinion_of(peer, key).holds(Duration::ZERO) {
-                begun.changed().await.ok();
+            while !self.tally_for(peer, key).is_accepted(Duration::ZERO) {
+                new_links.changed().await.ok();
             }
         };
-        timeout(DOUBT_TIMEOUT, at_once).await.is_ok()
-            || self.opinion_of(peer, key).holds(DOUBT_TIMEOUT)
+        timeout(CONFIRMATION_TIMEOUT, at_once).await.is_ok()
+            || self.tally_for(peer, key).is_accepted(CONFIRMATION_TIMEOUT)
     }
 
     /// Returns whether no connected member says that this one was removed.
     pub(super) fn is_undisputed(&self, peer: Incarnation, key: Digest) -> bool {
-        self.opinion_of(peer, key).contradict == 0
+        self.tally_for(peer, key).contradict == 0
     }
 
     /// Waits until the other node is confirmed as a member.
     pub(super) async fn wait_until_confirmed(&self, member: &LinkIdentity) {
-        let (since, mut begun) = (Instant::now(), self.begun());
+        let (since, mut new_links) = (Instant::now(), self.new_links());
         let mut was_logged = false;
         loop {
-            begun.mark_unchanged();
+            new_links.mark_unchanged();
             let waited = since.elapsed();
-            let opinion = self.opinion_of(member.peer, member.key);
-            if opinion.holds(waited) {
+            let tally = self.tally_for(member.peer, member.key);
+            if tally.is_accepted(waited) {
                 return;
             }
-            if waited >= DOUBT_TIMEOUT && !std::mem::replace(&mut was_logged, true) {
-                let (member, confirmations) = (member.peer.0, opinion.agree);
+            if waited >= CONFIRMATION_TIMEOUT && !std::mem::replace(&mut was_logged, true) {
+                let (member, confirmations) = (member.peer.0, tally.agree);
                 tracing::warn!(
                     member,
                     confirmations,
@@ -158,15 +158,18 @@ impl Links {
                     .await;
             }
             // Check again after a while, because the log of this node can also change the result.
-            timeout(DOUBT_TIMEOUT.saturating_sub(waited).max(DOUBT_TIMEOUT / 4), begun.changed())
-                .await
-                .ok();
+            timeout(
+                CONFIRMATION_TIMEOUT.saturating_sub(waited).max(CONFIRMATION_TIMEOUT / 4),
+                new_links.changed(),
+            )
+            .await
+            .ok();
         }
     }
 
     /// Records that a member reports the removal of this node. Returns whether the removal is
     /// confirmed.
-    pub(super) fn is_removed(&self, reported_by: Incarnation) -> bool {
+    pub(super) fn record_removal_report(&self, reported_by: Incarnation) -> bool {
         let log = self.roster.list();
         let mut removals = self.removals();
         removals.entry(reported_by).or_insert_with(Instant::now);
@@ -174,12 +177,12 @@ impl Links {
         let since = removals.values().min().map_or(Duration::ZERO, Instant::elapsed);
 
         let reporters = Vec::from_iter(removals.keys().copied());
-        Opinion::for_removal(&log, &reporters, &self.greetings()).holds(since)
+        Tally::for_removal(&log, &reporters, &self.greetings()).is_accepted(since)
     }
 
     /// Returns whether a connected member considers this node a member.
     fn is_removal_disputed(&self) -> bool {
-        Opinion::for_removal(&self.roster.list(), &[], &self.greetings()).contradict > 0
+        Tally::for_removal(&self.roster.list(), &[], &self.greetings()).contradict > 0
     }
 }
 
@@ -187,18 +190,18 @@ impl Links {
 /// and no member disputes that in the waiting time. Most of the members that this node knows may have
 /// been replaced, and then they can never confirm it.
 pub(super) async fn is_removal_proved(shared: &PeerContext, address: &str) -> bool {
-    if shared.links.is_removal_disputed() || invites_back(shared, address).await != Some(true) {
+    if shared.links.is_removal_disputed() || query_removal(shared, address).await != Some(true) {
         return false;
     }
 
     // The node may have just lost its majority, and not have noticed yet.
-    sleep(DOUBT_TIMEOUT).await;
-    !shared.links.is_removal_disputed() && invites_back(shared, address).await == Some(true)
+    sleep(CONFIRMATION_TIMEOUT).await;
+    !shared.links.is_removal_disputed() && query_removal(shared, address).await == Some(true)
 }
 
 /// Returns whether the node at this address says that this one was removed, and can be admitted again.
 /// Returns `None` without seeds, or without an answer.
-pub(super) async fn invites_back(shared: &PeerContext, address: &str) -> Option<bool> {
+pub(super) async fn query_removal(shared: &PeerContext, address: &str) -> Option<bool> {
     let MemberName { lineage, incarnation, .. } = shared.own.name;
     let request = SeedRequest::Removal(lineage, incarnation);
     let reply = Box::pin(shared.join_options.secret?.query(address, request)).await.ok()?;
@@ -207,7 +210,7 @@ pub(super) async fn invites_back(shared: &PeerContext, address: &str) -> Option<
 
 #[cfg(test)]
 mod tests {
-    use super::{DOUBT_TIMEOUT, Opinion};
+    use super::{CONFIRMATION_TIMEOUT, Tally};
     use quorate_cluster::agent::effects::{MemberList, PeerAddress};
     use quorate_cluster::level::OLDEST;
     use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
@@ -235,12 +238,11 @@ mod tests {
     fn check(log: &[u64], greetings: &[(u64, MemberList)], expected: (bool, bool)) {
         let greetings: Vec<_> =
             greetings.iter().map(|(from, list)| (Incarnation(*from), list.clone())).collect();
-        let opinion =
-            Opinion::for_member(Incarnation(1), Digest([0; 32]), &list(5, log), &greetings);
+        let tally = Tally::for_member(Incarnation(1), Digest([0; 32]), &list(5, log), &greetings);
         assert_eq!(
-            (opinion.holds(Duration::ZERO), opinion.holds(DOUBT_TIMEOUT)),
+            (tally.is_accepted(Duration::ZERO), tally.is_accepted(CONFIRMATION_TIMEOUT)),
             expected,
-            "{opinion:?}"
+            "{tally:?}"
         );
     }
 
@@ -288,9 +290,9 @@ mod tests {
         let greetings =
             Vec::from_iter(linked.iter().map(|(it, at)| (Incarnation(*it), list(*at, &members))));
 
-        let opinion = Opinion::for_removal(&log, &reporters, &greetings);
-        let found = (opinion.holds(Duration::ZERO), opinion.holds(DOUBT_TIMEOUT));
-        assert_eq!(found, expected, "{opinion:?}");
+        let tally = Tally::for_removal(&log, &reporters, &greetings);
+        let found = (tally.is_accepted(Duration::ZERO), tally.is_accepted(CONFIRMATION_TIMEOUT));
+        assert_eq!(found, expected, "{tally:?}");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
 /// Bytes that are read at a time.
-const PART_BYTES: usize = 64 << 10;
+const READ_CHUNK_BYTES: usize = 64 << 10;
 /// Bytes of the length of a frame.
 pub(super) const HEADER_BYTES: usize = 4;
 
@@ -18,17 +18,17 @@ pub(super) const HEADER_BYTES: usize = 4;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FrameError {
     #[error("no data received for {} ms", .0.as_millis())]
-    Silence(Duration),
+    ReadTimeout(Duration),
     #[error("no data could be sent for {} ms", .0.as_millis())]
-    Stall(Duration),
+    WriteTimeout(Duration),
     #[error("a frame of {bytes} bytes is too long, the limit is {limit}")]
     TooLong { bytes: usize, limit: usize },
     /// The member itself has closed the connection, with the TLS alert close_notify (RFC 8446,
     /// 6.1).
     #[error("the member has closed the connection")]
-    Ended,
+    ClosedByPeer,
     #[error("the connection was interrupted")]
-    CutOff,
+    Interrupted,
     #[error(transparent)]
     Io(io::Error),
 }
@@ -37,7 +37,7 @@ impl From<io::Error> for FrameError {
     fn from(error: io::Error) -> Self {
         let kind = error.kind();
         let closed = [io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset];
-        if closed.contains(&kind) { Self::CutOff } else { Self::Io(error) }
+        if closed.contains(&kind) { Self::Interrupted } else { Self::Io(error) }
     }
 }
 
@@ -102,11 +102,11 @@ async fn fill<R: AsyncRead + Unpin>(
     silence: Duration,
 ) -> Result<(), FrameError> {
     while buffer.len() < length {
-        let missing = length.saturating_sub(buffer.len()).min(PART_BYTES);
+        let missing = length.saturating_sub(buffer.len()).min(READ_CHUNK_BYTES);
         let mut part = (&mut *reader).take(u64::try_from(missing).unwrap_or(u64::MAX));
         let read = timeout(silence, part.read_buf(buffer)).await;
-        if read.map_err(|_elapsed| FrameError::Silence(silence))?? == 0 {
-            return Err(FrameError::Ended);
+        if read.map_err(|_elapsed| FrameError::ReadTimeout(silence))?? == 0 {
+            return Err(FrameError::ClosedByPeer);
         }
         // The same task also sends. While a long frame arrives fast, the runtime would let it do
         // nothing else, and the other member would take the silence for a failure.
@@ -148,10 +148,10 @@ pub(super) async fn write_all<W: AsyncWrite + Unpin>(
     let mut rest = bytes;
     while !rest.is_empty() {
         let written = timeout(stall, writer.write(rest)).await;
-        let written = written.map_err(|_elapsed| FrameError::Stall(stall))??;
+        let written = written.map_err(|_elapsed| FrameError::WriteTimeout(stall))??;
         rest = match rest.get(written..) {
             Some(rest) if written > 0 => rest,
-            Some(_) | None => return Err(FrameError::CutOff),
+            Some(_) | None => return Err(FrameError::Interrupted),
         };
     }
     Ok(())
@@ -162,7 +162,7 @@ pub(super) async fn flush<W: AsyncWrite + Unpin>(
     writer: &mut W,
     stall: Duration,
 ) -> Result<(), FrameError> {
-    timeout(stall, writer.flush()).await.map_err(|_elapsed| FrameError::Stall(stall))??;
+    timeout(stall, writer.flush()).await.map_err(|_elapsed| FrameError::WriteTimeout(stall))??;
     Ok(())
 }
 
@@ -187,7 +187,7 @@ mod tests {
         for frame in frames {
             assert_eq!(read(&mut theirs, 1000, SHORT).await.unwrap(), frame);
         }
-        assert!(matches!(read(&mut theirs, 1000, SHORT).await, Err(FrameError::Ended)));
+        assert!(matches!(read(&mut theirs, 1000, SHORT).await, Err(FrameError::ClosedByPeer)));
         sender.await.unwrap();
     }
 
@@ -212,7 +212,7 @@ mod tests {
         }
         let (slow, silent) = reader.await.unwrap();
         assert_eq!(slow.unwrap(), [7, 8]);
-        assert!(matches!(silent, Err(FrameError::Silence(_))));
+        assert!(matches!(silent, Err(FrameError::ReadTimeout(_))));
     }
 
     /// All bytes of the frame are there already, so reading it never has to wait.
@@ -238,6 +238,6 @@ mod tests {
     async fn a_write_fails_if_the_receiver_does_not_read() {
         let (mut ours, _theirs) = duplex(64);
         let error = write(&mut ours, &[0; 100], SHORT).await.unwrap_err();
-        assert!(matches!(error, FrameError::Stall(_)));
+        assert!(matches!(error, FrameError::WriteTimeout(_)));
     }
 }

@@ -2,7 +2,7 @@
 //! and a decoded message must stay the same when it is encoded and decoded again.
 
 use super::frame::{FrameError, FrameHeader, attachment_header, header, read_body, read_header};
-use super::greeting::{ConnectionPurpose, Opening};
+use super::greeting::{ConnectionPurpose, OpeningFrame};
 use quorate_cluster::agent::effects::MemberList;
 use quorate_cluster::raft::{LogPosition, MembershipChange};
 use quorate_cluster::replication::entry::Entry;
@@ -55,9 +55,9 @@ fn check(runtime: &Runtime, input: &[u8], chance: &mut Chance) -> bool {
             assert_eq!(PeerMessage::decode(&bytes, Vec::new()).unwrap(), message);
             good = true;
         }
-        if let Ok(opening) = postcard::from_bytes::<Opening>(frame) {
+        if let Ok(opening) = postcard::from_bytes::<OpeningFrame>(frame) {
             let bytes = postcard::to_vec(&opening).unwrap();
-            assert_eq!(postcard::from_bytes::<Opening>(&bytes).unwrap(), opening);
+            assert_eq!(postcard::from_bytes::<OpeningFrame>(&bytes).unwrap(), opening);
         }
         if let Ok(entry) = Entry::decode(frame) {
             assert_eq!(Entry::decode(&entry.encode().unwrap()).unwrap(), entry);
@@ -130,7 +130,7 @@ fn peer() {
         schema_id: Digest([7; 32]),
         address: String::new(),
     };
-    let greeting = Opening::Greeting(own.greeting(
+    let greeting = OpeningFrame::Greeting(own.greeting(
         Incarnation(1),
         ConnectionPurpose::Snapshot,
         MemberList::default(),
@@ -139,8 +139,8 @@ fn peer() {
     let mut corpus = corpus();
     corpus.push([header(&greeting).as_slice(), &greeting, &corpus[0]].concat());
     let side = Side::from_state(&Default::default(), "n1:8830".to_owned(), Default::default());
-    let meeting = postcard::to_vec(&Opening::Meeting(side, None)).unwrap();
-    corpus.push([header(&meeting).as_slice(), &meeting, &corpus[0]].concat());
+    let comparison = postcard::to_vec(&OpeningFrame::CompareSides(side, None)).unwrap();
+    corpus.push([header(&comparison).as_slice(), &comparison, &corpus[0]].concat());
     let check = |input: &[u8], chance: &mut Chance| check(&runtime, input, chance);
     let tokens = ["\0\0\0\0", "\0\0\0\u{1}", "\u{7f}", "\0\0\u{10}\0", "\u{0}\u{0}\u{10}\u{1}"];
     run(&FuzzTarget { name: "peer", corpus, tokens: &tokens, cpu_ms_max: 2_000, check: &check });

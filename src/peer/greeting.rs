@@ -2,7 +2,7 @@
 //! and shows whether the two can work together.
 
 use super::authority::MemberName;
-use crate::limits::STRANGER_NAME_CHARS_MAX;
+use crate::limits::LOGGED_NAME_CHARS_MAX;
 use quorate_cluster::agent::effects::{MemberList, PeerAddress};
 use quorate_cluster::level::{FeatureLevel, NEWEST, OLDEST, OLDEST_RELEASE};
 use quorate_cluster::replication::fork::Fork;
@@ -15,22 +15,22 @@ use serde::{Deserialize, Serialize};
 /// The first frame. It is encoded with postcard, so new fields and variants must be added at the
 /// end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Opening {
+pub(super) enum OpeningFrame {
     Greeting(Greeting),
     /// The other member refuses the connection. The text is the reason, in one line.
     Refused(String),
     /// The other member keeps the connection that it already has.
-    Connected,
+    AlreadyConnected,
     /// According to the log of the other member, this member was removed. The text says the same in
     /// one line.
     Removed(String),
     /// Keeps the numbers of the later ones.
-    Retired,
+    Reserved,
     /// The other member serves these models, and refuses the connection for the reason in the text.
     OtherModels(ServedModels, String),
     /// Both send this after the refusal `TAKEN_OVER`, the survivor last and with its fork. A survivor
     /// also begins its visit to a lost member with it.
-    Meeting(Side, Option<Fork>),
+    CompareSides(Side, Option<Fork>),
 }
 
 /// The refusal of a survivor. Programs recognise it by this text.
@@ -62,9 +62,9 @@ pub(super) struct Greeting {
 /// The purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum ConnectionPurpose {
-    /// The prompt or the bulk connection of a link. Both have the same number `pair`, which the
+    /// The prompt or the bulk connection of a link. Both have the same number `link_id`, which the
     /// dialling member has chosen.
-    Lane { lane: Lane, pair: u64 },
+    Lane { lane: Lane, link_id: u64 },
     /// The transfer of one snapshot from the dialling member.
     Snapshot,
 }
@@ -198,7 +198,7 @@ impl LocalMember {
     ) -> Result<(), PeerMismatch> {
         let Greeting { from, cluster, lineage, .. } = *greeting;
         let to = self.name.incarnation;
-        let their_version = || brief(&greeting.version);
+        let their_version = || sanitize_name(&greeting.version);
         if cluster != self.name.cluster {
             let (theirs, ours) = (cluster.0, self.name.cluster.0);
             return Err(PeerMismatch::Cluster { from, to, theirs, ours });
@@ -227,7 +227,7 @@ impl LocalMember {
     /// Checks that neither side can get a leader that writes a level which the other does not serve (PROTOCOL M6).
     fn check_levels(&self, greeting: &Greeting, ours: FeatureLevel) -> Result<(), PeerMismatch> {
         let (from, to, theirs) = (greeting.from, self.name.incarnation, greeting.feature_level_min);
-        let (their_version, our_version) = (brief(&greeting.version), self.version.clone());
+        let (their_version, our_version) = (sanitize_name(&greeting.version), self.version.clone());
 
         if theirs > NEWEST {
             Err(PeerMismatch::NewerLevel { from, to, theirs, their_version, our_version })
@@ -244,18 +244,20 @@ impl LocalMember {
 
 /// Returns a text from another node in a safe form for the log: one line of limited length, without
 /// control characters.
-pub(super) fn one_line(text: &str) -> String {
+pub(super) fn sanitize_line(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(500).collect()
 }
 
-/// Works like `one_line`, but with a lower limit, for a name or a version.
-pub(super) fn brief(text: &str) -> String {
-    one_line(text).chars().take(STRANGER_NAME_CHARS_MAX).collect()
+/// Works like `sanitize_line`, but with a lower limit, for a name or a version.
+pub(super) fn sanitize_name(text: &str) -> String {
+    sanitize_line(text).chars().take(LOGGED_NAME_CHARS_MAX).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{ConnectionPurpose, Greeting, LocalMember, Opening, PeerMismatch, one_line};
+    use super::{
+        ConnectionPurpose, Greeting, LocalMember, OpeningFrame, PeerMismatch, sanitize_line,
+    };
     use crate::peer::authority::MemberName;
     use quorate_cluster::agent::effects::MemberList;
     use quorate_cluster::level::{FIRST_STORED, FeatureLevel, NEWEST, OLDEST};
@@ -385,17 +387,17 @@ mod tests {
     fn openings_keep_their_numbers() {
         let models = ServedModels::at(Digest([0; 32]), LogIndex(1));
         let openings = [
-            Opening::Refused(String::new()),
-            Opening::Connected,
-            Opening::Removed(String::new()),
-            Opening::OtherModels(models, String::new()),
+            OpeningFrame::Refused(String::new()),
+            OpeningFrame::AlreadyConnected,
+            OpeningFrame::Removed(String::new()),
+            OpeningFrame::OtherModels(models, String::new()),
         ];
         assert_eq!(openings.map(|opening| postcard::to_vec(&opening).unwrap()[0]), [1, 2, 3, 5]);
     }
 
     #[test]
     fn texts_from_other_nodes_become_one_short_line() {
-        assert_eq!(one_line("a\nb\u{1b}[31m"), "ab[31m");
-        assert_eq!(one_line(&"x".repeat(1000)).len(), 500);
+        assert_eq!(sanitize_line("a\nb\u{1b}[31m"), "ab[31m");
+        assert_eq!(sanitize_line(&"x".repeat(1000)).len(), 500);
     }
 }

@@ -9,16 +9,16 @@
 //! one connection, so a node between the two cannot use them.
 
 use super::authority::{AuthorityError, Credentials, MemberKey, key_digest, sign};
-use super::capacity::Capacity;
-use super::connect::{DIALER, set_options};
+use super::capacity::MemoryCapacity;
+use super::connect::{DIALER, set_socket_options};
 use super::frame::{self, FrameError};
-use super::greeting::{LocalMember, brief, one_line};
+use super::greeting::{LocalMember, sanitize_line, sanitize_name};
 use super::tls::{TlsError, join_client};
 use crate::limits::{JOIN_TIMEOUT_S, PEER_OPENING_BYTES_MAX};
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::lookup::Lookup;
-use crate::runtime::outgoing::{Dialer, late};
-use crate::runtime::rare_line::RareLine;
+use crate::runtime::outgoing::{Dialer, timeout_error};
+use crate::runtime::rare_line::LogRateLimit;
 use crate::runtime::{clock, random};
 use quorate_cluster::agent::effects::MemberList;
 use quorate_cluster::agent::event::{Admission, Answer, JoinRequest, SessionEvent};
@@ -83,7 +83,7 @@ pub(crate) struct Joined {
     /// True if the history of the cluster has an earlier member with the name of this node.
     pub(crate) replaces_member: bool,
     /// True if the revisions of the cluster have jumped, as at each takeover with a configuration.
-    pub(crate) has_jumped: bool,
+    pub(crate) has_revision_jump: bool,
 }
 
 /// The reason why a node has not joined, or does not know whether it has.
@@ -108,7 +108,7 @@ pub(crate) enum JoinError {
         "the answer of {member} was lost ({reason}): if the cluster shows this node as a new \
          member, remove that member; then join again with a new token"
     )]
-    Lost { member: String, reason: String },
+    ReplyLost { member: String, reason: String },
     /// The cluster has admitted the node, but they could not work together.
     #[error(
         "the cluster of {member} still uses feature level {level}, but this version needs level {OLDEST}. \
@@ -124,8 +124,8 @@ pub(crate) enum JoinError {
     Random(#[from] io::Error),
 }
 
-/// The request of a node that wants to join, encoded with postcard. The byte `ANSWERS` follows if the
-/// node answers at its address. Its `[datastores]` and its `Capacity` follow that byte.
+/// The request of a node that wants to join, encoded with postcard. The byte `ACCEPTS_PROBE` follows if the
+/// node answers at its address. Its `[datastores]` and its `MemoryCapacity` follow that byte.
 #[derive(Serialize, Deserialize)]
 struct JoinRequestFrame {
     masked_secret: Secret,
@@ -156,13 +156,13 @@ struct JoinGrant {
     tree_seed: [u8; 16],
     members: MemberList,
     /// Proves that the member has read the secret.
-    receipt: Digest,
+    admission_proof: Digest,
 }
 
 type Secret = [u8; SECRET_BYTES];
 
 /// The byte after a join request if the node answers at its address.
-const ANSWERS: u8 = 1;
+const ACCEPTS_PROBE: u8 = 1;
 /// The byte that a member sends to the address of the node. No TLS connection begins with it.
 const ADDRESS_PROBE: u8 = b'?';
 
@@ -209,11 +209,11 @@ impl ExportedSecret {
     }
 
     /// Returns the answer of the node at its address.
-    fn greeting(&self, secret: &Secret) -> Digest {
+    fn address_proof(&self, secret: &Secret) -> Digest {
         self.digest(b"address", secret)
     }
 
-    fn receipt(&self, secret: &Secret) -> Digest {
+    fn admission_proof(&self, secret: &Secret) -> Digest {
         self.digest(b"receipt", secret)
     }
 }
@@ -226,7 +226,7 @@ impl ExportedSecret {
 pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> {
     let member = || applicant.member.clone();
     let key = MemberKey::generate()?;
-    let mut stream = reach(applicant).await?;
+    let mut stream = connect_with_retry(applicant).await?;
     // Not earlier: another node that wants to join through this one must keep trying.
     let listener = match applicant.listen {
         Some(listen) => {
@@ -246,39 +246,46 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
         public_key: key.public_key().to_vec(),
         newest_level: NEWEST,
     };
-    let lost = |reason: String| JoinError::Lost { member: member(), reason };
+    let lost = |reason: String| JoinError::ReplyLost { member: member(), reason };
     // Postcard only fails for sequences of unknown length, and the request contains none.
-    let answers = if listener.is_some() { ANSWERS } else { 0 };
-    let request = postcard::to_vec(&(request, answers, &applicant.datastores, Capacity::own()))
-        .unwrap_or_default();
+    let probe_flag = if listener.is_some() { ACCEPTS_PROBE } else { 0 };
+    let request =
+        postcard::to_vec(&(request, probe_flag, &applicant.datastores, MemoryCapacity::local()))
+            .unwrap_or_default();
     let exchange = async {
         frame::write(&mut stream, &request, ANSWER_TIMEOUT).await?;
         frame::read(&mut stream, PEER_OPENING_BYTES_MAX, ANSWER_TIMEOUT).await
     };
     let answer: Result<_, FrameError> = tokio::select! {
         answer = exchange => answer,
-        never = greet(listener, session.greeting(&secret)) => never,
+        never = answer_address_probes(listener, session.address_proof(&secret)) => never,
     };
     let answer = answer.map_err(|error| lost(error.to_string()))?;
     match postcard::take_from_bytes(&answer) {
-        Ok((JoinReply::Granted(mut grant), rest)) if grant.receipt == session.receipt(&secret) => {
+        Ok((JoinReply::Granted(mut grant), rest))
+            if grant.admission_proof == session.admission_proof(&secret) =>
+        {
             let level = grant.members.level;
             if level < OLDEST {
                 let name = shell_operand(&applicant.name).to_string();
                 return Err(JoinError::OldLevel { member: member(), level, name });
             }
 
-            let (learners, replaces_member, has_jumped) =
+            let (learners, replaces_member, has_revision_jump) =
                 postcard::from_bytes(rest).map_err(|error| lost(error.to_string()))?;
             grant.members.learners = learners;
-            Ok(Joined { replaces_member, has_jumped, ..joined(*grant, key, random::number()?) })
+            Ok(Joined {
+                replaces_member,
+                has_revision_jump,
+                ..joined(*grant, key, random::number()?)
+            })
         }
         Ok((JoinReply::Granted(_), _)) => {
             let source = io::Error::other("the member does not know the token");
             Err(JoinError::OtherCluster { member: member(), source })
         }
         Ok((JoinReply::Refused(reason), _)) => {
-            Err(JoinError::Refused { member: member(), reason: one_line(&reason) })
+            Err(JoinError::Refused { member: member(), reason: sanitize_line(&reason) })
         }
         Err(error) => Err(lost(error.to_string())),
     }
@@ -286,7 +293,7 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
 
 /// Answers the question of `check_address` at the address of this node. Closes all other
 /// connections: members may connect already.
-async fn greet(listener: Option<TcpListener>, greeting: Digest) -> ! {
+async fn answer_address_probes(listener: Option<TcpListener>, address_proof: Digest) -> ! {
     let Some(listener) = listener else { std::future::pending::<!>().await };
     loop {
         let Ok((mut stream, _)) = listener.accept().await else {
@@ -295,7 +302,7 @@ async fn greet(listener: Option<TcpListener>, greeting: Digest) -> ! {
         };
         let answer = async {
             if stream.read_u8().await? == ADDRESS_PROBE {
-                stream.write_all(&greeting.0).await?;
+                stream.write_all(&address_proof.0).await?;
             }
             io::Result::Ok(())
         };
@@ -305,12 +312,16 @@ async fn greet(listener: Option<TcpListener>, greeting: Digest) -> ! {
 }
 
 /// Checks that the node answers at the address that it has stated.
-async fn check_address(address: &str, greeting: Digest) -> Result<(), String> {
+async fn check_address(address: &str, address_proof: Digest) -> Result<(), String> {
     let read = |mut stream: TcpStream| async move {
         let mut found = Digest::default();
         stream.write_u8(ADDRESS_PROBE).await?;
         stream.read_exact(&mut found.0).await?;
-        if found == greeting { Ok(()) } else { Err(io::Error::from(io::ErrorKind::UnexpectedEof)) }
+        if found == address_proof {
+            Ok(())
+        } else {
+            Err(io::Error::from(io::ErrorKind::UnexpectedEof))
+        }
     };
     let check = |stream| async move { timeout(STEP_TIMEOUT, read(stream)).await? };
 
@@ -325,14 +336,14 @@ async fn check_address(address: &str, greeting: Digest) -> Result<(), String> {
     Err(format!(
         "this member cannot reach the new node at {}: {why}. Start the node with --advertise \
          HOST:PORT, an address where all members reach it",
-        brief(address)
+        sanitize_name(address)
     ))
 }
 
 fn joined(grant: JoinGrant, key: MemberKey, nonce: u64) -> Joined {
     Joined {
         replaces_member: false,
-        has_jumped: false,
+        has_revision_jump: false,
         credentials: key.with_certificate(grant.certificate, grant.authority),
         identity: MemberIdentity {
             cluster: grant.cluster,
@@ -347,7 +358,7 @@ fn joined(grant: JoinGrant, key: MemberKey, nonce: u64) -> Joined {
 
 /// Connects to the member in the settings. Fails if this member does not belong to the cluster in
 /// which the join token was created.
-async fn reach(applicant: &JoinSettings) -> Result<TlsStream<TcpStream>, JoinError> {
+async fn connect_with_retry(applicant: &JoinSettings) -> Result<TlsStream<TcpStream>, JoinError> {
     let member = || applicant.member.clone();
     let connector = TlsConnector::from(Arc::new(join_client(applicant.token.authority)?));
     let deadline = Instant::now() + applicant.wait;
@@ -383,12 +394,12 @@ pub(super) async fn connect(
     wait: Duration,
 ) -> io::Result<TlsStream<TcpStream>> {
     let handshake = |stream| async move {
-        set_options(&stream);
+        set_socket_options(&stream);
         // Any member is accepted. It is identified by the authority that signed its certificate, not by
         // its name.
         let name = ServerName::IpAddress(std::net::IpAddr::from([0, 0, 0, 0]).into());
         let stream = timeout(wait.max(STEP_TIMEOUT), connector.connect(name, stream)).await;
-        Ok(TlsStream::from(stream.map_err(|_elapsed| late("the TLS handshake"))??))
+        Ok(TlsStream::from(stream.map_err(|_elapsed| timeout_error("the TLS handshake"))??))
     };
     DIALER.open(member, handshake).await
 }
@@ -408,17 +419,21 @@ pub(super) struct JoinContext<'a> {
     pub(super) tree_seed: [u8; 16],
     pub(super) source: SocketAddr,
     pub(super) join_options: &'a JoinOptions,
-    pub(super) refusals: &'a RareLine,
+    pub(super) refusals: &'a LogRateLimit,
 }
 
 impl JoinContext<'_> {
     /// Checks that the node has the datastores of this member.
-    pub(super) fn check_fit(&self, datastores: &str, agent: &AgentHandle) -> Result<(), String> {
+    pub(super) fn check_datastores(
+        &self,
+        datastores: &str,
+        agent: &AgentHandle,
+    ) -> Result<(), String> {
         let level = FeatureLevel(agent.view().cluster.feature_level);
         let ours = compared_datastores(&self.join_options.datastores, level);
         let theirs = compared_datastores(datastores, level);
         if theirs != ours {
-            let theirs = one_line(&theirs);
+            let theirs = sanitize_line(&theirs);
             return Err(format!(
                 "the new node has other settings under [datastores] ({theirs}) than this member ({ours}): make them equal"
             ));
@@ -427,8 +442,8 @@ impl JoinContext<'_> {
     }
 
     /// Logs that a join request was refused, but only once in a while.
-    pub(super) fn refused(&self, name: &str, reason: &str) {
-        let (source, reason) = (self.source, one_line(reason));
+    pub(super) fn log_refusal(&self, name: &str, reason: &str) {
+        let (source, reason) = (self.source, sanitize_line(reason));
         match self.refusals.admit(clock::now()) {
             Some(suppressed) => {
                 tracing::warn!(%source, name, reason, suppressed, "refused a join request");
@@ -457,7 +472,7 @@ pub(super) async fn admit(
         }
     };
     let Ok((request, rest)) = request else {
-        return context.refused("", "the join request is not valid");
+        return context.log_refusal("", "the join request is not valid");
     };
     let session = match ExportedSecret::from_stream(&stream) {
         Ok(session) => session,
@@ -465,7 +480,7 @@ pub(super) async fn admit(
             return tracing::debug!(%source, %error, "could not answer a join request");
         }
     };
-    let name = brief(&request.name);
+    let name = sanitize_name(&request.name);
     let (mut learners, full_name) = (Vec::new(), request.name.clone());
     let reply = match grant(request, &rest, &session, &context, agent).await {
         Ok(grant) => {
@@ -475,16 +490,16 @@ pub(super) async fn admit(
             JoinReply::Granted(Box::new(grant))
         }
         Err(reason) => {
-            context.refused(&name, &reason);
+            context.log_refusal(&name, &reason);
             JoinReply::Refused(reason)
         }
     };
     let is_granted = matches!(reply, JoinReply::Granted(_));
     let replaces_member = is_granted && agent.view().cluster.removed_members.contains(&full_name);
-    let has_jumped = is_granted && agent.view().cluster.revision >= REVISION_JUMP;
+    let has_revision_jump = is_granted && agent.view().cluster.revision >= REVISION_JUMP;
     // Postcard only fails for sequences of unknown length, and the reply contains none.
-    let reply =
-        postcard::to_vec(&(reply, learners, replaces_member, has_jumped)).unwrap_or_default();
+    let reply = postcard::to_vec(&(reply, learners, replaces_member, has_revision_jump))
+        .unwrap_or_default();
     match frame::write(&mut stream, &reply, STEP_TIMEOUT).await {
         Ok(()) => {}
         Err(error) if is_granted => {
@@ -509,7 +524,7 @@ pub(super) async fn admit(
 }
 
 /// Returns the text of an error for the operator of the node that joins.
-fn refusal(error: RequestError) -> String {
+fn refusal_text(error: RequestError) -> String {
     if error.is(AppTag::OutcomeUnknown) {
         return "it is unknown whether this node becomes a member. When the cluster has a leader again, \
                 join again with the same token".to_owned();
@@ -531,7 +546,7 @@ async fn grant(
     let key = key_digest(&public_key).map_err(|error| error.to_string())?;
     // Another member may have created the token a moment ago, so wait for it.
     let find = |view: &View| session.unmask(&view.cluster.tokens, masked_secret);
-    let secret = agent.seen(STEP_TIMEOUT, find).await.ok_or(TOKEN_REFUSED)?;
+    let secret = agent.wait_for_view(STEP_TIMEOUT, find).await.ok_or(TOKEN_REFUSED)?;
     // Only a node with a token may learn anything about this cluster.
     if newest_level < OLDEST {
         return Err(format!(
@@ -539,12 +554,12 @@ async fn grant(
             own.version
         ));
     }
-    let (answers, datastores, capacity): (u8, &str, Capacity) = postcard::from_bytes(rest)
+    let (probe_flag, datastores, capacity): (u8, &str, MemoryCapacity) = postcard::from_bytes(rest)
         .map_err(|error| format!("its request cannot be read: {error}"))?;
-    context.check_fit(datastores, agent)?;
+    context.check_datastores(datastores, agent)?;
     capacity.check(agent).await?;
-    if answers == ANSWERS {
-        check_address(&address, session.greeting(&secret)).await?;
+    if probe_flag == ACCEPTS_PROBE {
+        check_address(&address, session.address_proof(&secret)).await?;
     }
 
     // A node with other models gets the served ones when it connects (PROTOCOL K4).
@@ -555,7 +570,7 @@ async fn grant(
         Ok(Some(Answer::Admitted(admission))) => *admission,
         Ok(Some(Answer::Refused(reason))) => return Err(reason),
         Ok(Some(Answer::Errors(errors))) => {
-            return Err(errors.into_iter().next().map(refusal).unwrap_or_default());
+            return Err(errors.into_iter().next().map(refusal_text).unwrap_or_default());
         }
         Ok(_) => return Err("this member is shutting down: ask another one".to_owned()),
         Err(_) => return Err("the cluster did not decide in time: try again".to_owned()),
@@ -571,7 +586,7 @@ async fn grant(
         incarnation,
         tree_seed: context.tree_seed,
         members,
-        receipt: session.receipt(&secret),
+        admission_proof: session.admission_proof(&secret),
     })
 }
 

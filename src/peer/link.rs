@@ -4,17 +4,17 @@
 mod reader;
 
 use self::reader::LaneReader;
-use super::copies::Copies;
+use super::copies::DiskClones;
 use super::frame::{self, FrameError};
-use super::greeting::{Greeting, brief};
-use super::outlet::{COPY_BYTES_MAX, LaneSender, OpenOutlet};
-use super::queue::Parcel;
-use super::rest::{Pings, RestingLinks};
+use super::greeting::{Greeting, sanitize_name};
+use super::outlet::{COPY_BYTES_MAX, LaneSender, OpenWriter};
+use super::queue::EncodedMessage;
+use super::rest::{IdleLinks, Pings};
 use super::roster::Roster;
-use super::work::Work;
+use super::work::AgentActivity;
 use super::{PeerEvent, PeerEventSender, time_stamp};
 use crate::limits::{
-    COMPUTING_MS_MAX, PEER_BULK_BYTES_MAX, PEER_GOODBYE_MS, PEER_HANDSHAKE_MS, PEER_PING_MS,
+    COMPUTING_MS_MAX, PEER_BULK_BYTES_MAX, PEER_CLOSE_MS, PEER_HANDSHAKE_MS, PEER_PING_MS,
     PEER_PROMPT_BYTES_MAX, PEER_PROMPT_QUEUE_BYTES, PEER_WRITE_STALL_MS,
 };
 use crate::runtime::admission::MemoryAccount;
@@ -42,7 +42,7 @@ const READ_BYTES: usize = 64 << 10;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum LinkStage {
     /// The prompt connection is open.
-    Half,
+    PromptOpen,
     /// Both connections are open.
     BothOpen,
     /// The agent knows that the member is connected. Messages are accepted.
@@ -50,7 +50,7 @@ pub(super) enum LinkStage {
     /// The connections are being closed.
     Closed,
     /// The agent knows that the link has ended, if it ever knew of the link.
-    Over,
+    Finished,
 }
 
 /// The properties that distinguish links.
@@ -61,9 +61,9 @@ pub(super) struct LinkIdentity {
     pub(super) key: Digest,
     pub(super) boot: Boot,
     /// The member that opened the link.
-    pub(super) dialler: Incarnation,
-    /// A random number that the member `dialler` has chosen.
-    pub(super) pair: u64,
+    pub(super) dialer: Incarnation,
+    /// A random number that the member `dialer` has chosen.
+    pub(super) link_id: u64,
 }
 
 /// The link to one member.
@@ -78,7 +78,7 @@ pub(super) struct Link {
     bulk: LaneSender,
     stage: watch::Sender<LinkStage>,
     /// True if the member has closed the link properly.
-    was_ended: AtomicBool,
+    was_closed_by_peer: AtomicBool,
     /// Notified of each frame from the member.
     frame_received: Arc<Notify>,
     pings: Pings,
@@ -86,11 +86,11 @@ pub(super) struct Link {
 
 /// The reason why a new link to a member is not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Declined {
+pub(super) enum LinkRefusal {
     /// Another link is preferred.
-    Connected,
+    AlreadyConnected,
     /// Another process is connected as the same member, and still runs.
-    RunsAlready,
+    AlreadyRunning,
 }
 
 /// The links, at most one to each member.
@@ -98,15 +98,15 @@ pub(super) enum Declined {
 pub(super) struct Links {
     pub(super) events: PeerEventSender,
     /// The record of what the agent's thread does.
-    pub(super) work: Work,
+    pub(super) activity: AgentActivity,
     pub(super) roster: Arc<Roster>,
     current: Mutex<BTreeMap<Incarnation, Arc<Link>>>,
     /// Changes with each new link.
-    begun: watch::Sender<()>,
+    new_links: watch::Sender<()>,
     /// The members that report the removal of this node, with the time of the first report.
     removals: Mutex<BTreeMap<Incarnation, Instant>>,
-    copies: Copies,
-    pub(super) resting: RestingLinks,
+    clones: DiskClones,
+    pub(super) idle: IdleLinks,
     pub(super) clocks: Arc<MemberClocks>,
 }
 
@@ -118,8 +118,8 @@ impl Link {
             version,
             prompt: LaneSender::new(PEER_PROMPT_QUEUE_BYTES),
             bulk: LaneSender::new(memory::shares().member_queue()),
-            stage: watch::Sender::new(LinkStage::Half),
-            was_ended: AtomicBool::new(false),
+            stage: watch::Sender::new(LinkStage::PromptOpen),
+            was_closed_by_peer: AtomicBool::new(false),
             frame_received: Arc::default(),
             pings: Pings::default(),
         }
@@ -146,16 +146,16 @@ impl Link {
     }
 
     /// Waits until the link has reached a stage, and returns the stage that it has then.
-    pub(super) async fn reached(&self, stage: LinkStage) -> LinkStage {
+    pub(super) async fn wait_for_stage(&self, stage: LinkStage) -> LinkStage {
         let mut stages = self.stage.subscribe();
         // The wait cannot fail, because `self` contains the sender.
-        stages.wait_for(|now| *now >= stage).await.map_or(LinkStage::Over, |now| *now)
+        stages.wait_for(|now| *now >= stage).await.map_or(LinkStage::Finished, |now| *now)
     }
 
     /// Returns whether the member has closed the link properly, because it stops or has another
     /// link.
-    pub(super) fn was_ended(&self) -> bool {
-        self.was_ended.load(Ordering::Relaxed)
+    pub(super) fn was_closed_by_peer(&self) -> bool {
+        self.was_closed_by_peer.load(Ordering::Relaxed)
     }
 
     /// Returns whether the agent uses the link.
@@ -178,12 +178,12 @@ impl Link {
     /// Pauses, and then waits for a frame. Returns false if the link is closed first.
     async fn sends_after_a_pause(&self) -> bool {
         let pause = Duration::from_millis(PEER_PING_MS / 2);
-        if timeout(pause, self.reached(LinkStage::Closed)).await.is_ok() {
+        if timeout(pause, self.wait_for_stage(LinkStage::Closed)).await.is_ok() {
             return false;
         }
         tokio::select! {
             biased;
-            _ = self.reached(LinkStage::Closed) => false,
+            _ = self.wait_for_stage(LinkStage::Closed) => false,
             () = self.frame_received.notified() => true,
         }
     }
@@ -194,29 +194,29 @@ impl Links {
     pub(super) fn new(events: PeerEventSender, roster: Arc<Roster>) -> Self {
         Self {
             events,
-            work: Work::default(),
+            activity: AgentActivity::default(),
             roster,
             current: Mutex::default(),
-            begun: watch::Sender::default(),
+            new_links: watch::Sender::default(),
             removals: Mutex::default(),
-            copies: Copies::default(),
-            resting: RestingLinks::default(),
+            clones: DiskClones::default(),
+            idle: IdleLinks::default(),
             clocks: Arc::default(),
         }
     }
 
     /// Subscribes to new links.
-    pub(super) fn begun(&self) -> watch::Receiver<()> {
-        self.begun.subscribe()
+    pub(super) fn new_links(&self) -> watch::Receiver<()> {
+        self.new_links.subscribe()
     }
 
     /// Waits until another process of a member has connected than the present one, if there is any.
-    pub(super) async fn restarted(&self, peer: Incarnation) {
-        let mut begun = self.begun();
+    pub(super) async fn wait_for_restart(&self, peer: Incarnation) {
+        let mut new_links = self.new_links();
         let boot = || self.current(peer).map(|link| link.identity.boot);
 
         let before = boot();
-        while begun.changed().await.is_ok() && boot().is_none_or(|now| Some(now) == before) {}
+        while new_links.changed().await.is_ok() && boot().is_none_or(|now| Some(now) == before) {}
     }
 
     /// Returns the member lists from the greetings of all connected members.
@@ -238,13 +238,15 @@ impl Links {
         for ToPeer { to, message } in messages {
             match message.encode() {
                 Ok(mut bytes) if bytes.len() <= PEER_BULK_BYTES_MAX => {
-                    if time_stamp::is_carrier(message) {
+                    if time_stamp::has_timestamp(message) {
                         time_stamp::append(&mut bytes);
                     }
                     let is_prompt =
                         bytes.len() <= PEER_PROMPT_BYTES_MAX && message.lane() == Lane::Urgent;
-                    let parcel =
-                        Parcel { message: bytes, attachments: message.large_entries().to_vec() };
+                    let parcel = EncodedMessage {
+                        message: bytes,
+                        attachments: message.large_entries().to_vec(),
+                    };
                     if is_prompt { &mut prompt } else { &mut bulk }.push(parcel);
                 }
                 Ok(it) => tracing::error!(
@@ -272,7 +274,7 @@ impl Links {
     /// If both members connect at the same time, both keep the link that the younger one has
     /// opened. This link is only replaced if the other member has restarted, or if the younger one
     /// connects again. In both cases, the old link is dead.
-    pub(super) fn begin(
+    pub(super) fn begin_link(
         self: &Arc<Self>,
         identity: LinkIdentity,
         greeting: Greeting,
@@ -281,17 +283,18 @@ impl Links {
         let mut current = self.lock();
         let previous = current.get(&identity.peer).cloned();
         if let Some(previous) = &previous {
-            let LinkIdentity { boot, dialler, .. } = previous.identity;
-            if !previous.is_closed() && boot == identity.boot && dialler > identity.dialler {
+            let LinkIdentity { boot, dialer, .. } = previous.identity;
+            if !previous.is_closed() && boot == identity.boot && dialer > identity.dialer {
                 return None;
             }
             previous.close();
         }
-        let link = Arc::new(Link::new(identity, greeting.members, brief(&greeting.version)));
+        let link =
+            Arc::new(Link::new(identity, greeting.members, sanitize_name(&greeting.version)));
         current.insert(identity.peer, Arc::clone(&link));
         drop(current);
         self.removals().remove(&identity.peer);
-        self.begun.send_replace(());
+        self.new_links.send_replace(());
         tasks.spawn(Arc::clone(self).supervise(Arc::clone(&link), previous));
         Some(link)
     }
@@ -299,7 +302,7 @@ impl Links {
     /// Returns whether another process is connected as this member, and still runs. Then one of the
     /// two uses a copy of the other's disk. After a restart, this returns false, because the link
     /// of the earlier process is closed or silent.
-    pub(super) async fn runs_already(&self, identity: &LinkIdentity) -> bool {
+    pub(super) async fn is_clone(&self, identity: &LinkIdentity) -> bool {
         let is_other = |link: &Arc<Link>| {
             link.identity.boot != identity.boot && *link.stage.borrow() == LinkStage::Announced
         };
@@ -308,27 +311,27 @@ impl Links {
             None => false,
         };
         if runs {
-            self.copies.found(identity.peer, identity.boot);
+            self.clones.record(identity.peer, identity.boot);
         }
-        runs || self.copies.contains(identity.peer, identity.boot)
+        runs || self.clones.is_refused(identity.peer, identity.boot)
     }
 
     /// Completes a link when its bulk connection is open. Returns `None` if the link no longer
     /// exists, or is already complete.
-    pub(super) fn complete(&self, peer: Incarnation, pair: u64) -> Option<Arc<Link>> {
-        let link = self.current(peer).filter(|link| link.identity.pair == pair)?;
+    pub(super) fn complete_link(&self, peer: Incarnation, link_id: u64) -> Option<Arc<Link>> {
+        let link = self.current(peer).filter(|link| link.identity.link_id == link_id)?;
         let completes = link.stage.send_if_modified(|stage| {
-            let half = *stage == LinkStage::Half;
-            if half {
+            let is_prompt_only = *stage == LinkStage::PromptOpen;
+            if is_prompt_only {
                 *stage = LinkStage::BothOpen;
             }
-            half
+            is_prompt_only
         });
         completes.then_some(link)
     }
 
     /// Closes all links for which `stays` returns false.
-    pub(super) fn close_others(&self, stays: impl Fn(&LinkIdentity) -> bool) {
+    pub(super) fn retain(&self, stays: impl Fn(&LinkIdentity) -> bool) {
         self.lock().values().filter(|link| !stays(&link.identity)).for_each(|link| link.close());
     }
 
@@ -342,16 +345,18 @@ impl Links {
     /// ended.
     async fn supervise(self: Arc<Self>, link: Arc<Link>, previous: Option<Arc<Link>>) {
         let peer = link.identity.peer;
-        let in_time =
-            timeout(Duration::from_millis(PEER_HANDSHAKE_MS), link.reached(LinkStage::BothOpen));
+        let in_time = timeout(
+            Duration::from_millis(PEER_HANDSHAKE_MS),
+            link.wait_for_stage(LinkStage::BothOpen),
+        );
         let is_open = in_time.await == Ok(LinkStage::BothOpen);
         if let Some(previous) = previous {
-            previous.reached(LinkStage::Over).await;
+            previous.wait_for_stage(LinkStage::Finished).await;
         }
         let is_confirmed = is_open
             && tokio::select! {
                 biased;
-                _ = link.reached(LinkStage::Closed) => false,
+                _ = link.wait_for_stage(LinkStage::Closed) => false,
                 () = self.wait_until_confirmed(&link.identity) => true,
             };
         let connected = PeerEvent::Connected { peer, version: link.version.clone() };
@@ -359,18 +364,18 @@ impl Links {
         if announced {
             tracing::info!(member = peer.0, "connected");
             link.advance(LinkStage::Announced);
-            link.reached(LinkStage::Closed).await;
+            link.wait_for_stage(LinkStage::Closed).await;
         }
         link.close();
-        self.forget(&link);
+        self.remove(&link);
         if announced {
             self.clocks.forget(peer);
             self.events.send(PeerEvent::Lost(peer)).await;
         }
-        link.advance(LinkStage::Over);
+        link.advance(LinkStage::Finished);
     }
 
-    fn forget(&self, link: &Arc<Link>) {
+    fn remove(&self, link: &Arc<Link>) {
         let mut current = self.lock();
         let peer = link.identity.peer;
         if current.get(&peer).is_some_and(|current| Arc::ptr_eq(current, link)) {
@@ -385,18 +390,18 @@ impl Links {
     {
         let member = link.identity.peer.0;
         let (reader, writer) = tokio::io::split(stream);
-        link.sender(lane).outlet.open(Box::new(writer)).await;
+        link.sender(lane).writer_slot.open(Box::new(writer)).await;
         // Read first, so that the last messages of the member arrive before a write to it fails.
         let error = tokio::select! {
             biased;
-            _ = link.reached(LinkStage::Closed) => None,
+            _ = link.wait_for_stage(LinkStage::Closed) => None,
             error = self.receive(link, LaneReader::new(lane, reader, memory, Arc::clone(&link.frame_received))) => Some(error),
             error = self.transmit(link, lane) => Some(error),
         };
         match error {
             _ if link.is_closed() => {}
-            Some(LaneError::Frame(FrameError::Ended)) => {
-                link.was_ended.store(true, Ordering::Relaxed);
+            Some(LaneError::Frame(FrameError::ClosedByPeer)) => {
+                link.was_closed_by_peer.store(true, Ordering::Relaxed);
                 tracing::info!(member, "the member has closed the connection");
             }
             // The agent does not know of this link, so its end needs no warning.
@@ -413,8 +418,8 @@ impl Links {
         }
         link.close();
         // Tell the member that the connection is closed on purpose, if it can still be reached.
-        let Some(mut writer) = link.sender(lane).outlet.close().await else { return };
-        let goodbye = timeout(Duration::from_millis(PEER_GOODBYE_MS), writer.shutdown()).await;
+        let Some(mut writer) = link.sender(lane).writer_slot.close().await else { return };
+        let goodbye = timeout(Duration::from_millis(PEER_CLOSE_MS), writer.shutdown()).await;
         if !matches!(goodbye, Ok(Ok(()))) {
             tracing::debug!(member, connection = ?lane, "could not close the connection properly");
         }
@@ -426,22 +431,21 @@ impl Links {
         mut input: LaneReader<R>,
     ) -> LaneError {
         let (from, lane) = (link.identity.peer, input.lane);
-        link.reached(LinkStage::Announced).await;
+        link.wait_for_stage(LinkStage::Announced).await;
         loop {
-            let (message, memory_permit) = match input.next(&self.resting, from, &link.pings).await
-            {
+            let (message, memory_permit) = match input.next(&self.idle, from, &link.pings).await {
                 Ok(next) => next,
                 Err(error) => return error,
             };
             if let Some(sent) =
-                input.sent_at.filter(|_| time_stamp::is_carrier(&message) && !link.is_closed())
+                input.sent_at.filter(|_| time_stamp::has_timestamp(&message) && !link.is_closed())
             {
                 self.clocks.record_sample(from, sent);
             }
-            if !self.events.message(lane, from, message, memory_permit).await {
+            if !self.events.send_message(lane, from, message, memory_permit).await {
                 return LaneError::AgentGone;
             }
-            input.memory.hold(0, true);
+            input.memory.set_usage(0, true);
         }
     }
 
@@ -452,17 +456,17 @@ impl Links {
             // A slow member reads nothing here while it decodes a long entry. A dead one is silent.
             Lane::Bulk => COMPUTING_MS_MAX,
         });
-        let LaneSender { queue, outlet } = link.sender(lane);
+        let LaneSender { queue, writer_slot } = link.sender(lane);
         loop {
-            let sign = self.wait(link, lane).await;
+            let keepalive = self.wait_for_outgoing(link, lane).await;
             // Lock before taking the messages, so that no later message is sent before them.
-            let mut open = outlet.lock().await;
-            let Some(OpenOutlet { writer, rest }) = open.as_mut() else {
+            let mut open = writer_slot.lock().await;
+            let Some(OpenWriter { writer, pending }) = open.as_mut() else {
                 return LaneError::AgentGone;
             };
-            let mut parcels = queue.take(WRITE_BYTES);
-            parcels.extend(sign);
-            if let Err(error) = transmit_all(writer, rest, parcels, stall).await {
+            let mut messages = queue.take(WRITE_BYTES);
+            messages.extend(keepalive);
+            if let Err(error) = transmit_all(writer, pending, messages, stall).await {
                 return error.into();
             }
         }
@@ -470,23 +474,23 @@ impl Links {
 
     /// Waits until there are messages to send. If there are none for a while, returns a sign of
     /// life, or the message that the agent is busy.
-    async fn wait(&self, link: &Link, lane: Lane) -> Option<Parcel> {
+    async fn wait_for_outgoing(&self, link: &Link, lane: Lane) -> Option<EncodedMessage> {
         let peer = link.identity.peer;
         let queue = &link.sender(lane).queue;
-        if self.resting.contains(peer) {
+        if self.idle.contains(peer) {
             return tokio::select! {
                 () = queue.ready() => None,
-                () = self.resting.woken(peer) => Some(Parcel::default()),
+                () = self.idle.wait_until_active(peer) => Some(EncodedMessage::default()),
                 // An empty frame would be answered in turn, and the link would never rest again.
-                () = link.pings.arrival(lane) => PeerMessage::Working.encode().ok().map(Parcel::from),
+                () = link.pings.wait_for_ping(lane) => PeerMessage::Working.encode().ok().map(EncodedMessage::from),
             };
         }
 
         // A learner waits only for its leader. On a busy machine, all would otherwise wake all.
-        let is_awaited = self.work.is_leading() || !self.roster.is_learner(peer);
+        let is_awaited = self.activity.is_leading() || !self.roster.is_learner(peer);
         let working = async {
             if lane == Lane::Urgent && is_awaited {
-                self.work.lasting().await;
+                self.activity.wait_until_busy().await;
             } else {
                 std::future::pending().await
             }
@@ -494,8 +498,8 @@ impl Links {
         tokio::select! {
             biased;
             () = queue.ready() => None,
-            () = working => PeerMessage::Working.encode().ok().map(Parcel::from),
-            () = clock::next_multiple(PEER_PING_MS) => Some(Parcel::default()),
+            () = working => PeerMessage::Working.encode().ok().map(EncodedMessage::from),
+            () = clock::sleep_until_multiple(PEER_PING_MS) => Some(EncodedMessage::default()),
         }
     }
 
@@ -519,10 +523,10 @@ enum LaneError {
 async fn transmit_all<W: AsyncWrite + Unpin>(
     writer: &mut W,
     buffer: &mut Vec<u8>,
-    parcels: Vec<Parcel>,
+    messages: Vec<EncodedMessage>,
     stall: Duration,
 ) -> Result<(), FrameError> {
-    for Parcel { message, attachments } in parcels {
+    for EncodedMessage { message, attachments } in messages {
         for payload in attachments {
             buffer.extend_from_slice(&frame::attachment_header(&payload));
             frame::write_all(writer, buffer, stall).await?;

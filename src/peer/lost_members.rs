@@ -3,8 +3,8 @@
 
 use super::connect::{HANDSHAKE_TIMEOUT, authenticate, peer_key, read_opening, write_opening};
 use super::frame::FrameError;
-use super::greeting::Opening;
-use super::meeting::{own_side, report};
+use super::greeting::OpeningFrame;
+use super::meeting::{own_side, report_foreign};
 use super::server::PeerContext;
 use crate::runtime::clock;
 use crate::runtime::shutdown::Shutdown;
@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsStream;
 
-const VISIT_PAUSE_MS: u64 = 2_000;
+const PROBE_INTERVAL_MS: u64 = 2_000;
 
 /// Visits the members from before the last takeover of this node, until the shutdown signal.
 pub(super) async fn watch_lost_members(shared: &Arc<PeerContext>, mut shutdown: Shutdown) {
@@ -30,40 +30,43 @@ pub(super) async fn watch_lost_members(shared: &Arc<PeerContext>, mut shutdown: 
         return;
     }
 
-    let mut visits = JoinSet::new();
+    let mut probes = JoinSet::new();
     for member in last.members.iter().filter(|member| member.incarnation != own.incarnation) {
-        visits.spawn(boxed(visit(Arc::clone(shared), last.fork, member.clone())));
+        probes.spawn(boxed(probe_loop(Arc::clone(shared), last.fork, member.clone())));
     }
 
     shutdown.requested().await;
-    visits.shutdown().await;
+    probes.shutdown().await;
 }
 
-async fn visit(shared: Arc<PeerContext>, fork: Fork, lost: PeerAddress) {
+async fn probe_loop(shared: Arc<PeerContext>, fork: Fork, lost: PeerAddress) {
     loop {
-        clock::next_multiple(VISIT_PAUSE_MS).await;
+        clock::sleep_until_multiple(PROBE_INTERVAL_MS).await;
         if shared.roster.list().members.iter().any(|member| member.address == lost.address) {
             continue;
         }
 
-        let meeting = timeout(HANDSHAKE_TIMEOUT, Box::pin(meet(&shared, fork, &lost))).await;
-        if let Ok(Some(side)) = meeting {
-            report(&shared, &lost.address, Some(side));
+        let comparison =
+            timeout(HANDSHAKE_TIMEOUT, Box::pin(compare_sides(&shared, fork, &lost))).await;
+        if let Ok(Some(side)) = comparison {
+            report_foreign(&shared, &lost.address, Some(side));
         }
     }
 }
 
-async fn meet(shared: &PeerContext, fork: Fork, lost: &PeerAddress) -> Option<OtherSide> {
+async fn compare_sides(shared: &PeerContext, fork: Fork, lost: &PeerAddress) -> Option<OtherSide> {
     let mut stream = authenticate(shared, fork.lineage, lost, &lost.address).await.ok()?;
     let own = own_side(shared);
-    write_opening(&mut stream, &Opening::Meeting(own.clone(), Some(fork))).await.ok()?;
+    write_opening(&mut stream, &OpeningFrame::CompareSides(own.clone(), Some(fork))).await.ok()?;
 
-    let Opening::Meeting(other, _) = read_opening(&mut stream).await.ok()?? else { return None };
+    let OpeningFrame::CompareSides(other, _) = read_opening(&mut stream).await.ok()?? else {
+        return None;
+    };
     Some(own.meet(&other))
 }
 
 /// Answers such a visit, unless this member still connects to the survivor itself (T8).
-pub(super) async fn receive_survivor(
+pub(super) async fn answer_survivor(
     shared: &PeerContext,
     stream: &mut TlsStream<TcpStream>,
     survivor: &Side,
@@ -84,6 +87,6 @@ pub(super) async fn receive_survivor(
         side.keeps_addresses = false;
     }
 
-    report(shared, &survivor.address, Some(side));
-    write_opening(stream, &Opening::Meeting(own, None)).await
+    report_foreign(shared, &survivor.address, Some(side));
+    write_opening(stream, &OpeningFrame::CompareSides(own, None)).await
 }

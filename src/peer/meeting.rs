@@ -4,8 +4,8 @@
 use super::PeerEvent;
 use super::connect::{peer_key, read_opening, write_opening};
 use super::frame::FrameError;
-use super::greeting::{Greeting, Opening, TAKEN_OVER, one_line};
-use super::seeds::{SeedReply, SeedRequest, Visitor};
+use super::greeting::{Greeting, OpeningFrame, TAKEN_OVER, sanitize_line};
+use super::seeds::{Requester, SeedReply, SeedRequest};
 use super::server::PeerContext;
 use crate::runtime::clock;
 use crate::runtime::shutdown::Shutdown;
@@ -20,9 +20,9 @@ use tokio::time::sleep;
 use tokio_rustls::TlsStream;
 
 /// The time between two visits to a seed that is not connected.
-const VISIT_PAUSE_MS: u64 = 1_000;
+const PROBE_INTERVAL_MS: u64 = 1_000;
 /// The same after it has answered as a member of this cluster. It may advertise another address.
-const MEMBER_PAUSE: Duration = Duration::from_secs(10);
+const MEMBER_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The word of a survivor.
 #[derive(Debug, Clone, Copy, Default)]
@@ -37,42 +37,42 @@ pub(super) async fn watch_seeds(
     seeds: Vec<String>,
     mut shutdown: Shutdown,
 ) {
-    let mut visits = JoinSet::new();
+    let mut probes = JoinSet::new();
     for seed in seeds.into_iter().filter(|seed| *seed != shared.own.address) {
-        visits.spawn(boxed(visit(Arc::clone(shared), seed)));
+        probes.spawn(boxed(probe_loop(Arc::clone(shared), seed)));
     }
 
     shutdown.requested().await;
-    visits.shutdown().await;
+    probes.shutdown().await;
 }
 
-async fn visit(shared: Arc<PeerContext>, seed: String) {
+async fn probe_loop(shared: Arc<PeerContext>, seed: String) {
     let Some(secret) = shared.join_options.secret else { return };
     let own = shared.own.name.lineage;
     loop {
-        clock::next_multiple(VISIT_PAUSE_MS).await;
+        clock::sleep_until_multiple(PROBE_INTERVAL_MS).await;
         let list = shared.roster.list();
-        let mut there = list.members.iter().filter(|member| member.address == seed);
-        let is_connected = there.any(|member| shared.links.current(member.incarnation).is_some());
+        let mut at_seed = list.members.iter().filter(|member| member.address == seed);
+        let is_connected = at_seed.any(|member| shared.links.current(member.incarnation).is_some());
         if is_connected {
             continue;
         }
 
-        let visitor = Visitor { lineage: own, address: shared.own.address.clone() };
-        match secret.lineage(&seed, Some(visitor)).await {
+        let requester = Requester { lineage: own, address: shared.own.address.clone() };
+        match secret.query_lineage(&seed, Some(requester)).await {
             Some(lineage) if lineage == own && shared.agent.view().cluster.keeps_data => {
                 // The others have removed this member, and would not know that it waits for a choice (M3).
                 let side = Side { is_split: true, ..own_side(&shared) };
-                secret.query(&seed, SeedRequest::Meeting(side)).await.ok();
+                secret.query(&seed, SeedRequest::CompareSides(side)).await.ok();
             }
-            Some(lineage) if lineage == own => sleep(MEMBER_PAUSE).await,
+            Some(lineage) if lineage == own => sleep(MEMBER_PROBE_INTERVAL).await,
             Some(_) => {
                 let own = own_side(&shared);
-                let side = match secret.query(&seed, SeedRequest::Meeting(own.clone())).await {
-                    Ok(SeedReply::Meeting(other)) => Some(own.meet(&other)),
+                let side = match secret.query(&seed, SeedRequest::CompareSides(own.clone())).await {
+                    Ok(SeedReply::CompareSides(other)) => Some(own.meet(&other)),
                     Ok(_) | Err(_) => None,
                 };
-                report(&shared, &seed, side);
+                report_foreign(&shared, &seed, side);
             }
             None => {}
         }
@@ -80,14 +80,14 @@ async fn visit(shared: Arc<PeerContext>, seed: String) {
 }
 
 /// Tells the agent of a member of another cluster. If its queue is full, the next visit does.
-pub(super) fn report(shared: &PeerContext, address: &str, side: Option<OtherSide>) {
-    shared.events.prompt.try_send(PeerEvent::ForeignMember(one_line(address), side)).ok();
+pub(super) fn report_foreign(shared: &PeerContext, address: &str, side: Option<OtherSide>) {
+    shared.events.prompt.try_send(PeerEvent::ForeignMember(sanitize_line(address), side)).ok();
 }
 
 /// Returns whether the member at an address proves the secret, and has another lineage (T10).
 pub(super) async fn has_other_lineage(shared: &PeerContext, address: &str) -> bool {
     let Some(secret) = shared.join_options.secret else { return false };
-    let lineage = Box::pin(secret.lineage(address, None)).await;
+    let lineage = Box::pin(secret.query_lineage(address, None)).await;
     lineage.is_some_and(|lineage| lineage != shared.own.name.lineage)
 }
 
@@ -97,11 +97,11 @@ pub(super) fn own_side(shared: &PeerContext) -> Side {
 }
 
 /// Returns the side of this seed for a visitor that has proved the secret.
-pub(super) fn receive_visitor(shared: &PeerContext, visitor: &Side) -> Side {
+pub(super) fn answer_comparison(shared: &PeerContext, requester: &Side) -> Side {
     let own = own_side(shared);
-    let is_quarantined = visitor.is_split && visitor.address != own.address;
-    if visitor.lineage != shared.own.name.lineage.0 || is_quarantined {
-        report(shared, &visitor.address, Some(own.meet(visitor)));
+    let is_quarantined = requester.is_split && requester.address != own.address;
+    if requester.lineage != shared.own.name.lineage.0 || is_quarantined {
+        report_foreign(shared, &requester.address, Some(own.meet(requester)));
     }
     own
 }
@@ -112,9 +112,9 @@ pub(super) async fn query_survivor(
     stream: &mut TlsStream<TcpStream>,
 ) -> Result<TakeoverInfo, FrameError> {
     let own = own_side(shared);
-    write_opening(stream, &Opening::Meeting(own.clone(), None)).await?;
+    write_opening(stream, &OpeningFrame::CompareSides(own.clone(), None)).await?;
 
-    let Some(Opening::Meeting(survivor, fork)) = read_opening(stream).await? else {
+    let Some(OpeningFrame::CompareSides(survivor, fork)) = read_opening(stream).await? else {
         return Ok(TakeoverInfo::default());
     };
     Ok(TakeoverInfo { fork, side: Some(own.meet(&survivor)) })
@@ -126,13 +126,15 @@ pub(super) async fn announce_takeover(
     stream: &mut TlsStream<TcpStream>,
     greeting: &Greeting,
 ) -> Result<(), FrameError> {
-    write_opening(stream, &Opening::Refused(TAKEN_OVER.to_owned())).await?;
+    write_opening(stream, &OpeningFrame::Refused(TAKEN_OVER.to_owned())).await?;
 
     // The handshake has checked that a certificate is from the authority of the cluster.
     if peer_key(stream).is_none() {
         return Ok(());
     }
-    let Some(Opening::Meeting(other, _)) = read_opening(stream).await? else { return Ok(()) };
+    let Some(OpeningFrame::CompareSides(other, _)) = read_opening(stream).await? else {
+        return Ok(());
+    };
 
     // Without seeds, another leader of this side meets nobody, so it cannot be the one to give way.
     let mut own = own_side(shared);
@@ -143,12 +145,12 @@ pub(super) async fn announce_takeover(
 
     // A member that hears of the takeover for the first time usually leaves its lineage.
     if other.is_split {
-        report(shared, &other.address, Some(own.meet(&other)));
+        report_foreign(shared, &other.address, Some(own.meet(&other)));
     }
 
-    let is_it = |fork: &Fork| {
+    let is_matching = |fork: &Fork| {
         fork.lineage == greeting.lineage && fork.survivor == shared.own.name.incarnation
     };
-    let fork = shared.forks.iter().map(|stored| stored.fork).find(is_it);
-    write_opening(stream, &Opening::Meeting(own, fork)).await
+    let fork = shared.forks.iter().map(|stored| stored.fork).find(is_matching);
+    write_opening(stream, &OpeningFrame::CompareSides(own, fork)).await
 }

@@ -48,7 +48,7 @@ pub(crate) use snapshot::ReceivedSnapshot;
 
 use self::link::Links;
 use self::roster::Roster;
-use self::work::Work;
+use self::work::AgentActivity;
 use crate::limits::PEER_LONG_MESSAGE_BYTES;
 use crate::runtime::member_clocks::MemberClocks;
 use quorate_cluster::agent::effects::{MemberList, SendSnapshot, ToPeer};
@@ -83,7 +83,7 @@ pub(crate) enum PeerEvent {
     Lost(Incarnation),
     /// A node with a certificate of the cluster was refused, because this node does not know it as
     /// a member.
-    Stranger(Incarnation),
+    UnknownNode(Incarnation),
     /// This member has begun a new lineage without this node.
     TakenOver {
         by: Incarnation,
@@ -194,12 +194,12 @@ impl PeerHandle {
     /// Sets the members with their addresses and keys. Connects to them, and closes the connections
     /// of all others.
     pub(crate) fn set_peers(&self, members: MemberList) {
-        self.roster.follow(members);
+        self.roster.update_from_log(members);
     }
 
     /// Sets the members whose links carry no signs of life.
-    pub(crate) fn set_resting(&self, members: BTreeSet<Incarnation>) {
-        self.links.resting.set(members);
+    pub(crate) fn set_idle(&self, members: BTreeSet<Incarnation>) {
+        self.links.idle.set(members);
     }
 
     /// Sets the certificate authority of the cluster. It certifies this node if the node has no
@@ -220,8 +220,8 @@ impl PeerHandle {
 
     /// Returns the record of what the agent's thread does. The thread updates it, so that the other
     /// members can be told that the agent is busy.
-    pub(crate) fn work(&self) -> &Work {
-        &self.links.work
+    pub(crate) fn activity(&self) -> &AgentActivity {
+        &self.links.activity
     }
 
     /// Returns the indexes of the snapshots that are being sent. They must not be deleted.
@@ -238,7 +238,7 @@ impl PeerEventSender {
 
     /// Passes a message to the agent. Waits while the agent has too many messages. Returns false if
     /// the agent has ended.
-    async fn message(
+    async fn send_message(
         &self,
         lane: Lane,
         from: Incarnation,

@@ -6,7 +6,7 @@
 use super::PeerEvent;
 use super::connect::{HANDSHAKE_TIMEOUT, write_opening};
 use super::frame;
-use super::greeting::Opening;
+use super::greeting::OpeningFrame;
 use super::server::PeerContext;
 use crate::limits::{MODEL_TEXTS_BYTES_MAX, PEER_SNAPSHOT_STALL_S};
 use crate::runtime::tasks::spawn_blocking;
@@ -32,7 +32,7 @@ pub(super) async fn refuse(
     why: String,
 ) -> anyhow::Result<()> {
     let served = context.agent.view().cluster.served_models;
-    write_opening(stream, &Opening::OtherModels(served, why)).await?;
+    write_opening(stream, &OpeningFrame::OtherModels(served, why)).await?;
     frame::read(stream, 0, HANDSHAKE_TIMEOUT).await?;
     let schema = Arc::clone(&context.schema);
     let texts =
@@ -41,7 +41,7 @@ pub(super) async fn refuse(
 }
 
 /// Passes the models of a member to the agent, with their texts, if this node must yield to them.
-pub(super) async fn follow(
+pub(super) async fn fetch_if_preferred(
     context: &PeerContext,
     stream: &mut TlsStream<TcpStream>,
     models: ServedModels,

@@ -9,9 +9,9 @@ use tokio::time::timeout;
 
 /// The members whose links rest.
 #[derive(Debug, Default)]
-pub(super) struct RestingLinks(watch::Sender<BTreeSet<Incarnation>>);
+pub(super) struct IdleLinks(watch::Sender<BTreeSet<Incarnation>>);
 
-impl RestingLinks {
+impl IdleLinks {
     pub(super) fn set(&self, members: BTreeSet<Incarnation>) {
         self.0.send_replace(members);
     }
@@ -21,16 +21,16 @@ impl RestingLinks {
     }
 
     /// Waits until the link to the member does not rest.
-    pub(super) async fn woken(&self, member: Incarnation) {
+    pub(super) async fn wait_until_active(&self, member: Incarnation) {
         // The wait cannot fail, because `self` contains the sender.
         drop(self.0.subscribe().wait_for(|it| !it.contains(&member)).await);
     }
 
     /// Waits until the link to the member has not rested for this time.
-    pub(super) async fn awake_for(&self, member: Incarnation, time: Duration) {
-        let mut resting = self.0.subscribe();
-        while timeout(time, resting.wait_for(|it| it.contains(&member))).await.is_ok() {
-            self.woken(member).await;
+    pub(super) async fn wait_active_for(&self, member: Incarnation, time: Duration) {
+        let mut idle = self.0.subscribe();
+        while timeout(time, idle.wait_for(|it| it.contains(&member))).await.is_ok() {
+            self.wait_until_active(member).await;
         }
     }
 }
@@ -45,13 +45,13 @@ pub(super) struct Pings {
 
 impl Pings {
     /// Asks for an answer on both connections, because a busy one carries no signs of life.
-    pub(super) fn arrived(&self) {
+    pub(super) fn record_ping(&self) {
         self.prompt.notify_one();
         self.bulk.notify_one();
     }
 
     /// Waits until this connection owes an answer.
-    pub(super) async fn arrival(&self, lane: Lane) {
+    pub(super) async fn wait_for_ping(&self, lane: Lane) {
         match lane {
             Lane::Urgent => self.prompt.notified().await,
             Lane::Bulk => self.bulk.notified().await,
@@ -65,13 +65,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_time_for_a_sign_of_life_counts_from_the_end_of_the_rest() {
-        let (links, member, seconds) =
-            (RestingLinks::default(), Incarnation(2), Duration::from_secs);
-        let mut silent = std::pin::pin!(links.awake_for(member, seconds(3)));
-        for (resting, time, is_silent) in
+        let (links, member, seconds) = (IdleLinks::default(), Incarnation(2), Duration::from_secs);
+        let mut silent = std::pin::pin!(links.wait_active_for(member, seconds(3)));
+        for (idle, time, is_silent) in
             [(None, 2, false), (Some(member), 60, false), (None, 2, false), (None, 2, true)]
         {
-            links.set(resting.into_iter().collect());
+            links.set(idle.into_iter().collect());
             assert_eq!(timeout(seconds(time), &mut silent).await.is_ok(), is_silent);
         }
     }

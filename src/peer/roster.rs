@@ -48,7 +48,7 @@ pub(super) enum MemberStatus {
 impl MemberStatus {
     /// Returns whether the node is a member with this key.
     pub(super) fn has_key(&self, key: Digest) -> bool {
-        matches!(self, Self::Member(named) if named.iter().any(|member| member.key == key))
+        matches!(self, Self::Member(records) if records.iter().any(|member| member.key == key))
     }
 }
 
@@ -70,10 +70,10 @@ impl KnownMembers {
     }
 
     fn status(&self, incarnation: Incarnation) -> MemberStatus {
-        let mut named = self.members();
-        named.retain(|member| member.incarnation == incarnation);
-        match named.is_empty() {
-            false => MemberStatus::Member(named),
+        let mut records = self.members();
+        records.retain(|member| member.incarnation == incarnation);
+        match records.is_empty() {
+            false => MemberStatus::Member(records),
             true if incarnation.0 < self.log.next_incarnation => MemberStatus::Removed,
             true => MemberStatus::Unknown,
         }
@@ -81,7 +81,7 @@ impl KnownMembers {
 
     /// Removes the reports about members that are now in the log themselves, and all reports from
     /// removed members.
-    fn tidy(&mut self) {
+    fn prune_reports(&mut self) {
         let log = &self.log;
         for (_, joined) in &mut self.reported {
             joined.retain(|member| member.incarnation.0 >= log.next_incarnation);
@@ -102,7 +102,7 @@ impl Roster {
 
     /// Updates the members from the log of this node. The list from the answer to the join request
     /// may be newer, and is then kept.
-    pub(super) fn follow(&self, list: MemberList) {
+    pub(super) fn update_from_log(&self, list: MemberList) {
         self.0.send_if_modified(|known| {
             let has_changed = list.at >= known.log.at && list != known.log;
             if has_changed {
@@ -114,14 +114,14 @@ impl Roster {
                     advertised.remove(&member.incarnation);
                 }
                 known.log = list;
-                known.tidy();
+                known.prune_reports();
             }
             has_changed
         });
     }
 
     /// Updates the members from the greeting of a member that has proved its key.
-    pub(super) fn learn(&self, greeter: Incarnation, list: MemberList) {
+    pub(super) fn update_from_greeting(&self, greeter: Incarnation, list: MemberList) {
         self.0.send_if_modified(|known| {
             let previous = known.members();
             known.reported.retain(|(other, _)| *other != greeter);
@@ -134,7 +134,7 @@ impl Roster {
             if list.members.len() <= MEMBERS_MAX {
                 known.reported.push((greeter, list.members));
             }
-            known.tidy();
+            known.prune_reports();
             if known.reported.len() > MEMBERS_MAX {
                 known.reported.remove(0);
             }
@@ -203,12 +203,12 @@ mod tests {
     fn new_members_are_learned_from_greetings() {
         let roster = Roster::new(list(5, &[(1, 1), (2, 2), (3, 3)]));
         assert_eq!(roster.status(Incarnation(4)), MemberStatus::Unknown);
-        roster.learn(Incarnation(2), list(9, &[(2, 2), (3, 3), (4, 4)]));
+        roster.update_from_greeting(Incarnation(2), list(9, &[(2, 2), (3, 3), (4, 4)]));
         assert!(knows(&roster, 4, 4));
         // The log of this node reaches the entry for member 4 only now.
-        roster.follow(list(7, &[(1, 1), (2, 2), (3, 3), (4, 4)]));
+        roster.update_from_log(list(7, &[(1, 1), (2, 2), (3, 3), (4, 4)]));
         assert!(knows(&roster, 1, 1) && knows(&roster, 4, 4));
-        roster.follow(list(9, &[(2, 2), (3, 3), (4, 4)]));
+        roster.update_from_log(list(9, &[(2, 2), (3, 3), (4, 4)]));
         assert_eq!(roster.status(Incarnation(1)), MemberStatus::Removed);
         assert_eq!(roster.status(Incarnation(5)), MemberStatus::Unknown);
     }
@@ -217,11 +217,14 @@ mod tests {
     fn a_false_list_cannot_hide_a_member() {
         let roster = Roster::new(list(5, &[(1, 1), (2, 2), (3, 3)]));
         // Member 1 was removed in the meantime.
-        roster.learn(Incarnation(1), list(u64::MAX, &[(1, 1), (2, 8), (4, 8), (900, 8)]));
+        roster.update_from_greeting(
+            Incarnation(1),
+            list(u64::MAX, &[(1, 1), (2, 8), (4, 8), (900, 8)]),
+        );
         assert!(knows(&roster, 2, 2) && !knows(&roster, 2, 8) && knows(&roster, 3, 3));
-        roster.learn(Incarnation(2), list(9, &[(2, 2), (3, 3), (4, 4)]));
+        roster.update_from_greeting(Incarnation(2), list(9, &[(2, 2), (3, 3), (4, 4)]));
         assert!(knows(&roster, 4, 4));
-        roster.follow(list(9, &[(2, 2), (3, 3), (4, 4)]));
+        roster.update_from_log(list(9, &[(2, 2), (3, 3), (4, 4)]));
         assert!(!knows(&roster, 4, 8), "the log decides");
         assert_eq!(
             roster.status(Incarnation(900)),
@@ -235,14 +238,14 @@ mod tests {
         let roster = Roster::new(list(5, &[(1, 1)]));
         let many = u64::try_from(MEMBERS_MAX).unwrap() + 2;
         let crowd: Vec<(u64, u8)> = (2..=many).map(|member| (member, 2)).collect();
-        roster.learn(Incarnation(1), list(6, &crowd));
+        roster.update_from_greeting(Incarnation(1), list(6, &crowd));
         assert_eq!(
             roster.status(Incarnation(2)),
             MemberStatus::Unknown,
             "a list that is too long must be ignored"
         );
         for greeter in 2..=many {
-            roster.learn(Incarnation(greeter), list(6, &[(greeter, 3)]));
+            roster.update_from_greeting(Incarnation(greeter), list(6, &[(greeter, 3)]));
         }
         assert_eq!(
             roster.status(Incarnation(2)),
@@ -262,10 +265,10 @@ mod tests {
             list.members[1].address = to.to_owned();
             list
         };
-        roster.learn(Incarnation(2), moved(3, "new"));
-        roster.learn(Incarnation(1), moved(3, "from somebody else"));
+        roster.update_from_greeting(Incarnation(2), moved(3, "new"));
+        roster.update_from_greeting(Incarnation(1), moved(3, "from somebody else"));
         assert_eq!(address(), "new");
-        roster.follow(moved(7, "newer"));
+        roster.update_from_log(moved(7, "newer"));
         assert_eq!(address(), "newer");
     }
 }

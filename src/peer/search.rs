@@ -2,7 +2,7 @@
 
 use super::authority::{MemberKey, MemberName, create};
 use super::join::STEP_TIMEOUT;
-use super::seeds::{ClusterSecret, REMINDER_PAUSE, SeedReply, SeedRequest, answer};
+use super::seeds::{ClusterSecret, REMINDER_PAUSE, SeedReply, SeedRequest, answer_request};
 use super::tls::{PEER_PROTOCOL, SEED_PROTOCOL, Tls};
 use crate::limits::{PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN};
 use crate::runtime::tasks::{boxed, spawn};
@@ -37,7 +37,7 @@ pub(crate) const NO_OWN_SEED: &str =
     "a pair takes no third member, and neither of the seeds leads to this node";
 
 /// A node that belongs to no cluster.
-pub(crate) struct Search<'a> {
+pub(crate) struct ClusterSearch<'a> {
     pub(crate) seeds: &'a [String],
     pub(crate) secret: ClusterSecret,
     pub(crate) listen: SocketAddr,
@@ -48,11 +48,11 @@ pub(crate) struct Search<'a> {
     /// The last learner that has told this node of its cluster. It stays known, because a takeover restarts it.
     pub(crate) learner: watch::Sender<Option<String>>,
     /// The time at which a node has first taken this one for a member of its cluster.
-    pub(crate) first_call: Arc<OnceLock<Instant>>,
+    pub(crate) first_contact: Arc<OnceLock<Instant>>,
 }
 
 /// The end of a search.
-pub(crate) struct Found {
+pub(crate) struct SearchResult {
     /// The seed that this node is.
     pub(crate) own: Option<String>,
     /// The seeds that are members, and a learner that has called. If there are none, this node must found the cluster.
@@ -60,26 +60,26 @@ pub(crate) struct Found {
 }
 
 /// The result of one question to each seed.
-struct Round {
+struct PollRound {
     states: Vec<SeedState>,
     /// The reasons why states are unknown.
     reasons: Vec<String>,
-    found: Found,
+    found: SearchResult,
 }
 
-impl Search<'_> {
+impl ClusterSearch<'_> {
     /// Searches for as long as it takes, and passes the reason of each delay to `report`.
     ///
     /// # Errors
     /// If the node cannot listen.
-    pub(crate) async fn run(&self, mut report: impl FnMut(String)) -> anyhow::Result<Found> {
+    pub(crate) async fn run(&self, mut report: impl FnMut(String)) -> anyhow::Result<SearchResult> {
         let (listener, tls) = self.listen()?;
-        let number = random::number()?;
+        let search_id = random::number()?;
         let mut answers = JoinSet::new();
         loop {
             let found = tokio::select! {
-                found = self.poll_until_decided(number, &mut report) => found,
-                never = self.answer_all(&listener, &tls.server, number, &mut answers) => match never {},
+                found = self.poll_until_decided(search_id, &mut report) => found,
+                never = self.serve_requests(&listener, &tls.server, search_id, &mut answers) => match never {},
             };
             if !found.members.is_empty() {
                 return Ok(found);
@@ -97,7 +97,7 @@ impl Search<'_> {
     ///
     /// # Errors
     /// If a new cluster on this node might be a second one.
-    pub(crate) async fn confirm_alone(&self) -> anyhow::Result<Found> {
+    pub(crate) async fn confirm_alone(&self) -> anyhow::Result<SearchResult> {
         let round = self.one_round().await?;
         let is_silent = |state: &SeedState| matches!(state, SeedState::Own | SeedState::Unknown);
         anyhow::ensure!(
@@ -116,13 +116,13 @@ impl Search<'_> {
         Ok(self.one_round().await?.found.own)
     }
 
-    async fn one_round(&self) -> anyhow::Result<Round> {
+    async fn one_round(&self) -> anyhow::Result<PollRound> {
         let (listener, tls) = self.listen()?;
-        let number = random::number()?;
+        let search_id = random::number()?;
         let mut answers = JoinSet::new();
         tokio::select! {
-            round = self.poll_seeds(number) => Ok(round),
-            never = self.answer_all(&listener, &tls.server, number, &mut answers) => match never {},
+            round = self.poll_seeds(search_id) => Ok(round),
+            never = self.serve_requests(&listener, &tls.server, search_id, &mut answers) => match never {},
         }
     }
 
@@ -140,14 +140,18 @@ impl Search<'_> {
     fn knows_cluster(&self) -> bool {
         self.was_member
             || self.learner.borrow().is_some()
-            || self.first_call.get().is_some_and(|called| called.elapsed() < PROOF_WAIT)
+            || self.first_contact.get().is_some_and(|called| called.elapsed() < PROOF_WAIT)
     }
 
-    async fn poll_until_decided(&self, number: u64, mut report: impl FnMut(String)) -> Found {
+    async fn poll_until_decided(
+        &self,
+        search_id: u64,
+        mut report: impl FnMut(String),
+    ) -> SearchResult {
         let mut founding = Founding::default();
         let began = Instant::now();
         loop {
-            let Round { states: round, mut reasons, found } = self.poll_seeds(number).await;
+            let PollRound { states: round, mut reasons, found } = self.poll_seeds(search_id).await;
             let may_found = !self.knows_cluster() && began.elapsed() >= REMINDER_WAIT;
             if !found.members.is_empty()
                 || founding.should_found(&round, Rules::default()) && may_found
@@ -170,7 +174,7 @@ impl Search<'_> {
         }
     }
 
-    async fn poll_seeds(&self, number: u64) -> Round {
+    async fn poll_seeds(&self, search_id: u64) -> PollRound {
         let secret = self.secret;
         let query =
             |seed: String| spawn(async move { secret.query(&seed, SeedRequest::State).await });
@@ -180,7 +184,7 @@ impl Search<'_> {
         let mut reasons = Vec::new();
         for (seed, pending) in self.seeds.iter().zip(queries) {
             let reply = pending.await.unwrap_or_else(|panic| Err(panic.into()));
-            states.push(self.state_of(seed, reply, number).unwrap_or_else(|why| {
+            states.push(self.state_of(seed, reply, search_id).unwrap_or_else(|why| {
                 reasons.push(format!("{seed}: {why}"));
                 SeedState::Unknown
             }));
@@ -190,11 +194,11 @@ impl Search<'_> {
             let all = self.seeds.iter().zip(&states);
             all.filter(move |(_, state)| **state == expected).map(|(seed, _)| seed.clone())
         };
-        let found = Found {
+        let found = SearchResult {
             own: with(SeedState::Own).next(),
             members: with(SeedState::Member).chain(self.learner.borrow().clone()).collect(),
         };
-        Round { states, reasons, found }
+        PollRound { states, reasons, found }
     }
 
     fn state_of(
@@ -208,28 +212,28 @@ impl Search<'_> {
             return Ok(SeedState::Own);
         }
         match reply? {
-            SeedReply::Searching { number, .. } if number == own => Ok(SeedState::Own),
+            SeedReply::Searching { search_id, .. } if search_id == own => Ok(SeedState::Own),
             SeedReply::Searching { seeds, .. } if seeds != self.seeds => {
                 bail!("it has other seeds, or another order")
             }
-            SeedReply::Searching { knows_cluster: true, number, .. } => {
-                Ok(SeedState::Called(number))
+            SeedReply::Searching { knows_cluster: true, search_id, .. } => {
+                Ok(SeedState::Called(search_id))
             }
-            SeedReply::Searching { number, .. } => Ok(SeedState::Empty(number)),
+            SeedReply::Searching { search_id, .. } => Ok(SeedState::Empty(search_id)),
             SeedReply::Member
             | SeedReply::Token(_)
             | SeedReply::Refused(_)
             | SeedReply::Lineage(_)
-            | SeedReply::Meeting(_)
+            | SeedReply::CompareSides(_)
             | SeedReply::Removed => Ok(SeedState::Member),
         }
     }
 
-    async fn answer_all(
+    async fn serve_requests(
         &self,
         listener: &TcpListener,
         tls: &Arc<ServerConfig>,
-        number: u64,
+        search_id: u64,
         answers: &mut JoinSet<()>,
     ) -> Infallible {
         loop {
@@ -241,7 +245,7 @@ impl Search<'_> {
                 continue;
             };
             let reply = SeedReply::Searching {
-                number,
+                search_id,
                 knows_cluster: self.knows_cluster(),
                 seeds: self.seeds.to_vec(),
             };
@@ -253,9 +257,10 @@ impl Search<'_> {
                 }
                 std::future::ready(reply)
             };
-            let first_call = Arc::clone(&self.first_call);
-            let call =
-                async move { answer(accept(stream, tls, &first_call).await?, secret, reply).await };
+            let first_contact = Arc::clone(&self.first_contact);
+            let call = async move {
+                answer_request(accept(stream, tls, &first_contact).await?, secret, reply).await
+            };
             // The node that asks reports a failure.
             answers.spawn(boxed(async move { drop(timeout(2 * STEP_TIMEOUT, call).await) }));
         }
@@ -266,15 +271,15 @@ impl Search<'_> {
 async fn accept(
     stream: TcpStream,
     tls: Arc<ServerConfig>,
-    first_call: &OnceLock<Instant>,
+    first_contact: &OnceLock<Instant>,
 ) -> anyhow::Result<TlsStream<TcpStream>> {
-    super::connect::set_options(&stream);
+    super::connect::set_socket_options(&stream);
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
     let wants = |protocol| {
         start.client_hello().alpn().is_some_and(|mut all| all.any(|offered| offered == protocol))
     };
     if wants(PEER_PROTOCOL) {
-        first_call.get_or_init(Instant::now);
+        first_contact.get_or_init(Instant::now);
     }
     anyhow::ensure!(wants(SEED_PROTOCOL), "another protocol");
     Ok(start.into_stream(tls).await?.into())

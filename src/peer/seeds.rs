@@ -1,8 +1,8 @@
 //! One question to a seed, and its answer. Both begin with a proof of the secret that holds only on their TLS
 //! connection, so a node between the two cannot pass it on. A seed proves nothing to a node without the secret.
 
-use super::capacity::Capacity;
-use super::greeting::{brief, one_line};
+use super::capacity::MemoryCapacity;
+use super::greeting::{sanitize_line, sanitize_name};
 use super::join::{ANSWER_TIMEOUT, ExportedSecret, JoinContext, STEP_TIMEOUT, connect};
 use super::roster::MemberStatus;
 use super::server::PeerContext;
@@ -10,7 +10,7 @@ use super::tls::seed_client;
 use super::{frame, meeting};
 use crate::limits::PEER_OPENING_BYTES_MAX;
 use crate::runtime::handle::AgentHandle;
-use crate::runtime::outgoing::late;
+use crate::runtime::outgoing::timeout_error;
 use crate::runtime::random;
 use crate::runtime::tasks::boxed;
 use anyhow::{Context, bail};
@@ -46,7 +46,7 @@ pub(crate) struct TokenRequest {
     pub(crate) version: String,
     pub(crate) schema_id: Digest,
     pub(crate) datastores: String,
-    pub(crate) capacity: Capacity,
+    pub(crate) capacity: MemoryCapacity,
     pub(crate) site: Option<String>,
 }
 
@@ -57,25 +57,25 @@ pub(super) enum SeedRequest {
     /// The same as `State`, from a member that listens at this address.
     Reminder(String),
     /// Asks a member for its lineage.
-    Lineage(Option<Visitor>),
+    Lineage(Option<Requester>),
     /// Asks a member of another lineage for its side.
-    Meeting(Side),
+    CompareSides(Side),
     /// Asks whether this member of this lineage was removed, and can be admitted again.
     Removal(Lineage, Incarnation),
 }
 
 /// A member that compares its lineage with that of a seed.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Visitor {
+pub(crate) struct Requester {
     pub(super) lineage: Lineage,
     pub(super) address: String,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) enum SeedReply {
-    /// The node looks for its cluster too. `number` identifies this search.
+    /// The node looks for its cluster too. `search_id` identifies this search.
     Searching {
-        number: u64,
+        search_id: u64,
         /// True if it was a member, or if a member has called it.
         knows_cluster: bool,
         seeds: Vec<String>,
@@ -84,7 +84,7 @@ pub(super) enum SeedReply {
     Token(String),
     Refused(String),
     Lineage(Lineage),
-    Meeting(Side),
+    CompareSides(Side),
     Removed,
 }
 
@@ -110,14 +110,19 @@ impl ClusterSecret {
         let time_limit =
             if matches!(request, SeedRequest::State) { STEP_TIMEOUT } else { ANSWER_TIMEOUT };
         let reading = frame::read(&mut stream, PEER_OPENING_BYTES_MAX, ANSWER_TIMEOUT);
-        let reply =
-            timeout(time_limit, reading).await.map_err(|_elapsed| late("the question"))??;
+        let reply = timeout(time_limit, reading)
+            .await
+            .map_err(|_elapsed| timeout_error("the question"))??;
         Ok(postcard::from_bytes(reply.strip_prefix(&theirs).context(OTHER_SECRET)?)?)
     }
 
     /// Returns the lineage of the node at an address, if it answers as a member.
-    pub(crate) async fn lineage(self, address: &str, visitor: Option<Visitor>) -> Option<Lineage> {
-        let reply = self.query(address, SeedRequest::Lineage(visitor)).await;
+    pub(crate) async fn query_lineage(
+        self,
+        address: &str,
+        requester: Option<Requester>,
+    ) -> Option<Lineage> {
+        let reply = self.query(address, SeedRequest::Lineage(requester)).await;
         let Ok(SeedReply::Lineage(lineage)) = reply else { return None };
         Some(lineage)
     }
@@ -126,18 +131,18 @@ impl ClusterSecret {
     ///
     /// # Errors
     /// If it cannot be reached, or refuses.
-    pub(crate) async fn token(
+    pub(crate) async fn request_token(
         self,
         member: &str,
         token_request: TokenRequest,
     ) -> anyhow::Result<JoinToken> {
         match self.query(member, SeedRequest::Token(token_request)).await? {
             SeedReply::Token(token) => Ok(token.parse()?),
-            SeedReply::Refused(why) => bail!(one_line(&why)),
+            SeedReply::Refused(why) => bail!(sanitize_line(&why)),
             SeedReply::Searching { .. }
             | SeedReply::Member
             | SeedReply::Lineage(_)
-            | SeedReply::Meeting(_)
+            | SeedReply::CompareSides(_)
             | SeedReply::Removed => {
                 bail!("it is no member any more")
             }
@@ -212,7 +217,7 @@ fn address_for_seeds(state: &ClusterState, seeds: &[String]) -> Option<String> {
 }
 
 /// Reads one question, and answers it if it proves the secret.
-pub(super) async fn answer<F: Future<Output = SeedReply>>(
+pub(super) async fn answer_request<F: Future<Output = SeedReply>>(
     mut stream: TlsStream<TcpStream>,
     secret: Option<ClusterSecret>,
     reply: impl FnOnce(SeedRequest) -> F,
@@ -256,34 +261,34 @@ pub(super) async fn serve(
                     SeedReply::Member
                 };
             }
-            SeedRequest::Meeting(visitor) => {
-                return SeedReply::Meeting(meeting::receive_visitor(shared, &visitor));
+            SeedRequest::CompareSides(requester) => {
+                return SeedReply::CompareSides(meeting::answer_comparison(shared, &requester));
             }
-            SeedRequest::Lineage(visitor) => {
+            SeedRequest::Lineage(requester) => {
                 let own = shared.own.name.lineage;
-                if let Some(visitor) = visitor.filter(|visitor| visitor.lineage != own) {
-                    meeting::report(shared, &visitor.address, None);
+                if let Some(requester) = requester.filter(|requester| requester.lineage != own) {
+                    meeting::report_foreign(shared, &requester.address, None);
                 }
                 return SeedReply::Lineage(own);
             }
         };
-        let name = brief(&token_request.node.name);
-        let token = invite(token_request, context, &shared.agent)
+        let name = sanitize_name(&token_request.node.name);
+        let token = issue_token(token_request, context, &shared.agent)
             .await
-            .inspect_err(|why| context.refused(&name, why));
+            .inspect_err(|why| context.log_refusal(&name, why));
         token.map_or_else(SeedReply::Refused, SeedReply::Token)
     };
-    if let Err(error) = answer(stream, context.join_options.secret, reply).await {
-        context.refused("", &error.to_string());
+    if let Err(error) = answer_request(stream, context.join_options.secret, reply).await {
+        context.log_refusal("", &error.to_string());
     }
 }
 
-async fn invite(
+async fn issue_token(
     token_request: TokenRequest,
     context: &JoinContext<'_>,
     agent: &AgentHandle,
 ) -> Result<String, String> {
-    context.check_fit(&token_request.datastores, agent)?;
+    context.check_datastores(&token_request.datastores, agent)?;
     token_request.capacity.check(agent).await?;
     let secret = random::bytes().map_err(|error| error.to_string())?;
     let event = SessionEvent::Invite(secret, token_request.node, token_request.site);

@@ -1,20 +1,20 @@
 //! Accepts connections from other members, and connects to them.
 
-use super::addresses::SeenAddresses;
-use super::authority::{MemberName, Proof};
+use super::addresses::AddressCache;
+use super::authority::{MemberName, MemberProof};
 use super::connect::{
-    HANDSHAKE_TIMEOUT, keep_connected, peer_key, read_opening, set_options, write_opening,
+    HANDSHAKE_TIMEOUT, keep_connected, peer_key, read_opening, set_socket_options, write_opening,
 };
-use super::credentials::certified;
+use super::credentials::wait_for_certificate;
 use super::forks::StoredFork;
-use super::greeting::{ConnectionPurpose, Greeting, LocalMember, Opening, PeerMismatch};
-use super::link::{Declined, Link, LinkIdentity, Links};
-use super::lost_members::{receive_survivor, watch_lost_members};
+use super::greeting::{ConnectionPurpose, Greeting, LocalMember, OpeningFrame, PeerMismatch};
+use super::link::{Link, LinkIdentity, LinkRefusal, Links};
+use super::lost_members::{answer_survivor, watch_lost_members};
 use super::meeting::{announce_takeover, watch_seeds};
 use super::notes::LastErrors;
 use super::roster::{MemberStatus, Roster};
 use super::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, SEED_PROTOCOL, Tls, is_certificate_of};
-use super::transfers::{Receiving, receive_snapshot, send_snapshot};
+use super::transfers::{ReceiveSlot, receive_snapshot, send_snapshot};
 use super::{PeerEvent, PeerEventSender, PeerEvents, PeerHandle, SentSnapshots, join};
 use crate::limits::{PEER_BULK_EVENTS_MAX, PEER_PROMPT_EVENTS_MAX, PEER_SNAPSHOTS_MAX};
 use crate::runtime::admission::{AdmissionControl, ConnectionPermit};
@@ -22,7 +22,7 @@ use crate::runtime::clock;
 use crate::runtime::connection::bind;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::lock;
-use crate::runtime::rare_line::RareLine;
+use crate::runtime::rare_line::LogRateLimit;
 use crate::runtime::shutdown;
 use crate::runtime::shutdown::{Shutdown, ShutdownSender};
 use crate::runtime::tasks;
@@ -51,7 +51,7 @@ pub(crate) struct PeerSettings {
     /// The secret seed for the shape of the data trees. Nodes that join receive it.
     pub(crate) tree_seed: [u8; 16],
     /// The key of this node. Without a certificate, the node waits for the certificate authority.
-    pub(crate) proof: Proof,
+    pub(crate) proof: MemberProof,
     /// The socket for connections from other members, if one is configured. It does not accept
     /// connections before this node has a certificate.
     pub(crate) socket: Option<TcpSocket>,
@@ -94,16 +94,16 @@ pub(super) struct PeerContext {
     /// The known members. Only their connections are accepted.
     pub(super) roster: Arc<Roster>,
     pub(super) contacts: Vec<String>,
-    pub(super) addresses: SeenAddresses,
+    pub(super) addresses: AddressCache,
     pub(super) forks: Vec<StoredFork>,
     pub(super) join_options: join::JoinOptions,
     pub(super) agent: AgentHandle,
-    pub(super) receiving: Receiving,
+    pub(super) receiving: ReceiveSlot,
     last_errors: Mutex<LastErrors>,
     /// Limits the log lines about refused join requests.
-    refusals: RareLine,
+    join_refusal_limit: LogRateLimit,
     /// Limits the log lines about nodes that did not prove that they are members.
-    strangers: RareLine,
+    unknown_node_limit: LogRateLimit,
 }
 
 /// Returns the interface for the agent, the events for the agent, and the server.
@@ -144,12 +144,12 @@ impl PeerServer {
         let mut stopping = shutdown.clone();
         let tls = tokio::select! {
             () = stopping.requested() => return,
-            tls = certified(proof, own.name, authority, Arc::clone(&disk)) => tls,
+            tls = wait_for_certificate(proof, own.name, authority, Arc::clone(&disk)) => tls,
         };
         let Some(tls) = tls else { return };
         let (tasks, running) = tasks::channel();
         let shared = Arc::new(PeerContext {
-            addresses: SeenAddresses::load(&*disk),
+            addresses: AddressCache::load(&*disk),
             forks: super::forks::read(&*disk),
             own,
             tree_seed,
@@ -165,10 +165,10 @@ impl PeerServer {
             contacts,
             join_options: settings.join_options,
             agent,
-            receiving: Receiving::default(),
+            receiving: ReceiveSlot::default(),
             last_errors: Mutex::default(),
-            refusals: RareLine::default(),
-            strangers: RareLine::default(),
+            join_refusal_limit: LogRateLimit::default(),
+            unknown_node_limit: LogRateLimit::default(),
         });
         let listener = socket
             .map_or_else(|| bind(listen), Ok)
@@ -186,11 +186,11 @@ impl PeerServer {
             tracing::info!(%address, "listening for members");
         }
         tokio::join!(
-            shared.addresses.keep(&shared.disk, shutdown.clone()),
+            shared.addresses.persist_changes(&shared.disk, shutdown.clone()),
             watch_seeds(&shared, settings.seeds, shutdown.clone()),
             watch_lost_members(&shared, shutdown.clone()),
             accept(&shared, listener, shutdown.clone()),
-            connect(&shared, shutdown.clone()),
+            maintain_links(&shared, shutdown.clone()),
             stream_snapshots(&shared, snapshots, shutdown),
         );
         shared.links.close_all();
@@ -215,7 +215,8 @@ async fn accept(shared: &Arc<PeerContext>, listener: Option<TcpListener>, mut sh
             Ok((stream, mut source)) => {
                 // A listener for both families shows IPv4 addresses in the form of IPv6.
                 source.set_ip(source.ip().to_canonical());
-                let Some(permit) = shared.admission.enter(Listener::Members, source) else {
+                let Some(permit) = shared.admission.admit_connection(Listener::Members, source)
+                else {
                     continue;
                 };
                 let shared = Arc::clone(shared);
@@ -241,24 +242,24 @@ async fn accept(shared: &Arc<PeerContext>, listener: Option<TcpListener>, mut sh
 
 /// Keeps this node connected to all members until the shutdown signal. Closes the links to removed
 /// members and to members with another key.
-async fn connect(shared: &Arc<PeerContext>, mut shutdown: Shutdown) {
+async fn maintain_links(shared: &Arc<PeerContext>, mut shutdown: Shutdown) {
     let mut members = shared.roster.subscribe();
-    let mut dialling: Vec<(PeerAddress, ShutdownSender)> = Vec::new();
+    let mut dialing: Vec<(PeerAddress, ShutdownSender)> = Vec::new();
     loop {
         let own = shared.own.name.incarnation;
         let mut peers = members.borrow_and_update().members();
-        shared.links.close_others(|identity| shared.is_member(identity));
+        shared.links.retain(|identity| shared.is_member(identity));
         // A member without an address must connect to this node.
         peers.retain(|peer| peer.incarnation != own && !peer.address.is_empty());
-        dialling.retain(|(peer, _)| peers.contains(peer));
+        dialing.retain(|(peer, _)| peers.contains(peer));
         for peer in peers {
-            if dialling.iter().any(|(known, _)| *known == peer) {
+            if dialing.iter().any(|(known, _)| *known == peer) {
                 continue;
             }
             let (stop, stopping) = shutdown::channel();
             let (context, shutdown) = (Arc::clone(shared), shutdown.clone());
             shared.tasks.spawn(keep_connected(context, peer.clone(), stopping, shutdown));
-            dialling.push((peer, stop));
+            dialing.push((peer, stop));
         }
         tokio::select! {
             () = shutdown.requested() => return,
@@ -285,7 +286,7 @@ async fn stream_snapshots(
 
 impl PeerContext {
     /// Runs one connection of a link in a separate task.
-    pub(super) fn run(&self, link: &Arc<Link>, lane: Lane, stream: TlsStream<TcpStream>) {
+    pub(super) fn spawn_lane(&self, link: &Arc<Link>, lane: Lane, stream: TlsStream<TcpStream>) {
         let (links, link) = (Arc::clone(&self.links), Arc::clone(link));
         let memory = self.admission.account(Owner::Member);
         self.tasks.spawn(async move { links.run(&link, lane, stream, memory).await });
@@ -312,7 +313,7 @@ impl PeerContext {
         }
         let is_member = |member| matches!(self.roster.status(member), MemberStatus::Member(_));
         let is_new = lock(&self.last_errors).insert(unproven, text, is_member);
-        let admitted = if is_new { self.strangers.admit(clock::now()) } else { None };
+        let admitted = if is_new { self.unknown_node_limit.admit(clock::now()) } else { None };
         match admitted {
             Some(suppressed) if is_expected => tracing::info!(suppressed, "{text}"),
             Some(suppressed) => tracing::warn!(suppressed, "{text}"),
@@ -347,22 +348,25 @@ impl PeerContext {
     /// # Errors
     /// If another link is preferred, if the member was removed since the check, or if another
     /// process runs as this member.
-    pub(super) async fn begin(
+    pub(super) async fn begin_link(
         &self,
         identity: LinkIdentity,
         greeting: Greeting,
-    ) -> Result<Arc<Link>, Declined> {
-        if self.links.runs_already(&identity).await {
-            return Err(Declined::RunsAlready);
+    ) -> Result<Arc<Link>, LinkRefusal> {
+        if self.links.is_clone(&identity).await {
+            return Err(LinkRefusal::AlreadyRunning);
         }
-        let link = self.links.begin(identity, greeting, &self.tasks).ok_or(Declined::Connected)?;
-        // The member list may have changed since the check. After a later change, `connect` closes
+        let link = self
+            .links
+            .begin_link(identity, greeting, &self.tasks)
+            .ok_or(LinkRefusal::AlreadyConnected)?;
+        // The member list may have changed since the check. After a later change, `maintain_links` closes
         // this link if necessary.
         if self.is_member(&identity) {
             return Ok(link);
         }
         link.close();
-        Err(Declined::Connected)
+        Err(LinkRefusal::AlreadyConnected)
     }
 
     fn is_member(&self, identity: &LinkIdentity) -> bool {
@@ -376,7 +380,7 @@ impl PeerContext {
         source: SocketAddr,
         permit: &ConnectionPermit,
     ) {
-        set_options(&stream);
+        set_socket_options(&stream);
         if !matches!(timeout(HANDSHAKE_TIMEOUT, stream.readable()).await, Ok(Ok(()))) {
             return tracing::debug!(%source, "closing a connection that sends no data");
         }
@@ -391,13 +395,14 @@ impl PeerContext {
         };
         permit.keys_exchanged();
         let protocol = stream.get_ref().1.alpn_protocol();
-        let (own, tree_seed, refusals) = (&self.own, self.tree_seed, &self.refusals);
+        let (own, tree_seed, join_refusal_limit) =
+            (&self.own, self.tree_seed, &self.join_refusal_limit);
         let request = join::JoinContext {
             own,
             tree_seed,
             source,
             join_options: &self.join_options,
-            refusals,
+            refusals: join_refusal_limit,
         };
         if protocol == Some(PEER_PROTOCOL) {
             if let Err(reason) = self.serve_member(stream, permit).await {
@@ -418,11 +423,11 @@ impl PeerContext {
         permit: &ConnectionPermit,
     ) -> anyhow::Result<()> {
         match read_opening(&mut stream).await? {
-            Some(Opening::Greeting(greeting)) => {
+            Some(OpeningFrame::Greeting(greeting)) => {
                 self.answer_greeting(stream, greeting, permit).await
             }
-            Some(Opening::Meeting(side, Some(fork))) => {
-                Ok(receive_survivor(self, &mut stream, &side, fork).await?)
+            Some(OpeningFrame::CompareSides(side, Some(fork))) => {
+                Ok(answer_survivor(self, &mut stream, &side, fork).await?)
             }
             _ => anyhow::bail!("the first frame is not a greeting"),
         }
@@ -438,37 +443,42 @@ impl PeerContext {
         if self.has_taken_over(&greeting) {
             return Ok(announce_takeover(self, &mut stream, &greeting).await?);
         }
-        if let Err(mismatch) = self.check(&greeting, &stream) {
+        if let Err(mismatch) = self.check_greeting(&greeting, &stream) {
             return self.refuse(&mut stream, &greeting, mismatch).await;
         }
         permit.member_authenticated();
         let key = peer_key(&stream).unwrap_or_default();
         self.addresses.learn(from, &greeting.members, stream.get_ref().0.peer_addr()?);
-        self.roster.learn(from, greeting.members.clone());
-        let answer = Opening::Greeting(self.greeting(from, greeting.purpose));
+        self.roster.update_from_greeting(from, greeting.members.clone());
+        let answer = OpeningFrame::Greeting(self.greeting(from, greeting.purpose));
         match greeting.purpose {
-            ConnectionPurpose::Lane { lane, pair } => {
+            ConnectionPurpose::Lane { lane, link_id } => {
                 let link = match lane {
                     Lane::Urgent => {
                         let boot = greeting.boot;
-                        let identity = LinkIdentity { peer: from, key, boot, dialler: from, pair };
-                        self.begin(identity, greeting).await
+                        let identity =
+                            LinkIdentity { peer: from, key, boot, dialer: from, link_id };
+                        self.begin_link(identity, greeting).await
                     }
-                    Lane::Bulk => self.links.complete(from, pair).ok_or(Declined::Connected),
+                    Lane::Bulk => {
+                        self.links.complete_link(from, link_id).ok_or(LinkRefusal::AlreadyConnected)
+                    }
                 };
                 let link = match link {
                     Ok(link) => link,
-                    Err(Declined::Connected) => {
-                        return Ok(write_opening(&mut stream, &Opening::Connected).await?);
+                    Err(LinkRefusal::AlreadyConnected) => {
+                        return Ok(
+                            write_opening(&mut stream, &OpeningFrame::AlreadyConnected).await?
+                        );
                     }
-                    Err(Declined::RunsAlready) => {
+                    Err(LinkRefusal::AlreadyRunning) => {
                         let text = format!(
                             "member {from} already runs and is connected: another process has a \
                              copy of its disk. To use this process instead, end the other one and \
                              start this one again"
                         );
                         self.log_error(from, text.clone(), false);
-                        return Ok(write_opening(&mut stream, &Opening::Refused(text)).await?);
+                        return Ok(write_opening(&mut stream, &OpeningFrame::Refused(text)).await?);
                     }
                 };
                 if let Err(error) = write_opening(&mut stream, &answer).await {
@@ -476,7 +486,7 @@ impl PeerContext {
                     return Err(error.into());
                 }
                 self.clear_error(from);
-                self.run(&link, lane, stream);
+                self.spawn_lane(&link, lane, stream);
             }
             ConnectionPurpose::Snapshot => receive_snapshot(self, stream, from, &answer).await?,
         }
@@ -485,8 +495,9 @@ impl PeerContext {
 
     /// Returns whether the sender of a greeting has a lineage that this node has ended, and logs that.
     fn has_taken_over(&self, greeting: &Greeting) -> bool {
-        let then = MemberName { lineage: greeting.lineage, ..self.own.name };
-        let is_previous = then != self.own.name && is_certificate_of(&self.tls.certificate, &then);
+        let previous_name = MemberName { lineage: greeting.lineage, ..self.own.name };
+        let is_previous = previous_name != self.own.name
+            && is_certificate_of(&self.tls.certificate, &previous_name);
         if is_previous {
             let text = "refused a member from before the takeover";
             self.log_refused_greeting(Incarnation(0), text, true);
@@ -514,22 +525,22 @@ impl PeerContext {
             self.report_refusal(known, text.clone());
         }
         if let PeerMismatch::Unknown { from, .. } = mismatch {
-            self.events.send(PeerEvent::Stranger(from)).await;
+            self.events.send(PeerEvent::UnknownNode(from)).await;
         }
         if is_known && matches!(mismatch, PeerMismatch::Schema { .. }) {
             return super::models::refuse(self, stream, text).await;
         }
         let refusal = if let PeerMismatch::Removed { .. } = mismatch {
-            Opening::Removed(text)
+            OpeningFrame::Removed(text)
         } else {
-            Opening::Refused(text)
+            OpeningFrame::Refused(text)
         };
         Ok(write_opening(stream, &refusal).await?)
     }
 
     /// Checks that the sender of a greeting is who it claims to be, and that both members can work
     /// together.
-    fn check(
+    fn check_greeting(
         &self,
         greeting: &Greeting,
         stream: &TlsStream<TcpStream>,

@@ -71,7 +71,7 @@ pub(super) enum SnapshotTransferError {
     #[error("the snapshot cannot be read or written: {0}")]
     Disk(String),
     #[error("a frame is not valid: {0}")]
-    Form(#[from] DecodeError),
+    Decoding(#[from] DecodeError),
     #[error("a frame cannot be written: {0}")]
     Encoding(#[from] EncodeError),
     #[error("the receiver reports: {0}")]
@@ -128,7 +128,7 @@ pub(super) async fn send<S: AsyncRead + AsyncWrite + Unpin>(
     match postcard::from_bytes(&answer)? {
         TransferOutcome::Durable => Ok(()),
         TransferOutcome::Failed(why) => {
-            Err(SnapshotTransferError::Refused(super::greeting::one_line(&why)))
+            Err(SnapshotTransferError::Refused(super::greeting::sanitize_line(&why)))
         }
     }
 }

@@ -1,12 +1,14 @@
 //! Tests the connections between several members in one process, over the loopback interface.
 
-use super::authority::{Credentials, MemberKey, MemberName, Proof, create, fingerprint, sign};
+use super::authority::{
+    Credentials, MemberKey, MemberName, MemberProof, create, fingerprint, sign,
+};
 use super::frame;
-use super::greeting::{ConnectionPurpose, LocalMember, Opening};
+use super::greeting::{ConnectionPurpose, LocalMember, OpeningFrame};
 use super::join::{JoinError, JoinSettings, join};
 use super::tls::{PEER_PROTOCOL, Tls, join_client};
 use super::{PeerEvent, PeerEvents, PeerHandle, PeerSettings, ReceivedSnapshot, open};
-use crate::limits::{PEER_DOUBT_MS, PEER_LARGE_BYTES_MAX};
+use crate::limits::{PEER_CONFIRMATION_MS, PEER_LARGE_BYTES_MAX};
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::connection::bind;
 use crate::runtime::disk::RealDisk;
@@ -111,10 +113,10 @@ fn without_address(authority: &Authority, own: &LocalMember) -> PeerAddress {
 impl Member {
     async fn start(authority: &Authority, own: LocalMember) -> Self {
         let credentials = credentials(authority, &own.name);
-        Self::start_with(Proof::Certified(credentials), own).await
+        Self::start_with(MemberProof::Certified(credentials), own).await
     }
 
-    async fn start_with(proof: Proof, own: LocalMember) -> Self {
+    async fn start_with(proof: MemberProof, own: LocalMember) -> Self {
         let key = proof.key_digest();
         let directory = tempfile::tempdir().unwrap();
         let socket = bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -225,7 +227,7 @@ impl Member {
 /// Returns whether an event can occur before both members know each other. Until then, one refuses
 /// the connections of the other.
 fn is_early(event: &PeerEvent) -> bool {
-    matches!(event, PeerEvent::Stranger(_) | PeerEvent::Refused { .. })
+    matches!(event, PeerEvent::UnknownNode(_) | PeerEvent::Refused { .. })
 }
 
 /// Returns two connected members.
@@ -408,9 +410,9 @@ async fn silent_pair(
     let mut lanes = Vec::new();
     for lane in [Lane::Urgent, Lane::Bulk] {
         let mut stream = dial(to, &tls).await;
-        let purpose = ConnectionPurpose::Lane { lane, pair: from.boot.nonce };
+        let purpose = ConnectionPurpose::Lane { lane, link_id: from.boot.nonce };
         let answer = greet(&mut stream, from.clone(), to.incarnation, purpose).await;
-        assert!(matches!(answer, Some(Opening::Greeting(_))), "{answer:?}");
+        assert!(matches!(answer, Some(OpeningFrame::Greeting(_))), "{answer:?}");
         lanes.push(stream);
     }
     lanes
@@ -441,9 +443,9 @@ async fn a_copy_of_a_member_that_runs_is_refused() {
             assert_eq!(first.lost().await, Incarnation(2));
         }
         let mut stream = dial(&first, &tls).await;
-        let purpose = ConnectionPurpose::Lane { lane: Lane::Urgent, pair: 9 };
+        let purpose = ConnectionPurpose::Lane { lane: Lane::Urgent, link_id: 9 };
         let answer = greet(&mut stream, copy.clone(), Incarnation(1), purpose).await;
-        let Some(Opening::Refused(why)) = answer else { panic!("{answer:?}") };
+        let Some(OpeningFrame::Refused(why)) = answer else { panic!("{answer:?}") };
         assert!(why.contains("already runs"), "{why}");
         if is_connected {
             exchange(&mut first, &mut second).await;
@@ -475,15 +477,19 @@ async fn an_incomplete_link_is_closed_and_never_reported() {
     let name = own(2).name;
     let tls = Tls::new(&credentials(&authority, &name), &name).unwrap();
     let mut bulk = dial(&first, &tls).await;
-    let purpose = |lane, pair| ConnectionPurpose::Lane { lane, pair };
+    let purpose = |lane, link_id| ConnectionPurpose::Lane { lane, link_id };
     let answer = greet(&mut bulk, own(2), Incarnation(1), purpose(Lane::Bulk, 1)).await;
-    assert_eq!(answer, Some(Opening::Connected), "the prompt connection is missing");
+    assert_eq!(answer, Some(OpeningFrame::AlreadyConnected), "the prompt connection is missing");
     let mut prompt = dial(&first, &tls).await;
     let answer = greet(&mut prompt, own(2), Incarnation(1), purpose(Lane::Urgent, 1)).await;
-    assert!(matches!(answer, Some(Opening::Greeting(_))), "{answer:?}");
+    assert!(matches!(answer, Some(OpeningFrame::Greeting(_))), "{answer:?}");
     let mut other = dial(&first, &tls).await;
     let answer = greet(&mut other, own(2), Incarnation(1), purpose(Lane::Bulk, 2)).await;
-    assert_eq!(answer, Some(Opening::Connected), "the connection belongs to another link");
+    assert_eq!(
+        answer,
+        Some(OpeningFrame::AlreadyConnected),
+        "the connection belongs to another link"
+    );
     // The open connection must be closed.
     let mut rest = Vec::new();
     drop(timeout(TIMEOUT, prompt.read_to_end(&mut rest)).await.expect("it is closed"));
@@ -515,8 +521,8 @@ async fn greet(
     from: LocalMember,
     to: Incarnation,
     purpose: ConnectionPurpose,
-) -> Option<Opening> {
-    let greeting = Opening::Greeting(from.greeting(to, purpose, MemberList::default()));
+) -> Option<OpeningFrame> {
+    let greeting = OpeningFrame::Greeting(from.greeting(to, purpose, MemberList::default()));
     let bytes = postcard::to_vec(&greeting).unwrap();
     frame::write(stream, &bytes, TIMEOUT).await.ok()?;
     let answer = frame::read(stream, 1 << 16, TIMEOUT).await.ok()?;

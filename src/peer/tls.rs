@@ -62,7 +62,7 @@ impl Tls {
         let roots = Arc::new(roots);
         let clients =
             WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider))
-                // A node that wants to join has no certificate. `PeerContext::check` requires one
+                // A node that wants to join has no certificate. `PeerContext::check_greeting` requires one
                 // from all others.
                 .allow_unauthenticated()
                 .build()?;
@@ -95,7 +95,7 @@ pub(super) fn is_certificate_of(certificate: &CertificateDer<'_>, member: &Membe
 }
 
 /// Returns the digest of the key in a certificate, or `None` if the certificate cannot be read.
-pub(super) fn key_of(certificate: &CertificateDer<'_>) -> Option<Digest> {
+pub(super) fn certificate_key(certificate: &CertificateDer<'_>) -> Option<Digest> {
     let certificate = ParsedCertificate::try_from(certificate).ok()?;
     Some(fingerprint(&certificate.subject_public_key_info()))
 }
@@ -119,7 +119,7 @@ fn client_without_key(
     protocol: &[u8],
 ) -> Result<ClientConfig, TlsError> {
     let provider = tls_provider();
-    let verifier = Arc::new(AnyMember { authority, provider: Arc::clone(&provider) });
+    let verifier = Arc::new(AnyMemberVerifier { authority, provider: Arc::clone(&provider) });
     let mut client = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
@@ -133,12 +133,12 @@ fn client_without_key(
 
 /// Accepts every member of the cluster whose authority has this digest, or of any cluster.
 #[derive(Debug)]
-struct AnyMember {
+struct AnyMemberVerifier {
     authority: Option<Digest>,
     provider: Arc<CryptoProvider>,
 }
 
-impl ServerCertVerifier for AnyMember {
+impl ServerCertVerifier for AnyMemberVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

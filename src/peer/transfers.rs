@@ -3,9 +3,9 @@
 //! A slow member may be silent for minutes, and a machine that has vanished closes no connection. So
 //! a transfer also ends when other connections show that it is dead.
 
-use super::connect::{open_in_time, write_opening};
+use super::connect::{open_and_greet, write_opening};
 use super::frame::FrameError;
-use super::greeting::{ConnectionPurpose, Opening};
+use super::greeting::{ConnectionPurpose, OpeningFrame};
 use super::roster::MemberStatus;
 use super::server::PeerContext;
 use super::{PeerEvent, snapshot};
@@ -24,13 +24,13 @@ use tokio::time::{Instant, sleep};
 use tokio_rustls::TlsStream;
 
 /// Allows one incoming snapshot at a time.
-pub(super) struct Receiving {
+pub(super) struct ReceiveSlot {
     permit: Semaphore,
     /// The last member that had to wait.
     refused: watch::Sender<Incarnation>,
 }
 
-impl Default for Receiving {
+impl Default for ReceiveSlot {
     fn default() -> Self {
         Self { permit: Semaphore::new(1), refused: watch::Sender::new(Incarnation(0)) }
     }
@@ -39,7 +39,7 @@ impl Default for Receiving {
 /// The reason of a failed transfer, and the time for which it has sent data.
 struct TransferFailure {
     why: String,
-    took: Duration,
+    elapsed: Duration,
 }
 
 /// Sends a snapshot, and reports the result to the agent.
@@ -52,14 +52,14 @@ pub(super) async fn send_snapshot(
     let mut is_obsolete = pin!(async {
         tokio::select! {
             () = stop.requested() => {}
-            () = shared.links.restarted(to) => {}
+            () = shared.links.wait_for_restart(to) => {}
         }
     });
 
     let sent = tokio::select! {
         biased;
         () = &mut is_obsolete => None,
-        sent = Box::pin(try_snapshot(&shared, to, index, frame)) => Some(sent),
+        sent = Box::pin(try_send_snapshot(&shared, to, index, frame)) => Some(sent),
     };
     shared.sending.end(index);
 
@@ -68,7 +68,7 @@ pub(super) async fn send_snapshot(
             tracing::info!(member = to.0, index = index.0, "snapshot sent");
             SnapshotDelivery::Arrived
         }
-        Some(Err(TransferFailure { why, took })) => {
+        Some(Err(TransferFailure { why, elapsed })) => {
             tracing::warn!(
                 member = to.0,
                 index = index.0,
@@ -84,7 +84,7 @@ pub(super) async fn send_snapshot(
             // immediately.
             tokio::select! {
                 () = is_obsolete => {}
-                () = sleep(pause_after(took)) => {}
+                () = sleep(pause_after(elapsed)) => {}
             }
             SnapshotDelivery::Failed
         }
@@ -100,13 +100,13 @@ fn pause_after(sending: Duration) -> Duration {
     sending.saturating_mul(10).clamp(Duration::from_millis(min), Duration::from_millis(max))
 }
 
-async fn try_snapshot(
+async fn try_send_snapshot(
     shared: &PeerContext,
     to: Incarnation,
     index: LogIndex,
     frame: Vec<u8>,
 ) -> Result<(), TransferFailure> {
-    let not_begun = |why| TransferFailure { why, took: Duration::ZERO };
+    let not_begun = |why| TransferFailure { why, elapsed: Duration::ZERO };
 
     // This node leads and has applied its log, so there is only one record of each member.
     let peer = match shared.roster.status(to) {
@@ -114,12 +114,12 @@ async fn try_snapshot(
         MemberStatus::Removed | MemberStatus::Unknown => None,
     };
     let peer = peer.ok_or_else(|| not_begun("the node is not a member".to_owned()))?;
-    let opened = open_in_time(shared, &peer, ConnectionPurpose::Snapshot).await;
+    let opened = open_and_greet(shared, &peer, ConnectionPurpose::Snapshot).await;
     let (mut stream, _) = opened.map_err(|error| not_begun(error.to_string()))?;
 
     let began = Instant::now();
     let sent = snapshot::send(&mut stream, Arc::clone(&shared.disk), index, frame).await;
-    sent.map_err(|error| TransferFailure { why: error.to_string(), took: began.elapsed() })
+    sent.map_err(|error| TransferFailure { why: error.to_string(), elapsed: began.elapsed() })
 }
 
 /// Answers the greeting of a member that sends a snapshot, and receives that.
@@ -127,19 +127,19 @@ pub(super) async fn receive_snapshot(
     shared: &PeerContext,
     mut stream: TlsStream<TcpStream>,
     from: Incarnation,
-    greeting: &Opening,
+    greeting: &OpeningFrame,
 ) -> Result<(), FrameError> {
     let Ok(_permit) = shared.receiving.permit.try_acquire() else {
         shared.receiving.refused.send_replace(from);
         let why = "this member is already receiving another snapshot".to_owned();
-        return write_opening(&mut stream, &Opening::Refused(why)).await;
+        return write_opening(&mut stream, &OpeningFrame::Refused(why)).await;
     };
     let mut refused = shared.receiving.refused.subscribe();
     write_opening(&mut stream, greeting).await?;
 
     // This ends the transfer like a lost connection, so a snapshot that is complete is still stored.
     let socket = stream.get_ref().0.as_fd().try_clone_to_owned();
-    let make_way = async {
+    let abort_if_stale = async {
         while refused.changed().await.is_ok() {
             let has_given_up = *refused.borrow() == from || shared.links.current(from).is_none();
             if has_given_up && let Ok(socket) = &socket {
@@ -151,7 +151,7 @@ pub(super) async fn receive_snapshot(
     let (disk, schema) = (Arc::clone(&shared.disk), Arc::clone(&shared.schema));
     let received = tokio::select! {
         () = shared.roster.wait_until_removed(from) => return Ok(()),
-        () = make_way => return Ok(()),
+        () = abort_if_stale => return Ok(()),
         received = snapshot::receive(&mut stream, from, disk, schema, &shared.events) => received,
     };
     if let Err(error) = received {

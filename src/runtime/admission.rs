@@ -38,7 +38,7 @@ pub(crate) struct AdmissionControl(Arc<AdmissionInner>);
 struct AdmissionInner {
     state: Mutex<AdmissionState>,
     /// Notified when a connection has ended.
-    left: Notify,
+    connection_ended: Notify,
 }
 
 #[derive(Debug)]
@@ -72,7 +72,7 @@ pub(crate) struct ConnectionPermit {
 /// A session of an SSH connection. Connections with a session are never closed to make room for
 /// others.
 #[derive(Debug)]
-pub(crate) struct InSession(Arc<ConnectionPermit>);
+pub(crate) struct SessionGuard(Arc<ConnectionPermit>);
 
 /// A share of the memory for data that was received and is not processed yet. It is released when
 /// the account and all its reservations have been dropped.
@@ -84,11 +84,11 @@ pub(crate) struct MemoryAccount {
 
 /// Keeps the memory of an account reserved while the received data is processed.
 #[derive(Debug)]
-pub(crate) struct MemoryReservation(Shortage);
+pub(crate) struct MemoryReservation(ShortageSignal);
 
 /// The notification that there is no memory for the message that is being received.
 #[derive(Debug, Clone)]
-pub(crate) struct Shortage {
+pub(crate) struct ShortageSignal {
     admission: AdmissionControl,
     id: HolderId,
     notify: Arc<Notify>,
@@ -125,20 +125,20 @@ impl AdmissionControl {
             memory: MemoryBudget::new(limits.received_bytes),
             shortages: BTreeMap::new(),
         };
-        Self(Arc::new(AdmissionInner { state: Mutex::new(state), left: Notify::new() }))
+        Self(Arc::new(AdmissionInner { state: Mutex::new(state), connection_ended: Notify::new() }))
     }
 
     /// Waits until enough connections have ended, if too many are being closed.
     pub(crate) async fn ready(&self, listener: Listener) {
         let wait = async {
             loop {
-                let mut left = pin!(self.0.left.notified());
+                let mut connection_ended = pin!(self.0.connection_ended.notified());
                 // From here on, the end of a connection is always noticed.
-                left.as_mut().enable();
+                connection_ended.as_mut().enable();
                 if !self.lock().connections.is_crowded(listener) {
                     return;
                 }
-                left.await;
+                connection_ended.await;
             }
         };
         if timeout(CLOSING_TIMEOUT, wait).await.is_err() {
@@ -155,7 +155,11 @@ impl AdmissionControl {
 
     /// Admits a connection that was accepted, and closes another one if there are too many. Returns
     /// `None` if this connection is refused.
-    pub(crate) fn enter(&self, listener: Listener, source: SocketAddr) -> Option<ConnectionPermit> {
+    pub(crate) fn admit_connection(
+        &self,
+        listener: Listener,
+        source: SocketAddr,
+    ) -> Option<ConnectionPermit> {
         let (sender, close) = shutdown::channel();
         let mut state = self.lock();
         let (id, closed) = state.connections.enter(clock::now(), listener, source_of(source.ip()));
@@ -168,7 +172,7 @@ impl AdmissionControl {
     }
 
     /// Reserves places for connections from this address, because a member uses it.
-    pub(crate) fn remember(&self, member: IpAddr) {
+    pub(crate) fn reserve_for_member(&self, member: IpAddr) {
         self.lock().connections.remember(source_of(member));
     }
 
@@ -192,7 +196,7 @@ impl AdmissionControl {
         let (id, notify) = (state.memory.enter(owner), Arc::new(Notify::new()));
         state.shortages.insert(id, Arc::clone(&notify));
         drop(state);
-        let shortage = Shortage { admission: self.clone(), id, notify };
+        let shortage = ShortageSignal { admission: self.clone(), id, notify };
         MemoryAccount {
             reservation: Arc::new(MemoryReservation(shortage)),
             received: Received::default(),
@@ -272,7 +276,7 @@ impl AdmissionState {
 impl MemoryAccount {
     /// Records how many received bytes are not processed yet, and whether they are a complete
     /// message. If all accounts together use too much memory, an unfinished message is refused.
-    pub(crate) fn hold(&mut self, bytes: usize, is_complete: bool) {
+    pub(crate) fn set_usage(&mut self, bytes: usize, is_complete: bool) {
         let received = Received { bytes, is_complete };
         let previous = std::mem::replace(&mut self.received, received);
         if previous == received || previous.bytes.max(bytes) <= RECEIVED_FREE_BYTES {
@@ -309,12 +313,12 @@ impl MemoryAccount {
 
     /// Returns the limit that the refused message has exceeded by itself, if it has.
     pub(crate) fn exceeded_limit(&self) -> Option<usize> {
-        let Shortage { admission, id, .. } = &self.reservation.0;
+        let ShortageSignal { admission, id, .. } = &self.reservation.0;
         admission.lock().memory.exceeded_limit(*id)
     }
 
     /// Returns the notification about missing memory. It can be used without this account.
-    pub(crate) fn shortage(&self) -> Shortage {
+    pub(crate) fn shortage(&self) -> ShortageSignal {
         self.reservation.0.clone()
     }
 
@@ -324,7 +328,7 @@ impl MemoryAccount {
     }
 }
 
-impl Shortage {
+impl ShortageSignal {
     /// Waits until the message that is being received must be refused, for lack of memory.
     pub(crate) async fn wait(&self) {
         loop {
@@ -339,7 +343,7 @@ impl Shortage {
 
 impl Drop for MemoryReservation {
     fn drop(&mut self) {
-        let Self(Shortage { admission, id, .. }) = self;
+        let Self(ShortageSignal { admission, id, .. }) = self;
         let mut state = admission.lock();
         state.memory.leave(*id);
         state.shortages.remove(id);
@@ -389,11 +393,11 @@ impl Drop for ConnectionPermit {
         state.open.remove(&self.id);
         state.connections.leave(self.id);
         drop(state);
-        self.admission.0.left.notify_waiters();
+        self.admission.0.connection_ended.notify_waiters();
     }
 }
 
-impl InSession {
+impl SessionGuard {
     /// Records that the connection has one more session.
     pub(crate) fn new(permit: &Arc<ConnectionPermit>) -> Self {
         permit.admission.lock().connections.session_begins(permit.id);
@@ -401,7 +405,7 @@ impl InSession {
     }
 }
 
-impl Drop for InSession {
+impl Drop for SessionGuard {
     fn drop(&mut self) {
         let mut state = self.0.admission.lock();
         let closed = state.connections.session_ends(clock::now(), self.0.id);

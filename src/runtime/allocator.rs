@@ -57,7 +57,7 @@ fn share_one_heap() {
 }
 
 /// Returns unused memory to the kernel. This can take some milliseconds.
-pub(crate) fn give_back() {
+pub(crate) fn release_unused() {
     // In the other modes, mimalloc has nothing to do.
     let _mode = MODE.compare_exchange(FAST, COLLECTING, Ordering::Relaxed, Ordering::Relaxed);
 
@@ -68,9 +68,9 @@ pub(crate) fn give_back() {
     };
 }
 
-/// Runs work whose memory `give_back` must reach later. mimalloc keeps a part of each thread's memory
+/// Runs work whose memory `release_unused` must reach later. mimalloc keeps a part of each thread's memory
 /// until that thread allocates again or ends, and the main thread does neither.
-pub(crate) fn on_passing_thread<T: Send>(work: impl FnOnce() -> T + Send) -> std::io::Result<T> {
+pub(crate) fn on_temporary_thread<T: Send>(work: impl FnOnce() -> T + Send) -> std::io::Result<T> {
     // libyang recurses, and has this much on the main thread.
     let builder = std::thread::Builder::new().stack_size(8 << 20);
     std::thread::scope(|scope| {
@@ -147,11 +147,11 @@ fn block_at(mapping: *mut c_void) -> *mut u8 {
 /// Returns whether the C library has allocated a block that is not mapped. Whoever has such a block also
 /// sees the mode in which it was allocated.
 #[inline]
-fn is_of_system(block: *mut u8) -> bool {
+fn is_system_block(block: *mut u8) -> bool {
     // SAFETY: It only looks the address up in a table.
-    let is_of_mimalloc =
+    let is_mimalloc_block =
         || unsafe { mimalloc::sys::mi_any_heap_contains(block.cast_const().cast()) };
-    MODE.load(Ordering::Relaxed) == FRUGAL && !is_of_mimalloc()
+    MODE.load(Ordering::Relaxed) == FRUGAL && !is_mimalloc_block()
 }
 
 /// Returns whether every block of mimalloc has this alignment, so that its quicker functions suffice.
@@ -198,7 +198,7 @@ unsafe impl GlobalAlloc for Allocator {
         unsafe {
             if is_mapped(layout) {
                 nix::libc::munmap(block.cast(), layout.size());
-            } else if is_of_system(block) {
+            } else if is_system_block(block) {
                 System.dealloc(block, layout);
             } else {
                 MiMalloc.dealloc(block, layout);
@@ -216,7 +216,7 @@ unsafe impl GlobalAlloc for Allocator {
             }
 
             if !is_mapped(layout) && !is_mapped(new) {
-                match (is_of_system(block), is_frugal()) {
+                match (is_system_block(block), is_frugal()) {
                     (true, true) => return System.realloc(block, layout, bytes),
                     (false, false) => return MiMalloc.realloc(block, layout, bytes),
                     (true, false) | (false, true) => {}

@@ -1,9 +1,9 @@
 //! The parts of the audit trail that belong to the process, as its log does: the lines of logins,
 //! the counts of lost lines, the receivers that fail, and the users whose requests are traced.
 
-use super::rare_line::RareLine;
+use super::rare_line::LogRateLimit;
 use super::{clock, lock};
-use crate::limits::{FAILED_LOGINS_LOGGED, STRANGER_NAME_CHARS_MAX};
+use crate::limits::{FAILED_LOGINS_LOGGED, LOGGED_NAME_CHARS_MAX};
 use portable_atomic::AtomicU64;
 use quorate_model::management::alarms::NodeAlarm;
 use quorate_model::management::alarms::syslog::syslog_failed;
@@ -25,8 +25,10 @@ pub(crate) static LOST_BY_LIMIT: LostLines = LostLines(AtomicU64::new(0));
 pub(crate) static SYSLOG_ERRORS: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
 
 /// A flood at one port must not hide the failures at the other.
-static SSH_FAILURES: LazyLock<RareLine> = LazyLock::new(|| RareLine::up_to(FAILED_LOGINS_LOGGED));
-static WEB_FAILURES: LazyLock<RareLine> = LazyLock::new(|| RareLine::up_to(FAILED_LOGINS_LOGGED));
+static SSH_FAILURES: LazyLock<LogRateLimit> =
+    LazyLock::new(|| LogRateLimit::new(FAILED_LOGINS_LOGGED));
+static WEB_FAILURES: LazyLock<LogRateLimit> =
+    LazyLock::new(|| LogRateLimit::new(FAILED_LOGINS_LOGGED));
 
 static TRACED_USERS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 /// Spares each request the lock while nobody is traced.
@@ -59,7 +61,7 @@ impl LoginLine<'_> {
 
         tracing::warn!(
             target: AUDIT,
-            user = String::from_iter(self.user.chars().take(STRANGER_NAME_CHARS_MAX)),
+            user = String::from_iter(self.user.chars().take(LOGGED_NAME_CHARS_MAX)),
             source = %self.source_text(),
             method = self.method,
             suppressed,

@@ -14,7 +14,7 @@ pub(crate) fn now() -> Timestamp {
 
 /// Waits until the clock reaches the next multiple of these milliseconds. So all periodic tasks
 /// share their wake-ups.
-pub(crate) async fn next_multiple(period_ms: u64) {
+pub(crate) async fn sleep_until_multiple(period_ms: u64) {
     tokio::time::sleep(Duration::from_millis(period_ms - now().0 % period_ms)).await;
 }
 

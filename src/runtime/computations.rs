@@ -30,7 +30,7 @@ use tokio::time::timeout;
 /// Additional threads for short tasks, such as freeing the memory of large values.
 const SPARE_THREADS: usize = 4;
 /// Steps between two checks of the clock: some tenths of a millisecond.
-const STEPS_PER_LOOK: u64 = 4 << 10;
+const STEPS_PER_CHECK: u64 = 4 << 10;
 
 /// The threads and queues for long computations.
 #[derive(Clone)]
@@ -107,14 +107,14 @@ pub(crate) fn memory_shortage() -> RequestError {
 /// The threads for computations, at the usual priority and at the low one. Each thread starts when
 /// it is needed.
 pub(crate) struct ComputationThreads {
-    usual: Runtime,
+    normal: Runtime,
     low: Runtime,
 }
 
 /// The means to run tasks on these threads.
 #[derive(Clone)]
 pub(crate) struct ThreadHandles {
-    usual: Handle,
+    normal: Handle,
     low: Handle,
 }
 
@@ -128,19 +128,19 @@ impl ComputationThreads {
         builder.thread_name("computation").thread_stack_size(COMPUTATION_STACK_BYTES);
         builder.max_blocking_threads(MESSAGES_PARSED_MAX + 4 * filter_threads() + SPARE_THREADS);
 
-        let usual = builder.build()?;
+        let normal = builder.build()?;
         let low = builder.on_thread_start(priority::lower).build()?;
-        Ok(Self { usual, low })
+        Ok(Self { normal, low })
     }
 
     /// Returns the handles for `Computations`.
     pub(crate) fn handles(&self) -> ThreadHandles {
-        ThreadHandles { usual: self.usual.handle().clone(), low: self.low.handle().clone() }
+        ThreadHandles { normal: self.normal.handle().clone(), low: self.low.handle().clone() }
     }
 
     /// Ends the threads, without waiting for computations that nobody needs any more.
     pub(crate) fn shutdown_background(self) {
-        self.usual.shutdown_background();
+        self.normal.shutdown_background();
         self.low.shutdown_background();
     }
 }
@@ -148,7 +148,7 @@ impl ComputationThreads {
 #[cfg(test)]
 impl From<Handle> for ThreadHandles {
     fn from(handle: Handle) -> Self {
-        Self { usual: handle.clone(), low: handle }
+        Self { normal: handle.clone(), low: handle }
     }
 }
 
@@ -230,7 +230,7 @@ impl Computations {
         &self,
         user: &Arc<str>,
     ) -> Result<QueuePermit, RequestError> {
-        match self.history.enter(user).await {
+        match self.history.acquire(user).await {
             Ok(permit) if !memory::is_tight() => Ok(permit),
             Ok(_) | Err(QueueFull) => Err(memory_shortage()),
         }
@@ -242,7 +242,7 @@ impl Computations {
         user: &Arc<str>,
         task: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        match queue.enter(user).await {
+        match queue.acquire(user).await {
             Ok(permit) => self.run(permit, Duration::MAX, |_| task()).await,
             Err(QueueFull) => unreachable!("the queue has no limit"),
         }
@@ -267,7 +267,7 @@ impl Computations {
         for (queue, time) in
             [(&self.medium_filters, medium), (&self.long_filters, self.filter_budget)]
         {
-            let permit = queue.enter(user).await?;
+            let permit = queue.acquire(user).await?;
             let attempt = move |steps: &Steps<'_>| match evaluate.get()(steps) {
                 Ok(answer) => {
                     drop(evaluate.into_inner());
@@ -295,20 +295,20 @@ impl Computations {
         time: Duration,
         compute: impl FnOnce(&Steps<'_>) -> T + Send + 'static,
     ) -> T {
-        let awaited = Awaited(Arc::new(AtomicBool::new(true)));
+        let awaited = CancelOnDrop(Arc::new(AtomicBool::new(true)));
         let is_awaited = Arc::clone(&awaited.0);
         let priority_permit = priority::try_normal_permit();
         let threads =
-            if priority_permit.is_some() { &self.threads.usual } else { &self.threads.low };
+            if priority_permit.is_some() { &self.threads.normal } else { &self.threads.low };
         let computed = threads.spawn_blocking(move || {
             let _until_done = (permit, priority_permit);
             let began = clock::thread_cpu_time();
             let grant = || {
                 let is_over =
                     clock::thread_cpu_time().saturating_sub(began) >= time || !growth::may_go_on();
-                if is_over || !is_awaited.load(Ordering::Relaxed) { 0 } else { STEPS_PER_LOOK }
+                if is_over || !is_awaited.load(Ordering::Relaxed) { 0 } else { STEPS_PER_CHECK }
             };
-            memory::watched(|| compute(&Steps::granted_by(&grant)))
+            memory::with_growth_limit(|| compute(&Steps::granted_by(&grant)))
         });
         match computed.await {
             Ok(computed) => computed,
@@ -323,14 +323,14 @@ impl Computations {
 
     /// Wraps a value that can be large, so that its memory is freed on another thread.
     pub(crate) fn with_deferred_drop<T: Send + 'static>(&self, large: T) -> DeferredDrop<T> {
-        DeferredDrop { value: Some(large), threads: self.threads.usual.clone() }
+        DeferredDrop { value: Some(large), threads: self.threads.normal.clone() }
     }
 }
 
 /// Marks a result as awaited until this value is dropped.
-struct Awaited(Arc<AtomicBool>);
+struct CancelOnDrop(Arc<AtomicBool>);
 
-impl Drop for Awaited {
+impl Drop for CancelOnDrop {
     fn drop(&mut self) {
         self.0.store(false, Ordering::Relaxed);
     }

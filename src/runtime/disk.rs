@@ -4,7 +4,7 @@ pub(crate) mod backup;
 pub(crate) mod read_only;
 mod shelf;
 
-use crate::limits::KEPT_DISK_PART;
+use crate::limits::HISTORY_DISK_DIVISOR;
 use crate::runtime::{memory, pace};
 use quorate_cluster::shelf::SpillConfig;
 use quorate_cluster::storage::{Cipher, Disk, DiskError};
@@ -204,7 +204,7 @@ fn begin_writeback(file: &File, offset: u64, length: usize) {
 
 impl Disk for RealDisk {
     fn spill(&self) -> Option<Arc<SpillConfig>> {
-        let bytes_max = self.total_bytes() / KEPT_DISK_PART;
+        let bytes_max = self.total_bytes() / HISTORY_DISK_DIVISOR;
         let store = Box::new(shelf::FileSpillStore::new(self.directory.clone(), bytes_max));
         Some(Arc::new(SpillConfig {
             store,
@@ -219,7 +219,7 @@ impl Disk for RealDisk {
     }
 
     fn list(&self) -> Result<Vec<String>, DiskError> {
-        names(&self.directory).map_err(|error| DiskError::from_io("listing", ".", error))
+        file_names(&self.directory).map_err(|error| DiskError::from_io("listing", ".", error))
     }
 
     fn size(&self, file: &str) -> Result<u64, DiskError> {
@@ -238,7 +238,7 @@ impl Disk for RealDisk {
     }
 
     fn read(&self, file: &str, offset: u64, length: usize) -> Result<Vec<u8>, DiskError> {
-        pace::rest();
+        pace::pause_if_due();
         let read = || {
             let open = self.file(file)?;
             let mut bytes = vec![0; length];
@@ -249,7 +249,7 @@ impl Disk for RealDisk {
     }
 
     fn write(&self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        pace::rest();
+        pace::pause_if_due();
         let written = self.file(file).and_then(|open| {
             open.write_all_at(bytes, offset)?;
             begin_writeback(&open, offset, bytes.len());
@@ -306,7 +306,7 @@ fn sync_parent(parent: &Path, directory: &Path) -> io::Result<()> {
 }
 
 /// Returns the names of the files in a directory, without the lock file.
-fn names(directory: &Path) -> io::Result<Vec<String>> {
+fn file_names(directory: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(directory)? {
         let entry = entry?;

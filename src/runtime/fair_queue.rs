@@ -43,7 +43,7 @@ impl FairQueue {
     ///
     /// # Errors
     /// If too many requests of this user are waiting.
-    pub(crate) async fn enter(&self, user: &Arc<str>) -> Result<QueuePermit, QueueFull> {
+    pub(crate) async fn acquire(&self, user: &Arc<str>) -> Result<QueuePermit, QueueFull> {
         let permit = {
             let mut state = self.0.state();
             if state.free > 0 {
@@ -133,7 +133,7 @@ mod tests {
     /// Returns a request that waits for its place.
     fn enter(queue: &FairQueue, user: &str) -> Entering {
         let (queue, user) = (queue.clone(), Arc::<str>::from(user));
-        let mut request: Entering = Box::pin(async move { queue.enter(&user).await });
+        let mut request: Entering = Box::pin(async move { queue.acquire(&user).await });
         assert!(permit(&mut request).is_none());
         request
     }
@@ -147,7 +147,7 @@ mod tests {
 
     async fn with_one_taken(waiting_max: usize) -> (FairQueue, QueuePermit) {
         let queue = FairQueue::new(1, waiting_max);
-        let permit = queue.enter(&"first".into()).await.unwrap();
+        let permit = queue.acquire(&"first".into()).await.unwrap();
         (queue, permit)
     }
 
@@ -173,7 +173,7 @@ mod tests {
     async fn the_waiting_requests_of_one_user_are_limited() {
         let (queue, taken) = with_one_taken(2).await;
         let mut waiting = [enter(&queue, "a"), enter(&queue, "a")];
-        assert_eq!(queue.enter(&"a".into()).await.err(), Some(QueueFull));
+        assert_eq!(queue.acquire(&"a".into()).await.err(), Some(QueueFull));
         let other = enter(&queue, "b");
         // A cancelled request makes room for another one.
         let [_, last] = &mut waiting;
@@ -191,6 +191,6 @@ mod tests {
         drop(cancelled);
         let second = permit(&mut next).unwrap().unwrap();
         drop(second);
-        assert!(queue.enter(&"b".into()).await.is_ok());
+        assert!(queue.acquire(&"b".into()).await.is_ok());
     }
 }

@@ -3,8 +3,8 @@
 
 mod catch_up;
 
-use self::catch_up::Currency;
-pub(crate) use self::catch_up::LeftBehind;
+use self::catch_up::Freshness;
+pub(crate) use self::catch_up::NotCaughtUp;
 use super::admission::MemoryReservation;
 use super::clock;
 use super::progress::ThreadProgress;
@@ -50,13 +50,13 @@ pub(crate) struct AgentHandle {
     lease: Arc<ReadLease>,
     /// The times that durable writes to the log took.
     flushes: Arc<Durations>,
-    pulse: Arc<Pulse>,
+    step_timer: Arc<StepTimer>,
 }
 
 /// The time since when the thread of the agent has been busy with one step, so that a supervisor can
 /// restart a node that hangs.
 #[derive(Debug, Default)]
-pub(crate) struct Pulse {
+pub(crate) struct StepTimer {
     /// Milliseconds of the clock. 0 means that the thread waits for events.
     busy_since_ms: AtomicU64,
     /// The end of the last step that took longer than a read lease lasts.
@@ -75,7 +75,7 @@ pub(crate) struct ReadLease {
     /// True if a client without an open session has read since the agent has last asked.
     has_sessionless_read: AtomicBool,
     renewed: Notify,
-    currency: Currency,
+    freshness: Freshness,
 }
 
 /// The data of this node may be old, because there was neither a read lease nor a confirmed read
@@ -95,7 +95,7 @@ impl AgentHandle {
         views: watch::Receiver<Arc<View>>,
         ends: broadcast::Sender<SessionClose>,
     ) -> Self {
-        let (lease, flushes, pulse) = (Arc::default(), Arc::default(), Arc::default());
+        let (lease, flushes, step_timer) = (Arc::default(), Arc::default(), Arc::default());
         Self {
             requests,
             views,
@@ -103,7 +103,7 @@ impl AgentHandle {
             ends,
             lease,
             flushes,
-            pulse,
+            step_timer,
         }
     }
 
@@ -123,15 +123,15 @@ impl AgentHandle {
     }
 
     /// Returns the pulse, so that the engine can record it.
-    pub(crate) fn pulse(&self) -> Arc<Pulse> {
-        Arc::clone(&self.pulse)
+    pub(crate) fn step_timer(&self) -> Arc<StepTimer> {
+        Arc::clone(&self.step_timer)
     }
 
     /// Returns for how many milliseconds the agent has been busy with one step, or `None` if it has
     /// ended.
     pub(crate) fn busy_ms(&self) -> Option<u64> {
         (!self.requests.is_closed()).then(|| {
-            match self.pulse.busy_since_ms.load(Ordering::Relaxed) {
+            match self.step_timer.busy_since_ms.load(Ordering::Relaxed) {
                 0 => 0,
                 since => clock::now().ms_since(Timestamp(since)),
             }
@@ -142,7 +142,7 @@ impl AgentHandle {
     pub(crate) fn stalled_ms(&self) -> Option<u64> {
         let now = clock::now();
         let began = Timestamp(now.0.saturating_sub(self.busy_ms()?));
-        Some(self.pulse.progress.stalled_ms(began, now))
+        Some(self.step_timer.progress.stalled_ms(began, now))
     }
 
     /// Sends a request and waits for the answer. Returns `None` if the agent has ended. In this
@@ -182,7 +182,7 @@ impl AgentHandle {
 
     /// Returns the first result that `find` has for a published state, or `None` if there is none
     /// in time.
-    pub(crate) async fn seen<T>(
+    pub(crate) async fn wait_for_view<T>(
         &self,
         within: Duration,
         find: impl Fn(&View) -> Option<T>,
@@ -249,7 +249,7 @@ impl AgentHandle {
             let wait_ms = u64::try_from(read_wait.as_millis()).unwrap_or(u64::MAX);
             let requested_at = clock::now();
             match self.request(SessionEvent::Read { wait_ms }).await {
-                Some(Answer::Ok) => self.lease.currency.confirm(requested_at),
+                Some(Answer::Ok) => self.lease.freshness.confirm(requested_at),
                 Some(_) | None => return Err(MaybeStale),
             }
         }
@@ -262,7 +262,9 @@ impl AgentHandle {
         let wait = Duration::from_millis(READ_WAIT_MS);
         let received = self.lease.received.load(Ordering::Acquire);
         if received != 0 {
-            timeout(wait, Box::pin(self.lease.applied(received))).await.unwrap_or_default();
+            timeout(wait, Box::pin(self.lease.wait_until_applied(received)))
+                .await
+                .unwrap_or_default();
         }
     }
 
@@ -270,11 +272,11 @@ impl AgentHandle {
     /// takes the state. With only the second check, it could return an old state after one lease
     /// has expired and the next one has begun.
     fn leased_view(&self) -> Option<Arc<View>> {
-        if !self.lease.holds() {
+        if !self.lease.is_valid() {
             return None;
         }
         let view = self.view();
-        self.lease.holds().then_some(view)
+        self.lease.is_valid().then_some(view)
     }
 
     /// Subscribes to the sessions that the agent ends from now on.
@@ -289,7 +291,7 @@ pub(crate) async fn report_hangs(agent: AgentHandle, mut shutdown: Shutdown) {
     loop {
         tokio::select! {
             () = shutdown.requested() => return,
-            () = clock::next_multiple(HANG_CHECK_MS) => {}
+            () = clock::sleep_until_multiple(HANG_CHECK_MS) => {}
         }
         let busy_ms = agent.stalled_ms().unwrap_or_default();
         if busy_ms >= HANG_MS && !is_reported {
@@ -302,14 +304,14 @@ pub(crate) async fn report_hangs(agent: AgentHandle, mut shutdown: Shutdown) {
     }
 }
 
-impl Pulse {
+impl StepTimer {
     /// Records that the thread begins a step.
-    pub(crate) fn beats(&self) {
+    pub(crate) fn begin_step(&self) {
         self.busy_since_ms.store(clock::now().0.max(1), Ordering::Relaxed);
     }
 
     /// Records that the thread waits for events, or for another thread.
-    pub(crate) fn rests(&self) {
+    pub(crate) fn end_step(&self) {
         let since_ms = self.busy_since_ms.load(Ordering::Relaxed);
         let now = clock::now();
         if since_ms != 0 && now.ms_since(Timestamp(since_ms)) >= LEASE_MS {
@@ -342,7 +344,7 @@ impl ReadLease {
         self.received.store(received, Ordering::Release);
         let earlier_ms = self.until_ms.swap(until_ms, Ordering::AcqRel);
         if earlier_ms != until_ms {
-            self.currency.confirm(Timestamp(earlier_ms).min(clock::now()));
+            self.freshness.confirm(Timestamp(earlier_ms).min(clock::now()));
         }
         self.renewed.notify_waiters();
     }
@@ -358,7 +360,7 @@ impl ReadLease {
     }
 
     /// Waits until the entry at `index` is applied, or no receipt binds this member any more.
-    async fn applied(&self, index: u64) {
+    async fn wait_until_applied(&self, index: u64) {
         loop {
             let mut renewed = pin!(self.renewed.notified());
             renewed.as_mut().enable();
@@ -376,7 +378,7 @@ impl ReadLease {
         self.until_ms.load(Ordering::Acquire) == u64::MAX
     }
 
-    fn holds(&self) -> bool {
+    fn is_valid(&self) -> bool {
         match self.until_ms.load(Ordering::Acquire) {
             u64::MAX => true,
             until_ms => clock::now().0 < until_ms,
@@ -422,11 +424,11 @@ mod tests {
         let (requests, incoming) = mpsc::channel(1);
         let handle = AgentHandle::new(requests, receiver, broadcast::channel(1).0);
         assert_eq!(handle.busy_ms(), Some(0));
-        handle.pulse().beats();
+        handle.step_timer().begin_step();
         assert!(handle.busy_ms().unwrap() < HANG_MS);
-        handle.pulse.busy_since_ms.fetch_sub(HANG_MS, Ordering::Relaxed);
+        handle.step_timer.busy_since_ms.fetch_sub(HANG_MS, Ordering::Relaxed);
         assert!(handle.busy_ms().unwrap() >= HANG_MS);
-        handle.pulse().rests();
+        handle.step_timer().end_step();
         assert_eq!(handle.busy_ms(), Some(0));
         drop(incoming);
         assert_eq!(handle.busy_ms(), None, "the agent has ended");

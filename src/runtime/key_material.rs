@@ -9,7 +9,7 @@ use quorate_model::base::text::ENCRYPTED_LINE;
 /// Returns the secret in a key file. The encoding and the white space of a text do not count, so that an
 /// editor cannot change the key. In a binary file, all bytes count.
 pub(super) fn storage_secret(bytes: Vec<u8>) -> Vec<u8> {
-    match text_of(&bytes) {
+    match decode_text(&bytes) {
         Some(text) if text.is_ascii() => text.split_whitespace().flat_map(str::bytes).collect(),
         Some(_) | None => bytes,
     }
@@ -17,10 +17,10 @@ pub(super) fn storage_secret(bytes: Vec<u8>) -> Vec<u8> {
 
 /// Returns the secret in a `secret-file`, unless that is no text.
 pub(crate) fn seed_secret(bytes: &[u8]) -> Option<String> {
-    Some(text_of(bytes)?.split_whitespace().collect())
+    Some(decode_text(bytes)?.split_whitespace().collect())
 }
 
-fn text_of(bytes: &[u8]) -> Option<String> {
+fn decode_text(bytes: &[u8]) -> Option<String> {
     let wide = |encoding: &'static Encoding, bytes| {
         encoding.decode_without_bom_handling_and_without_replacement(bytes).map(String::from)
     };

@@ -22,7 +22,7 @@ pub(crate) trait LoginCheck: Send + Sync {
     fn state<'a>(&'a self, own_hash: Option<&'a str>) -> LoginChecking<'a>;
 
     /// Returns whether the settings file defines the user, so that no commit can delete it.
-    fn is_of_settings_file(&self) -> bool {
+    fn is_from_settings_file(&self) -> bool {
         false
     }
 
@@ -53,8 +53,8 @@ impl Login {
     }
 
     /// Returns whether the settings file defines the user.
-    pub(crate) fn is_of_settings_file(&self) -> bool {
-        self.check.as_ref().is_some_and(|check| check.is_of_settings_file())
+    pub(crate) fn is_from_settings_file(&self) -> bool {
+        self.check.as_ref().is_some_and(|check| check.is_from_settings_file())
     }
 
     /// Does what `LoginCheck::state` does.

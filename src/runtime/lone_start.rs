@@ -41,7 +41,7 @@ pub(crate) fn write_alarm(disk: &dyn Disk, partner: &str) -> Result<(), DiskErro
     replace_file(disk, ALARM_FILE, partner.as_bytes())
 }
 
-pub(crate) fn forget_alarm(disk: &dyn Disk) -> Result<(), DiskError> {
+pub(crate) fn clear_alarm(disk: &dyn Disk) -> Result<(), DiskError> {
     match disk.remove(ALARM_FILE) {
         Err(DiskError::Missing { .. }) => Ok(()),
         removed => removed.and_then(|()| disk.sync_directory()),

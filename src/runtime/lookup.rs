@@ -27,14 +27,14 @@ pub(crate) enum Lookup {
 type Answer = Result<Vec<SocketAddr>, (io::ErrorKind, String)>;
 type Resolver = fn(&str) -> io::Result<Vec<SocketAddr>>;
 
-struct KnownName {
+struct CachedName {
     name: String,
     last_answer: watch::Sender<Option<Answer>>,
     is_pending: bool,
 }
 
 /// The oldest name is the first.
-static NAMES: Mutex<Vec<KnownName>> = Mutex::new(Vec::new());
+static NAMES: Mutex<Vec<CachedName>> = Mutex::new(Vec::new());
 
 impl Lookup {
     /// Returns the addresses of `HOST:PORT`, in the order that the system prefers.
@@ -115,13 +115,13 @@ fn begin(name: &str, resolver: Resolver) -> io::Result<watch::Receiver<Option<An
     Ok(answers)
 }
 
-fn new_name(names: &mut Vec<KnownName>, name: &str) -> io::Result<KnownName> {
+fn new_name(names: &mut Vec<CachedName>, name: &str) -> io::Result<CachedName> {
     if names.len() >= NAMES_MAX {
         let idle = names.iter().position(|known| !known.is_pending);
         names.remove(idle.ok_or_else(|| io::Error::other("too many lookups are under way"))?);
     }
 
-    Ok(KnownName {
+    Ok(CachedName {
         name: name.to_owned(),
         last_answer: watch::Sender::new(None),
         is_pending: false,

@@ -32,7 +32,7 @@ impl MemberClocks {
         });
         if !may_be_delayed {
             samples.insert(member, (offset, now));
-            self.correct(&samples);
+            self.update_correction(&samples);
         }
     }
 
@@ -40,7 +40,7 @@ impl MemberClocks {
     pub(crate) fn forget(&self, member: Incarnation) {
         let mut samples = lock(&self.samples);
         samples.remove(&member);
-        self.correct(&samples);
+        self.update_correction(&samples);
     }
 
     pub(crate) fn offsets(&self) -> ClockOffsets {
@@ -52,7 +52,7 @@ impl MemberClocks {
         WallTime(clock::wall().0.saturating_add_signed(self.correction_ms.load(Ordering::Relaxed)))
     }
 
-    fn correct(&self, samples: &BTreeMap<Incarnation, (i64, Timestamp)>) {
+    fn update_correction(&self, samples: &BTreeMap<Incarnation, (i64, Timestamp)>) {
         let correction = offsets_of(samples).majority_offset().unwrap_or(0);
         self.correction_ms.store(correction, Ordering::Relaxed);
     }

@@ -2,8 +2,8 @@
 
 use super::{allocator, clock};
 use crate::limits::{
-    FREE_GROWTH_BYTES, FRUGAL_BUDGET_MAX, GIVE_BACK_PAUSE_MS, MEMORY_AFTER_MODELS, MEMORY_OF_PAGES,
-    MEMORY_OF_PROGRAM, MEMORY_USABLE_MIN, SNAPSHOT_PAUSES_MS_MAX, TIGHT_STALL_MS,
+    FREE_GROWTH_BYTES, FRUGAL_BUDGET_MAX, MEMORY_AFTER_MODELS, MEMORY_OF_PAGES, MEMORY_OF_PROGRAM,
+    MEMORY_RELEASE_PAUSE_MS, MEMORY_USABLE_MIN, SNAPSHOT_PAUSES_MS_MAX, TIGHT_STALL_MS,
 };
 use portable_atomic::{AtomicU64, Ordering};
 use quorate_model::base::growth;
@@ -35,14 +35,14 @@ struct ProcessBudget {
     /// The part of it for the program and its models.
     fixed: u64,
     /// Memory is short beyond this size.
-    short_from: AtomicU64,
+    short_threshold: AtomicU64,
     /// The same, if the pages of the program needed no room.
-    full_from: u64,
+    full_threshold: u64,
     /// Memory is tight from this many bytes before it is short.
     margin: u64,
     shares: MemoryShares,
     /// The earliest time at which the allocator is asked for unused memory again.
-    give_back_at: AtomicU64,
+    next_release_at: AtomicU64,
     /// `None` without `/proc`.
     statm: Option<File>,
 }
@@ -52,19 +52,19 @@ impl ProcessBudget {
         self.statm.as_ref().and_then(anonymous_bytes).unwrap_or_default()
     }
 
-    fn short_from(&self) -> u64 {
-        self.short_from.load(Ordering::Relaxed)
+    fn short_threshold(&self) -> u64 {
+        self.short_threshold.load(Ordering::Relaxed)
     }
 
     /// Returns the size from which unused memory goes back to the kernel.
-    fn trims_from(&self) -> u64 {
-        (self.short_from() + self.margin) / 8 * 5
+    fn trim_threshold(&self) -> u64 {
+        (self.short_threshold() + self.margin) / 8 * 5
     }
 
     /// Gives up room for the pages, as far as models of this size would leave none for requests.
     fn leave_space_for_requests(&self, model_bytes: u64) {
-        let least = (model_bytes + MEMORY_AFTER_MODELS).min(self.full_from);
-        self.short_from.fetch_max(least, Ordering::Relaxed);
+        let least = (model_bytes + MEMORY_AFTER_MODELS).min(self.full_threshold);
+        self.short_threshold.fetch_max(least, Ordering::Relaxed);
     }
 }
 
@@ -117,7 +117,7 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
         None => MemoryShares::for_machine(bytes - fixed, ceiling - fixed),
     };
     let margin = ceiling / if setting_mib.is_some() { 8 } else { 16 };
-    let full_from = ceiling - margin;
+    let full_threshold = ceiling - margin;
     // The shares of a setting keep the heap small. Only its peaks, which are promised, crowd the pages.
     let unshared_group = group.filter(|_| setting_mib.is_none());
     let limit_without_pages =
@@ -125,11 +125,11 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
     let budget = BUDGET.get_or_init(|| ProcessBudget {
         bytes,
         fixed,
-        short_from: AtomicU64::new(full_from.min(limit_without_pages)),
-        full_from,
+        short_threshold: AtomicU64::new(full_threshold.min(limit_without_pages)),
+        full_threshold,
         margin: margin.min(limit_without_pages / 6),
         shares,
-        give_back_at: AtomicU64::new(0),
+        next_release_at: AtomicU64::new(0),
         statm,
     });
     budget.leave_space_for_requests(fixed);
@@ -194,11 +194,11 @@ pub(crate) fn is_short() -> bool {
 /// memory is short, it may still grow a little, until half of the room for the program's pages is gone.
 pub(crate) fn is_exhausted_since(size_at_start: u64) -> bool {
     let Some(budget) = BUDGET.get() else { return false };
-    let last_resort = budget.full_from.min(budget.short_from() + MEMORY_OF_PAGES / 2);
-    let size_max = budget.short_from().max(last_resort.min(size_at_start + FREE_GROWTH_BYTES));
+    let last_resort = budget.full_threshold.min(budget.short_threshold() + MEMORY_OF_PAGES / 2);
+    let size_max = budget.short_threshold().max(last_resort.min(size_at_start + FREE_GROWTH_BYTES));
 
     budget.size() > size_max && {
-        allocator::give_back();
+        allocator::release_unused();
         budget.size() > size_max
     }
 }
@@ -206,12 +206,14 @@ pub(crate) fn is_exhausted_since(size_at_start: u64) -> bool {
 /// Returns the bytes by which the process can grow until memory is short.
 pub(crate) fn free_bytes() -> u64 {
     let Some(budget) = BUDGET.get() else { return u64::MAX };
-    budget.short_from().saturating_sub(budget.size())
+    budget.short_threshold().saturating_sub(budget.size())
 }
 
 /// Returns whether so many more bytes leave half of the memory free.
 pub(crate) fn has_plenty_for(bytes: u64) -> bool {
-    BUDGET.get().is_none_or(|budget| budget.size().saturating_add(bytes) <= budget.short_from() / 2)
+    BUDGET
+        .get()
+        .is_none_or(|budget| budget.size().saturating_add(bytes) <= budget.short_threshold() / 2)
 }
 
 /// Returns whether memory would not be tight with so many more bytes.
@@ -222,7 +224,7 @@ pub(crate) fn has_margin_for(bytes: u64) -> bool {
 /// Returns whether so many more bytes fit. If necessary, it returns unused memory to the kernel first.
 pub(crate) fn has_space_for(bytes: u64) -> bool {
     bytes <= free_bytes() || {
-        allocator::give_back();
+        allocator::release_unused();
         bytes <= free_bytes()
     }
 }
@@ -230,7 +232,7 @@ pub(crate) fn has_space_for(bytes: u64) -> bool {
 /// Returns unused memory to the kernel, before large work that cannot be refused.
 pub(crate) fn trim() {
     if is_frugal() {
-        allocator::give_back();
+        allocator::release_unused();
     }
 }
 
@@ -238,8 +240,8 @@ pub(crate) fn trim() {
 /// large block, which cannot reuse the free small ones. So it must not allocate.
 pub(super) fn trim_for_large_block() {
     let Some(budget) = BUDGET.get() else { return };
-    if budget.size() > budget.trims_from() {
-        allocator::give_back();
+    if budget.size() > budget.trim_threshold() {
+        allocator::release_unused();
     }
 }
 
@@ -260,27 +262,27 @@ pub(super) fn wait_for_space(bytes: u64) {
     const PAUSE_MS: u64 = 20;
 
     let Some(budget) = BUDGET.get().filter(|_| bytes > FREE_GROWTH_BYTES) else { return };
-    let size_max = budget.short_from().saturating_sub(bytes);
+    let size_max = budget.short_threshold().saturating_sub(bytes);
     while WAIT_BUDGET_MS.get() >= PAUSE_MS && budget.size() > size_max {
         WAIT_BUDGET_MS.set(WAIT_BUDGET_MS.get() - PAUSE_MS);
         #[expect(clippy::disallowed_methods, reason = "nothing announces that memory is free")]
         std::thread::sleep(Duration::from_millis(PAUSE_MS));
-        allocator::give_back();
+        allocator::release_unused();
     }
 }
 
 /// Does the work for a request, which is refused if it lets the process grow until memory is short.
-pub(crate) fn watched<T>(work: impl FnOnce() -> T) -> T {
-    watched_up_to(ProcessBudget::short_from, work)
+pub(crate) fn with_growth_limit<T>(work: impl FnOnce() -> T) -> T {
+    with_size_limit(ProcessBudget::short_threshold, work)
 }
 
 /// Does the same for a start or an undo. Stored data may take the room of the program's pages, because
 /// getting them back slowly is better than not at all.
-pub(crate) fn watched_for_stored_data<T>(work: impl FnOnce() -> T) -> T {
-    watched_up_to(|budget| budget.full_from, work)
+pub(crate) fn with_stored_data_limit<T>(work: impl FnOnce() -> T) -> T {
+    with_size_limit(|budget| budget.full_threshold, work)
 }
 
-fn watched_up_to<T>(size_max: fn(&ProcessBudget) -> u64, work: impl FnOnce() -> T) -> T {
+fn with_size_limit<T>(size_max: fn(&ProcessBudget) -> u64, work: impl FnOnce() -> T) -> T {
     let size_at_start = OnceCell::new();
     let has_space = move |more: usize| {
         let Some(budget) = BUDGET.get() else { return true };
@@ -293,7 +295,7 @@ fn watched_up_to<T>(size_max: fn(&ProcessBudget) -> u64, work: impl FnOnce() -> 
         };
 
         fits() || {
-            allocator::give_back();
+            allocator::release_unused();
             fits()
         }
     };
@@ -322,15 +324,16 @@ pub(crate) async fn unless_stalled<T>(
 /// Returns whether memory would be short after this many further margins.
 fn is_short_after(margins: u64) -> bool {
     let Some(budget) = BUDGET.get() else { return false };
-    let size_max = budget.short_from().saturating_sub(margins * budget.margin);
-    if budget.size() <= budget.trims_from().min(size_max) {
+    let size_max = budget.short_threshold().saturating_sub(margins * budget.margin);
+    if budget.size() <= budget.trim_threshold().min(size_max) {
         return false;
     }
 
     let now = clock::now().0;
-    let postponed = |due| (due <= now).then_some(now + GIVE_BACK_PAUSE_MS);
-    if budget.give_back_at.fetch_update(Ordering::Relaxed, Ordering::Relaxed, postponed).is_ok() {
-        allocator::give_back();
+    let postponed = |due| (due <= now).then_some(now + MEMORY_RELEASE_PAUSE_MS);
+    if budget.next_release_at.fetch_update(Ordering::Relaxed, Ordering::Relaxed, postponed).is_ok()
+    {
+        allocator::release_unused();
     }
     budget.size() > size_max
 }

@@ -1,7 +1,7 @@
 //! Ends the connections to a virtual address before it moves to another machine (PROTOCOL VA6). Afterwards, their
 //! clients could not be told, and their locks would stay until TCP gives up.
 
-use crate::limits::ADDRESS_FAREWELL_MS;
+use crate::limits::VIP_DRAIN_MS;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,29 +9,29 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-const FAREWELL: Duration = Duration::from_millis(ADDRESS_FAREWELL_MS);
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(VIP_DRAIN_MS);
 
 /// The open connections of clients, by the address of this machine at which they have arrived.
 #[derive(Clone, Default)]
-pub(crate) struct MovingAddresses(Arc<watch::Sender<BTreeMap<IpAddr, AddressUse>>>);
+pub(crate) struct VipConnections(Arc<watch::Sender<BTreeMap<IpAddr, AddressState>>>);
 
 #[derive(Default)]
-struct AddressUse {
+struct AddressState {
     connections: usize,
     /// Rises each time that the address moves.
     moves: u64,
 }
 
 /// One open connection.
-pub(crate) struct AddressUser {
-    addresses: MovingAddresses,
+pub(crate) struct VipConnection {
+    addresses: VipConnections,
     address: IpAddr,
     moves: u64,
 }
 
-impl MovingAddresses {
+impl VipConnections {
     /// Records a connection to this address.
-    pub(crate) fn enter(&self, address: IpAddr) -> AddressUser {
+    pub(crate) fn register(&self, address: IpAddr) -> VipConnection {
         let (address, mut moves) = (address.to_canonical(), 0);
         // Nobody waits for a new connection.
         self.0.send_if_modified(|all| {
@@ -39,18 +39,18 @@ impl MovingAddresses {
             (known.connections, moves) = (known.connections + 1, known.moves);
             false
         });
-        AddressUser { addresses: self.clone(), address, moves }
+        VipConnection { addresses: self.clone(), address, moves }
     }
 
     /// Gives the connections to these addresses a moment for their open requests, and then ends them.
-    pub(crate) async fn vacate(&self, addresses: &[IpAddr]) {
+    pub(crate) async fn drain(&self, addresses: &[IpAddr]) {
         self.await_unused(addresses).await;
-        self.abandon(addresses);
+        self.close_now(addresses);
         self.await_unused(addresses).await;
     }
 
     /// Ends the connections to addresses that are gone already.
-    pub(crate) fn abandon(&self, addresses: &[IpAddr]) {
+    pub(crate) fn close_now(&self, addresses: &[IpAddr]) {
         self.0.send_if_modified(|all| {
             let used = all.iter_mut().filter(|(address, _)| addresses.contains(address));
             used.map(|(_, known)| known.moves += 1).count() > 0
@@ -60,16 +60,19 @@ impl MovingAddresses {
     async fn await_unused(&self, addresses: &[IpAddr]) {
         let mut all = self.0.subscribe();
         drop(
-            timeout(FAREWELL, all.wait_for(|all| !addresses.iter().any(|it| all.contains_key(it))))
-                .await,
+            timeout(
+                DRAIN_TIMEOUT,
+                all.wait_for(|all| !addresses.iter().any(|it| all.contains_key(it))),
+            )
+            .await,
         );
     }
 }
 
-impl AddressUser {
+impl VipConnection {
     /// Completes when the connection must end.
     pub(crate) async fn moved(&self) {
-        let has_moved = |all: &BTreeMap<_, AddressUse>| {
+        let has_moved = |all: &BTreeMap<_, AddressState>| {
             all.get(&self.address).is_none_or(|it| it.moves != self.moves)
         };
         // The sender lives as long as this connection.
@@ -77,7 +80,7 @@ impl AddressUser {
     }
 }
 
-impl Drop for AddressUser {
+impl Drop for VipConnection {
     fn drop(&mut self) {
         self.addresses.0.send_if_modified(|all| {
             let Some(known) = all.get_mut(&self.address) else { return false };
@@ -94,17 +97,17 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_the_connections_to_the_address_end_and_nobody_waits_without_them() {
-        let (addresses, start) = (MovingAddresses::default(), Instant::now());
+        let (addresses, start) = (VipConnections::default(), Instant::now());
         let [moving, mapped, own] =
             ["192.0.2.9", "::ffff:192.0.2.9", "192.0.2.1"].map(|it| it.parse().unwrap());
-        let staying = addresses.enter(own);
-        addresses.vacate(&[moving]).await;
+        let staying = addresses.register(own);
+        addresses.drain(&[moving]).await;
         assert_eq!(start.elapsed(), Duration::ZERO);
 
-        let leaving = addresses.enter(mapped);
+        let leaving = addresses.register(mapped);
         let moving = [moving];
-        tokio::join!(addresses.vacate(&moving), async move { leaving.moved().await });
-        assert_eq!(start.elapsed(), FAREWELL);
-        assert!(timeout(FAREWELL, staying.moved()).await.is_err());
+        tokio::join!(addresses.drain(&moving), async move { leaving.moved().await });
+        assert_eq!(start.elapsed(), DRAIN_TIMEOUT);
+        assert!(timeout(DRAIN_TIMEOUT, staying.moved()).await.is_err());
     }
 }

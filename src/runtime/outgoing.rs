@@ -61,20 +61,20 @@ impl Dialer<'_> {
         };
 
         let attempts = Vec::from_iter(addresses.iter().map(attempt));
-        race(attempts).await.map_err(|failures| summary(name, failures))
+        race(attempts).await.map_err(|failures| combine_failures(name, failures))
     }
 
     async fn connect_to(self, address: SocketAddr) -> io::Result<TcpStream> {
         let connecting = socket(address, self.device)?.connect(address);
         timeout(self.connect_timeout, connecting)
             .await
-            .map_err(|_elapsed| late("the TCP connection"))?
+            .map_err(|_elapsed| timeout_error("the TCP connection"))?
             .map_err(|error| with_zone_advice(error, address))
     }
 }
 
 /// Returns the error for a step of a connection that has run out of time.
-pub(crate) fn late(step: &str) -> io::Error {
+pub(crate) fn timeout_error(step: &str) -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, format!("{step} got no answer in time"))
 }
 
@@ -144,7 +144,7 @@ async fn race<T, E>(mut attempts: Vec<Attempt<'_, T, E>>) -> Result<T, Vec<Failu
     .await
 }
 
-fn summary<E: From<io::Error>>(name: &str, failures: Vec<Failure<E>>) -> E {
+fn combine_failures<E: From<io::Error>>(name: &str, failures: Vec<Failure<E>>) -> E {
     let mut errors = Vec::new();
     for failure in failures {
         match failure {

@@ -8,56 +8,57 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// The processor time after which a slowed thread rests.
-const STRETCH: Duration = Duration::from_micros(500);
+const WORK_SLICE: Duration = Duration::from_micros(500);
 
 /// The length of a rest, as a multiple of the work before it.
-const REST_FACTOR: u32 = 7;
+const PAUSE_FACTOR: u32 = 7;
 
 /// The longest rest. Nobody waits longer for a thread that was told to hurry.
-const REST_MAX: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// The processor time after which a thread goes on at full speed, so that a large backup ends in time.
 const SLOW_WORK_MAX: Duration = Duration::from_secs(5);
 
 thread_local! {
     /// The pace of this thread, and its processor time at its last rest.
-    static PACE: RefCell<Option<(Pace, Duration)>> = const { RefCell::new(None) };
+    static THROTTLE: RefCell<Option<(Throttle, Duration)>> = const { RefCell::new(None) };
 }
 
 /// A switch for the speed of a thread. At first, it does not slow anything down.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Pace(Arc<AtomicBool>);
+pub(crate) struct Throttle(Arc<AtomicBool>);
 
-impl Pace {
-    pub(crate) fn slow_down(&self) {
+impl Throttle {
+    pub(crate) fn enable(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn hurry(&self) {
+    pub(crate) fn disable(&self) {
         self.0.store(false, Ordering::Relaxed);
     }
 
-    pub(crate) fn is_slow(&self) -> bool {
+    pub(crate) fn is_enabled(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 
     /// Lets this switch control the calling thread.
-    pub(crate) fn apply(self) {
-        PACE.set(Some((self, clock::thread_cpu_time())));
+    pub(crate) fn attach_to_thread(self) {
+        THROTTLE.set(Some((self, clock::thread_cpu_time())));
     }
 }
 
 /// Rests if this thread is slowed down and has worked for a while.
-pub(super) fn rest() {
-    PACE.with_borrow_mut(|pace| {
-        let Some((_, rested)) = pace.as_mut().filter(|(pace, _)| pace.is_slow()) else {
+pub(super) fn pause_if_due() {
+    THROTTLE.with_borrow_mut(|throttle| {
+        let Some((_, last_pause)) = throttle.as_mut().filter(|(throttle, _)| throttle.is_enabled())
+        else {
             return;
         };
-        let worked = clock::thread_cpu_time().saturating_sub(*rested);
-        if worked >= STRETCH && *rested < SLOW_WORK_MAX {
-            *rested += worked;
+        let worked = clock::thread_cpu_time().saturating_sub(*last_pause);
+        if worked >= WORK_SLICE && *last_pause < SLOW_WORK_MAX {
+            *last_pause += worked;
             #[expect(clippy::disallowed_methods, reason = "the pause itself is the purpose")]
-            std::thread::sleep((worked * REST_FACTOR).min(REST_MAX));
+            std::thread::sleep((worked * PAUSE_FACTOR).min(PAUSE_MAX));
         }
     });
 }

@@ -19,12 +19,12 @@ const TICK_MS: u64 = 10;
 pub(crate) struct ThreadProgress {
     stat: OnceLock<File>,
     has_stepped: OnceLock<&'static AtomicBool>,
-    last: Mutex<Sighting>,
+    last: Mutex<ThreadSample>,
 }
 
 /// The result of the last look at the thread.
 #[derive(Debug, Default)]
-struct Sighting {
+struct ThreadSample {
     at: Timestamp,
     processor_ticks: u64,
     progressed_at: Timestamp,

@@ -49,10 +49,10 @@ pub(crate) struct CountedCopies {
 
 /// The answer to a reader that asks for memory.
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict {
+enum Reservation {
     Granted,
     /// Other readers must give theirs back first.
-    Later,
+    MustWait,
     /// No other reader has any to give back.
     Refused,
 }
@@ -101,8 +101,8 @@ impl CountedCopies {
     /// Counts a copy that exists already, unless other readers have used up the share.
     pub(crate) fn add(&self, bytes: usize) -> Result<(), NoMemory> {
         match self.try_reserve(bytes, true) {
-            Verdict::Granted => Ok(()),
-            Verdict::Later | Verdict::Refused => Err(NoMemory),
+            Reservation::Granted => Ok(()),
+            Reservation::MustWait | Reservation::Refused => Err(NoMemory),
         }
     }
 
@@ -118,18 +118,20 @@ impl CountedCopies {
             let released = self.all.released.notified();
             let has_space = requested <= FREE_GROWTH_BYTES || memory::has_space_for(requested);
             match self.try_reserve(bytes, has_space) {
-                Verdict::Granted => return Ok(()),
-                Verdict::Refused => return Err(NoMemory),
-                Verdict::Later if Instant::now() >= deadline => return Err(NoMemory),
+                Reservation::Granted => return Ok(()),
+                Reservation::Refused => return Err(NoMemory),
+                Reservation::MustWait if Instant::now() >= deadline => return Err(NoMemory),
                 // The turn of another reader also ends without a release.
-                Verdict::Later => timeout(EXCLUSIVE_PERIOD / 2, released).await.unwrap_or_default(),
+                Reservation::MustWait => {
+                    timeout(EXCLUSIVE_PERIOD / 2, released).await.unwrap_or_default()
+                }
             }
         }
     }
 
-    fn try_reserve(&self, bytes: usize, has_space: bool) -> Verdict {
+    fn try_reserve(&self, bytes: usize, has_space: bool) -> Reservation {
         if bytes <= READ_COPY_FREE_BYTES {
-            return Verdict::Granted;
+            return Reservation::Granted;
         }
 
         let mut readers = lock(&self.all.readers);
@@ -138,7 +140,7 @@ impl CountedCopies {
         // The first reader never waits, because the others may be waiting for it.
         let is_first = readers.holding.first().is_none_or(|held| held.id == self.id);
         if !has_space || !fits && !is_first {
-            return if is_first { Verdict::Refused } else { Verdict::Later };
+            return if is_first { Reservation::Refused } else { Reservation::MustWait };
         }
 
         let since = Instant::now();
@@ -146,7 +148,7 @@ impl CountedCopies {
             Some(held) => (held.bytes, held.since) = (held.bytes.saturating_add(bytes), since),
             None => readers.holding.push(HeldCopies { id: self.id, bytes, since }),
         }
-        Verdict::Granted
+        Reservation::Granted
     }
 }
 
@@ -160,7 +162,7 @@ impl Drop for CountedCopies {
 #[cfg(test)]
 mod tests {
     use super::{
-        Duration, EXCLUSIVE_PERIOD, Instant, NoMemory, READ_COPY_WAIT_S, ReadCopies, Verdict,
+        Duration, EXCLUSIVE_PERIOD, Instant, NoMemory, READ_COPY_WAIT_S, ReadCopies, Reservation,
     };
 
     const MIB: usize = 1 << 20;
@@ -191,9 +193,9 @@ mod tests {
         let all = ReadCopies::with_share(6 * MIB, |_| false, |_| false);
         let [first, second] = [all.begin(), all.begin()];
 
-        assert_eq!(second.try_reserve(MIB, false), Verdict::Refused);
+        assert_eq!(second.try_reserve(MIB, false), Reservation::Refused);
         first.add(MIB).unwrap();
-        assert_eq!(second.try_reserve(MIB, false), Verdict::Later);
+        assert_eq!(second.try_reserve(MIB, false), Reservation::MustWait);
     }
 
     #[tokio::test(start_paused = true)]

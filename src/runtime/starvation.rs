@@ -20,7 +20,7 @@ pub(crate) fn wait_with_output(child: Child) -> io::Result<Output> {
     let (is_running, ended) = mpsc::channel::<()>();
     let watch = move || {
         while ended.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
-            if starves(pid) == Some(true) {
+            if is_starving(pid) == Some(true) {
                 // It may have ended meanwhile.
                 kill_process(pid, Signal::KILL).unwrap_or_default();
             }
@@ -38,7 +38,7 @@ pub(crate) fn wait_with_output(child: Child) -> io::Result<Output> {
 }
 
 /// Returns `None` if `/proc` does not say it.
-fn starves(child: Pid) -> Option<bool> {
+fn is_starving(child: Pid) -> Option<bool> {
     let directory = format!("/proc/{}", child.as_raw_nonzero());
     let errors = major_faults(&fs::read_to_string(format!("{directory}/stat")).ok()?)?;
     if errors < STARVED_PAGE_FAULTS {

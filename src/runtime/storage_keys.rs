@@ -49,8 +49,8 @@ impl StorageKeys {
             .previous_key_file
             .as_deref()
             .filter(|path| !matches!(path.try_exists(), Ok(false)));
-        let previous = self.key_in("previous-key-file", previous)?;
-        let key = self.key_in("key-file", self.key_file.as_deref())?;
+        let previous = self.read_key("previous-key-file", previous)?;
+        let key = self.read_key("key-file", self.key_file.as_deref())?;
         Ok(self.cipher.get_or_init(|| Cipher::new(key, previous)))
     }
 
@@ -103,7 +103,7 @@ impl StorageKeys {
         Ok(path.parent().unwrap_or(&path).canonicalize()? == self.data_dir.canonicalize()?)
     }
 
-    fn key_in(&self, setting: &str, path: Option<&Path>) -> io::Result<Option<StorageKey>> {
+    fn read_key(&self, setting: &str, path: Option<&Path>) -> io::Result<Option<StorageKey>> {
         let Some(path) = path else { return Ok(None) };
         let unusable = |reason: &str| {
             io::Error::other(format!("cannot use the {setting} {}: {reason}", path.display()))

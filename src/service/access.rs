@@ -12,7 +12,7 @@ use crate::runtime::clock;
 use crate::runtime::computations::memory_shortage;
 use crate::runtime::lock;
 use crate::runtime::memory;
-use crate::runtime::rare_line::RareLine;
+use crate::runtime::rare_line::LogRateLimit;
 use crate::service::write::resources::for_writer;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::steps::{Steps, Stopped};
@@ -47,7 +47,7 @@ const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) struct SharedAccess {
     classes: Mutex<UserClasses>,
     /// The users with a denial in the last minute.
-    denials: Mutex<BTreeMap<SmolStr, RareLine>>,
+    denials: Mutex<BTreeMap<SmolStr, LogRateLimit>>,
 }
 
 impl Default for SharedAccess {
@@ -347,7 +347,7 @@ impl ClientSession {
         self.logged_failures.fetch_add(1, Ordering::Relaxed);
 
         let user = &self.client.identity.user;
-        let lines = || RareLine::up_to(DENIALS_LOGGED);
+        let lines = || LogRateLimit::new(DENIALS_LOGGED);
         let admitted = lock(&self.service.access.denials)
             .entry(user.clone())
             .or_insert_with(lines)

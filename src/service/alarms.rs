@@ -2,7 +2,7 @@
 //! the other members.
 
 use super::SessionService;
-use crate::limits::{ALARM_LOOK_MS, REPORT_LOOK_MS};
+use crate::limits::{ALARM_POLL_MS, REPORT_POLL_MS};
 use crate::runtime::audit::syslog_alarms;
 use crate::runtime::member_clocks::MemberClocks;
 use crate::runtime::shutdown::Shutdown;
@@ -131,7 +131,7 @@ async fn report_to_members(sessions: &SessionService) {
     loop {
         // The view must not be kept during a wait, because it holds earlier revisions.
         let report = report_for_members(sessions);
-        let pause_ms = if report.is_some() { REPORT_LOOK_MS } else { ALARM_LOOK_MS };
+        let pause_ms = if report.is_some() { REPORT_POLL_MS } else { ALARM_POLL_MS };
 
         if let Some(report) = report
             && last_report.as_ref() != Some(&report)
@@ -142,7 +142,7 @@ async fn report_to_members(sessions: &SessionService) {
             last_report = Some(report);
         }
 
-        clock::next_multiple(pause_ms).await;
+        clock::sleep_until_multiple(pause_ms).await;
     }
 }
 
@@ -158,13 +158,13 @@ fn report_for_members(sessions: &SessionService) -> Option<Vec<ReportedAlarm>> {
 }
 
 async fn await_next_check(sessions: &SessionService) {
-    clock::next_multiple(ALARM_LOOK_MS).await;
+    clock::sleep_until_multiple(ALARM_POLL_MS).await;
 
     let agent = &sessions.agent;
     // A member becomes silent and a disk becomes full without any event, so the view must be
     // renewed. Requests to an agent that hangs would only fill its queue.
-    if agent.busy_ms().is_some_and(|busy_ms| busy_ms < ALARM_LOOK_MS) {
-        agent.renew_view(Duration::from_millis(ALARM_LOOK_MS)).await;
+    if agent.busy_ms().is_some_and(|busy_ms| busy_ms < ALARM_POLL_MS) {
+        agent.renew_view(Duration::from_millis(ALARM_POLL_MS)).await;
     }
 }
 

@@ -60,7 +60,7 @@ use crate::runtime::admission::AdmissionControl;
 use crate::runtime::computations::{Computations, ThreadHandles};
 use crate::runtime::handle::{AgentHandle, report_hangs};
 use crate::runtime::member_clocks::MemberClocks;
-use crate::runtime::moving::MovingAddresses;
+use crate::runtime::moving::VipConnections;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::read_copies::ReadCopies;
 use crate::runtime::shutdown::Shutdown;
@@ -199,7 +199,7 @@ pub(crate) struct SessionService {
     product: Arc<Product>,
     pub(crate) web_requests: Arc<WebRequests>,
     /// The connections of clients, by the address at which they have arrived.
-    pub(crate) addresses: MovingAddresses,
+    pub(crate) addresses: VipConnections,
 }
 
 impl SessionService {
@@ -236,7 +236,7 @@ impl SessionService {
             member_outcomes: Arc::default(),
             own_sign_outs: Arc::default(),
             web_requests: Arc::default(),
-            addresses: MovingAddresses::default(),
+            addresses: VipConnections::default(),
             agent,
             server,
             accounts,
@@ -303,8 +303,9 @@ impl SessionService {
         within: Duration,
         is_wanted: impl Fn(&Tree) -> bool,
     ) -> Tree {
-        let wanted =
-            self.agent.seen(within, |view| is_wanted(&view.running).then(|| view.running.clone()));
+        let wanted = self
+            .agent
+            .wait_for_view(within, |view| is_wanted(&view.running).then(|| view.running.clone()));
         match wanted.await {
             Some(running) => running,
             None => self.agent.view().running.clone(),

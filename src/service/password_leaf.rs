@@ -2,7 +2,7 @@
 //! setting protects them even before it has heard from the others.
 
 use super::SessionService;
-use crate::limits::ALARM_LOOK_MS;
+use crate::limits::ALARM_POLL_MS;
 use crate::runtime::clock;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::tasks::spawn_blocking;
@@ -45,7 +45,7 @@ impl SessionService {
             }
 
             tokio::select! {
-                () = clock::next_multiple(ALARM_LOOK_MS) => {}
+                () = clock::sleep_until_multiple(ALARM_POLL_MS) => {}
                 () = shutdown.requested() => return,
             }
         }

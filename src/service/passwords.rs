@@ -169,8 +169,9 @@ impl SessionService {
         }
 
         let mut shutdown = self.shutdown();
-        let opened =
-            self.agent.seen(Duration::MAX, |view| view.is_open.then(|| view.running.clone()));
+        let opened = self
+            .agent
+            .wait_for_view(Duration::MAX, |view| view.is_open.then(|| view.running.clone()));
         let running = tokio::select! {
             running = opened => running.unwrap_or_default(),
             () = shutdown.requested() => return,

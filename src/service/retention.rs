@@ -245,7 +245,7 @@ async fn count_when_due(service: &SessionService) {
     let step = u64::try_from(bytes_max / RECOUNT_DIVISOR).unwrap_or(u64::MAX);
     let is_due =
         |view: &View| (view.replaced_bytes.saturating_sub(counted_at) > step).then_some(());
-    if service.agent.seen(Duration::MAX, is_due).await.is_none() {
+    if service.agent.wait_for_view(Duration::MAX, is_due).await.is_none() {
         return std::future::pending().await;
     }
 

@@ -4,9 +4,9 @@
 //! idle ones.
 
 use super::{ClientSession, SessionService};
-use crate::limits::{ACCESS_CHECK_MS, DOUBTFUL_CHECKS_MAX, LAST_REPLY_MS};
+use crate::limits::{ACCESS_CHECK_MS, INCONCLUSIVE_CHECKS_MAX, LAST_REPLY_MS};
 use crate::policy::logins::{LoginState, OpenWork, SessionVerdict, is_release};
-use crate::runtime::handle::LeftBehind;
+use crate::runtime::handle::NotCaughtUp;
 use crate::runtime::{clock, lock};
 use crate::service::read::consistency::disk_full;
 use quorate_cluster::agent::event::EndCause;
@@ -66,11 +66,11 @@ impl Drop for AnswerGuard<'_> {
 
 impl ClientSession {
     /// Waits until the users and rules of this member are recent enough for a request or an update.
-    pub(crate) async fn keep_up(&self) -> Result<(), LeftBehind> {
+    pub(crate) async fn keep_up(&self) -> Result<(), NotCaughtUp> {
         if self.is_recovery() || self.is_probe {
             return Ok(());
         }
-        self.service.agent.keep_up().await
+        self.service.agent.catch_up_if_stale().await
     }
 
     /// Checks that the login still permits an operation. `None` stands for an operation of the
@@ -105,7 +105,7 @@ impl ClientSession {
             && !self.is_recovery()
             && !self.is_relayed
             && self.application.is_none()
-            && !self.client.login.is_of_settings_file();
+            && !self.client.login.is_from_settings_file();
         if !is_doubted || !self.service.agent.view().is_recovering {
             return Ok(());
         }
@@ -183,11 +183,11 @@ impl ClientSession {
         loop {
             // With fixed times, all sessions wake together, and a caller that begins again delays
             // no check.
-            clock::next_multiple(ACCESS_CHECK_MS).await;
+            clock::sleep_until_multiple(ACCESS_CHECK_MS).await;
 
             // Until then, a new client learns the reason from the reply to its first request.
             doubtful_checks = if self.is_login_doubtful() { doubtful_checks + 1 } else { 0 };
-            if doubtful_checks >= DOUBTFUL_CHECKS_MAX {
+            if doubtful_checks >= INCONCLUSIVE_CHECKS_MAX {
                 return;
             }
 

@@ -35,7 +35,7 @@ impl SessionService {
     pub(crate) async fn change_of_roles(&self, within: Duration) {
         let roles = |view: &View| (view.leader_term, view.cluster.pair.clone());
         let before = roles(&self.agent.view());
-        self.agent.seen(within, |view| (roles(view) != before).then_some(())).await;
+        self.agent.wait_for_view(within, |view| (roles(view) != before).then_some(())).await;
     }
 
     /// Returns whether this node has data that it may use.

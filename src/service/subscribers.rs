@@ -207,7 +207,7 @@ impl SubscriberWatch {
                 .map(ContainerRef::to_owned)
                 .unwrap_or_default()
         };
-        let new_rules = self.service.agent.seen(Duration::MAX, |view| {
+        let new_rules = self.service.agent.wait_for_view(Duration::MAX, |view| {
             Some(rules_in(&view.running)).filter(|rules| *rules != self.rules)
         });
 

@@ -73,7 +73,7 @@ impl SessionService {
         let renewals = async {
             loop {
                 self.renew_cookie_key().await;
-                clock::next_multiple(RENEWAL_INTERVAL_MS).await;
+                clock::sleep_until_multiple(RENEWAL_INTERVAL_MS).await;
             }
         };
 

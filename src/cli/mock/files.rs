@@ -102,7 +102,7 @@ impl<'a> WatchedFiles<'a> {
 
     pub(super) fn release_large_schema(&mut self) {
         self.schema.take_if(|schema| schema.nodes.len() > KEPT_NODES_MAX);
-        allocator::give_back();
+        allocator::release_unused();
     }
 
     pub(super) fn schema(&mut self) -> anyhow::Result<Rc<Schema>> {

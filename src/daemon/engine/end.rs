@@ -14,8 +14,8 @@ impl Engine {
     pub(super) fn end(mut self) {
         // Stop reporting that this member is busy. The others must not wait for it, because it
         // processes nothing any more.
-        self.peers.work().rests();
-        self.peers.work().end_background_write();
+        self.peers.activity().set_waiting();
+        self.peers.activity().end_background_write();
         self.wait_for_snapshot();
         if self.resumes && !self.long_writes.is_busy() {
             self.shorten_log();

@@ -106,7 +106,7 @@ impl Environment for Engine {
 
         let before = self.views.send_replace(Arc::clone(&view));
         if has_lone_start(&view) == Some(false) && has_lone_start(&before) != Some(false) {
-            lone_start::forget_alarm(&*self.disk)?;
+            lone_start::clear_alarm(&*self.disk)?;
         }
         if before.leader_term != view.leader_term {
             self.events.emit(StreamEvent::leader_change(&view.cluster));
@@ -178,7 +178,7 @@ impl Environment for Engine {
     }
 
     fn set_idle_peers(&mut self, members: BTreeSet<Incarnation>) {
-        self.peers.set_resting(members);
+        self.peers.set_idle(members);
     }
 
     fn set_peers(&mut self, members: MemberList) -> Result<(), EngineError> {

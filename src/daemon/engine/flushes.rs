@@ -156,11 +156,11 @@ impl Engine {
         self.release_messages();
         self.flushes.waiting = None;
         let bytes = self.log.pending_bytes();
-        self.peers.work().writes(bytes);
+        self.peers.activity().begin_write(bytes);
         match self.log.begin_flush() {
             Ok(Some(record)) => {
                 self.flushes.running = Some(RunningFlush { last, bytes, began: clock::now() });
-                self.peers.work().computes();
+                self.peers.activity().begin_computation();
                 return self.flushes.records.send(record).map_err(|_gone| panicked());
             }
             Ok(None) => {}
@@ -180,7 +180,7 @@ impl Engine {
 
         let measured = clock::stopwatch();
         let bytes = self.log.pending_bytes();
-        self.peers.work().writes(bytes);
+        self.peers.activity().begin_write(bytes);
         match self.log.flush() {
             Ok(()) => {}
             Err(LogError::NoSpace) => self.flush_without_space()?,
@@ -214,7 +214,7 @@ impl Engine {
         let Some(running) = self.flushes.running else { return Ok(()) };
         self.release_messages();
 
-        self.peers.work().writes(running.bytes);
+        self.peers.activity().begin_write(running.bytes);
         let synced = self.flushes.synced.blocking_recv().ok_or_else(panicked)?;
         self.flush_ended(synced)
     }
@@ -231,7 +231,7 @@ impl Engine {
 
     /// Tells the agent that the writes up to `last` are durable.
     pub(super) fn report_persisted(&mut self, last: ReadyNumber) {
-        self.peers.work().computes();
+        self.peers.activity().begin_computation();
         self.agent.take_in(now(&self.peers), Input::Persisted(last));
     }
 

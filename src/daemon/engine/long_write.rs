@@ -63,7 +63,7 @@ impl Engine {
     pub(super) fn begin_long_write(&mut self, write: Persist) -> Result<(), EngineError> {
         let entries = write.write.entries.iter();
         let bytes = entries.map(|entry| u64_of(entry.data.len())).sum();
-        self.peers.work().begin_background_write(bytes);
+        self.peers.activity().begin_background_write(bytes);
         let record = self.log.begin_long_record(write.write)?;
         self.long_writes.current = Some((write.number, bytes));
         // If the thread has panicked, `next` reports it.
@@ -83,7 +83,7 @@ impl Engine {
             Err(LogError::NoSpace) => self.flush_without_space()?,
             Err(error) => return Err(error.into()),
         }
-        self.peers.work().end_background_write();
+        self.peers.activity().end_background_write();
         self.agent.take_in(now(&self.peers), Input::Persisted(number));
         Ok(())
     }

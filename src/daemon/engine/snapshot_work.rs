@@ -35,7 +35,7 @@ impl Engine {
     pub(super) fn look_after_snapshots(&mut self) -> Result<(), EngineError> {
         if self.snapshot_work.is_some() {
             if self.agent.free_space().is_full() {
-                self.schedule.pace.hurry();
+                self.schedule.pace.disable();
             }
             return Ok(());
         }
@@ -65,10 +65,10 @@ impl Engine {
     /// Makes a snapshot due. It is written slowly if only a backup waits for it.
     pub(super) fn request_snapshot(&mut self, purpose: SnapshotPurpose) {
         match purpose {
-            SnapshotPurpose::Member => self.schedule.pace.hurry(),
+            SnapshotPurpose::Member => self.schedule.pace.disable(),
             SnapshotPurpose::Backup
                 if self.schedule.is_requested || self.snapshot_work.is_some() => {}
-            SnapshotPurpose::Backup => self.schedule.pace.slow_down(),
+            SnapshotPurpose::Backup => self.schedule.pace.enable(),
         }
         self.schedule.is_requested = true;
 
@@ -164,7 +164,7 @@ impl Engine {
     fn in_background(&mut self, work: impl FnOnce() -> SnapshotOutcome + Send + 'static) {
         let ((sender, receiver), pace) = (oneshot::channel(), self.schedule.pace.clone());
         let thread = std::thread::Builder::new().name("snapshot".to_owned()).spawn(move || {
-            pace.apply();
+            pace.attach_to_thread();
             // If the engine has stopped in the meantime, the next start finds the snapshot.
             sender.send(work()).ok();
         });
@@ -182,15 +182,15 @@ impl Engine {
 
     /// Waits for the work in the background, if there is any.
     pub(super) fn wait_for_snapshot(&mut self) {
-        self.schedule.pace.hurry();
+        self.schedule.pace.disable();
         // With a slow disk, this can take long.
-        self.pulse.rests();
+        self.pulse.end_step();
         if let Some(thread) = self.snapshot_thread.take()
             && thread.join().is_err()
         {
             tracing::error!("the thread that writes snapshots has panicked");
         }
-        self.pulse.beats();
+        self.pulse.begin_step();
     }
 
     pub(super) fn snapshot_work_ended(

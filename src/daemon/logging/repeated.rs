@@ -1,9 +1,9 @@
 //! Counts the warnings and errors of each place in the code, so that none of them floods the log.
 
-use crate::limits::{REPEATED_LINES_MAX, STRANGER_LINE_MS};
+use crate::limits::{LOG_RATE_WINDOW_MS, REPEATED_LINES_MAX};
 use quorate_model::base::time::Timestamp;
 
-/// The places that have written a line in the last `STRANGER_LINE_MS`.
+/// The places that have written a line in the last `LOG_RATE_WINDOW_MS`.
 pub(super) struct RepeatedLines<Place>(Vec<RepetitionPeriod<Place>>);
 
 struct RepetitionPeriod<Place> {
@@ -54,7 +54,7 @@ impl<Place: PartialEq> RepeatedLines<Place> {
 
     /// Ends the periods that are over, and returns the lines that were left out in them.
     pub(super) fn end_periods(&mut self, now: Timestamp) -> Vec<LeftOut> {
-        let over = self.0.extract_if(.., |period| now.ms_since(period.since) >= STRANGER_LINE_MS);
+        let over = self.0.extract_if(.., |period| now.ms_since(period.since) >= LOG_RATE_WINDOW_MS);
         let left_out = |period: RepetitionPeriod<Place>| LeftOut {
             count: period.lines.saturating_sub(REPEATED_LINES_MAX),
             last: period.last,
@@ -66,7 +66,7 @@ impl<Place: PartialEq> RepeatedLines<Place> {
 #[cfg(test)]
 mod tests {
     use super::{
-        LeftOut, REPEATED_LINES_MAX, RepeatedLines, Repetition, STRANGER_LINE_MS, Timestamp,
+        LOG_RATE_WINDOW_MS, LeftOut, REPEATED_LINES_MAX, RepeatedLines, Repetition, Timestamp,
     };
 
     #[test]
@@ -80,8 +80,8 @@ mod tests {
         for line in [b"a", b"b"] {
             assert_eq!(lines.count(start, "flood", line), Repetition::LeftOut);
         }
-        assert_eq!(lines.end_periods(start.plus_ms(STRANGER_LINE_MS - 1)), []);
-        let end = start.plus_ms(STRANGER_LINE_MS);
+        assert_eq!(lines.end_periods(start.plus_ms(LOG_RATE_WINDOW_MS - 1)), []);
+        let end = start.plus_ms(LOG_RATE_WINDOW_MS);
         assert_eq!(lines.end_periods(end), [LeftOut { count: 2, last: b"b".to_vec() }]);
         assert_eq!(lines.count(end, "flood", b""), Repetition::Permitted);
     }

@@ -180,7 +180,7 @@ impl ModelChange<'_> {
 
         let may_refuse = can_go_back || is_attempt;
         let converted =
-            if may_refuse { memory::watched_for_stored_data(convert) } else { convert() };
+            if may_refuse { memory::with_stored_data_limit(convert) } else { convert() };
         match converted {
             Ok(conversion) => {
                 Ok(StartData { conversion: Some(conversion), initial, cannot_convert: false })

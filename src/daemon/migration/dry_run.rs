@@ -48,7 +48,7 @@ impl DryRunner {
         let thread = std::thread::Builder::new().name("dry-run".to_owned());
         let spawned = thread.stack_size(AGENT_STACK_BYTES).spawn(move || {
             // The log lines of a conversion would report as done what is only tried.
-            let watched = || memory::watched(|| self.run(State::clone(&state)));
+            let watched = || memory::with_growth_limit(|| self.run(State::clone(&state)));
             let run = || with_default(NoSubscriber::new(), watched);
             let failed = |result| (result, ConvertedCopy::Failed);
             let (result, copy) = match catch_unwind(AssertUnwindSafe(run)) {

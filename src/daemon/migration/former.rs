@@ -50,7 +50,7 @@ pub(in crate::daemon) fn save_and_load(
     let is_other = |file: &String| is_file(file) && known.iter().all(|it| *file != file_of(*it));
     let is_needed = disk.list()?.iter().any(is_other) && !has_only(disk, &known).unwrap_or(false);
 
-    allocator::on_passing_thread(|| {
+    allocator::on_temporary_thread(|| {
         // Large models have no room for both steps at once.
         save_texts_with(&**disk, schema, replace_file_with_reserve)?;
 
@@ -193,13 +193,13 @@ pub(in crate::daemon) fn release(earlier: Vec<Arc<Schema>>) {
 
     let free = move || {
         let watched = Vec::from_iter(earlier.iter().map(Arc::downgrade));
-        allocator::on_passing_thread(|| drop(earlier)).unwrap_or_default();
+        allocator::on_temporary_thread(|| drop(earlier)).unwrap_or_default();
 
         // The start, and the threads of the node before it, may have them for a moment longer.
         for _ in 0..RELEASE_WAIT_S {
             std::thread::park_timeout(Duration::from_secs(1));
             if watched.iter().all(|schema| schema.strong_count() == 0) {
-                allocator::give_back();
+                allocator::release_unused();
                 return tracing::info!("released the memory of the earlier models");
             }
         }

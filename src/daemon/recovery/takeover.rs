@@ -87,7 +87,7 @@ fn take_over(disk: &Arc<dyn Disk>, schema: &Schema, takeover: &Takeover) -> anyh
     let authority =
         &first.state.cluster_identity.as_ref().context("the log names no cluster")?.authority;
     let credentials = read_credentials(&**disk)?.context("the file member.pem is missing")?;
-    let credentials = credentials.taken_over(authority, &name_of(&identity))?;
+    let credentials = credentials.reissue_for_lineage(authority, &name_of(&identity))?;
     let fork = fork_point(takeover, previous.lineage, &log, &first.state, schema);
     forks::record(&**disk, forks::StoredFork { fork, members })?;
     if let Ok(last) = last {

@@ -414,7 +414,7 @@ impl Verification<'_> {
 
     fn credentials(&mut self, identity: &MemberIdentity, stored: &Verified) {
         match read_credentials(&*self.disk) {
-            Ok(Some(credentials)) if credentials.are_of(&name_of(identity)) => {}
+            Ok(Some(credentials)) if credentials.belong_to(&name_of(identity)) => {}
             Ok(_) if is_alone(identity, &stored.raft) => {}
             Ok(_) => self.add_finding(without_credentials(self.directory, identity)),
             Err(error) => self.add_finding(format!("{error}. {MEMBER_FILE_MISSING}")),

@@ -8,7 +8,7 @@ use super::member::MembershipSetup;
 use crate::daemon::configuration::value::UnixListen;
 use crate::limits::{COMMAND_WAIT_S, HELLO_TIMEOUT_S};
 use crate::peer::read_credentials;
-use crate::peer::search::{Found, Search};
+use crate::peer::search::{ClusterSearch, SearchResult};
 use crate::runtime::admission::LimitedService;
 use crate::runtime::clock;
 use crate::runtime::connection::{Connection, Service, SessionRefusal};
@@ -99,9 +99,9 @@ impl InitSocket {
     /// Runs the search until it ends, or until an operator lets this card found the cluster.
     pub(super) async fn search(
         &mut self,
-        search: &Search<'_>,
+        search: &ClusterSearch<'_>,
         mut report: impl FnMut(String),
-    ) -> anyhow::Result<(Found, Option<InitCommand>)> {
+    ) -> anyhow::Result<(SearchResult, Option<InitCommand>)> {
         loop {
             let explain = |reason: String| {
                 let reason = format!("{reason}. {ADVICE}");

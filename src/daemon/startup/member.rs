@@ -92,7 +92,7 @@ pub(in crate::daemon) fn read_identity(
     let Some(identity) = MemberIdentity::read(disk)? else { return Ok(None) };
     let credentials = read_credentials(disk)?;
     // Credentials of another member are left over from an interrupted attempt to join.
-    let matching = credentials.filter(|credentials| credentials.are_of(&name_of(&identity)));
+    let matching = credentials.filter(|credentials| credentials.belong_to(&name_of(&identity)));
     Ok(Some((identity, matching)))
 }
 
@@ -379,7 +379,7 @@ impl MembershipSetup<'_> {
             return None;
         }
 
-        let last = self.local_state(previous).ok().filter(|_| joined.has_jumped);
+        let last = self.local_state(previous).ok().filter(|_| joined.has_revision_jump);
         Some(last.map_or(Replacement::OtherHistory, |it| Replacement::Fork {
             lineage,
             last: it.revision,

@@ -61,7 +61,7 @@ impl UpdateNeed {
         for earlier in own.earlier_models() {
             ValidationRules::for_schema(&earlier);
         }
-        allocator::give_back();
+        allocator::release_unused();
         let memory_mib = memory::mib_to_hold(memory::size() + MEMORY_AFTER_MODELS + further);
         let compilation_mib = memory::mib_to_hold(own_size + compilation.memory_bytes);
 

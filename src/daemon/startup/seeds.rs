@@ -9,10 +9,10 @@ use crate::daemon::engine::RunningEngine;
 use crate::daemon::readiness::Supervisor;
 use crate::daemon::recovery::next_start;
 use crate::limits::{NEXT_ADDRESS_MS, REJOIN_WAIT_MS};
-use crate::peer::authority::{self, Credentials, Proof};
-use crate::peer::capacity::Capacity;
+use crate::peer::authority::{self, Credentials, MemberProof};
+use crate::peer::capacity::MemoryCapacity;
 use crate::peer::join::Joined;
-use crate::peer::search::{Found, NO_OWN_SEED, Search};
+use crate::peer::search::{ClusterSearch, NO_OWN_SEED, SearchResult};
 use crate::peer::seeds::{ClusterSecret, TokenRequest, remind_seeds};
 use crate::runtime::clock;
 use crate::runtime::handle::AgentHandle;
@@ -99,8 +99,8 @@ impl Waiting {
     fn search(
         &mut self,
         runtime: &Runtime,
-        search: &Search<'_>,
-    ) -> anyhow::Result<(Found, Option<InitCommand>)> {
+        search: &ClusterSearch<'_>,
+    ) -> anyhow::Result<(SearchResult, Option<InitCommand>)> {
         let Some(mut socket) = self.socket.take() else {
             return Ok((runtime.block_on(search.run(|reason| self.report(reason)))?, None));
         };
@@ -143,14 +143,14 @@ pub(super) fn join(
     let (secret, listen) =
         (seeds.secret()?, setup.listen.context("seeds need the setting listen")?);
     let mut caller = std::fs::read_to_string(setup.settings.data_dir.join(CALLER_FILE)).ok();
-    let search = Search {
+    let search = ClusterSearch {
         seeds: &seeds.addresses,
         secret,
         listen,
         address: &setup.address,
         was_member,
         learner: watch::Sender::new(contact.or_else(|| caller.clone())),
-        first_call: Default::default(),
+        first_contact: Default::default(),
     };
     let socket = if was_member { None } else { InitSocket::open(setup)? };
     let mut waiting = Waiting { since: clock::now(), reason: String::new(), socket };
@@ -200,7 +200,7 @@ pub(super) fn join(
 /// Asks one member after the other to admit this node. The error has the reasons of all.
 fn request_admission(
     setup: &MembershipSetup<'_>,
-    found: &Found,
+    found: &SearchResult,
     secret: ClusterSecret,
     ended: Option<Lineage>,
 ) -> Result<(Joined, JoinToken), String> {
@@ -246,10 +246,10 @@ pub(super) fn delay_opening(
             // The first address of a name may be dead.
             let second_address_ms = seed.parse::<SocketAddr>().map_or(NEXT_ADDRESS_MS, |_| 0);
             let wait_max = LINEAGE_TIMEOUT + Duration::from_millis(second_address_ms);
-            let answer = timeout(wait_max, Box::pin(secret.lineage(seed, None))).await;
+            let answer = timeout(wait_max, Box::pin(secret.query_lineage(seed, None))).await;
             if matches!(answer, Ok(Some(other)) if other != lineage) {
                 // This returns early when the agent ends.
-                agent.seen(TAKEOVER_PROOF_TIMEOUT, |_| None::<()>).await;
+                agent.wait_for_view(TAKEOVER_PROOF_TIMEOUT, |_| None::<()>).await;
             }
         }
 
@@ -268,10 +268,10 @@ async fn token_of(
     token_request: TokenRequest,
     ended: Option<Lineage>,
 ) -> anyhow::Result<JoinToken> {
-    if ended.is_some() && secret.lineage(member, None).await == ended {
+    if ended.is_some() && secret.query_lineage(member, None).await == ended {
         anyhow::bail!("it has not heard of the takeover yet");
     }
-    secret.token(member, token_request).await
+    secret.request_token(member, token_request).await
 }
 
 fn forget_caller(disk: &dyn Disk) -> Result<(), DiskError> {
@@ -300,7 +300,7 @@ fn token_request(setup: &MembershipSetup<'_>, is_seed: bool) -> TokenRequest {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         schema_id: setup.own_models,
         datastores: setup.settings.datastores.to_string(),
-        capacity: Capacity::own(),
+        capacity: MemoryCapacity::local(),
         site: setup.settings.cluster.site.clone(),
     }
 }
@@ -324,7 +324,7 @@ pub(super) fn find_own_entry(setup: &MembershipSetup<'_>) -> anyhow::Result<()> 
         return Ok(());
     }
 
-    let search = Search {
+    let search = ClusterSearch {
         seeds: &seeds.addresses,
         secret: seeds.secret()?,
         listen,
@@ -332,7 +332,7 @@ pub(super) fn find_own_entry(setup: &MembershipSetup<'_>) -> anyhow::Result<()> 
         // This keeps other seeds from founding a cluster with this node.
         was_member: true,
         learner: watch::Sender::new(None),
-        first_call: Default::default(),
+        first_contact: Default::default(),
     };
     if let Some(own) = setup.runtime.block_on(search.own_seed())? {
         replace_file(&**setup.disk, FILE, own.as_bytes())?;
@@ -343,14 +343,15 @@ pub(super) fn find_own_entry(setup: &MembershipSetup<'_>) -> anyhow::Result<()> 
 /// Returns the parameters for the agent. After `join`, only the founder has no certificate.
 pub(super) fn parameters(
     settings: &Settings,
-    proof: &Proof,
+    proof: &MemberProof,
     init: Option<&InitCommand>,
 ) -> anyhow::Result<SeedParameters> {
     let Some(seeds) = &settings.cluster.seeds else { return Ok(SeedParameters::default()) };
     let default_name = seeds.cluster_name.as_deref().unwrap_or(CLUSTER_NAME);
     let name = init.map_or(default_name, |init| init.name.as_str());
     let timing = Timing::new(settings.cluster.round_trip_ms);
-    let authority = matches!(proof, Proof::Key(_)).then(|| authority::create(name)).transpose()?;
+    let authority =
+        matches!(proof, MemberProof::Key(_)).then(|| authority::create(name)).transpose()?;
     Ok(SeedParameters {
         count: seeds.addresses.len().try_into()?,
         learner_timeout_ms: Some(seeds.learner_timeout_s.saturating_mul(1000)).filter(|ms| *ms > 0),

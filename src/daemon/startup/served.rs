@@ -182,7 +182,7 @@ fn load_stored(
     // The first change must not wait for this analysis.
     ValidationRules::for_schema(&schema);
 
-    allocator::give_back();
+    allocator::release_unused();
     memory::add_models(memory::size().saturating_sub(size_before));
     Ok(schema)
 }

@@ -23,7 +23,7 @@ use crate::daemon::space::Space;
 use crate::device::delivery::linked::{ParticipantThreads, Registered};
 use crate::device::delivery::registry::Registry;
 use crate::peer;
-use crate::peer::authority::{Credentials, MemberKey, Proof};
+use crate::peer::authority::{Credentials, MemberKey, MemberProof};
 use crate::peer::{LocalMember, PeerServer, PeerSettings};
 use crate::runtime::clock;
 use crate::runtime::member_clocks::MemberClocks;
@@ -147,7 +147,7 @@ pub(crate) fn start(
         None => recovered_state(&disk, &raft, schema, &identity)?,
     };
     // Another thread applies the log, and could not use the memory that this one has freed.
-    allocator::give_back();
+    allocator::release_unused();
 
     let start_options = StartOptions {
         switch: models.switch(&*disk),
@@ -161,7 +161,7 @@ pub(crate) fn start(
     let state = match kept_state {
         Some(state) => state,
         None => {
-            allocator::give_back();
+            allocator::release_unused();
             recovered_state(&disk, &raft, schema, &identity)?
         }
     };
@@ -348,7 +348,7 @@ fn event_writer(
 }
 
 /// Returns the proof of identity for other members.
-fn proof(credentials: Option<Credentials>, settings: &Settings) -> anyhow::Result<Proof> {
+fn proof(credentials: Option<Credentials>, settings: &Settings) -> anyhow::Result<MemberProof> {
     if credentials.is_some() && settings.cluster.listen.is_none() {
         tracing::warn!(
             "this node is a member of a cluster, but its configuration has no address to listen \
@@ -358,8 +358,8 @@ fn proof(credentials: Option<Credentials>, settings: &Settings) -> anyhow::Resul
         );
     }
     Ok(match credentials {
-        Some(credentials) => Proof::Certified(credentials),
-        None => Proof::Key(Box::new(MemberKey::generate()?)),
+        Some(credentials) => MemberProof::Certified(credentials),
+        None => MemberProof::Key(Box::new(MemberKey::generate()?)),
     })
 }
 

@@ -116,7 +116,7 @@ pub(super) fn to_load(
     };
     // A budget reserves the memory for this.
     let read =
-        if settings.memory_mib.is_some() { read() } else { memory::watched_for_stored_data(read) };
+        if settings.memory_mib.is_some() { read() } else { memory::with_stored_data_limit(read) };
     memory::trim();
     let Ok(edit) = read else {
         if path.exists() && !stored.equals(&file, schema) {

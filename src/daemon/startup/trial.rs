@@ -192,7 +192,7 @@ fn outcome_of(mut child: Child, task: ChildTask) -> anyhow::Result<ChildOutcome>
 
     // The child needs the memory of the texts.
     drop((input, task));
-    allocator::give_back();
+    allocator::release_unused();
 
     let output = starvation::wait_with_output(child).context("cannot read its output")?;
     let message = String::from_utf8_lossy(&output.stderr);

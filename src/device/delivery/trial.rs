@@ -95,7 +95,7 @@ impl Registry {
         }
 
         if let ConvertedCopy::Unchanged(version, served) = copy {
-            let converted = memory::watched(|| for_offered(&version, &served));
+            let converted = memory::with_growth_limit(|| for_offered(&version, &served));
             let mut state = lock(&self.state);
             if matches!(&state.copy, ConvertedCopy::Unchanged(last, _) if last.revision == version.revision)
             {

@@ -6,7 +6,7 @@ use super::record::ApplicationRecord;
 use super::registry::Registry;
 use crate::application::attach::Attach;
 use crate::application::delivery::{Event, Inquiry};
-use crate::limits::{APPLICATIONS_REPORT_PAUSE_MS, APPLICATIONS_STORE_MS, REPORT_LOOK_MS};
+use crate::limits::{APPLICATIONS_REPORT_PAUSE_MS, APPLICATIONS_STORE_MS, REPORT_POLL_MS};
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::spawn_blocking;
@@ -61,10 +61,10 @@ async fn report_to_members(applications: &Registry, agent: &AgentHandle) {
             sleep(Duration::from_millis(APPLICATIONS_REPORT_PAUSE_MS)).await;
         }
 
-        let pause_ms = if is_alone { APPLICATIONS_STORE_MS } else { REPORT_LOOK_MS };
+        let pause_ms = if is_alone { APPLICATIONS_STORE_MS } else { REPORT_POLL_MS };
         tokio::select! {
             () = applications.signals.changed.notified() => {}
-            () = clock::next_multiple(pause_ms), if applications.has_any() => {}
+            () = clock::sleep_until_multiple(pause_ms), if applications.has_any() => {}
         }
     }
 }
@@ -90,7 +90,7 @@ async fn complete_records(applications: &Registry, history: &RunningHistory) {
             }
             record.handle(Event::Rationed(bytes_max));
         }
-        clock::next_multiple(APPLICATIONS_STORE_MS).await;
+        clock::sleep_until_multiple(APPLICATIONS_STORE_MS).await;
     }
 }
 
@@ -110,7 +110,7 @@ async fn keep_file(applications: &Registry, agent: &AgentHandle) {
             drop(spawn_blocking(move || applications.store_if_changed(oldest)).await);
         }
 
-        let pause = clock::next_multiple(APPLICATIONS_STORE_MS);
+        let pause = clock::sleep_until_multiple(APPLICATIONS_STORE_MS);
         let failure = async {
             applications.signals.failure.notified().await;
             sleep(Duration::from_millis(APPLICATIONS_REPORT_PAUSE_MS)).await;

@@ -64,7 +64,7 @@ impl MessageReader {
                 );
             }
             let line = end.map(|_| std::mem::take(&mut self.line));
-            self.memory.hold(self.line.len(), false);
+            self.memory.set_usage(self.line.len(), false);
             if let Some(line) = line.filter(|line| !line.trim_ascii().is_empty()) {
                 self.tap.received(&line);
                 return self.parse(line).await.map(Some);
@@ -77,9 +77,9 @@ impl MessageReader {
         if line.len() <= SHORT_LINE_BYTES {
             return message::parse(&line);
         }
-        self.memory.hold(line.len(), true);
+        self.memory.set_usage(line.len(), true);
         let parsed = self.computations.work(&self.user, move || message::parse(&line)).await;
-        self.memory.hold(0, false);
+        self.memory.set_usage(0, false);
         parsed
     }
 }

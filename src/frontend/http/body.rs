@@ -212,10 +212,10 @@ pub(super) async fn receive_if(
             discard(body).await;
             return Err(denial.into());
         }
-        memory.hold(counted(bytes.len()), false);
+        memory.set_usage(counted(bytes.len()), false);
     }
 
-    memory.hold(counted(bytes.len()), true);
+    memory.set_usage(counted(bytes.len()), true);
     Ok(bytes)
 }
 

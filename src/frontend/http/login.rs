@@ -5,7 +5,7 @@ use super::exchange::header;
 use super::reply::HttpReply;
 use super::{READ_TIMEOUT, WebClient};
 use crate::policy::logins::LoginState;
-use crate::runtime::admission::InSession;
+use crate::runtime::admission::SessionGuard;
 use crate::runtime::audit::LoginLine;
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::{clock, lock, random};
@@ -129,7 +129,7 @@ impl WebClient {
 
         self.admitted.get_or_init(|| {
             self.permit.user_authenticated(&client.identity.user);
-            Mutex::new(Some(InSession::new(&self.permit)))
+            Mutex::new(Some(SessionGuard::new(&self.permit)))
         });
 
         let source_host = Some(self.source_of(head).ip().to_canonical().to_string());

@@ -34,7 +34,7 @@ use crate::limits::{
     DRAIN_TIMEOUT_S, HTTP_CANCELLED_MAX, HTTP_HEAD_BYTES_MAX, HTTP_IDLE_S, HTTP_READ_TIMEOUT_S,
     HTTP_REQUESTS_MAX, HTTP_SEND_BUFFER_BYTES,
 };
-use crate::runtime::admission::{AdmissionControl, ConnectionPermit, InSession};
+use crate::runtime::admission::{AdmissionControl, ConnectionPermit, SessionGuard};
 use crate::runtime::connection::{WebConnection, WebService};
 use crate::runtime::login::CertifiedUser;
 use crate::runtime::{clock, lock};
@@ -78,7 +78,7 @@ struct WebClient {
     permit: Arc<ConnectionPermit>,
     /// Set at the first login. From then on, connections without a login cannot displace this one,
     /// until it is idle.
-    admitted: OnceLock<Mutex<Option<InSession>>>,
+    admitted: OnceLock<Mutex<Option<SessionGuard>>>,
     sessions: Arc<SessionPool>,
     last_request_at: Mutex<Option<Timestamp>>,
 }

@@ -190,7 +190,7 @@ impl Conversation<'_> {
                     if let InputOutcome::End = input {
                         return Ok(Ending::EndOfInput);
                     }
-                    self.memory.hold(self.machine.held_bytes(), self.machine.has_message());
+                    self.memory.set_usage(self.machine.held_bytes(), self.machine.has_message());
                     let before = clock::now();
                     input = self.wait_for_input(&mut buffer, hello_deadline).await?;
                     if let InputOutcome::Events = input {
@@ -213,7 +213,7 @@ impl Conversation<'_> {
                         continue;
                     }
                     self.machine.received(&buffer);
-                    self.memory.hold(self.machine.held_bytes(), self.machine.has_message());
+                    self.memory.set_usage(self.machine.held_bytes(), self.machine.has_message());
                     buffer.clear();
                 }
             }

@@ -149,7 +149,7 @@ impl<'a> ShellSession<'a> {
     /// Removes all edits. The next command makes the candidate follow running.
     pub(super) fn discard(&mut self) -> ShellResult {
         self.candidate()?.discard();
-        self.console.memory.hold(0, false);
+        self.console.memory.set_usage(0, false);
         Ok(())
     }
 

@@ -245,7 +245,7 @@ impl<'a> Console<'a> {
                 Some(byte) => line.push(byte),
             }
             if line.len() > SHELL_LINE_BYTES_MAX && self.input.is_empty() {
-                self.memory.hold(held + line.len(), false);
+                self.memory.set_usage(held + line.len(), false);
             }
         }
 
@@ -269,7 +269,7 @@ impl<'a> Console<'a> {
         {
             bytes.push(first);
             bytes.extend(self.input.drain(..self.input.len().min(count - bytes.len())));
-            self.memory.hold(held + bytes.len(), false);
+            self.memory.set_usage(held + bytes.len(), false);
         }
         Ok(bytes)
     }

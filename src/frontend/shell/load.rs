@@ -29,7 +29,7 @@ impl ShellSession<'_> {
             None => self.read_text().await.map(String::into_bytes),
         };
         let held = self.candidate()?.bytes();
-        self.console.memory.hold(held, false);
+        self.console.memory.set_usage(held, false);
 
         let level = self.configuring()?.level.clone();
         let text = LoadedText { bytes: text?, decode, level, mode, part };
@@ -120,7 +120,7 @@ impl ShellSession<'_> {
                     return Err(ShellError::new("cancelled: nothing was loaded").into());
                 }
             }
-            self.console.memory.hold(bytes + text.len(), false);
+            self.console.memory.set_usage(bytes + text.len(), false);
         }
         error.map_or(Ok(text), |reason| Err(ShellError::new(reason).into()))
     }

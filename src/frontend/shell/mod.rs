@@ -353,7 +353,7 @@ impl<'a> ShellSession<'a> {
                 self.has_edits_of_driver |= is_edit && done.is_ok() && self.has_driver();
                 drop(self.session.take_copies());
                 if self.candidate.bytes() != held {
-                    self.console.memory.hold(self.candidate.bytes(), false);
+                    self.console.memory.set_usage(self.candidate.bytes(), false);
                 }
                 done?;
                 self.console.flush_if_full().await?;

@@ -17,8 +17,10 @@ use tokio_rustls::TlsAcceptor;
 #[test]
 fn a_join_with_an_unknown_outcome_can_be_repeated() {
     let error = super::RequestError::not_supported("use get-outcome");
-    assert_eq!(super::refusal(error.clone()), "use get-outcome");
-    assert!(super::refusal(error.tagged("quorate:outcome-unknown")).ends_with("the same token"));
+    assert_eq!(super::refusal_text(error.clone()), "use get-outcome");
+    assert!(
+        super::refusal_text(error.tagged("quorate:outcome-unknown")).ends_with("the same token")
+    );
 }
 
 /// The removed member listens at the address that the node was told to join, and certifies
@@ -55,7 +57,7 @@ async fn a_removed_member_cannot_read_the_secret_or_admit_a_node() {
         incarnation,
         tree_seed: [0; 16],
         members: MemberList::default(),
-        receipt: Digest::default(),
+        admission_proof: Digest::default(),
     };
     let reply = postcard::to_vec(&JoinReply::Granted(Box::new(grant))).unwrap();
     frame::write(&mut stream, &reply, ANSWER_TIMEOUT).await.unwrap();
@@ -73,5 +75,5 @@ fn a_secret_can_only_be_read_with_its_token_and_on_its_connection() {
     // A member that was removed before the token was created, and a node between the two sides.
     assert_eq!(session.unmask(&[Digest([3; 32])], masked), None);
     assert_eq!(other.unmask(&[token], masked), None);
-    assert_ne!(session.receipt(&secret), other.receipt(&secret));
+    assert_ne!(session.admission_proof(&secret), other.admission_proof(&secret));
 }

@@ -6,7 +6,7 @@ use crate::limits::{
     PEER_UNCOUNTED_BYTES,
 };
 use crate::peer::frame::{self, FrameError, FrameHeader};
-use crate::peer::rest::{Pings, RestingLinks};
+use crate::peer::rest::{IdleLinks, Pings};
 use crate::peer::{LargeEntryPermit, time_stamp};
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::memory;
@@ -33,15 +33,15 @@ pub(super) struct LaneReader<R> {
     /// The maximum length of a message in bytes.
     limit: usize,
     /// The maximum number of bytes of the attachments of one message.
-    large_limit: usize,
+    attachments_limit: usize,
     /// The bytes of long messages that may wait for the agent. A longer message waits alone.
-    share: usize,
-    /// The bytes of `share` that are free.
+    queue_bytes_max: usize,
+    /// The bytes of `queue_bytes_max` that are free.
     free_bytes: Arc<Semaphore>,
     /// The attachments of the next message that have arrived, and their length.
     attachments: Vec<EntryPayload>,
     attachment_bytes: usize,
-    held: Option<LargeEntryPermit>,
+    held_permit: Option<LargeEntryPermit>,
     /// The time at the end of the last message.
     pub(super) sent_at: Option<WallTime>,
 }
@@ -53,23 +53,23 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
         memory: MemoryAccount,
         frame_received: Arc<Notify>,
     ) -> Self {
-        let (limit, large_limit) = match lane {
+        let (limit, attachments_limit) = match lane {
             Lane::Urgent => (PEER_PROMPT_BYTES_MAX, 0),
             Lane::Bulk => (PEER_BULK_BYTES_MAX, PEER_LARGE_BYTES_MAX),
         };
-        let share = memory::shares().member_queue();
+        let queue_bytes_max = memory::shares().member_queue();
         Self {
-            share,
+            queue_bytes_max,
             lane,
             memory,
             frame_received,
             reader: BufReader::with_capacity(READ_BYTES, reader),
             limit,
-            large_limit,
-            free_bytes: Arc::new(Semaphore::new(share)),
+            attachments_limit,
+            free_bytes: Arc::new(Semaphore::new(queue_bytes_max)),
             attachments: Vec::new(),
             attachment_bytes: 0,
-            held: None,
+            held_permit: None,
             sent_at: None,
         }
     }
@@ -77,7 +77,7 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
     /// Returns the next message, and the permit for the memory that it takes.
     pub(super) async fn next(
         &mut self,
-        resting: &RestingLinks,
+        idle: &IdleLinks,
         from: Incarnation,
         pings: &Pings,
     ) -> Result<(PeerMessage, Option<LargeEntryPermit>), LaneError> {
@@ -86,28 +86,30 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
             let announced = tokio::select! {
                 biased;
                 header = frame::read_header(&mut self.reader, Duration::MAX) => header?,
-                () = resting.awake_for(from, silence) => return Err(FrameError::Silence(silence).into()),
+                () = idle.wait_active_for(from, silence) => return Err(FrameError::ReadTimeout(silence).into()),
             };
             self.frame_received.notify_waiters();
             match announced {
-                FrameHeader::Message(0) => pings.arrived(),
+                FrameHeader::Message(0) => pings.record_ping(),
                 FrameHeader::Message(length) => {
                     if self.lane == Lane::Bulk && length > PEER_UNCOUNTED_BYTES {
                         self.reserve_memory(length).await?;
                     }
-                    self.memory
-                        .hold(self.attachment_bytes.saturating_add(length.min(self.limit)), true);
+                    self.memory.set_usage(
+                        self.attachment_bytes.saturating_add(length.min(self.limit)),
+                        true,
+                    );
                     let bytes =
                         frame::read_body(&mut self.reader, length, self.limit, silence).await?;
                     self.attachment_bytes = 0;
                     self.sent_at = time_stamp::read(&bytes);
                     let message = decode(bytes, std::mem::take(&mut self.attachments)).await?;
-                    return Ok((message, self.held.take()));
+                    return Ok((message, self.held_permit.take()));
                 }
                 FrameHeader::Attachment(length) => {
                     self.count_attachment(length)?;
                     self.reserve_memory(length).await?;
-                    self.memory.hold(self.attachment_bytes, true);
+                    self.memory.set_usage(self.attachment_bytes, true);
                     let bytes = frame::read_body(&mut self.reader, length, length, silence).await?;
                     self.attachments.push(EntryPayload::from(bytes));
                 }
@@ -117,8 +119,8 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
 
     fn count_attachment(&mut self, bytes: usize) -> Result<(), LaneError> {
         self.attachment_bytes = self.attachment_bytes.saturating_add(bytes);
-        if self.attachment_bytes > self.large_limit {
-            let (bytes, limit) = (self.attachment_bytes, self.large_limit);
+        if self.attachment_bytes > self.attachments_limit {
+            let (bytes, limit) = (self.attachment_bytes, self.attachments_limit);
             return Err(FrameError::TooLong { bytes, limit }.into());
         }
         Ok(())
@@ -126,11 +128,11 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
 
     /// Waits until the agent has taken enough earlier messages to make room for `bytes`.
     async fn reserve_memory(&mut self, bytes: usize) -> Result<(), LaneError> {
-        let taken = self.held.as_ref().map_or(0, |held| held.0.num_permits());
-        let permits = u32::try_from(bytes.min(self.share - taken)).unwrap_or(u32::MAX);
+        let taken = self.held_permit.as_ref().map_or(0, |held| held.0.num_permits());
+        let permits = u32::try_from(bytes.min(self.queue_bytes_max - taken)).unwrap_or(u32::MAX);
         let permit = Arc::clone(&self.free_bytes).acquire_many_owned(permits).await;
         let permit = LargeEntryPermit(permit.map_err(|_closed| LaneError::AgentGone)?);
-        match &mut self.held {
+        match &mut self.held_permit {
             Some(held) => held.0.merge(permit.0),
             none => *none = Some(permit),
         }

@@ -28,7 +28,7 @@ fn start(streams: [DuplexStream; 2]) -> LinkEnd {
 
     let boot = Boot { counter: 1, nonce: 1 };
     let identity =
-        LinkIdentity { peer: PEER, key: Digest::default(), boot, dialler: PEER, pair: 1 };
+        LinkIdentity { peer: PEER, key: Digest::default(), boot, dialer: PEER, link_id: 1 };
     let link = Arc::new(Link::new(identity, MemberList::default(), String::new()));
     link.advance(LinkStage::Announced);
 
@@ -58,23 +58,23 @@ async fn check(end: &LinkEnd) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn a_link_stays_open_while_one_end_rests_and_is_silent_when_both_do() {
-    let [resting, behind] = connected();
-    resting.links.resting.set([PEER].into());
+    let [idle, behind] = connected();
+    idle.links.idle.set([PEER].into());
     assert_ne!(check(&behind).await, 0);
 
-    behind.links.resting.set([PEER].into());
+    behind.links.idle.set([PEER].into());
     assert_eq!(check(&behind).await, 0);
-    assert_eq!(check(&resting).await, 0);
+    assert_eq!(check(&idle).await, 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_the_leader_tells_a_learner_that_it_is_busy() {
     let [busy, learner] = connected();
-    busy.links.work.writes(1 << 40);
+    busy.links.activity.begin_write(1 << 40);
     assert_eq!(check(&learner).await, 0);
 
     // The times of the signs of life follow the real clock, and one can come before each message.
-    busy.links.work.set_leading(true);
+    busy.links.activity.set_leading(true);
     let mut rounds = 0..10_000;
     while check(&learner).await == 0 {
         assert!(rounds.next().is_some());
@@ -85,7 +85,7 @@ async fn only_the_leader_tells_a_learner_that_it_is_busy() {
 async fn refuses_next_process(end: &LinkEnd) -> bool {
     end.links.lock().insert(PEER, Arc::clone(&end.link));
     let boot = Boot { counter: 2, nonce: 2 };
-    end.links.runs_already(&LinkIdentity { boot, ..end.link.identity }).await
+    end.links.is_clone(&LinkIdentity { boot, ..end.link.identity }).await
 }
 
 #[tokio::test(start_paused = true)]

@@ -13,9 +13,9 @@ async fn refusal(
     first.set_members(vec![without_address(authority, &own(2))]);
     let mut stream =
         dial(&first, &Tls::new(&credentials(authority, &certified), &certified).unwrap()).await;
-    let purpose = ConnectionPurpose::Lane { lane: Lane::Urgent, pair: 1 };
+    let purpose = ConnectionPurpose::Lane { lane: Lane::Urgent, link_id: 1 };
     match greet(&mut stream, greets, Incarnation(to), purpose).await {
-        Some(Opening::Refused(why) | Opening::OtherModels(_, why)) => why,
+        Some(OpeningFrame::Refused(why) | OpeningFrame::OtherModels(_, why)) => why,
         other => panic!("{other:?}"),
     }
 }
@@ -53,7 +53,7 @@ async fn a_removed_member_is_informed_of_its_removal() {
     let name = own(2).name;
     let mut stream = dial(&third, &Tls::new(&credentials(&authority, &name), &name).unwrap()).await;
     let answer = greet(&mut stream, own(2), Incarnation(3), ConnectionPurpose::Snapshot).await;
-    let Some(Opening::Removed(why)) = answer else { panic!("{answer:?}") };
+    let Some(OpeningFrame::Removed(why)) = answer else { panic!("{answer:?}") };
     assert!(why.contains("was removed from the cluster"), "{why}");
     // The agent of the removed member is informed as well.
     let mut second = Member::start(&authority, own(2)).await;
@@ -100,7 +100,7 @@ async fn a_member_without_a_certificate_is_refused() {
     let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await.unwrap();
     let mut stream = TlsStream::from(stream);
     let answer = greet(&mut stream, own(2), Incarnation(1), ConnectionPurpose::Snapshot).await;
-    let Some(Opening::Refused(why)) = answer else { panic!("{answer:?}") };
+    let Some(OpeningFrame::Refused(why)) = answer else { panic!("{answer:?}") };
     assert!(why.contains("the certificate does not belong to member 2"), "{why}");
 }
 
@@ -145,7 +145,7 @@ async fn closes_the_link(length: u32) -> bool {
     let mut prompt = dial(&first, &tls).await;
     let mut bulk = dial(&first, &tls).await;
     for (stream, lane) in [(&mut prompt, Lane::Urgent), (&mut bulk, Lane::Bulk)] {
-        let purpose = ConnectionPurpose::Lane { lane, pair: 1 };
+        let purpose = ConnectionPurpose::Lane { lane, link_id: 1 };
         greet(stream, own(2), Incarnation(1), purpose).await.unwrap();
     }
     first.connected().await;

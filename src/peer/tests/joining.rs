@@ -34,7 +34,7 @@ async fn a_received_snapshot_is_durable_and_decoded_and_both_sides_know_it() {
         join_options: Default::default(),
         own: own(1),
         tree_seed: [5; 16],
-        proof: Proof::Certified(credentials(&authority, &name)),
+        proof: MemberProof::Certified(credentials(&authority, &name)),
         socket: Some(socket),
         listen,
         members: MemberList::default(),
@@ -216,7 +216,7 @@ async fn a_node_with_a_token_joins_and_can_connect_to_the_members() {
     assert_eq!(joined.credentials.key_digest(), key, "the log must contain the key of the node");
 
     first.handle.set_peers(list);
-    let mut fourth = Member::start_with(Proof::Certified(joined.credentials), own(4)).await;
+    let mut fourth = Member::start_with(MemberProof::Certified(joined.credentials), own(4)).await;
     fourth.handle.set_peers(joined.members);
     assert_eq!(first.connected().await, incarnation);
     assert_eq!(fourth.connected().await, Incarnation(1));
@@ -281,7 +281,7 @@ async fn a_node_joins_only_if_the_member_reaches_it() {
 
 #[tokio::test]
 async fn a_node_that_founds_a_cluster_gets_a_certificate_from_it() {
-    let proof = Proof::Key(Box::new(MemberKey::generate().unwrap()));
+    let proof = MemberProof::Key(Box::new(MemberKey::generate().unwrap()));
     let mut first = Member::start_with(proof, own(1)).await;
     let refused = TcpStream::connect(&first.address).await.unwrap_err();
     assert_eq!(

@@ -15,11 +15,11 @@ async fn a_certificate_with_another_key_is_refused() {
     let name = own(2).name;
     let tls = Tls::new(&forged(&authority, &name), &name).unwrap();
     for purpose in
-        [ConnectionPurpose::Lane { lane: Lane::Urgent, pair: 1 }, ConnectionPurpose::Snapshot]
+        [ConnectionPurpose::Lane { lane: Lane::Urgent, link_id: 1 }, ConnectionPurpose::Snapshot]
     {
         let mut stream = dial(&first, &tls).await;
         let answer = greet(&mut stream, own(2), Incarnation(1), purpose).await;
-        let Some(Opening::Refused(why)) = answer else { panic!("{answer:?}") };
+        let Some(OpeningFrame::Refused(why)) = answer else { panic!("{answer:?}") };
         assert!(why.contains("member 2 has another key"), "{why}");
     }
 }
@@ -31,7 +31,8 @@ async fn only_a_member_with_its_own_key_can_report_a_removal() {
     let authority = create("lab").unwrap();
     let mut first = Member::start(&authority, own(1)).await;
     let name = own(2).name;
-    let impostor = Member::start_with(Proof::Certified(forged(&authority, &name)), own(2)).await;
+    let impostor =
+        Member::start_with(MemberProof::Certified(forged(&authority, &name)), own(2)).await;
     // The impostor only knows itself, and that there was a member 1.
     impostor.handle.set_peers(members(vec![impostor.here()]));
     let second =
@@ -66,7 +67,7 @@ async fn a_disconnected_member_learns_of_new_members_from_a_known_one() {
     third.handle.set_peers(all.clone());
     first.handle.set_peers(MemberList { members: vec![first.here()], ..known.clone() });
     let event = first.event().await;
-    assert!(matches!(event, PeerEvent::Stranger(Incarnation(3))), "{event:?}");
+    assert!(matches!(event, PeerEvent::UnknownNode(Incarnation(3))), "{event:?}");
     second.handle.set_peers(all);
     first.handle.set_peers(known);
     let mut connected = Vec::new();
@@ -103,6 +104,7 @@ async fn a_disconnected_member_does_not_accept_a_member_that_was_removed_meanwhi
     }
     connected.sort_unstable();
     assert_eq!(connected, [Incarnation(2), Incarnation(4)]);
-    let later = timeout(Duration::from_millis(2 * PEER_DOUBT_MS), first.events.prompt.recv()).await;
+    let later =
+        timeout(Duration::from_millis(2 * PEER_CONFIRMATION_MS), first.events.prompt.recv()).await;
     assert!(!matches!(later, Ok(Some(PeerEvent::Connected { .. }))), "{later:?}");
 }

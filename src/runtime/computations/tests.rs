@@ -56,7 +56,7 @@ async fn a_filter_ends_when_it_has_taken_too_long_by_the_clock() {
     for queue in [&computations.medium_filters, &computations.long_filters] {
         let mut permits = Vec::new();
         for _ in 0..filter_threads() {
-            permits.push(queue.enter(&"b".into()).await.unwrap());
+            permits.push(queue.acquire(&"b".into()).await.unwrap());
         }
     }
 }
@@ -67,7 +67,7 @@ async fn until_stopped(
     begun: oneshot::Sender<()>,
     stopped: oneshot::Sender<()>,
 ) {
-    let permit = FairQueue::new(1, 0).enter(&"a".into()).await.unwrap();
+    let permit = FairQueue::new(1, 0).acquire(&"a".into()).await.unwrap();
     let compute = |steps: &Steps<'_>| {
         begun.send(()).unwrap();
         while steps.take(1).is_ok() {}
@@ -89,7 +89,7 @@ async fn a_computation_stops_when_its_session_has_ended() {
 #[tokio::test]
 async fn a_panic_in_a_computation_ends_its_session() {
     let session = tokio::spawn(async {
-        let permit = FairQueue::new(1, 0).enter(&"a".into()).await.unwrap();
+        let permit = FairQueue::new(1, 0).acquire(&"a".into()).await.unwrap();
         computations(Duration::ZERO).run(permit, Duration::MAX, |_| panic!("on purpose")).await
     });
     assert!(session.await.unwrap_err().is_panic());

@@ -102,7 +102,7 @@ impl<T> Hashed<T> {
     }
 
     fn record(&mut self, buffer: &[u8], count: usize) -> usize {
-        pace::rest();
+        pace::pause_if_due();
         self.digest.update(buffer.get(..count).unwrap_or_default());
         self.bytes = self.bytes.saturating_add(u64::try_from(count).unwrap_or(u64::MAX));
         count

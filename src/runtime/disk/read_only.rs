@@ -2,7 +2,7 @@
 //! changed, so it can be on a read-only medium.
 
 use super::backup::{BackupContents, contents};
-use super::{LOCK, OpenError, names, take_lock};
+use super::{LOCK, OpenError, file_names, take_lock};
 use crate::runtime::{pace, progress_line};
 use quorate_cluster::storage::{Cipher, Disk, DiskError};
 use rustix::fs::FlockOperation;
@@ -40,7 +40,7 @@ impl ReadOnlyDisk {
                 cipher: Cipher::default(),
             });
         }
-        names(directory).map_err(failed)?;
+        file_names(directory).map_err(failed)?;
         let lock = match File::open(directory.join(LOCK)) {
             Ok(mut lock) => {
                 take_lock(directory, &mut lock, FlockOperation::NonBlockingLockShared)?;
@@ -59,7 +59,7 @@ impl ReadOnlyDisk {
 
     /// Opens a directory that an agent may be changing.
     pub(crate) fn without_lock(directory: &Path) -> Result<ReadOnlyDisk, OpenError> {
-        names(directory)
+        file_names(directory)
             .map_err(|source| OpenError::Failed { directory: directory.to_owned(), source })?;
         Ok(ReadOnlyDisk {
             directory: directory.to_owned(),
@@ -101,9 +101,8 @@ impl Disk for ReadOnlyDisk {
     fn list(&self) -> Result<Vec<String>, DiskError> {
         match &self.backup {
             Some((_, contents)) => Ok(contents.keys().cloned().collect()),
-            None => {
-                names(&self.directory).map_err(|error| DiskError::from_io("listing", ".", error))
-            }
+            None => file_names(&self.directory)
+                .map_err(|error| DiskError::from_io("listing", ".", error)),
         }
     }
 
@@ -120,7 +119,7 @@ impl Disk for ReadOnlyDisk {
     }
 
     fn read(&self, file: &str, offset: u64, length: usize) -> Result<Vec<u8>, DiskError> {
-        pace::rest();
+        pace::pause_if_due();
         let read = || {
             let (opened, range) = self.find(file)?;
             let start = range.start.saturating_add(offset);

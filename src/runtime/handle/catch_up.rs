@@ -20,18 +20,18 @@ use std::time::Duration;
     "this node is behind its cluster, so it may not have the newest users and access rules: try \
      again, or use another member"
 )]
-pub(crate) struct LeftBehind;
+pub(crate) struct NotCaughtUp;
 
 /// Records how old the view can be while there is no lease. The times are milliseconds of the clock.
 #[derive(Debug, Default)]
-pub(super) struct Currency {
+pub(super) struct Freshness {
     /// The view has every change that was answered with ok before this time.
     confirmed_ms: AtomicU64,
     /// The last time at which a client has waited in vain.
     refused_ms: AtomicU64,
 }
 
-impl Currency {
+impl Freshness {
     /// Records that a lease or a read index has covered this time.
     pub(super) fn confirm(&self, at: Timestamp) {
         self.confirmed_ms.fetch_max(at.0, Ordering::AcqRel);
@@ -40,22 +40,22 @@ impl Currency {
 
 impl AgentHandle {
     /// Waits until this member has every change that was answered with ok. Call this before a login.
-    pub(crate) async fn catch_up(&self) -> Result<(), LeftBehind> {
+    pub(crate) async fn catch_up(&self) -> Result<(), NotCaughtUp> {
         if self.may_be_behind() { Box::pin(self.await_cluster()).await } else { Ok(()) }
     }
 
     /// Does the same for a request of an open session, but tolerates a view that is `ACCESS_AGE_MS`
     /// old. So a short gap between two leases delays nobody.
-    pub(crate) async fn keep_up(&self) -> Result<(), LeftBehind> {
+    pub(crate) async fn catch_up_if_stale(&self) -> Result<(), NotCaughtUp> {
         if clock::now().ms_since(self.confirmed_until()) < ACCESS_AGE_MS {
             return Ok(());
         }
         self.catch_up().await
     }
 
-    async fn await_cluster(&self) -> Result<(), LeftBehind> {
+    async fn await_cluster(&self) -> Result<(), NotCaughtUp> {
         // After one client has waited in vain, the others had better try another member soon.
-        let refused_ms = &self.lease.currency.refused_ms;
+        let refused_ms = &self.lease.freshness.refused_ms;
         let has_refused = refused_ms.load(Ordering::Relaxed) > self.confirmed_until().0;
         let waits = if has_refused { 1 } else { READ_WAITS_FOR_LEADER };
 
@@ -67,17 +67,17 @@ impl AgentHandle {
         }
 
         refused_ms.store(clock::now().0, Ordering::Relaxed);
-        Err(LeftBehind)
+        Err(NotCaughtUp)
     }
 
     fn confirmed_until(&self) -> Timestamp {
         let leased_ms = self.lease.until_ms.load(Ordering::Acquire);
-        let confirmed_ms = self.lease.currency.confirmed_ms.load(Ordering::Acquire);
+        let confirmed_ms = self.lease.freshness.confirmed_ms.load(Ordering::Acquire);
         Timestamp(leased_ms.max(confirmed_ms))
     }
 
     fn may_be_behind(&self) -> bool {
-        if self.lease.holds() {
+        if self.lease.is_valid() {
             return false;
         }
 
@@ -89,13 +89,13 @@ impl AgentHandle {
     /// there is a leader.
     fn has_stalled(&self) -> bool {
         let is_stuck = self.busy_ms().is_some_and(|ms| ms >= LEASE_MS);
-        let ended = Timestamp(self.pulse.stall_ended_ms.load(Ordering::Relaxed));
+        let ended = Timestamp(self.step_timer.stall_ended_ms.load(Ordering::Relaxed));
         is_stuck || clock::now().ms_since(ended) < LEADER_SEARCH_MS
     }
 }
 
-impl From<LeftBehind> for RequestError {
-    fn from(behind: LeftBehind) -> Self {
+impl From<NotCaughtUp> for RequestError {
+    fn from(behind: NotCaughtUp) -> Self {
         Self::new(ErrorType::Application, ErrorTag::ResourceDenied, behind.to_string())
             .tagged("quorate:not-confirmed")
     }
@@ -103,7 +103,7 @@ impl From<LeftBehind> for RequestError {
 
 #[cfg(test)]
 mod tests {
-    use super::{ACCESS_AGE_MS, AgentHandle, LEASE_MS, LeftBehind, Ordering, Timestamp, clock};
+    use super::{ACCESS_AGE_MS, AgentHandle, LEASE_MS, NotCaughtUp, Ordering, Timestamp, clock};
     use crate::runtime::handle::tests::handle;
     use quorate_cluster::agent::effects::Lease;
     use quorate_model::management::view::{ClusterState, ClusterView, MemberState, NodePhase};
@@ -124,7 +124,7 @@ mod tests {
         handle
     }
 
-    async fn check(member: &AgentHandle, expected: Result<(), LeftBehind>, waited_s: u64) {
+    async fn check(member: &AgentHandle, expected: Result<(), NotCaughtUp>, waited_s: u64) {
         let began = Instant::now();
         assert_eq!(member.catch_up().await, expected);
         assert_eq!(began.elapsed().as_secs(), waited_s);
@@ -133,8 +133,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_member_that_stays_behind_its_leader_refuses_logins() {
         let member = member(Some("n1"));
-        check(&member, Err(LeftBehind), 20).await;
-        check(&member, Err(LeftBehind), 1).await;
+        check(&member, Err(NotCaughtUp), 20).await;
+        check(&member, Err(NotCaughtUp), 1).await;
 
         member.lease.publish(Lease::Until(clock::now().plus_ms(1_000_000)));
         check(&member, Ok(()), 0).await;
@@ -145,19 +145,19 @@ mod tests {
         let member = member(None);
         check(&member, Ok(()), 0).await;
 
-        member.pulse.beats();
-        member.pulse.busy_since_ms.fetch_sub(LEASE_MS, Ordering::Relaxed);
-        member.pulse.rests();
-        check(&member, Err(LeftBehind), 20).await;
+        member.step_timer.begin_step();
+        member.step_timer.busy_since_ms.fetch_sub(LEASE_MS, Ordering::Relaxed);
+        member.step_timer.end_step();
+        check(&member, Err(NotCaughtUp), 20).await;
     }
 
     #[tokio::test(start_paused = true)]
     async fn open_sessions_go_on_for_a_moment_after_the_lease() {
-        for (age_ms, expected) in [(0, Ok(())), (ACCESS_AGE_MS, Err(LeftBehind))] {
+        for (age_ms, expected) in [(0, Ok(())), (ACCESS_AGE_MS, Err(NotCaughtUp))] {
             let member = member(Some("n1"));
             member.lease.publish(Lease::Until(Timestamp(clock::now().0 - age_ms)));
             member.lease.publish(Lease::Until(Timestamp(0)));
-            assert_eq!(member.keep_up().await, expected);
+            assert_eq!(member.catch_up_if_stale().await, expected);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::members::{ApplicationsQuery, ApplicationsReply};
 use crate::device::delivery::receipts::{Laggard, WaitLimit};
-use crate::limits::{ACTIVE_AGAIN_MS, OUTCOME_REPORT_MS};
+use crate::limits::{ACTIVE_RETRY_MS, OUTCOME_REPORT_MS};
 use crate::service::SessionService;
 use quorate_model::management::operational::device::{DeviceMarks, DeviceReport};
 use quorate_model::management::view::View;
@@ -65,7 +65,7 @@ impl SessionService {
                 let answer = tokio::select! {
                     biased;
                     answer = timeout_at(until, self.reply_from(leader, query)) => answer.ok().flatten(),
-                    Some(()) = self.agent.seen(until - Instant::now(), has_moved) => None,
+                    Some(()) = self.agent.wait_for_view(until - Instant::now(), has_moved) => None,
                 };
                 if let Some(ApplicationsReply { mut laggards, is_standby: false, .. }) = answer {
                     laggards.retain(|it| awaited.contains_key(&it.application));
@@ -80,7 +80,7 @@ impl SessionService {
                 let member = leader.unwrap_or_else(|| view.cluster.node_name.clone());
                 return (member, awaited.keys().map(silent).collect());
             }
-            self.agent.seen(Duration::from_millis(ACTIVE_AGAIN_MS), has_moved).await;
+            self.agent.wait_for_view(Duration::from_millis(ACTIVE_RETRY_MS), has_moved).await;
         }
     }
 

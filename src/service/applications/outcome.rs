@@ -281,7 +281,7 @@ impl SessionService {
     async fn sees_down(&self, member: &str, within: Duration) -> Option<()> {
         // Most answers come sooner, and need no look at each new view.
         sleep(Duration::from_millis(OUTCOME_WATCH_MS)).await;
-        self.agent.seen(within, |view| is_down(&view.cluster, member).then_some(())).await
+        self.agent.wait_for_view(within, |view| is_down(&view.cluster, member).then_some(())).await
     }
 
     /// Starts a repair of an application on one member, or on all connected ones. Returns those on which

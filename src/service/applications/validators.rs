@@ -24,7 +24,7 @@ impl SessionService {
         // This member may be switched off next. If it has no leader now, it tells the next one.
         let is_logged =
             |view: &View| (!view.cluster.logged_validators.contains(name)).then_some(());
-        self.agent.seen(Duration::from_millis(WITHDRAWAL_WAIT_MS), is_logged).await;
+        self.agent.wait_for_view(Duration::from_millis(WITHDRAWAL_WAIT_MS), is_logged).await;
     }
 
     /// Makes the memory of the applications durable, with the releases that the log cannot hold.

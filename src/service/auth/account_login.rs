@@ -169,7 +169,7 @@ impl Accounts {
 }
 
 impl LoginCheck for AccountLogin {
-    fn is_of_settings_file(&self) -> bool {
+    fn is_from_settings_file(&self) -> bool {
         self.defined_in == Some(DefinedIn::File)
     }
 

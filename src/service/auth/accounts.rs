@@ -9,9 +9,9 @@ use crate::credentials::lockout::WrongPasswords;
 use crate::credentials::login_policy::LoginPolicy;
 use crate::credentials::password::PasswordEffort;
 use crate::runtime::connection::AuthenticatedClient;
-use crate::runtime::handle::LeftBehind;
+use crate::runtime::handle::NotCaughtUp;
 use crate::runtime::login::Login;
-use crate::runtime::rare_line::RareLine;
+use crate::runtime::rare_line::LogRateLimit;
 use crate::runtime::{clock, operator_file};
 use crate::service::auth::device_logins::DeviceLogins;
 use quorate_model::base::identity::{ADMINISTRATOR_MARK, Identity};
@@ -39,9 +39,9 @@ pub(crate) struct Accounts {
     system_users: OnceLock<SystemUsers>,
     device_logins: OnceLock<Arc<DeviceLogins>>,
     pub(super) backoff: Arc<std::sync::Mutex<crate::credentials::backoff::Backoff>>,
-    unreadable_keys: RareLine,
-    refused_lines: RareLine,
-    defined_twice: RareLine,
+    unreadable_keys: LogRateLimit,
+    refused_lines: LogRateLimit,
+    defined_twice: LogRateLimit,
 }
 
 /// The place that defines a user. A connection remembers it, so that a user of running never gets
@@ -97,7 +97,7 @@ impl Accounts {
     }
 
     /// Waits until this member knows the users and logins of every change that was answered with ok.
-    pub(crate) async fn catch_up(&self) -> Result<(), LeftBehind> {
+    pub(crate) async fn catch_up(&self) -> Result<(), NotCaughtUp> {
         match self.system_users.get() {
             Some(users) => users.agent.catch_up().await,
             None => Ok(()),

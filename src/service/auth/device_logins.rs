@@ -4,7 +4,7 @@ use crate::credentials::backoff::Backoff;
 use crate::device::Device;
 use crate::device::logins::{CheckError, Credential, is_name};
 use crate::runtime::clock;
-use crate::runtime::rare_line::RareLine;
+use crate::runtime::rare_line::LogRateLimit;
 use crate::service::auth::logins::PasswordRefusal;
 use smol_str::SmolStr;
 use std::net::IpAddr;
@@ -19,13 +19,13 @@ pub(crate) struct DeviceLogins {
     device: Device,
     /// These users have their own delays, so that a failed application delays no other user.
     pub(crate) backoff: Arc<Mutex<Backoff>>,
-    failures: RareLine,
+    failures: LogRateLimit,
 }
 
 impl DeviceLogins {
     /// Returns the logins for the application of this device.
     pub(crate) fn new(device: Device) -> Self {
-        Self { device, backoff: Arc::default(), failures: RareLine::default() }
+        Self { device, backoff: Arc::default(), failures: LogRateLimit::default() }
     }
 
     /// Returns the time that the application has for a check, or zero if it is not connected.

@@ -12,7 +12,7 @@ use crate::limits::{
 use crate::policy::logins::LoginState;
 use crate::runtime::clock;
 use crate::runtime::login::{Login, LoginCheck, LoginChecking};
-use crate::runtime::rare_line::RareLine;
+use crate::runtime::rare_line::LogRateLimit;
 use crate::runtime::tasks::spawn_blocking;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::time::Timestamp;
@@ -38,7 +38,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(ACCOUNT_LOOKUP_TIMEOUT_S);
 pub(crate) struct LocalAccounts {
     waiting: Semaphore,
     running: Semaphore,
-    failures: RareLine,
+    failures: LogRateLimit,
 }
 
 impl LocalAccounts {
@@ -46,7 +46,7 @@ impl LocalAccounts {
         Self {
             waiting: Semaphore::new(ACCOUNT_LOOKUPS_WAITING_MAX),
             running: Semaphore::new(ACCOUNT_LOOKUPS_MAX),
-            failures: RareLine::default(),
+            failures: LogRateLimit::default(),
         }
     }
 

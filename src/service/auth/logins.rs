@@ -6,8 +6,8 @@ use super::device_logins::DeviceLogins;
 use crate::credentials::backoff::Backoff;
 use crate::device::logins::Credential;
 use crate::limits::{
-    KNOWN_REFUSAL_MS, REMEMBERED_APPLICATION_LOGIN_MS, REMEMBERED_LOCAL_LOGIN_MS,
-    REMEMBERED_LOGINS_MAX, STRANGER_NAME_CHARS_MAX,
+    KNOWN_REFUSAL_MS, LOGGED_NAME_CHARS_MAX, REMEMBERED_APPLICATION_LOGIN_MS,
+    REMEMBERED_LOCAL_LOGIN_MS, REMEMBERED_LOGINS_MAX,
 };
 use crate::runtime::tasks::{spawn, spawn_blocking};
 use crate::runtime::{clock, lock, random};
@@ -78,7 +78,7 @@ impl PasswordAttempt {
             device: accounts.device_logins(user),
             source,
             user: user.to_owned(),
-            short_name: user.chars().take(STRANGER_NAME_CHARS_MAX).collect(),
+            short_name: user.chars().take(LOGGED_NAME_CHARS_MAX).collect(),
             password: password.to_owned(),
             digest: accounts.digests.hash_one((user, password, &hash)),
             hash,

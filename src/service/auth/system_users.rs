@@ -5,9 +5,9 @@ use crate::credentials::account::Account;
 use crate::credentials::login_policy::LoginPolicy;
 use crate::credentials::password::PasswordHash;
 use crate::credentials::user_list::{UserList, UserModel};
-use crate::limits::STRANGER_NAME_CHARS_MAX;
+use crate::limits::LOGGED_NAME_CHARS_MAX;
 use crate::runtime::handle::AgentHandle;
-use crate::runtime::rare_line::RareLine;
+use crate::runtime::rare_line::LogRateLimit;
 use crate::runtime::{clock, lock};
 use crate::service::read::consistency::without_data;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
@@ -23,7 +23,7 @@ pub(crate) struct SystemUsers {
     /// If several lists have a name, the first one counts.
     lists: Vec<UserList>,
     known: Mutex<KnownUsers>,
-    unusable: RareLine,
+    unusable: LogRateLimit,
 }
 
 /// The users at the last login.
@@ -59,7 +59,7 @@ impl SystemUsers {
             None => {}
         }
 
-        Self { agent, lists, known: Mutex::default(), unusable: RareLine::default() }
+        Self { agent, lists, known: Mutex::default(), unusable: LogRateLimit::default() }
     }
 
     /// Returns whether the served models have a list of users.
@@ -162,7 +162,7 @@ impl SystemUsers {
     /// Logs why a part of a user cannot be used.
     fn ignore(&self, list: &UserList, name: &str, reason: &str) {
         let Some(suppressed) = self.unusable.admit(clock::now()) else { return };
-        let user: String = name.chars().take(STRANGER_NAME_CHARS_MAX).collect();
+        let user: String = name.chars().take(LOGGED_NAME_CHARS_MAX).collect();
         tracing::warn!(
             user,
             reason,

@@ -272,7 +272,7 @@ async fn ready(session: &ClientSession, subscription: &mut ServedSubscription<'_
     let is_outdated = |view: &View| options.is_outdated_by(&view.running.root).then_some(());
     tokio::select! {
         () = subscription.ready() => {}
-        Some(()) = session.service.agent.seen(Duration::MAX, is_outdated) => {}
+        Some(()) = session.service.agent.wait_for_view(Duration::MAX, is_outdated) => {}
     }
 }
 

@@ -255,7 +255,7 @@ pub(super) async fn watch_contact(service: &SessionService) {
     let slots = &service.publisher.slots;
     let mut contact_at = clock::now();
     loop {
-        clock::next_multiple(CONTACT_CHECK_MS).await;
+        clock::sleep_until_multiple(CONTACT_CHECK_MS).await;
 
         // Subscribers must see pushed state expire, even if nobody reads it.
         service.device.remove_expired();

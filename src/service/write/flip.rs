@@ -1,7 +1,7 @@
 //! Moves the votes and the leadership to a site, by one change of a role after the other.
 
 use super::requests::{Accepted, NotAccepted, RequestOptions};
-use crate::limits::{ALARM_LOOK_MS, FLIP_STEP_S};
+use crate::limits::{ALARM_POLL_MS, FLIP_STEP_S};
 use crate::policy::startup::Save;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
@@ -23,7 +23,7 @@ pub(super) struct SiteFlip<'a> {
 impl SiteFlip<'_> {
     pub(super) async fn to_site(&self, site: &str) -> Result<Accepted, NotAccepted> {
         let cluster =
-            self.session.service.renewed_cluster(Duration::from_millis(ALARM_LOOK_MS)).await;
+            self.session.service.renewed_cluster(Duration::from_millis(ALARM_POLL_MS)).await;
         if cluster.leader.is_none() {
             let message =
                 "a flip needs a leader. If a site is lost, see `man quorate-lost-majority`";
@@ -114,8 +114,11 @@ impl SiteFlip<'_> {
         otherwise: &str,
     ) -> Result<(), RequestError> {
         let within = Duration::from_secs(FLIP_STEP_S);
-        let seen =
-            self.session.service.agent.seen(within, |view| holds(&view.cluster).then_some(()));
+        let seen = self
+            .session
+            .service
+            .agent
+            .wait_for_view(within, |view| holds(&view.cluster).then_some(()));
         seen.await.ok_or_else(|| failure(otherwise.to_owned()))
     }
 }

@@ -241,7 +241,7 @@ impl ClientSession {
         let load = move || {
             // Loading may write the file, so keep the turn even if the client leaves.
             let _guard = turn;
-            memory::watched(|| file.load(&schema, running))
+            memory::with_growth_limit(|| file.load(&schema, running))
         };
 
         let loaded = self.work(load).await;

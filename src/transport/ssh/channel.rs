@@ -117,7 +117,7 @@ impl Incoming {
             {
                 self.packet_bytes = self.packet_bytes.saturating_add(data.len());
                 self.packets.push_back(data);
-                self.memory.hold(self.packet_bytes, false);
+                self.memory.set_usage(self.packet_bytes, false);
             }
         }
     }
@@ -126,7 +126,7 @@ impl Incoming {
     fn give_up(&mut self) {
         self.closed = true;
         self.packets.clear();
-        self.memory.hold(0, false);
+        self.memory.set_usage(0, false);
     }
 
     /// Returns the next packet, or `None` at the end of the input.
@@ -137,7 +137,7 @@ impl Incoming {
             None => Poll::Pending,
             Some(packet) => {
                 self.packet_bytes = self.packet_bytes.saturating_sub(packet.len());
-                self.memory.hold(self.packet_bytes, false);
+                self.memory.set_usage(self.packet_bytes, false);
                 // There is room for another packet now. Poll the channel, so that `gone` is woken
                 // when it closes.
                 self.take(context);

@@ -4,9 +4,9 @@ use super::SshContext;
 use super::{certificate, channel, patch};
 use crate::credentials::authorized_keys::{AuthorizedKey, KeyUse};
 use crate::device::logins::Credential;
-use crate::limits::{SSH_CHANNELS_MAX, SSH_REFUSED_KEYS_MAX, STRANGER_NAME_CHARS_MAX};
+use crate::limits::{LOGGED_NAME_CHARS_MAX, SSH_CHANNELS_MAX, SSH_REFUSED_KEYS_MAX};
 use crate::policy::logins::LoginState;
-use crate::runtime::admission::{ConnectionPermit, InSession};
+use crate::runtime::admission::{ConnectionPermit, SessionGuard};
 use crate::runtime::audit::{LOST_BY_LIMIT, LoginLine};
 use crate::runtime::clock;
 use crate::runtime::connection::{AuthenticatedClient, Service, ShellRequest};
@@ -83,13 +83,13 @@ pub(super) struct ConnectionSignals {
 /// A running session. It is counted until this value is dropped.
 struct RunningSession {
     running: Arc<watch::Sender<usize>>,
-    _in_session: InSession,
+    _in_session: SessionGuard,
 }
 
 impl RunningSession {
     fn new(running: &Arc<watch::Sender<usize>>, permit: &Arc<ConnectionPermit>) -> Self {
         running.send_modify(|count| *count += 1);
-        Self { running: Arc::clone(running), _in_session: InSession::new(permit) }
+        Self { running: Arc::clone(running), _in_session: SessionGuard::new(permit) }
     }
 }
 
@@ -154,7 +154,7 @@ impl<S: Service> SshConnection<S> {
     async fn reject_key(&mut self, user: &str, key: &PublicKey, reason: &str) -> Auth {
         self.refused_keys += 1;
         if let Some(suppressed) = self.shared.refused_keys.admit(clock::now()) {
-            let user: String = user.chars().take(STRANGER_NAME_CHARS_MAX).collect();
+            let user: String = user.chars().take(LOGGED_NAME_CHARS_MAX).collect();
             let fingerprint = key.fingerprint(HashAlg::Sha256);
             let source = self.source;
             tracing::info!(

@@ -21,15 +21,15 @@ use super::device::NetworkDevice;
 use super::home_targets;
 use super::listener::{BACKLOG, Protocol, Served, TransportContext, bind};
 use super::stream::{READ_AHEAD_BYTES, Stream};
-use crate::limits::ADDRESS_FAREWELL_MS;
+use crate::limits::VIP_DRAIN_MS;
 use crate::limits::{
     FAILED_LOGINS_LOGGED, SESSION_END_TIMEOUT_S, SSH_LOGGED_CHARS_MAX, SSH_REFUSED_KEYS_MAX,
 };
 use crate::runtime::admission::{AdmissionControl, ConnectionPermit};
 use crate::runtime::clock;
 use crate::runtime::connection::Service;
-use crate::runtime::moving::{AddressUser, MovingAddresses};
-use crate::runtime::rare_line::RareLine;
+use crate::runtime::moving::{VipConnection, VipConnections};
+use crate::runtime::rare_line::LogRateLimit;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::storage_keys::StorageKeys;
 use crate::runtime::tasks;
@@ -89,7 +89,7 @@ pub(crate) struct ReservedSsh {
     settings: SshSettings,
     /// The source of the keys that replace `host_keys`.
     pub(crate) shared_keys: Option<SharedKeys>,
-    pub(crate) addresses: MovingAddresses,
+    pub(crate) addresses: VipConnections,
 }
 
 impl ReservedSsh {
@@ -110,7 +110,7 @@ impl ReservedSsh {
             host_keys,
             settings,
             shared_keys: None,
-            addresses: MovingAddresses::default(),
+            addresses: VipConnections::default(),
         })
     }
 
@@ -144,11 +144,11 @@ pub(super) struct Acceptor<S> {
 /// The data that all connections share.
 struct SshContext<S> {
     keys: PresentedKeys,
-    addresses: MovingAddresses,
+    addresses: VipConnections,
     accounts: Arc<Accounts>,
-    failed_logins: RareLine,
-    refused_keys: RareLine,
-    failed_negotiations: RareLine,
+    failed_logins: LogRateLimit,
+    refused_keys: LogRateLimit,
+    failed_negotiations: LogRateLimit,
     attempts_max: usize,
     service: S,
 }
@@ -261,11 +261,11 @@ impl<S: Service> Protocol for Acceptor<S> {
         tasks: &Tasks,
         shutdown: &Shutdown,
     ) -> Option<Served> {
-        let permit = self.admission.enter(Listener::Ssh, source)?;
+        let permit = self.admission.admit_connection(Listener::Ssh, source)?;
         let accepted = Accepted {
             shared: Arc::clone(&self.shared),
             tasks: tasks.clone(),
-            address: self.shared.addresses.enter(stream.local_address().ok()?),
+            address: self.shared.addresses.register(stream.local_address().ok()?),
             stream,
             source,
             auth_timeout: self.auth_timeout,
@@ -278,7 +278,7 @@ impl<S: Service> Protocol for Acceptor<S> {
 struct Accepted<S> {
     shared: Arc<SshContext<S>>,
     tasks: Tasks,
-    address: AddressUser,
+    address: VipConnection,
     stream: Stream,
     source: SocketAddr,
     auth_timeout: Duration,
@@ -328,7 +328,7 @@ impl<S: Service> Accepted<S> {
                 tracing::info!(%source, "closing a connection to a virtual address that moves");
                 let reason = "the address moves to another member: connect again".to_owned();
                 let told = async { tokio::join!(handle.disconnect(Disconnect::ByApplication, reason, String::new()), connection) };
-                drop(timeout(Duration::from_millis(ADDRESS_FAREWELL_MS / 2), told).await);
+                drop(timeout(Duration::from_millis(VIP_DRAIN_MS / 2), told).await);
                 return stream.close();
             }
             () = shutdown.requested() => {}
@@ -350,13 +350,13 @@ impl<S: Service> Accepted<S> {
 impl<S: Service> SshContext<S> {
     fn new(
         keys: PresentedKeys,
-        addresses: MovingAddresses,
+        addresses: VipConnections,
         accounts: Arc<Accounts>,
         attempts_max: usize,
         service: S,
     ) -> Self {
         let [failed_logins, refused_keys, failed_negotiations] =
-            [FAILED_LOGINS_LOGGED; 3].map(RareLine::up_to);
+            [FAILED_LOGINS_LOGGED; 3].map(LogRateLimit::new);
 
         Self {
             keys,

@@ -6,14 +6,14 @@ use super::handshake::{Handshake, TlsIdentity};
 use super::known_time::LastKnownTime;
 use super::{TlsUse, TlsVersion};
 use crate::limits::FAILED_LOGINS_LOGGED;
-use crate::runtime::admission::{AdmissionControl, ConnectionPermit, InSession};
+use crate::runtime::admission::{AdmissionControl, ConnectionPermit, SessionGuard};
 use crate::runtime::audit::LOST_BY_LIMIT;
 use crate::runtime::connection::{
     AuthenticatedClient, Connection, Service, WebConnection, WebService,
 };
 use crate::runtime::login::CertifiedUser;
-use crate::runtime::moving::{AddressUser, MovingAddresses};
-use crate::runtime::rare_line::RareLine;
+use crate::runtime::moving::{VipConnection, VipConnections};
+use crate::runtime::rare_line::LogRateLimit;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::{Tasks, spawn_blocking};
 use crate::runtime::{clock, lock};
@@ -44,7 +44,7 @@ pub(crate) struct TlsContext<S> {
     pub(crate) service: S,
     pub(crate) accounts: Arc<Accounts>,
     pub(crate) admission: AdmissionControl,
-    pub(crate) addresses: MovingAddresses,
+    pub(crate) addresses: VipConnections,
     pub(crate) handshake_timeout: Duration,
     pub(crate) version_min: TlsVersion,
     /// The setting `require-revocation-list`, for the endpoints in `/netconf-server`.
@@ -65,8 +65,8 @@ pub(in crate::transport) enum IdentitySource {
 struct TlsEndpoint<S> {
     context: TlsContext<S>,
     identity: IdentitySource,
-    refusals: Arc<RareLine>,
-    ignored_certificates: Arc<RareLine>,
+    refusals: Arc<LogRateLimit>,
+    ignored_certificates: Arc<LogRateLimit>,
 }
 
 impl<S: Service> TlsContext<S> {
@@ -81,8 +81,8 @@ impl<S: Service> TlsContext<S> {
         Arc::new(TlsEndpoint {
             context,
             identity,
-            ignored_certificates: Arc::new(RareLine::up_to(FAILED_LOGINS_LOGGED)),
-            refusals: Arc::new(RareLine::up_to(FAILED_LOGINS_LOGGED)),
+            ignored_certificates: Arc::new(LogRateLimit::new(FAILED_LOGINS_LOGGED)),
+            refusals: Arc::new(LogRateLimit::new(FAILED_LOGINS_LOGGED)),
         })
     }
 }
@@ -95,8 +95,8 @@ impl<S: Service> Protocol for TlsEndpoint<S> {
         _: &Tasks,
         shutdown: &Shutdown,
     ) -> Option<Served> {
-        let permit = Arc::new(self.context.admission.enter(Listener::Ssh, source)?);
-        let address = Arc::new(self.context.addresses.enter(stream.local_address().ok()?));
+        let permit = Arc::new(self.context.admission.admit_connection(Listener::Ssh, source)?);
+        let address = Arc::new(self.context.addresses.register(stream.local_address().ok()?));
         let (endpoint, mut shutdown) = (self.clone(), shutdown.clone());
         Some(Box::pin(async move {
             let opened = tokio::select! {
@@ -136,7 +136,7 @@ impl<S: Service> TlsEndpoint<S> {
         tls: SharedTls,
         (certified, source): (Option<CertifiedUser>, SocketAddr),
         permit: &Arc<ConnectionPermit>,
-        address: Arc<AddressUser>,
+        address: Arc<VipConnection>,
     ) {
         if let Some(web) = &self.context.web {
             permit.keys_exchanged();
@@ -156,7 +156,7 @@ impl<S: Service> TlsEndpoint<S> {
         } else if let Some(certified) = certified {
             let user = certified.user.as_str();
             permit.user_authenticated(user);
-            let _in_session = InSession::new(permit);
+            let _in_session = SessionGuard::new(permit);
             let source_host = Some(source.ip().to_canonical().to_string());
             if let Err(reason) = self.context.accounts.catch_up().await {
                 tracing::warn!(%source, user, %reason, "refused a session");

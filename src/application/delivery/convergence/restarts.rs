@@ -1,6 +1,6 @@
 //! Notices an application that ends soon after each of its starts.
 
-use crate::limits::{APPLICATION_STUCK_MS, RESTART_COUNTS_MS, RESTARTS_OF_LOOP};
+use crate::limits::{APPLICATION_STUCK_MS, CRASH_LOOP_RESTARTS, CRASH_LOOP_WINDOW_MS};
 use quorate_model::base::time::Timestamp;
 
 /// The recent ends of the connections of one application.
@@ -34,12 +34,14 @@ impl Restarts {
     /// Returns whether the restarts have gone on for as long as makes an application stuck.
     pub(super) fn are_loop(&self, now: Timestamp) -> bool {
         let lasted_ms = self.connected_since.unwrap_or(now).ms_since(self.first_end);
-        self.count >= RESTARTS_OF_LOOP && lasted_ms >= APPLICATION_STUCK_MS && !self.are_over(now)
+        self.count >= CRASH_LOOP_RESTARTS
+            && lasted_ms >= APPLICATION_STUCK_MS
+            && !self.are_over(now)
     }
 
     fn are_over(&self, now: Timestamp) -> bool {
         self.connected_since.is_some_and(|since| now.ms_since(since) >= APPLICATION_STUCK_MS)
-            || now.ms_since(self.last_end) >= RESTART_COUNTS_MS
+            || now.ms_since(self.last_end) >= CRASH_LOOP_WINDOW_MS
     }
 }
 

@@ -1,7 +1,7 @@
 //! The time of the next repair.
 
 use super::terms::DeliveryOptions;
-use crate::limits::{REPAIR_PAUSE_MS, REPAIR_REST_FACTOR, REPAIR_REST_MS_MAX};
+use crate::limits::{REPAIR_COOLDOWN_FACTOR, REPAIR_COOLDOWN_MS_MAX, REPAIR_PAUSE_MS};
 use quorate_model::base::time::Timestamp;
 
 /// The next repair of one application.
@@ -106,8 +106,9 @@ impl RepairSchedule {
     /// Begins the rest after a repair.
     pub(super) fn rest(&mut self, began: Timestamp, now: Timestamp) {
         let repair_ms = now.ms_since(began);
-        let longest_ms = REPAIR_REST_MS_MAX.max(repair_ms.saturating_mul(2));
-        self.rested_at = now.plus_ms(repair_ms.saturating_mul(REPAIR_REST_FACTOR).min(longest_ms));
+        let longest_ms = REPAIR_COOLDOWN_MS_MAX.max(repair_ms.saturating_mul(2));
+        self.rested_at =
+            now.plus_ms(repair_ms.saturating_mul(REPAIR_COOLDOWN_FACTOR).min(longest_ms));
         self.was_rest_cut = std::mem::take(&mut self.is_rest_cut);
     }
 }

@@ -96,7 +96,7 @@ impl GnmiCall {
 
             let len = unpacker.message.len();
             if unpacker.is_done {
-                self.memory.hold(counted(len), true);
+                self.memory.set_usage(counted(len), true);
                 return Ok(unpacker.message.into());
             }
 
@@ -110,7 +110,7 @@ impl GnmiCall {
                 self.session.may_send_edit(&root).await.map_err(|error| self.status(error))?;
                 needs_right = false;
             }
-            self.memory.hold(packed_len + counted(len), false);
+            self.memory.set_usage(packed_len + counted(len), false);
         }
     }
 }

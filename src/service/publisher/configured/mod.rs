@@ -10,7 +10,7 @@ mod stream;
 mod udp;
 
 use self::receiver::{Order, ReceiverHandle, Share};
-use crate::limits::{ALARM_LOOK_MS, CONFIGURED_RECEIVERS_MAX, LAST_MESSAGE_MS};
+use crate::limits::{ALARM_POLL_MS, CONFIGURED_RECEIVERS_MAX, LAST_MESSAGE_MS};
 use crate::runtime::{clock, lock};
 use crate::service::{ClientSession, SessionService};
 use quorate_model::base::time::EventTime;
@@ -116,7 +116,7 @@ async fn follow_running(service: &SessionService, tasks: &mut JoinSet<()>) {
     let table = &service.publisher.configured;
 
     // Before that, running may be older than startup or than the cluster's.
-    service.agent.seen(Duration::MAX, |view| view.is_open.then_some(())).await;
+    service.agent.wait_for_view(Duration::MAX, |view| view.is_open.then_some(())).await;
     loop {
         let followed = Followed::from_view(&service.agent.view(), nodes);
         let definitions = nodes.definitions(&followed.tops);
@@ -131,8 +131,8 @@ async fn follow_running(service: &SessionService, tasks: &mut JoinSet<()>) {
             while tasks.try_join_next().is_some() {}
 
             tokio::select! {
-                Some(()) = service.agent.seen(Duration::MAX, has_changed) => break,
-                () = clock::next_multiple(ALARM_LOOK_MS) => {}
+                Some(()) = service.agent.wait_for_view(Duration::MAX, has_changed) => break,
+                () = clock::sleep_until_multiple(ALARM_POLL_MS) => {}
             }
         }
     }

@@ -22,7 +22,7 @@ struct OwnerLogin {
 }
 
 impl LoginCheck for OwnerLogin {
-    fn is_of_settings_file(&self) -> bool {
+    fn is_from_settings_file(&self) -> bool {
         matches!(self.owner.kind, OwnerKind::Account)
             && self.accounts.defined_in(&self.owner.user) == DefinedIn::File
     }

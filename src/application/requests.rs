@@ -13,7 +13,7 @@ use quorate_model::management::input::decoded::request_of_json;
 use quorate_model::management::passwords::{CLEAR, with_prefixes};
 use quorate_model::management::read::{Consistency, DataSource, Read};
 use quorate_model::management::request::{
-    ClientName, ConfigSource, Datastore, Request, TestOption,
+    ConfigSource, Datastore, IdempotencyKey, Request, TestOption,
 };
 use quorate_model::management::server::Server;
 use quorate_model::yang::schema::Schema;
@@ -166,7 +166,7 @@ pub(crate) fn edit(
     server: &Server,
     params: &str,
     came: Timestamp,
-) -> Result<(Request, Option<ClientName>), RequestError> {
+) -> Result<(Request, Option<IdempotencyKey>), RequestError> {
     let EditParameters { datastore, edits, transaction, age_s } = parameters(params)?;
     let target = match datastore {
         DatastoreName::Running if server.features.writable_running => Datastore::Running,
@@ -183,10 +183,10 @@ pub(crate) fn edit(
         return Err(invalid(format!("transaction must have 1 to {limit} printable characters")));
     }
     let edit = super::edits::edit_of(&server.schema, edits.get())?;
-    let name = |name| ClientName {
+    let name = |name| IdempotencyKey {
         name,
         age_s,
-        came,
+        received_at: came,
         request: digest(&with_prefixes(&server.schema, edits.get())),
     };
     let request = Request::EditConfig { target, test_option: TestOption::Unstated, edit };

@@ -101,7 +101,7 @@ impl EvaluationThreads {
 
 fn run_within_memory(evaluation: &Evaluation, is_stopped: &AtomicBool) -> Result<Outcome, Stopped> {
     let grant = || {
-        let must_stop = is_stopped.load(Ordering::Relaxed) || !growth::may_go_on();
+        let must_stop = is_stopped.load(Ordering::Relaxed) || !growth::may_continue();
         if must_stop { 0 } else { STEPS_PER_LOOK }
     };
     let run = || evaluation.run(&Steps::granted_by(&grant));

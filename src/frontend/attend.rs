@@ -13,8 +13,8 @@ use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{clock, lone_start};
 use crate::service::SessionService;
 use quorate_cluster::agent::event::EndCause;
-use quorate_model::attend::FAREWELL;
-use quorate_model::attend::fence::{FenceOrder, FenceResult, failure_line};
+use quorate_model::attend::FINAL_REPORT_TIMEOUT;
+use quorate_model::attend::fence::{FenceCommand, FenceResult, failure_line};
 use quorate_model::attend::{HelperAnswer, HelperProblem, HelperReport};
 use quorate_model::base::limits::ADDRESS_GONE_MS;
 use quorate_model::base::time::Timestamp;
@@ -169,7 +169,7 @@ impl AttendService {
     fn answer(
         &self,
         permit_ms: u64,
-        fence: Option<FenceOrder>,
+        fence: Option<FenceCommand>,
         addresses: Option<String>,
     ) -> HelperAnswer {
         let (serves, cluster) = (self.sessions.has_data(), self.sessions.cluster());
@@ -199,7 +199,7 @@ impl Service for AttendService {
         };
         let stopped = async {
             self.shutdown.clone().requested().await;
-            sleep(FAREWELL).await;
+            sleep(FINAL_REPORT_TIMEOUT).await;
         };
         let mut held = Vec::new();
         tokio::select! {

@@ -12,7 +12,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use quorate_model::management::alarms::alarms;
-use quorate_model::management::health::{blocking_alarm, why_closed, why_no_changes};
+use quorate_model::management::health::{blocking_alarm, why_no_changes, why_not_ready};
 use quorate_model::management::view::ClusterView;
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
@@ -187,7 +187,7 @@ async fn answers_reads(sessions: &SessionService) -> Result<Arc<ClusterView>, St
     let view = timeout(READ_TIMEOUT, sessions.try_read()).await;
     let view = view.map_err(|_elapsed| "the leader is busy, so reads have to wait".to_owned())?;
     let view = view.map_err(|error| error.message)?;
-    why_closed(&view).map_or(Ok(view), Err)
+    why_not_ready(&view).map_or(Ok(view), Err)
 }
 
 async fn accepts_changes(sessions: &SessionService) -> Result<(), String> {

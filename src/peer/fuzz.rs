@@ -13,7 +13,7 @@ use quorate_model::base::ids::{
 };
 use quorate_model::base::report::{MemberReport, ReportedAlarm};
 use quorate_model::fuzz::{Chance, FuzzTarget, run};
-use quorate_model::management::split::Side;
+use quorate_model::management::split::ClusterSummary;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::runtime::Runtime;
@@ -138,7 +138,8 @@ fn peer() {
     let greeting = postcard::to_vec(&greeting).unwrap();
     let mut corpus = corpus();
     corpus.push([header(&greeting).as_slice(), &greeting, &corpus[0]].concat());
-    let side = Side::from_state(&Default::default(), "n1:8830".to_owned(), Default::default());
+    let side =
+        ClusterSummary::from_state(&Default::default(), "n1:8830".to_owned(), Default::default());
     let comparison = postcard::to_vec(&OpeningFrame::CompareSides(side, None)).unwrap();
     corpus.push([header(&comparison).as_slice(), &comparison, &corpus[0]].concat());
     let check = |input: &[u8], chance: &mut Chance| check(&runtime, input, chance);

@@ -9,7 +9,7 @@ use quorate_cluster::replication::fork::Fork;
 use quorate_cluster::replication::message::Lane;
 use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
 use quorate_model::base::models::ServedModels;
-use quorate_model::management::split::Side;
+use quorate_model::management::split::ClusterSummary;
 use serde::{Deserialize, Serialize};
 
 /// The first frame. It is encoded with postcard, so new fields and variants must be added at the
@@ -30,7 +30,7 @@ pub(super) enum OpeningFrame {
     OtherModels(ServedModels, String),
     /// Both send this after the refusal `TAKEN_OVER`, the survivor last and with its fork. A survivor
     /// also begins its visit to a lost member with it.
-    CompareSides(Side, Option<Fork>),
+    CompareSides(ClusterSummary, Option<Fork>),
 }
 
 /// The refusal of a survivor. Programs recognise it by this text.

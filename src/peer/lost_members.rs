@@ -11,7 +11,7 @@ use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::boxed;
 use quorate_cluster::agent::effects::PeerAddress;
 use quorate_cluster::replication::fork::Fork;
-use quorate_model::management::split::{OtherSide, Side};
+use quorate_model::management::split::{ClusterSummary, OtherCluster};
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -54,7 +54,11 @@ async fn probe_loop(shared: Arc<PeerContext>, fork: Fork, lost: PeerAddress) {
     }
 }
 
-async fn compare_sides(shared: &PeerContext, fork: Fork, lost: &PeerAddress) -> Option<OtherSide> {
+async fn compare_sides(
+    shared: &PeerContext,
+    fork: Fork,
+    lost: &PeerAddress,
+) -> Option<OtherCluster> {
     let mut stream = authenticate(shared, fork.lineage, lost, &lost.address).await.ok()?;
     let own = own_side(shared);
     write_opening(&mut stream, &OpeningFrame::CompareSides(own.clone(), Some(fork))).await.ok()?;
@@ -62,14 +66,14 @@ async fn compare_sides(shared: &PeerContext, fork: Fork, lost: &PeerAddress) -> 
     let OpeningFrame::CompareSides(other, _) = read_opening(&mut stream).await.ok()?? else {
         return None;
     };
-    Some(own.meet(&other))
+    Some(own.compare_with(&other))
 }
 
 /// Answers such a visit, unless this member still connects to the survivor itself (T8).
 pub(super) async fn answer_survivor(
     shared: &PeerContext,
     stream: &mut TlsStream<TcpStream>,
-    survivor: &Side,
+    survivor: &ClusterSummary,
     fork: Fork,
 ) -> Result<(), FrameError> {
     // The handshake has checked that a certificate is from the authority of the cluster.
@@ -81,7 +85,7 @@ pub(super) async fn answer_survivor(
     let mut own = own_side(shared);
     let has_left_too = fork.lineage != shared.own.name.lineage
         && shared.forks.iter().any(|stored| stored.fork.lineage == fork.lineage);
-    let mut side = own.meet(survivor);
+    let mut side = own.compare_with(survivor);
     if !has_left_too {
         own.held_ms = own.has_leader.then_some(u64::MAX);
         side.keeps_addresses = false;

@@ -11,7 +11,7 @@ use crate::runtime::clock;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::boxed;
 use quorate_cluster::replication::fork::Fork;
-use quorate_model::management::split::{OtherSide, Side};
+use quorate_model::management::split::{ClusterSummary, OtherCluster};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -28,7 +28,7 @@ const MEMBER_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct TakeoverInfo {
     pub(super) fork: Option<Fork>,
-    pub(super) side: Option<OtherSide>,
+    pub(super) side: Option<OtherCluster>,
 }
 
 /// Compares the lineage with each seed that is no connected member, until the shutdown signal.
@@ -62,14 +62,14 @@ async fn probe_loop(shared: Arc<PeerContext>, seed: String) {
         match secret.query_lineage(&seed, Some(requester)).await {
             Some(lineage) if lineage == own && shared.agent.view().cluster.keeps_data => {
                 // The others have removed this member, and would not know that it waits for a choice (M3).
-                let side = Side { is_split: true, ..own_side(&shared) };
+                let side = ClusterSummary { is_split: true, ..own_side(&shared) };
                 secret.query(&seed, SeedRequest::CompareSides(side)).await.ok();
             }
             Some(lineage) if lineage == own => sleep(MEMBER_PROBE_INTERVAL).await,
             Some(_) => {
                 let own = own_side(&shared);
                 let side = match secret.query(&seed, SeedRequest::CompareSides(own.clone())).await {
-                    Ok(SeedReply::CompareSides(other)) => Some(own.meet(&other)),
+                    Ok(SeedReply::CompareSides(other)) => Some(own.compare_with(&other)),
                     Ok(_) | Err(_) => None,
                 };
                 report_foreign(&shared, &seed, side);
@@ -80,7 +80,7 @@ async fn probe_loop(shared: Arc<PeerContext>, seed: String) {
 }
 
 /// Tells the agent of a member of another cluster. If its queue is full, the next visit does.
-pub(super) fn report_foreign(shared: &PeerContext, address: &str, side: Option<OtherSide>) {
+pub(super) fn report_foreign(shared: &PeerContext, address: &str, side: Option<OtherCluster>) {
     shared.events.prompt.try_send(PeerEvent::ForeignMember(sanitize_line(address), side)).ok();
 }
 
@@ -92,16 +92,23 @@ pub(super) async fn has_other_lineage(shared: &PeerContext, address: &str) -> bo
 }
 
 /// Returns what this member tells a second cluster.
-pub(super) fn own_side(shared: &PeerContext) -> Side {
-    Side::from_state(&shared.agent.view().cluster, shared.own.address.clone(), clock::now())
+pub(super) fn own_side(shared: &PeerContext) -> ClusterSummary {
+    ClusterSummary::from_state(
+        &shared.agent.view().cluster,
+        shared.own.address.clone(),
+        clock::now(),
+    )
 }
 
 /// Returns the side of this seed for a visitor that has proved the secret.
-pub(super) fn answer_comparison(shared: &PeerContext, requester: &Side) -> Side {
+pub(super) fn answer_comparison(
+    shared: &PeerContext,
+    requester: &ClusterSummary,
+) -> ClusterSummary {
     let own = own_side(shared);
     let is_quarantined = requester.is_split && requester.address != own.address;
     if requester.lineage != shared.own.name.lineage.0 || is_quarantined {
-        report_foreign(shared, &requester.address, Some(own.meet(requester)));
+        report_foreign(shared, &requester.address, Some(own.compare_with(requester)));
     }
     own
 }
@@ -117,7 +124,7 @@ pub(super) async fn query_survivor(
     let Some(OpeningFrame::CompareSides(survivor, fork)) = read_opening(stream).await? else {
         return Ok(TakeoverInfo::default());
     };
-    Ok(TakeoverInfo { fork, side: Some(own.meet(&survivor)) })
+    Ok(TakeoverInfo { fork, side: Some(own.compare_with(&survivor)) })
 }
 
 /// Refuses a member of a lineage that this node has left, and answers its question.
@@ -145,7 +152,7 @@ pub(super) async fn announce_takeover(
 
     // A member that hears of the takeover for the first time usually leaves its lineage.
     if other.is_split {
-        report_foreign(shared, &other.address, Some(own.meet(&other)));
+        report_foreign(shared, &other.address, Some(own.compare_with(&other)));
     }
 
     let is_matching = |fork: &Fork| {

@@ -59,7 +59,7 @@ use quorate_cluster::replication::message::{Lane, PeerMessage};
 use quorate_cluster::replication::state::Authority;
 use quorate_model::base::ids::{Incarnation, LogIndex};
 use quorate_model::base::models::ServedModels;
-use quorate_model::management::split::OtherSide;
+use quorate_model::management::split::OtherCluster;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -88,10 +88,10 @@ pub(crate) enum PeerEvent {
     TakenOver {
         by: Incarnation,
         fork: Option<Fork>,
-        side: Option<OtherSide>,
+        side: Option<OtherCluster>,
     },
     /// The node at this address belongs to a second cluster.
-    ForeignMember(String, Option<OtherSide>),
+    ForeignMember(String, Option<OtherCluster>),
     /// A member serves these models, which outrank those of this node. There are no texts if this node offers them.
     OtherModels {
         models: ServedModels,

@@ -18,7 +18,7 @@ use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_cluster::replication::message::Invitee;
 use quorate_model::base::ids::{Digest, Incarnation, Lineage};
 use quorate_model::base::token::JoinToken;
-use quorate_model::management::split::Side;
+use quorate_model::management::split::ClusterSummary;
 use quorate_model::management::view::ClusterState;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -59,7 +59,7 @@ pub(super) enum SeedRequest {
     /// Asks a member for its lineage.
     Lineage(Option<Requester>),
     /// Asks a member of another lineage for its side.
-    CompareSides(Side),
+    CompareSides(ClusterSummary),
     /// Asks whether this member of this lineage was removed, and can be admitted again.
     Removal(Lineage, Incarnation),
 }
@@ -84,7 +84,7 @@ pub(super) enum SeedReply {
     Token(String),
     Refused(String),
     Lineage(Lineage),
-    CompareSides(Side),
+    CompareSides(ClusterSummary),
     Removed,
 }
 

@@ -12,7 +12,7 @@ use quorate_model::base::identity::Identity;
 use quorate_model::base::steps::Stopped;
 use quorate_model::datastore::apply::{apply_as_written, tree_of};
 use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
-use quorate_model::datastore::unseen_removals::{SplitEdit, split_unseen_removals};
+use quorate_model::datastore::unseen_removals::{SplitEdit, split_hidden_removals};
 use quorate_model::management::changes::{ChangeKind, TreeChange, changes};
 use quorate_model::management::editing::edit_between;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
@@ -71,7 +71,7 @@ impl Restore {
             start.root.remove(*top);
         }
         let SplitEdit { rest, removals } =
-            split_unseen_removals(&self.schema, edit, &self.readable);
+            split_hidden_removals(&self.schema, edit, &self.readable);
         let seen = Edit { nodes: rest, default_operation: edit.default_operation };
         let wanted = apply_as_written(&self.schema, &start, &seen)?.tree;
 

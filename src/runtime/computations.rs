@@ -304,8 +304,8 @@ impl Computations {
             let _until_done = (permit, priority_permit);
             let began = clock::thread_cpu_time();
             let grant = || {
-                let is_over =
-                    clock::thread_cpu_time().saturating_sub(began) >= time || !growth::may_go_on();
+                let is_over = clock::thread_cpu_time().saturating_sub(began) >= time
+                    || !growth::may_continue();
                 if is_over || !is_awaited.load(Ordering::Relaxed) { 0 } else { STEPS_PER_CHECK }
             };
             memory::with_growth_limit(|| compute(&Steps::granted_by(&grant)))

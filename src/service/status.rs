@@ -5,7 +5,7 @@ use crate::runtime::audit::{LOST_BY_LIMIT, LOST_BY_STDERR, LOST_BY_SYSLOG};
 use crate::runtime::tasks::spawn_blocking;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_model::attend::HelperReport;
-use quorate_model::attend::fence::FenceOrder;
+use quorate_model::attend::fence::FenceCommand;
 use quorate_model::base::host_keys::HostKeys;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::metrics::{MetricKind, MetricsPage, add_state};
@@ -98,7 +98,7 @@ impl SessionService {
     pub(crate) async fn attend(
         &self,
         report: Option<HelperReport>,
-    ) -> Option<(u64, Option<FenceOrder>)> {
+    ) -> Option<(u64, Option<FenceCommand>)> {
         match self.agent.request(SessionEvent::VipReport(report)).await? {
             Answer::VipPermit(permit_ms, fence) => Some((permit_ms, fence)),
             _ => None,

@@ -11,7 +11,7 @@ use crate::application::changes::FullSyncExtras;
 use crate::application::losses::Losses;
 use crate::application::message::NamedFailures;
 use crate::application::outline::Outline;
-use quorate_model::api::hook::{CallId, HookAnswer, ProposedChange, RoleOrder, RoleStep};
+use quorate_model::api::hook::{CallId, HookAnswer, ProposedChange, RoleCommand, RoleStep};
 use quorate_model::base::ids::Revision;
 use quorate_model::yang::tree::Tree;
 
@@ -37,7 +37,7 @@ pub(crate) enum Event {
     /// The member has begun or ceased to lead.
     Leads(bool),
     /// The agent gives an order to an active-only application.
-    Role(RoleOrder),
+    Role(RoleCommand),
     /// A revision may concern an application on trial, but has no converted copy yet.
     Unconverted(Revision),
     /// The hooks have got the copy of this revision, as `Content` or `Committed`.
@@ -231,7 +231,7 @@ impl Event {
                 | Self::Aborted(_)
                 | Self::Verdict { .. }
                 | Self::Hurried
-                | Self::Role(RoleOrder { step: RoleStep::Extend(_), .. })
+                | Self::Role(RoleCommand { step: RoleStep::Extend(_), .. })
         )
     }
 }

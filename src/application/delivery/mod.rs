@@ -24,7 +24,7 @@ pub(crate) use self::sequence::Sequence;
 
 use self::backlog::ChangeTask;
 use self::role::RoleState;
-use quorate_model::api::hook::{CallId, RoleOrder, RoleStep};
+use quorate_model::api::hook::{CallId, RoleCommand, RoleStep};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
 use quorate_model::base::unapplied::Fitness;
@@ -205,7 +205,7 @@ impl Delivery {
         self.sequence.as_deref_mut().filter(|_| self.role.gets_hooks())
     }
 
-    fn obey(&mut self, order: RoleOrder) {
+    fn obey(&mut self, order: RoleCommand) {
         let Some(sequence) = self.sequence.as_mut() else { return };
         let was_active = self.role.tenure().is_some();
         self.role.obey(order);

@@ -1,6 +1,6 @@
 //! The role of an active-only application, as the agent has ordered it (PROTOCOL AO).
 
-use quorate_model::api::hook::{RoleOrder, RoleStep};
+use quorate_model::api::hook::{RoleCommand, RoleStep};
 use quorate_model::base::ids::{Lineage, Term};
 use quorate_model::base::time::Timestamp;
 
@@ -42,7 +42,7 @@ impl RoleState {
         self.tenure = None;
     }
 
-    pub(super) fn obey(&mut self, RoleOrder { lineage, term, step }: RoleOrder) {
+    pub(super) fn obey(&mut self, RoleCommand { lineage, term, step }: RoleCommand) {
         self.office = Some((lineage, term));
         self.tenure = match step {
             RoleStep::Standby => None,

@@ -1,6 +1,6 @@
 //! The process `quorate attend`. Each message to or from the agent is one line of JSON.
 
-use quorate_model::attend::{FAREWELL, HelperAnswer, HelperProblem, HelperReport};
+use quorate_model::attend::{FINAL_REPORT_TIMEOUT, HelperAnswer, HelperProblem, HelperReport};
 mod fence;
 mod gate;
 mod network;
@@ -102,7 +102,7 @@ pub(crate) async fn attend(settings: &AttendSettings, stop: impl Future) -> io::
                 _ = stop => {}
             }
             shared.ends.set(true);
-            timeout(FAREWELL, following).await.unwrap_or_default();
+            timeout(FINAL_REPORT_TIMEOUT, following).await.unwrap_or_default();
         }
         link.lose_agent();
         shared.has_ended.set(true);

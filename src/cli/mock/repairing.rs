@@ -6,7 +6,7 @@ use super::selection::{Selection, selection_of};
 use crate::daemon::startup::folder::add_companions;
 use crate::daemon::startup::trial::{self, ErrorSearch};
 use anyhow::{anyhow, bail};
-use quorate_model::yang::libyang::ReadingLog;
+use quorate_model::yang::libyang::InputLog;
 use quorate_model::yang::libyang::compiled_file::CompiledFile;
 use quorate_model::yang::libyang::repair::{RepairedModels, repair};
 use rustix::process::{Signal, set_parent_process_death_signal};
@@ -69,7 +69,7 @@ pub(in crate::cli) fn run_child(folder: &Path, output: &Path) -> anyhow::Result<
 fn repair_folder(folder: &Path) -> anyhow::Result<Repaired> {
     let progress = |step: &str| drop(writeln!(io::stdout(), "{step}"));
     let (selection, mut settings) = Selection::from_folder(folder)?;
-    let readings = ReadingLog::default();
+    let readings = InputLog::default();
     let (mut selected, notes) = selection.options(Some(&readings))?;
     let feature_count = selected.features.len();
 

@@ -9,7 +9,7 @@ use crate::daemon::startup::mock_note::ModuleSelection;
 use crate::daemon::startup::recipe::{ModelOptions, is_of_server};
 use quorate_model::yang::libyang::compiled_file::CompilationKey;
 use quorate_model::yang::libyang::library::{ListedModule, library_in};
-use quorate_model::yang::libyang::{CompileOptions, ReadingLog};
+use quorate_model::yang::libyang::{CompileOptions, InputLog};
 use quorate_model::yang::tolerances::MockTolerances;
 use std::path::{Path, PathBuf};
 
@@ -68,7 +68,7 @@ impl Selection {
     /// Returns the options for the compilation, and notes on how they differ from the folder and the list.
     pub(super) fn options(
         &self,
-        readings: Option<&ReadingLog>,
+        readings: Option<&InputLog>,
     ) -> anyhow::Result<(CompileOptions, Vec<String>)> {
         let mut options = self.model_options.options(readings)?;
         options.mock = Some(MockTolerances::default());

@@ -8,7 +8,7 @@ use crate::replication::revisions::RevisionHandle;
 use crate::replication::state::Authority;
 use crate::replication::web_logins::WebLoginChange;
 use quorate_model::attend::HelperReport;
-use quorate_model::attend::fence::FenceOrder;
+use quorate_model::attend::fence::FenceCommand;
 use quorate_model::base::host_keys::HostKeys;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{Digest, Incarnation, Revision, SessionId, SessionKey};
@@ -17,7 +17,7 @@ use quorate_model::base::validators::ValidatorOptions;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::request::ViewScope;
-use quorate_model::management::request::{ClientName, ClusterRequest, Request, RevisionName};
+use quorate_model::management::request::{ClusterRequest, IdempotencyKey, Request, RevisionName};
 use quorate_model::management::view::{Counters, Transport};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -145,7 +145,7 @@ pub enum Answer {
     Admitted(Box<Admission>),
     /// The answer to `SessionEvent::VipReport`: the milliseconds in which the addresses may be set,
     /// and the run of the fence for which the agent waits.
-    VipPermit(u64, Option<FenceOrder>),
+    VipPermit(u64, Option<FenceCommand>),
     /// The answer to `SessionEvent::EarlierRevision`: running at this revision.
     EarlierRevision(Revision, RevisionHandle),
     /// An answer to `SessionEvent::Share`.
@@ -173,7 +173,7 @@ pub enum SessionEvent {
         message_id: String,
         request: Request,
         /// The name that the client gave to the request.
-        transaction: Option<ClientName>,
+        transaction: Option<IdempotencyKey>,
         scope: ViewScope,
         /// The conditions that must hold, or else nothing changes.
         conditions: quorate_model::datastore::conditions::ChangeConditions,
@@ -184,7 +184,7 @@ pub enum SessionEvent {
         message_id: String,
         request: ClusterRequest,
         /// The name that the client gave to the request.
-        transaction: Option<ClientName>,
+        transaction: Option<IdempotencyKey>,
         scope: ViewScope,
         /// New random bytes and keys for this operation.
         entropy: Entropy,

@@ -16,7 +16,7 @@ use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, ValidatorEvent
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::models::{DryRunResult, ServedModels};
 use quorate_model::base::time::Now;
-use quorate_model::management::split::OtherSide;
+use quorate_model::management::split::OtherCluster;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 use serde::{Deserialize, Serialize};
@@ -85,14 +85,14 @@ pub enum Input {
     TakenOver {
         by: Incarnation,
         fork: Option<Fork>,
-        side: Option<OtherSide>,
+        side: Option<OtherCluster>,
     },
     /// A member serves these models, and this node has their texts.
     OtherModels(ServedModels),
     /// The result for `Effects::dry_run`.
     DryRun(DryRunResult),
     /// The node at this address belongs to a second cluster.
-    ForeignMember(String, Option<OtherSide>),
+    ForeignMember(String, Option<OtherCluster>),
     /// A client has read without an open session.
     SessionlessRead,
 }

@@ -16,7 +16,7 @@ use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
 use quorate_model::base::limits::MEMBERS_MAX;
 use quorate_model::base::time::Timestamp;
 use quorate_model::base::token::JoinToken;
-use quorate_model::management::split::OtherSide;
+use quorate_model::management::split::OtherCluster;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 
@@ -28,11 +28,11 @@ pub(super) struct ForeignMembers(BTreeMap<String, ForeignMember>);
 struct ForeignMember {
     last_seen: Timestamp,
     /// Its last word, with the time.
-    side: Option<(OtherSide, Timestamp)>,
+    side: Option<(OtherCluster, Timestamp)>,
 }
 
 impl ForeignMembers {
-    fn record_contact(&mut self, now: Timestamp, address: String, side: Option<OtherSide>) {
+    fn record_contact(&mut self, now: Timestamp, address: String, side: Option<OtherCluster>) {
         self.0.retain(|_, member| now.ms_since(member.last_seen) <= FOREIGN_MEMBER_MS);
 
         let member = self.0.entry(address).or_default();
@@ -80,7 +80,7 @@ impl ForeignMembers {
 
 impl Agent {
     /// Records a contact with a member of another cluster.
-    pub(super) fn on_foreign_member(&mut self, address: String, side: Option<OtherSide>) {
+    pub(super) fn on_foreign_member(&mut self, address: String, side: Option<OtherCluster>) {
         let ctx = &mut self.ctx;
 
         // The news can be older than its join.
@@ -116,7 +116,7 @@ impl Agent {
         &mut self,
         by: Incarnation,
         fork: Option<Fork>,
-        side: Option<OtherSide>,
+        side: Option<OtherCluster>,
     ) {
         let ctx = &self.ctx;
         let Some(survivor) = ctx.state.member(by).filter(|_| ctx.effects.fatal.is_none()) else {

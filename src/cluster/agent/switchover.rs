@@ -24,7 +24,7 @@ use crate::rules::Rule;
 use quorate_model::base::ids::{Digest, Incarnation, LogIndex, Revision, TxId};
 use quorate_model::base::limits::TICK_MS;
 use quorate_model::base::models::{
-    DryRunOrder, DryRunResult, ModelOffer, ServedModels, SwitchProspect,
+    DryRunRequest, DryRunResult, ModelOffer, ServedModels, SwitchForecast,
 };
 use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
@@ -43,7 +43,7 @@ pub(super) struct Switchover {
     /// The command that waits for the decision on the switch.
     command: Option<TxId>,
     /// The order that this leader has sent last, and the time at which it is repeated.
-    sent_order: Option<(DryRunOrder, Timestamp)>,
+    sent_order: Option<(DryRunRequest, Timestamp)>,
     /// The requests that came while the leader waited for the open ones.
     held_requests: Vec<LeaderRequest>,
     /// The order of the leader, and until when this member waits for its last entry.
@@ -65,7 +65,7 @@ impl Switchover {
             offer: parameters
                 .offer
                 .clone()
-                .map(|offer| ModelOffer { prospect: Some(SwitchProspect::default()), ..offer }),
+                .map(|offer| ModelOffer { prospect: Some(SwitchForecast::default()), ..offer }),
             unusable: parameters.unusable,
             peer_offers: OfferExchange::default(),
             dry_runs: DryRunSchedule::default(),
@@ -119,7 +119,7 @@ impl Switchover {
     }
 
     /// Records the request of a leader for a dry run.
-    pub(super) fn record_dry_run_order(&mut self, order: DryRunOrder) {
+    pub(super) fn record_dry_run_order(&mut self, order: DryRunRequest) {
         self.dry_runs.record_order(order);
     }
 
@@ -266,7 +266,7 @@ fn send_offer(ctx: &mut AgentContext) {
     };
 
     let is_manual = ctx.core.parameters.models.is_manual;
-    let prospect = Some(SwitchProspect { is_manual, ..dry_runs.prospect(ctx.core.free_space) });
+    let prospect = Some(SwitchForecast { is_manual, ..dry_runs.prospect(ctx.core.free_space) });
     if offer.prospect != prospect {
         offer.prospect = prospect;
         others.resend_to_all();

@@ -24,7 +24,9 @@ use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{
     Boot, Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
 };
-use quorate_model::base::models::{DryRunOrder, ModelOffer, OnLoss, ServedModels, SwitchProspect};
+use quorate_model::base::models::{
+    DryRunRequest, ModelOffer, OnLoss, ServedModels, SwitchForecast,
+};
 use quorate_model::base::policy::Policy;
 use quorate_model::base::time::Timestamp;
 use quorate_model::datastore::ages::ClientEtags;
@@ -135,9 +137,9 @@ pub enum PeerMessage {
     /// A `Request` or `RequestForView` with conditions.
     ConditionalRequest((ClientEtags, Vec<(KeyPath, Digest)>), Option<SmolStr>, Box<TxRequest>),
     /// To all members: this boot of the sender has other models in its files than it serves (PROTOCOL K1, K5).
-    ModelOffer { boot: u64, offer: Box<ModelOffer>, prospect: SwitchProspect },
+    ModelOffer { boot: u64, offer: Box<ModelOffer>, prospect: SwitchForecast },
     /// From the leader to the senders of `ModelOffer`.
-    DryRun(DryRunOrder),
+    DryRun(DryRunRequest),
     /// To the other card of a pair.
     Pair(PairReport),
     /// A `KeepaliveOk` that supports only virtual addresses behind a gate (PROTOCOL VA9).

@@ -9,7 +9,7 @@ use super::own_edits::OwnEdit;
 use super::world::{MS, World, WorldEvent, WorldPhase};
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use quorate_model::api::hook::{
-    Attached, CallId, Hook, HookAnswer, HookCall, ParticipantId, ProposedChange,
+    ApplicationRegistration, CallId, Hook, HookAnswer, HookCall, ParticipantId, ProposedChange,
     RequiredApplication, ValidatorEvent,
 };
 use quorate_model::base::ids::{Incarnation, Revision, Term};
@@ -109,7 +109,7 @@ impl Cast {
 impl World {
     /// Returns the required applications of a node.
     pub(super) fn required(&self, n: usize) -> Vec<RequiredApplication> {
-        let Attached { name, paths, .. } = self.registration(REQUIRED, 0);
+        let ApplicationRegistration { name, paths, .. } = self.registration(REQUIRED, 0);
         Vec::from_iter(self.is_required(n, REQUIRED).then_some(RequiredApplication { name, paths }))
     }
 
@@ -119,13 +119,13 @@ impl World {
             && application == REQUIRED
     }
 
-    fn registration(&self, application: usize, priority: i32) -> Attached {
+    fn registration(&self, application: usize, priority: i32) -> ApplicationRegistration {
         let mut paths: Vec<_> =
             SUBSCRIPTIONS[application].iter().map(|spot| self.model.path(*spot)).collect();
         paths.dedup();
         let (name, validates) = (format!("a{application}"), application != 2);
         let rewrites = self.habits.cast == Cast::Amending && application == 1;
-        Attached {
+        ApplicationRegistration {
             name,
             paths,
             priority,

@@ -17,7 +17,7 @@ use quorate_model::datastore::store::Datastore;
 use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::request::ViewScope;
 use quorate_model::management::request::{
-    ClientName, ClusterRequest, Commit, ConfigSource, Confirmed, Request, TestOption,
+    ClusterRequest, Commit, ConfigSource, Confirmed, IdempotencyKey, Request, TestOption,
 };
 use quorate_model::management::view::{Counters, Transport};
 use std::collections::VecDeque;
@@ -266,20 +266,25 @@ impl World {
 
     /// Returns the name of an edit, if clients name their edits. A repeated edit keeps its name and
     /// states its age.
-    fn name_for(&mut self, c: usize, action: &Action, value: &str) -> Option<ClientName> {
+    fn name_for(&mut self, c: usize, action: &Action, value: &str) -> Option<IdempotencyKey> {
         let came = self.nodes[self.clients[c].node].clock.now(self.time).monotonic;
         match action {
             Action::Edit(spot) if self.habits.repeats => {
                 let sent = Sent { client: c, spot: *spot, value: value.to_owned(), at: self.time };
                 self.sent.push(sent);
                 let request = RequestDigest::default();
-                Some(ClientName { name: value.to_owned(), age_s: None, came, request })
+                Some(IdempotencyKey {
+                    name: value.to_owned(),
+                    age_s: None,
+                    received_at: came,
+                    request,
+                })
             }
             Action::Again(sent) => {
                 let age_s = u32::try_from((self.time - sent.at) / (1000 * MS)).ok();
                 self.oracle.counts.repeated += 1;
                 let request = RequestDigest::default();
-                Some(ClientName { name: sent.value.clone(), age_s, came, request })
+                Some(IdempotencyKey { name: sent.value.clone(), age_s, received_at: came, request })
             }
             _ => None,
         }

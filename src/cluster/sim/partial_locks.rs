@@ -138,8 +138,10 @@ impl World {
         spot: Spot,
         value: Option<String>,
     ) -> Result<(), Violation> {
-        let (changed, kind) =
-            (self.oracle.history.last_state().etag_revisions.of(None), self.chance.below(4));
+        let (changed, kind) = (
+            self.oracle.history.last_state().etag_revisions.revision_of(None),
+            self.chance.below(4),
+        );
         let is_stale = kind == 0 && changed > Revision(0);
         let etag = Etag::new(Revision(changed.0 - u64::from(is_stale)), LINEAGE.0);
         let mut conditions = ChangeConditions::default();
@@ -177,7 +179,8 @@ impl World {
         ensure(rule, tag_of(&answer) == wanted, || {
             format!("the edit of {spot:?} at {}: {answer:?}", manager.0)
         })?;
-        let has_new_id = self.oracle.history.last_state().etag_revisions.of(None) > changed;
+        let has_new_id =
+            self.oracle.history.last_state().etag_revisions.revision_of(None) > changed;
         ensure("S43", has_new_id == must_change, || {
             format!("the id of the root is wrong after the edit of {spot:?}")
         })

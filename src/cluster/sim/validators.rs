@@ -9,7 +9,8 @@ use super::world::World;
 use crate::agent::OwnValidators;
 use crate::agent::event::{ReplyTo, SessionEvent};
 use quorate_model::api::hook::{
-    Attached, CallId, Hook, HookAnswer, ParticipantId, ProposedChange, ValidatorEvent,
+    ApplicationRegistration, CallId, Hook, HookAnswer, ParticipantId, ProposedChange,
+    ValidatorEvent,
 };
 use quorate_model::base::validators::ValidatorOptions;
 use quorate_model::management::request::ClusterRequest;
@@ -142,7 +143,7 @@ impl World {
         guard.connections += 1;
         guard.process = Some(GuardProcess::default());
         let connection = guard.connection();
-        let attached = Attached {
+        let attached = ApplicationRegistration {
             name: NAME.to_owned(),
             rewrites: guard.amends,
             paths: vec![self.model.path(SPOT)],

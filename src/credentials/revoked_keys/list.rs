@@ -41,7 +41,7 @@ pub(crate) enum KeyRevocationsError {
     #[error("invalid KRL: {0}")]
     Krl(krl::KrlError),
     #[error(transparent)]
-    NotText(#[from] text::NotText),
+    NotText(#[from] text::TextError),
     #[error(
         "line {line}: not a public key; each needs a line of its own, and serials, ids and \
          hashes need a KRL of ssh-keygen -k"

@@ -11,7 +11,7 @@ use crate::limits::{COMPILED_MODELS_BYTES_MAX, COMPILED_MODELS_SPACE_FACTOR};
 use anyhow::ensure;
 use quorate_cluster::storage::Disk;
 use quorate_model::base::ids::Digest;
-use quorate_model::yang::libyang::ReadingLog;
+use quorate_model::yang::libyang::InputLog;
 use quorate_model::yang::libyang::compiled_file::{CompilationKey, CompiledFile, UnusableFile};
 use quorate_model::yang::schema::Schema;
 use std::fs::{self, File, OpenOptions, Permissions};
@@ -63,7 +63,7 @@ pub(super) fn find_or_compile(
     compiler: Compiler,
 ) -> anyhow::Result<(Schema, CacheUpdate)> {
     let Ok(key) = model_options.key(SERVED) else {
-        return Ok((model_options.compile(&ReadingLog::default())?, CacheUpdate::None));
+        return Ok((model_options.compile(&InputLog::default())?, CacheUpdate::None));
     };
 
     let mut errors = Vec::new();
@@ -138,7 +138,7 @@ pub(super) fn compile(
         return Ok(compiled);
     }
 
-    let readings = ReadingLog::default();
+    let readings = InputLog::default();
     let mut schema = model_options.compile(&readings)?;
     let Ok(bytes) = CompiledFile::write(&mut schema, key, &readings) else {
         return Ok((schema, CacheUpdate::None));
@@ -151,7 +151,7 @@ pub(super) fn compile(
 
 /// Compiles the models in this process, and returns the content of their file.
 pub(super) fn content_for(model_options: &ModelOptions) -> anyhow::Result<Vec<u8>> {
-    let readings = ReadingLog::default();
+    let readings = InputLog::default();
     let mut schema = model_options.compile(&readings)?;
     Ok(CompiledFile::write(&mut schema, &model_options.key(SERVED)?, &readings)?)
 }

@@ -12,7 +12,7 @@ use crate::daemon::migration::former;
 use quorate_cluster::storage::Disk;
 use quorate_model::base::ids::Digest;
 use quorate_model::yang::libyang::compiled_file::{CompilationKey, CompiledFile};
-use quorate_model::yang::libyang::{ModelTexts, ReadingLog};
+use quorate_model::yang::libyang::{InputLog, ModelTexts};
 use quorate_model::yang::schema::Schema;
 use std::sync::Mutex;
 
@@ -157,5 +157,5 @@ impl<'a> PreviousModels<'a> {
 /// Compiles texts in this process, and returns the content of their file. A new schema lies scattered
 /// among the remains of its compilation, so only one from that content lets the memory go back.
 pub(super) fn content_for(texts: &ModelTexts, key: &CompilationKey) -> anyhow::Result<Vec<u8>> {
-    Ok(CompiledFile::write(&mut texts.compile()?, key, &ReadingLog::default())?)
+    Ok(CompiledFile::write(&mut texts.compile()?, key, &InputLog::default())?)
 }

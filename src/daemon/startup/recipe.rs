@@ -12,7 +12,7 @@ use quorate_model::management::server::YangPush;
 use quorate_model::yang::libyang::compiled_file::CompilationKey;
 use quorate_model::yang::libyang::library::{ListedModule, read_library};
 use quorate_model::yang::libyang::selection::{is_excluded, name_matches};
-use quorate_model::yang::libyang::{CompileError, CompileOptions, ReadingLog};
+use quorate_model::yang::libyang::{CompileError, CompileOptions, InputLog};
 use quorate_model::yang::mounts::{self, MountChoice};
 use quorate_model::yang::schema::{Schema, is_unimplemented};
 use serde::{Deserialize, Serialize};
@@ -183,7 +183,7 @@ impl ModelOptions {
     ///
     /// # Errors
     /// A pattern matches no file, or a feature cannot be used.
-    pub(crate) fn options(&self, readings: Option<&ReadingLog>) -> anyhow::Result<CompileOptions> {
+    pub(crate) fn options(&self, readings: Option<&InputLog>) -> anyhow::Result<CompileOptions> {
         let mut options = self.unselected.clone();
         options.readings = readings.cloned();
         options.sources = SOURCES.map(|(name, text)| (name.to_owned(), text.into())).to_vec();
@@ -206,7 +206,7 @@ impl ModelOptions {
     ///
     /// # Errors
     /// The first error, in one line with the file, the line and the reason.
-    pub(super) fn compile(&self, readings: &ReadingLog) -> anyhow::Result<Schema> {
+    pub(super) fn compile(&self, readings: &InputLog) -> anyhow::Result<Schema> {
         Ok(self.compile_with_alarms(&self.options(Some(readings))?)?)
     }
 

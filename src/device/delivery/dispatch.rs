@@ -11,7 +11,7 @@ use crate::application::delivery::{Event, FullConfig, NewRevision, Remark, Versi
 use crate::runtime::lock;
 use quorate_cluster::agent::input::Input;
 use quorate_model::api::hook::{
-    CallId, Hook, HookAnswer, HookCall, ParticipantId, ProposedChange, RoleOrder, RoleStep,
+    CallId, Hook, HookAnswer, HookCall, ParticipantId, ProposedChange, RoleCommand, RoleStep,
 };
 use quorate_model::base::ids::Revision;
 use quorate_model::management::view::ApplicationPresence;
@@ -195,7 +195,7 @@ fn await_copy(
     }
 }
 
-fn give_order(record: &ApplicationRecord, order: RoleOrder) {
+fn give_order(record: &ApplicationRecord, order: RoleCommand) {
     let (application, term) = (&record.name, order.term.0);
     match order.step {
         RoleStep::Standby => {

@@ -14,7 +14,9 @@ use crate::application::reasons::GivenData;
 use crate::device::link::{ApplicationLink, Disconnected, PendingRequest};
 use crate::limits::COMMIT_SLOW_MS;
 use quorate_cluster::agent::input::Input;
-use quorate_model::api::hook::{Attached, HookAnswer, ValidatorEvent, registered_paths};
+use quorate_model::api::hook::{
+    ApplicationRegistration, HookAnswer, ValidatorEvent, registered_paths,
+};
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::error::{ErrorTag, RequestError};
 use quorate_model::management::view::ApplicationPresence;
@@ -344,7 +346,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     async fn register(&self) -> Result<(), Disconnected> {
         let attach = &self.registration.attach;
         let is_on_trial = attach.trial.is_some();
-        let attached = Attached {
+        let attached = ApplicationRegistration {
             name: attach.name.clone(),
             paths: registered_paths(attach.paths().filter(|_| !is_on_trial)),
             priority: attach.priority,

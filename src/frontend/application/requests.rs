@@ -29,7 +29,7 @@ use quorate_model::base::validators::Exemption;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::input::decoded::Invocation;
 use quorate_model::management::read::ReadOutput;
-use quorate_model::management::request::{ClientName, ClusterRequest, Datastore, Request};
+use quorate_model::management::request::{ClusterRequest, Datastore, IdempotencyKey, Request};
 use quorate_model::management::server::Server;
 use quorate_model::yang::json::print::{JsonPrinter, object_text};
 use serde::Deserialize;
@@ -307,7 +307,7 @@ impl ApplicationUser {
     /// Returns the options of a change. The application need not be present to see its own edit.
     fn options_of(
         &self,
-        name: Option<ClientName>,
+        name: Option<IdempotencyKey>,
         save: Save,
         edits_running: bool,
     ) -> RequestOptions {
@@ -390,7 +390,7 @@ impl ApplicationUser {
     async fn submit_to_agent(
         &self,
         request: Request,
-        name: Option<ClientName>,
+        name: Option<IdempotencyKey>,
         save: Save,
     ) -> Result<String, RequestError> {
         let edits_running =

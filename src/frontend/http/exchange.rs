@@ -14,7 +14,7 @@ use quorate_model::base::ids::RequestDigest;
 use quorate_model::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX};
 use quorate_model::base::text::decode_request;
 use quorate_model::management::passwords::{CLEAR, with_prefixes};
-use quorate_model::management::request::ClientName;
+use quorate_model::management::request::IdempotencyKey;
 use quorate_protocols::restconf::body::{DataBody, with_advice};
 use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::media::{BodyType, Encoding};
@@ -99,7 +99,7 @@ impl Exchange<'_> {
         })
     }
 
-    async fn idempotency_key(&self) -> Result<Option<ClientName>, HttpError> {
+    async fn idempotency_key(&self) -> Result<Option<IdempotencyKey>, HttpError> {
         let Some(name) = header(self.head, "quorate-transaction") else { return Ok(None) };
         if !(1..=TRANSACTION_ID_CHARS_MAX).contains(&name.chars().count()) {
             return Err(invalid_idempotency_key());
@@ -113,7 +113,7 @@ impl Exchange<'_> {
         // The age refers to the arrival, and the digest of a long body takes time.
         let came = clock::now();
         let request = self.digest().await;
-        Ok(Some(ClientName { name: name.into(), age_s, came, request }))
+        Ok(Some(IdempotencyKey { name: name.into(), age_s, received_at: came, request }))
     }
 
     /// Returns the digest that tells a repeated request from another one with the same key.

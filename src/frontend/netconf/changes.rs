@@ -124,10 +124,11 @@ impl<'a> Conversation<'a> {
         if with_etag {
             // The id must not stand for later changes of others, which the client has not seen.
             let etag = match accepted.revision {
-                Some(own) => session
-                    .versions()
-                    .map(|it| Etag { revision: it.etag_revisions.of(None).min(own), ..it.newest }),
-                None => before.map(|it| it.of(None)),
+                Some(own) => session.versions().map(|it| Etag {
+                    revision: it.etag_revisions.revision_of(None).min(own),
+                    ..it.newest
+                }),
+                None => before.map(|it| it.etag_of(None)),
             };
             self.machine.set_etag(Some(
                 etag.filter(|_| changes_running).map_or(UNKNOWN.to_owned(), |it| it.to_string()),

@@ -29,7 +29,7 @@ use quorate_model::datastore::ages::ClientEtags;
 use quorate_model::management::call::Call;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::read::Read;
-use quorate_model::management::request::{ClientName, Datastore};
+use quorate_model::management::request::{Datastore, IdempotencyKey};
 use quorate_model::yang::print::print_all;
 use quorate_model::yang::tree::Tree;
 use quorate_protocols::limits::REPLY_CHUNK_BYTES;
@@ -220,7 +220,7 @@ impl Conversation<'_> {
         }
     }
 
-    fn options(&self, message_id: String, transaction: Option<ClientName>) -> RequestOptions {
+    fn options(&self, message_id: String, transaction: Option<IdempotencyKey>) -> RequestOptions {
         let scope = self.machine.scope();
         RequestOptions {
             // The standard operations never save. Our extensions do, for the commands `quorate cluster`.

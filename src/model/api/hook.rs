@@ -59,12 +59,12 @@ pub enum Hook {
     /// To an application: its refusal counts. One for a change that was already aborted does not.
     Refused,
     /// To an active-only application (PROTOCOL AO).
-    Role(RoleOrder),
+    Role(RoleCommand),
 }
 
 /// The news about the role of a member, for one of its active-only applications.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RoleOrder {
+pub struct RoleCommand {
     pub lineage: Lineage,
     pub term: Term,
     pub step: RoleStep,
@@ -118,7 +118,7 @@ pub enum HookAnswer {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum ValidatorEvent {
     /// The application has processed the whole configuration, or is active only and has attached.
-    Present(Attached),
+    Present(ApplicationRegistration),
     /// The connection is closed.
     Gone,
     /// The application has been applying a change for a while, so it cannot vote yet.
@@ -135,7 +135,7 @@ pub enum ValidatorEvent {
 
 /// The registration of an application.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Attached {
+pub struct ApplicationRegistration {
     pub name: String,
     /// Changes at, below or above these schema nodes concern the application. If the list is empty,
     /// every change does.

@@ -13,7 +13,7 @@ pub struct FenceId {
 
 /// The order to run the fence once. Each answer repeats it while the agent waits for the result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FenceOrder {
+pub struct FenceCommand {
     pub id: FenceId,
     pub partner: String,
     /// True if this card was the last leader. A slow fence can use it to let that card win.

@@ -10,7 +10,7 @@ pub mod hooks;
 pub mod packets;
 pub mod probation;
 
-use crate::attend::fence::{AbsenceReport, FenceOrder, FenceReport};
+use crate::attend::fence::{AbsenceReport, FenceCommand, FenceReport};
 use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -63,7 +63,7 @@ pub struct HelperAnswer {
     pub leader: Option<String>,
     pub term: u64,
     pub revision: u64,
-    pub fence: Option<FenceOrder>,
+    pub fence: Option<FenceCommand>,
     /// The number of connected members, with those of a second cluster.
     #[serde(default)]
     pub connected: usize,
@@ -72,4 +72,4 @@ pub struct HelperAnswer {
 }
 
 /// The time for the last report, when one of the two processes ends.
-pub const FAREWELL: Duration = Duration::from_millis(300);
+pub const FINAL_REPORT_TIMEOUT: Duration = Duration::from_millis(300);

@@ -1,6 +1,6 @@
 //! Decodes a file with configuration or other data, in the encoding that its XML declares.
 
-use super::text::{NotText, decode, decode_as};
+use super::text::{TextError, decode, decode_as};
 use encoding_rs::Encoding;
 use std::borrow::Cow;
 
@@ -11,7 +11,7 @@ const HEAD_BYTES: usize = 16 << 10;
 ///
 /// # Errors
 /// The bytes are not valid in that encoding, or it is unknown.
-pub fn decode_file(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
+pub fn decode_file(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     let head = String::from_utf8_lossy(bytes.get(..HEAD_BYTES).unwrap_or(bytes));
     let Some(label) = declared_encoding(&head) else { return decode(bytes) };
 
@@ -23,7 +23,7 @@ pub fn decode_file(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
         None if bytes.is_ascii() => decode(bytes),
         None => {
             let reason = format!("the encoding {label:?} is not known; save the file as UTF-8");
-            Err(NotText { line: 1, reason: reason.into() })
+            Err(TextError { line: 1, reason: reason.into() })
         }
     }
 }

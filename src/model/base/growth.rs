@@ -7,7 +7,7 @@ use super::limits::GROWTH_BYTES_PER_LOOK;
 use super::steps::{Steps, record_step};
 use std::cell::RefCell;
 
-const STEPS_PER_LOOK: u64 = 4 << 10;
+const STEPS_PER_CHECK: u64 = 4 << 10;
 
 /// The work was refused, and must end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -17,7 +17,7 @@ pub struct NoMemory;
 struct GrowthWatch {
     has_memory: Box<dyn Fn(usize) -> bool>,
     /// The bytes that were reported since `has_memory` was asked.
-    unseen_bytes: usize,
+    unchecked_bytes: usize,
     /// The bytes that a later stage of the work will take without asking.
     reserved_bytes: usize,
     is_refused: bool,
@@ -40,7 +40,7 @@ impl Drop for WatchEnd {
 pub fn watched<T>(has_memory: impl Fn(usize) -> bool + 'static, work: impl FnOnce() -> T) -> T {
     WATCH.set(Some(GrowthWatch {
         has_memory: Box::new(has_memory),
-        unseen_bytes: 0,
+        unchecked_bytes: 0,
         reserved_bytes: 0,
         is_refused: false,
     }));
@@ -58,9 +58,9 @@ pub fn take(bytes: usize) -> Result<(), NoMemory> {
     WATCH.with_borrow_mut(|watch| {
         let Some(watch) = watch else { return Ok(()) };
 
-        watch.unseen_bytes = watch.unseen_bytes.saturating_add(bytes);
-        if watch.unseen_bytes >= GROWTH_BYTES_PER_LOOK && !watch.is_refused {
-            watch.unseen_bytes = 0;
+        watch.unchecked_bytes = watch.unchecked_bytes.saturating_add(bytes);
+        if watch.unchecked_bytes >= GROWTH_BYTES_PER_LOOK && !watch.is_refused {
+            watch.unchecked_bytes = 0;
             watch.is_refused = !(watch.has_memory)(bytes.saturating_add(watch.reserved_bytes));
         }
         if watch.is_refused { Err(NoMemory) } else { Ok(()) }
@@ -77,13 +77,13 @@ pub(crate) fn reserve(bytes: usize) {
 }
 
 /// Returns whether work that does not know its bytes may go on.
-pub fn may_go_on() -> bool {
+pub fn may_continue() -> bool {
     take(GROWTH_BYTES_PER_LOOK).is_ok()
 }
 
 /// Returns steps that end only for lack of memory.
 pub fn steps() -> Steps<'static> {
-    Steps::granted_by(&|| if may_go_on() { STEPS_PER_LOOK } else { 0 })
+    Steps::granted_by(&|| if may_continue() { STEPS_PER_CHECK } else { 0 })
 }
 
 /// Returns whether the work on this thread was refused.

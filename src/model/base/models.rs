@@ -20,16 +20,16 @@ pub struct ModelOffer {
     pub modules: String,
     /// `None` until the agent has made the offer. A message has it beside the offer.
     #[serde(skip)]
-    pub prospect: Option<SwitchProspect>,
+    pub prospect: Option<SwitchForecast>,
 }
 
 /// The consequences that a member expects from a switch to its offer (PROTOCOL K5).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SwitchProspect {
+pub struct SwitchForecast {
     /// False until the first dry run has ended.
     pub is_known: bool,
     /// The order that the last dry run has carried out.
-    pub order: Option<DryRunOrder>,
+    pub order: Option<DryRunRequest>,
     /// See `DryRunResult::loss`.
     pub loss: Option<String>,
     pub lacks_space: bool,
@@ -39,7 +39,7 @@ pub struct SwitchProspect {
 
 /// The request of a leader to try the conversion on the data of a switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DryRunOrder {
+pub struct DryRunRequest {
     /// The last entry of the leader.
     pub last: LogIndex,
     /// Identifies the attempt to switch: its beginning on the clock of the leader.
@@ -77,7 +77,7 @@ impl DryRunResult {
     }
 }
 
-impl SwitchProspect {
+impl SwitchForecast {
     /// Returns whether the switch would exhaust the memory of the member.
     pub fn lacks_memory(&self) -> bool {
         self.loss.as_ref().is_some_and(|loss| loss.starts_with(NO_MEMORY))

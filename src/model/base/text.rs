@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 /// The reason why bytes are no text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {reason}")]
-pub struct NotText {
+pub struct TextError {
     pub(crate) line: usize,
     pub reason: Cow<'static, str>,
 }
@@ -19,14 +19,14 @@ pub const ENCRYPTED_LINE: &[u8] = b"Encrypted by Quorate: see `quorate decrypt`\
 pub const LONE_RETURN: &str = "a carriage return alone ends no line; save the file with LF or CRLF";
 
 /// A text in which invalid bytes may have been replaced by U+FFFD.
-pub struct MendedText<'a> {
+pub struct LossyText<'a> {
     pub text: Cow<'a, str>,
     /// The line of the first such byte.
     pub stray_line: Option<usize>,
 }
 
 /// Returns the text of a file or a script. It is UTF-8, unless a byte order mark says otherwise.
-pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
+pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     decode_as(UTF_8, bytes)
 }
 
@@ -34,27 +34,27 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
 pub(crate) fn decode_as<'a>(
     encoding: &'static Encoding,
     bytes: &'a [u8],
-) -> Result<Cow<'a, str>, NotText> {
+) -> Result<Cow<'a, str>, TextError> {
     let (text, used, has_errors) = encoding.decode(bytes);
-    let MendedText { text, stray_line } = checked(bytes, text, has_errors)?;
+    let LossyText { text, stray_line } = checked(bytes, text, has_errors)?;
     let Some(line) = stray_line else { return Ok(text) };
 
     let reason = format!("this is not valid {}; save the file as UTF-8", used.name());
-    Err(NotText { line, reason: reason.into() })
+    Err(TextError { line, reason: reason.into() })
 }
 
 /// Does the same as `decode` for a kind of file in whose comments stray bytes are common.
-pub fn decode_lossy(bytes: &[u8]) -> Result<MendedText<'_>, NotText> {
+pub fn decode_lossy(bytes: &[u8]) -> Result<LossyText<'_>, TextError> {
     let (text, _, has_errors) = UTF_8.decode(bytes);
     checked(bytes, text, has_errors)
 }
 
 /// Returns the text of a request, which must be UTF-8 (RFC 6241, 3; RFC 8040, 5.2).
-pub fn decode_request(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
+pub fn decode_request(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     let (text, has_errors) = UTF_8.decode_with_bom_removal(bytes);
     match checked(bytes, text, has_errors)? {
-        MendedText { text, stray_line: None } => Ok(text),
-        MendedText { stray_line: Some(line), .. } => Err(NotText {
+        LossyText { text, stray_line: None } => Ok(text),
+        LossyText { stray_line: Some(line), .. } => Err(TextError {
             line,
             reason: "this is not valid UTF-8; save or send it as UTF-8".into(),
         }),
@@ -65,18 +65,18 @@ fn checked<'a>(
     bytes: &[u8],
     text: Cow<'a, str>,
     has_errors: bool,
-) -> Result<MendedText<'a>, NotText> {
+) -> Result<LossyText<'a>, TextError> {
     if bytes.starts_with(ENCRYPTED_LINE) {
         let reason = "the file is encrypted; `quorate decrypt FILE` prints its content".into();
-        return Err(NotText { line: 1, reason });
+        return Err(TextError { line: 1, reason });
     }
     if let Some(at) = text.find('\0') {
         let reason = "a zero byte is not text; save the file as UTF-8".into();
-        return Err(NotText { line: line_at(&text, at), reason });
+        return Err(TextError { line: line_at(&text, at), reason });
     }
 
     let stray = has_errors.then(|| text.find(char::REPLACEMENT_CHARACTER)).flatten();
-    Ok(MendedText { stray_line: stray.map(|at| line_at(&text, at)), text })
+    Ok(LossyText { stray_line: stray.map(|at| line_at(&text, at)), text })
 }
 
 /// Compares texts as people sort them: `Ethernet2` comes before `Ethernet10`.

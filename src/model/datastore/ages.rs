@@ -64,7 +64,7 @@ impl EtagRevisions {
         Self { since, changed: OrdMap::new() }
     }
 
-    pub fn of(&self, node: VersionedNode) -> Revision {
+    pub fn revision_of(&self, node: VersionedNode) -> Revision {
         self.changed.get(&node).copied().unwrap_or(self.since)
     }
 
@@ -142,13 +142,13 @@ pub struct Versions {
 
 impl Versions {
     /// Returns the id of a node.
-    pub fn of(&self, node: VersionedNode) -> Etag {
-        Etag { revision: self.etag_revisions.of(node), ..self.newest }
+    pub fn etag_of(&self, node: VersionedNode) -> Etag {
+        Etag { revision: self.etag_revisions.revision_of(node), ..self.newest }
     }
 
     /// Returns whether a client with this id knows the node as it is now.
     pub(crate) fn is_current(&self, node: VersionedNode, etag: Option<Etag>) -> bool {
-        let unchanged = self.etag_revisions.of(node)..=self.newest.revision;
+        let unchanged = self.etag_revisions.revision_of(node)..=self.newest.revision;
         etag.is_some_and(|it| it.lineage == self.newest.lineage && unchanged.contains(&it.revision))
     }
 }

@@ -19,7 +19,7 @@ use super::apply_entries::OpenList;
 use super::edit::{DefaultOperation, Edit, EditNode, EditOperation, EditValue};
 use super::footprint::Footprint;
 use super::new_values::with_final_values;
-use super::operation::{Existence, NodeAction, OperationError, states_data};
+use super::operation::{Existence, NodeAction, OperationError, sets_data};
 use crate::base::growth;
 use crate::base::limits::{LIST_KEYS_BYTES_MAX, MEMORY_OF_NODE};
 use crate::yang::error::{DataError, DataErrorKind};
@@ -299,7 +299,7 @@ impl<'a> Applier<'a> {
 
     /// Records that nothing below a node was touched, so that the edit concerns the node itself.
     pub(super) fn touch_itself(&mut self, edit: &EditNode) {
-        if states_data(edit.operation) { self.touch() } else { self.add_precondition() }
+        if sets_data(edit.operation) { self.touch() } else { self.add_precondition() }
     }
 
     /// Applies an edit to a leaf that is not a key, to anydata or to anyxml.
@@ -358,7 +358,7 @@ impl<'a> Applier<'a> {
     }
 
     fn check_no_data_below(&mut self, edit: &'a EditNode) -> Result<(), DataError> {
-        if edit.is_packed() && !states_data_below(edit) {
+        if edit.is_packed() && !sets_data_below(edit) {
             return Ok(());
         }
 
@@ -369,7 +369,7 @@ impl<'a> Applier<'a> {
         while let Some((depth, child)) = pending.pop() {
             self.path.truncate(here + depth);
             self.path.push(child);
-            if states_data(child.operation) {
+            if sets_data(child.operation) {
                 let element = self.name(child.node);
                 let message = format!("{element} cannot be set below a node that is deleted");
                 let kind = DataErrorKind::BadAttribute { attribute: "operation".into(), element };
@@ -383,11 +383,11 @@ impl<'a> Applier<'a> {
 }
 
 /// The recursion is as deep as a packed entry.
-fn states_data_below(edit: &EditNode) -> bool {
+fn sets_data_below(edit: &EditNode) -> bool {
     edit.opened()
         .children()
         .iter()
-        .any(|child| states_data(child.operation) || states_data_below(child))
+        .any(|child| sets_data(child.operation) || sets_data_below(child))
 }
 
 /// Removes the leaf-lists that an empty element deletes with all their entries. This must happen

@@ -2,7 +2,7 @@
 
 use super::apply::{Applier, Level};
 use super::edit::{EditEntry, EditNode, EditOperation, EditValue, Insert};
-use super::operation::{Existence, NodeAction, states_data};
+use super::operation::{Existence, NodeAction, sets_data};
 use crate::base::growth::{self, NoMemory};
 use crate::base::limits::MEMORY_OF_NODE;
 use crate::yang::error::{DataError, DataErrorKind};
@@ -302,7 +302,7 @@ impl<'a> Applier<'a> {
                 | NodeKind::Action { .. }
                 | NodeKind::Notification => return None,
             };
-            let plain = states_data(child.operation) && node.cases.is_empty();
+            let plain = sets_data(child.operation) && node.cases.is_empty();
             match &child.value {
                 EditValue::Leaf(_) if plain && key => {}
                 EditValue::Leaf(text) if plain && content.put_leaf(child.node, text) => {}

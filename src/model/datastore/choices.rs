@@ -2,7 +2,7 @@
 
 use super::apply::{Applier, Level};
 use super::edit::EditNode;
-use super::operation::states_data;
+use super::operation::sets_data;
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::schema::{CaseOf, NodeId, NodeKind, Schema};
 
@@ -24,7 +24,8 @@ impl<'a> Applier<'a> {
                 .filter(|node| exclude_each_other(cases, self::cases(self.schema, *node)))
                 .collect();
             for other in others {
-                let is_explicit = edits.iter().any(|edit| edit.node == other && self.states(edit));
+                let is_explicit =
+                    edits.iter().any(|edit| edit.node == other && self.sets_data(edit));
                 if is_explicit || before.get(other).is_none() {
                     self.path.push(edit);
                     let element = self.name(edit.node);
@@ -46,13 +47,13 @@ impl<'a> Applier<'a> {
 
     /// Returns whether the edit contains data in this node or below it. A non-presence container
     /// alone does not count as data.
-    fn states(&self, edit: &EditNode) -> bool {
+    fn sets_data(&self, edit: &EditNode) -> bool {
         let mut pending = vec![edit];
         while let Some(edit) = pending.pop() {
             let implied = self
                 .node(edit)
                 .is_ok_and(|node| matches!(node.kind, NodeKind::Container { presence: false }));
-            if !implied && states_data(edit.operation) {
+            if !implied && sets_data(edit.operation) {
                 return true;
             }
             pending.extend(edit.children());

@@ -3,7 +3,7 @@
 use super::choices::exclude_each_other;
 use super::edit::{EditNode, EditOperation, EditValue};
 use super::entry_block::{EntryBlock, KeyCounts, full_group};
-use super::operation::states_data;
+use super::operation::sets_data;
 use crate::yang::build::order;
 use crate::yang::schema::Schema;
 use crate::yang::tree::container::ContainerBuilder;
@@ -43,7 +43,7 @@ impl<'a> EntryPacker<'a> {
 
     /// Returns the content of an entry, unless the edit does more than to state valid data.
     fn entry(&self, entry: &EditNode, key_counts: &mut KeyCounts) -> Option<Container> {
-        if !states_data(entry.operation) {
+        if !sets_data(entry.operation) {
             return None;
         }
         let content = self.content(entry.opened().children(), entry.operation, key_counts)?;

@@ -6,7 +6,7 @@
 
 use super::apply::apply_as_written;
 use super::edit::{Edit, EditEntry, EditNode, EditValue, EntryPacker, Insert};
-use super::operation::states_data;
+use super::operation::sets_data;
 use crate::base::growth;
 use crate::base::limits::{MEMORY_OF_NODE, XPATH_STEPS_MAX};
 use crate::yang::error::{DataError, DataErrorKind};
@@ -144,7 +144,7 @@ impl NewValues<'_> {
                 self.anchor(&[node], &mut item.insert, exists);
             }
             EditValue::Leaf(value) => {
-                let is_new = states_data(edit.operation) && stored.leaf(node) != Some(value);
+                let is_new = sets_data(edit.operation) && stored.leaf(node) != Some(value);
                 if is_new && !schema.node(node).is_key() {
                     *value = self.value(node, value, path)?;
                 }

@@ -74,7 +74,7 @@ pub(super) fn decide(
 }
 
 /// Returns whether the node exists after the operation because the request contains its data.
-pub(crate) fn states_data(operation: EditOperation) -> bool {
+pub(crate) fn sets_data(operation: EditOperation) -> bool {
     match operation {
         EditOperation::Merge | EditOperation::Replace | EditOperation::Create => true,
         EditOperation::Delete | EditOperation::Remove | EditOperation::None => false,

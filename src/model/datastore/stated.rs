@@ -17,7 +17,7 @@ use super::choices::{cases, exclude_each_other};
 use super::edit::{
     DefaultOperation, Edit, EditEntry, EditItem, EditNode, EditOperation, EditValue,
 };
-use super::operation::states_data;
+use super::operation::sets_data;
 use crate::base::growth::{self, NoMemory};
 use crate::base::limits::MEMORY_OF_NODE;
 use crate::yang::build::order;
@@ -124,7 +124,7 @@ impl ExplicitCollector<'_> {
                     Some(Child::Container(old)) if keeps(edit.operation) => Some(old),
                     Some(_) | None => None,
                 };
-                let is_itself = is_presence && (old.is_some() || states_data(edit.operation));
+                let is_itself = is_presence && (old.is_some() || sets_data(edit.operation));
                 let mut content = old.unwrap_or_default();
                 self.children(&mut content, children, has_when);
                 (is_itself || !content.is_empty()).then_some(Child::Container(content))
@@ -187,7 +187,7 @@ fn put_item(
     operation: EditOperation,
     item: &EditItem,
 ) -> Option<Child> {
-    if states_data(operation) {
+    if sets_data(operation) {
         items.insert(item.key.clone(), Text::default());
     } else if operation != EditOperation::None {
         items.remove(&item.key);

@@ -14,7 +14,7 @@ pub struct SplitEdit {
 }
 
 /// Takes the nodes with `delete` or `remove` that `visible` lacks out of an edit.
-pub fn split_unseen_removals(schema: &Schema, edit: &Edit, visible: &Tree) -> SplitEdit {
+pub fn split_hidden_removals(schema: &Schema, edit: &Edit, visible: &Tree) -> SplitEdit {
     split(schema, &edit.nodes, Some(visible.root.as_ref()))
 }
 

@@ -16,7 +16,7 @@ pub mod xml;
 use crate::base::BASE_NAMESPACE;
 use crate::base::encoding::decode_file;
 use crate::base::limits::VALIDATION_ERRORS_MAX;
-use crate::base::text::{NotText, line_at};
+use crate::base::text::{TextError, line_at};
 use crate::datastore::edit::{DefaultOperation, Edit};
 pub use crate::document::payload::{Operations, SchemaMismatch};
 use crate::document::payload::{read_config, read_config_sharing, read_fitting_config};
@@ -53,8 +53,8 @@ impl DocumentError {
     }
 }
 
-impl From<NotText> for DocumentError {
-    fn from(error: NotText) -> Self {
+impl From<TextError> for DocumentError {
+    fn from(error: TextError) -> Self {
         Self(error.to_string())
     }
 }

@@ -7,7 +7,7 @@ use crate::yang::libyang::compiled_file::{CompilationKey, CompiledFile, set_chec
 use crate::yang::libyang::library::parse_library;
 use crate::yang::libyang::rewritten;
 use crate::yang::libyang::yin::yang_of_yin;
-use crate::yang::libyang::{CompileOptions, ReadingLog, compile};
+use crate::yang::libyang::{CompileOptions, InputLog, compile};
 
 const CORPUS: [&str; 5] = [
     "module c { import tailf-common { prefix t; } container c { t:action a { t:info x; input { } } leaf l { type y:date; } } }",
@@ -100,7 +100,7 @@ fn compiled_models() {
     };
     let (program, settings) = (Digest::default(), Digest::default());
     let key = CompilationKey { program, settings, dirs: Vec::new() };
-    let file = CompiledFile::write(&mut compile(&options).unwrap(), &key, &ReadingLog::default());
+    let file = CompiledFile::write(&mut compile(&options).unwrap(), &key, &InputLog::default());
 
     let check = |input: &[u8], _: &mut Chance| {
         let mut bytes = input.to_vec();

@@ -30,7 +30,7 @@ pub fn check_etags(
         .fold(InstancePath::default(), |path, id| path.child(id, Selector::None));
     let message = "the etag does not match, because the configuration has changed: read it again";
     let error = RequestError::new(ErrorType::Protocol, ErrorTag::OperationFailed, message);
-    Err(error.with(ErrorInfo::EtagMismatch(path, versions.of(*node).to_string())))
+    Err(error.with(ErrorInfo::EtagMismatch(path, versions.etag_of(*node).to_string())))
 }
 
 /// Checks that subtrees still have these digests.
@@ -109,12 +109,15 @@ impl ConditionalRead {
         };
         let node = self
             .rules
-            .filter(|rules| versions.etag_revisions.of(*rules) > versions.etag_revisions.of(node))
+            .filter(|rules| {
+                versions.etag_revisions.revision_of(*rules)
+                    > versions.etag_revisions.revision_of(node)
+            })
             .unwrap_or(node);
         if versions.is_current(node, etag) {
             UNCHANGED.to_owned()
         } else {
-            versions.of(node).to_string()
+            versions.etag_of(node).to_string()
         }
     }
 }

@@ -6,7 +6,7 @@ use super::view::{ClusterState, MemberState, NodePhase};
 use crate::base::policy::Policy;
 
 /// Returns why clients should not use this node yet, although it can answer reads.
-pub fn why_closed(cluster: &ClusterState) -> Option<String> {
+pub fn why_not_ready(cluster: &ClusterState) -> Option<String> {
     if cluster.access_control == Enforcement::NeedsRepair {
         return Some("the access rules need repair: see `quorate cluster status`".to_owned());
     }

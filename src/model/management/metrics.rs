@@ -1,7 +1,7 @@
 //! The metrics of a node, in the text format of Prometheus.
 
 use super::alarms::tracker::DatedAlarm;
-use super::health::why_closed;
+use super::health::why_not_ready;
 use super::pair::{CardRole, PairState};
 use super::server::Server;
 use super::view::{ClusterState, NodePhase, Transport, View};
@@ -195,7 +195,7 @@ fn add_status(page: &mut MetricsPage, cluster: &ClusterState) {
         (
             "quorate_ready",
             "1 if this node serves clients and has contact with a leader.",
-            flag(cluster.phase == NodePhase::Ready && why_closed(cluster).is_none()),
+            flag(cluster.phase == NodePhase::Ready && why_not_ready(cluster).is_none()),
         ),
         ("quorate_is_leader", "1 if this node leads.", flag(cluster.role == "leader")),
         ("quorate_has_leader", "1 if this node knows a leader.", flag(has_leader)),

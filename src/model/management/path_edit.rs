@@ -203,10 +203,10 @@ impl EditDraft {
     }
 
     /// Returns whether the node or a descendant is merged, replaced or created.
-    fn states_data(&self) -> bool {
+    fn sets_data(&self) -> bool {
         if self.operation == EditOperation::None {
             !self.children.whole_lists.is_empty()
-                || self.children.by_node.values().any(Self::states_data)
+                || self.children.by_node.values().any(Self::sets_data)
         } else {
             !removes(self.operation)
         }
@@ -231,7 +231,7 @@ impl EditDraft {
 
     /// Makes the node and its descendants independent of what the datastore has.
     fn replace(&mut self) {
-        self.children.by_node.retain(|_, child| child.states_data());
+        self.children.by_node.retain(|_, child| child.sets_data());
         self.children.by_node.values_mut().for_each(Self::replace);
         for (_, operation) in self.children.whole_lists.values_mut() {
             *operation = EditOperation::Replace;
@@ -406,7 +406,7 @@ impl EditDrafts {
             growth::take(MEMORY_OF_NODE)?;
             self.reopen(schema, &slot);
 
-            let states_data = new.states_data();
+            let sets_data = new.sets_data();
             let mut had_entries = false;
             if removes(new.operation) && slot.1.is_none() {
                 let following = self.by_node.range(&slot..).map(|(other, _)| other);
@@ -438,7 +438,7 @@ impl EditDrafts {
                     }
                     self.put_first(schema, slot.0, slot.1, new);
                 }
-                deleted if states_data => {
+                deleted if sets_data => {
                     new.was_deleted = deleted.is_some();
                     new.replace();
                     self.put(slot.0, slot.1, new);

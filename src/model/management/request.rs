@@ -423,13 +423,13 @@ pub struct ViewScope {
 /// The name that a client gives to a change (`transaction-id`), and the age of the change
 /// (`transaction-age`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClientName {
+pub struct IdempotencyKey {
     pub name: String,
     /// Seconds since the client sent the change for the first time. `None` if this is the first
     /// time.
     pub age_s: Option<u32>,
     /// The time from which the age counts.
-    pub came: Timestamp,
+    pub received_at: Timestamp,
     /// The digest of the request that has this name.
     pub request: RequestDigest,
 }

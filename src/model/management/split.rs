@@ -12,7 +12,7 @@ const HARDWARE: &str = "hardware";
 
 /// The word of a member about its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Side {
+pub struct ClusterSummary {
     /// The address at which the member listens for others.
     pub address: String,
     pub lineage: u128,
@@ -46,12 +46,12 @@ pub struct HardwareClaim {
 
 /// The result of a meeting for one of the two members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OtherSide {
+pub struct OtherCluster {
     pub has_leader: bool,
     pub keeps_addresses: bool,
 }
 
-impl Side {
+impl ClusterSummary {
     /// Returns the side of the member with this state, which listens at `address`.
     pub fn from_state(state: &ClusterState, address: String, now: Timestamp) -> Self {
         let claim = &state.address_claim;
@@ -74,10 +74,10 @@ impl Side {
 
     /// Compares the sides. The one that has held the addresses longer keeps them, because the clients
     /// are there. Both members compare the same two values, so they agree.
-    pub fn meet(&self, other: &Self) -> OtherSide {
+    pub fn compare_with(&self, other: &Self) -> OtherCluster {
         let is_contested = other.addresses.iter().any(|address| self.addresses.contains(address));
         let outranks = (other.held_ms, other.lineage) > (self.held_ms, self.lineage);
-        OtherSide {
+        OtherCluster {
             has_leader: other.has_leader,
             keeps_addresses: is_contested && other.held_ms.is_some() && outranks,
         }
@@ -86,19 +86,20 @@ impl Side {
 
 #[cfg(test)]
 mod tests {
-    use super::Side;
+    use super::ClusterSummary;
 
     #[track_caller]
     fn check(first: (&str, Option<u64>), second: (&str, Option<u64>), gives_way: [bool; 2]) {
-        let [first, second] = [(1, first), (2, second)].map(|(lineage, (address, held_ms))| Side {
-            address: String::new(),
-            lineage,
-            has_leader: true,
-            is_split: true,
-            addresses: vec![address.to_owned()],
-            held_ms,
-        });
-        let found = [first.meet(&second), second.meet(&first)];
+        let [first, second] =
+            [(1, first), (2, second)].map(|(lineage, (address, held_ms))| ClusterSummary {
+                address: String::new(),
+                lineage,
+                has_leader: true,
+                is_split: true,
+                addresses: vec![address.to_owned()],
+                held_ms,
+            });
+        let found = [first.compare_with(&second), second.compare_with(&first)];
         assert_eq!(found.map(|other| other.keeps_addresses), gives_way);
     }
 

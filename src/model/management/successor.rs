@@ -21,10 +21,10 @@ pub struct DeviceBacklog(pub BTreeMap<String, ApplicationBacklog>);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ApplicationBacklog {
     /// True if it is absent, starts, hangs or keeps restarting, so that it applies nothing.
-    is_out: bool,
+    is_down: bool,
     paths: BTreeSet<String>,
     /// True if it may lack more than these paths.
-    is_cut: bool,
+    is_truncated: bool,
     /// The reasons of its failures, without their digits, which differ between members.
     reasons: BTreeSet<String>,
 }
@@ -58,7 +58,7 @@ pub enum Shortfall {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeviceGap {
     application: String,
-    is_out: bool,
+    is_down: bool,
     paths: Vec<String>,
 }
 
@@ -126,7 +126,7 @@ impl DeviceGap {
     /// Returns a clause about the `member` that has the gap.
     pub fn text(&self, member: &str) -> String {
         let backlog = match &*self.paths {
-            _ if self.is_out => return format!("{} does not work on {member}", self.application),
+            _ if self.is_down => return format!("{} does not work on {member}", self.application),
             [] => "the configuration".to_owned(),
             paths if paths.len() <= NAMED_PATHS_MAX => paths.join(", "),
             paths => {
@@ -174,13 +174,13 @@ impl DeviceBacklog {
         )
     }
 
-    pub fn is_flawless(&self) -> bool {
+    pub fn is_fully_applied(&self) -> bool {
         self.0.values().all(ApplicationBacklog::is_empty)
     }
 
     /// Returns whether a required application applies nothing.
-    pub fn is_out(&self) -> bool {
-        self.0.values().any(|it| it.is_out)
+    pub fn is_down(&self) -> bool {
+        self.0.values().any(|it| it.is_down)
     }
 
     /// Returns the paths that are known one by one.
@@ -191,8 +191,8 @@ impl DeviceBacklog {
     pub fn add(&mut self, more: &Self) {
         for (name, more) in &more.0 {
             let own = self.0.entry(name.clone()).or_default();
-            own.is_out |= more.is_out;
-            own.is_cut |= more.is_cut;
+            own.is_down |= more.is_down;
+            own.is_truncated |= more.is_truncated;
             own.paths.extend(more.paths.iter().cloned());
             own.reasons.extend(more.reasons.iter().cloned());
         }
@@ -214,21 +214,21 @@ impl ApplicationBacklog {
     /// Returns the lack of an application with these unapplied paths. A leftover does not count, because
     /// the device has all that is configured. If it `has_failed` without any path, it may lack anything.
     pub fn new<'a>(
-        is_out: bool,
+        is_down: bool,
         has_failed: bool,
         unapplied: impl IntoIterator<Item = &'a UnappliedPath>,
     ) -> Self {
-        let mut backlog = Self { is_out, ..Self::default() };
+        let mut backlog = Self { is_down, ..Self::default() };
         for it in unapplied.into_iter().filter(|it| it.cause != UnappliedCause::Missed) {
             backlog.reasons.extend(it.reason.iter().map(|text| text.replace(char::is_numeric, "")));
             if it.change == UnappliedChange::Unknown {
-                backlog.is_cut = true;
+                backlog.is_truncated = true;
             } else {
                 backlog.paths.insert(it.path.clone());
             }
         }
 
-        backlog.is_cut |= has_failed && backlog.paths.is_empty();
+        backlog.is_truncated |= has_failed && backlog.paths.is_empty();
         backlog
     }
 
@@ -247,17 +247,17 @@ impl ApplicationBacklog {
     fn shortfall_against(&self, application: &str, other: &Self) -> Shortfall {
         let gap = |paths| {
             let application = application.to_owned();
-            Shortfall::Device(DeviceGap { application, is_out: self.is_out, paths })
+            Shortfall::Device(DeviceGap { application, is_down: self.is_down, paths })
         };
-        match (self.is_out, other.is_out) {
+        match (self.is_down, other.is_down) {
             (true, true) => return Shortfall::None,
             (true, false) => return gap(Vec::new()),
-            (false, true) if self.is_cut => return Shortfall::Unproven,
+            (false, true) if self.is_truncated => return Shortfall::Unproven,
             (false, true) => return Shortfall::None,
-            (false, false) if self.is_cut && self.has_other_cause_than(other) => {
+            (false, false) if self.is_truncated && self.has_other_cause_than(other) => {
                 return gap(Vec::new());
             }
-            (false, false) if other.is_cut => return Shortfall::Unproven,
+            (false, false) if other.is_truncated => return Shortfall::Unproven,
             (false, false) => {}
         }
 
@@ -269,7 +269,7 @@ impl ApplicationBacklog {
 
         if !apart.is_empty() || other.is_empty() {
             gap(apart)
-        } else if !open.is_empty() || self.is_cut {
+        } else if !open.is_empty() || self.is_truncated {
             Shortfall::Unproven
         } else {
             Shortfall::None
@@ -289,8 +289,8 @@ mod tests {
     fn device(words: &str) -> DeviceBacklog {
         let mut words = BTreeSet::from_iter(words.split_whitespace().map(str::to_owned));
         let backlog = ApplicationBacklog {
-            is_out: words.remove("out"),
-            is_cut: words.remove("..."),
+            is_down: words.remove("out"),
+            is_truncated: words.remove("..."),
             paths: words,
             ..ApplicationBacklog::default()
         };

@@ -87,13 +87,14 @@ impl Rights {
     /// Decides by the first rule for an action that `applies` to the instance.
     fn permits_action(&self, action: NodeId, applies: impl Fn(&ActionRule) -> bool) -> bool {
         let schema = &*self.schema;
-        let way = || schema.ancestors(action).chain([action]);
+        let ancestry = || schema.ancestors(action).chain([action]);
         let first = self.actions.rules.iter().find(|rule| {
             rule.module.is_none_or(|module| module == schema.node(action).module)
-                && rule.target.is_none_or(|target| way().any(|node| node == target))
+                && rule.target.is_none_or(|target| ancestry().any(|node| node == target))
                 && applies(rule)
         });
-        let needs_rule = way().any(|node| schema.node(node).nacm == NacmExtension::DefaultDenyAll);
+        let needs_rule =
+            ancestry().any(|node| schema.node(node).nacm == NacmExtension::DefaultDenyAll);
         self.always.or(first.map(|rule| rule.permits)).unwrap_or(self.exec_default && !needs_rule)
     }
 

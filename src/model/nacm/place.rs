@@ -92,8 +92,8 @@ impl<'r> RuleCursor<'r> {
 
     /// Returns whether the path of the rule ends at this node or above it.
     fn covers(&self, rule: &AccessRule, node: NodeId) -> bool {
-        let mut way = [node].into_iter().chain(self.rights.schema.ancestors(node));
-        way.any(|above| Some(above) == rule.target())
+        let mut ancestry = [node].into_iter().chain(self.rights.schema.ancestors(node));
+        ancestry.any(|above| Some(above) == rule.target())
     }
 
     /// Returns the result for the instance of `node` at this place.
@@ -167,8 +167,8 @@ impl Rights {
 
 impl Visibility for Rights {
     fn for_node(&self, node: NodeId) -> Option<bool> {
-        let mut way = [node].into_iter().chain(self.schema.ancestors(node));
-        let depends_on_keys = way.any(|node| self.entry_rules.contains_key(&node));
+        let mut ancestry = [node].into_iter().chain(self.schema.ancestors(node));
+        let depends_on_keys = ancestry.any(|node| self.entry_rules.contains_key(&node));
         (!depends_on_keys).then(|| self.is_visible(&[], node, None))
     }
 
@@ -185,7 +185,7 @@ impl Visibility for Rights {
         cursor.enter(node, value);
         // A container may be the ancestor of permitted nodes.
         let is_container = self.schema.node(node).is_non_presence_container();
-        let mut way = [node].into_iter().chain(self.schema.ancestors(node));
-        (is_container || cursor.may(Access::Read, node)) && !way.any(|node| cursor.hides(node))
+        let mut ancestry = [node].into_iter().chain(self.schema.ancestors(node));
+        (is_container || cursor.may(Access::Read, node)) && !ancestry.any(|node| cursor.hides(node))
     }
 }

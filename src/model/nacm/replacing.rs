@@ -16,7 +16,7 @@ use crate::datastore::edit::{
     Insert,
 };
 use crate::datastore::new_values::with_final_values;
-use crate::datastore::operation::states_data;
+use crate::datastore::operation::sets_data;
 use crate::yang::build::order;
 use crate::yang::error::DataError;
 use crate::yang::schema::{NodeId, OrderedBy, Schema};
@@ -150,7 +150,7 @@ impl Rewriter<'_> {
         let mut rewritten = Vec::new();
         let mut ordered: BTreeMap<NodeId, Vec<&EditNode>> = BTreeMap::new();
         for edit in edits {
-            let is_placed = is_replaced && edit.key().is_some() && states_data(edit.operation);
+            let is_placed = is_replaced && edit.key().is_some() && sets_data(edit.operation);
             if is_placed && order(self.schema, edit.node) == OrderedBy::User {
                 ordered.entry(edit.node).or_default().push(edit);
             } else {

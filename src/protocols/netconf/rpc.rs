@@ -26,7 +26,8 @@ use quorate_model::management::operational::{cluster, monitoring};
 use quorate_model::management::passwords::with_prefixes;
 use quorate_model::management::read::{Consistency, Read};
 use quorate_model::management::request::{
-    ClientName, ClusterRequest, ConfigSource, Datastore, Request, Resolution, UrlRequest, ViewScope,
+    ClusterRequest, ConfigSource, Datastore, IdempotencyKey, Request, Resolution, UrlRequest,
+    ViewScope,
 };
 use quorate_model::management::server::{Dialect, Features};
 use quorate_model::xml::{Event, Reader, XmlError};
@@ -174,11 +175,11 @@ impl RpcAttributes {
     }
 
     /// Returns the name that the client gave to this request, and its age.
-    pub(crate) fn client_name(&self, arrival: Arrival) -> Option<ClientName> {
+    pub(crate) fn client_name(&self, arrival: Arrival) -> Option<IdempotencyKey> {
         let name = self.transaction.clone()?;
         let age_s = self.age.as_deref().and_then(|age| age.parse().ok());
         let came = arrival.age_counts_from(age_s.is_some());
-        Some(ClientName { name, age_s, came, request: self.request })
+        Some(IdempotencyKey { name, age_s, received_at: came, request: self.request })
     }
 
     /// Checks the attributes that this server uses.

@@ -22,7 +22,7 @@ use quorate_model::management::export_mark::ExportMarks;
 use quorate_model::management::notification::Subscribe;
 use quorate_model::management::operational::cluster;
 use quorate_model::management::read::{Consistency, Read, ReadResult};
-use quorate_model::management::request::{ClientName, ClusterRequest, Request, ViewScope};
+use quorate_model::management::request::{ClusterRequest, IdempotencyKey, Request, ViewScope};
 use quorate_model::management::server::Server;
 use quorate_model::management::view::{Counters, count};
 use quorate_model::yang::tree::Tree;
@@ -68,10 +68,14 @@ struct OpenRpc {
 #[derive(Debug)]
 pub enum SessionStep {
     /// Pass the request to the agent, then call `answered`.
-    Request { message_id: String, request: Request, transaction: Option<ClientName> },
+    Request { message_id: String, request: Request, transaction: Option<IdempotencyKey> },
     /// Pass an operation of the module `quorate-cluster` to the agent, then call `answered` or
     /// `output`.
-    ClusterRequest { message_id: String, request: ClusterRequest, transaction: Option<ClientName> },
+    ClusterRequest {
+        message_id: String,
+        request: ClusterRequest,
+        transaction: Option<IdempotencyKey>,
+    },
     /// Parse this long message on another thread, then call `parsed`.
     Parse(LongMessage),
     /// Compute the answer of the read, pass it to `data`, then write the complete reply.

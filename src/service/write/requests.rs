@@ -28,7 +28,7 @@ use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
 use quorate_model::management::etags::check_etags;
 use quorate_model::management::request::{
-    ClientName, ClusterRequest, ConfigSource, Datastore, Request, ViewScope,
+    ClusterRequest, ConfigSource, Datastore, IdempotencyKey, Request, ViewScope,
 };
 use quorate_model::yang::path_text::parse_schema_path;
 use std::io;
@@ -43,7 +43,7 @@ pub(crate) struct RequestOptions {
     /// The id by which `get-outcome` finds the request.
     pub(crate) message_id: String,
     /// The idempotency key of the client.
-    pub(crate) transaction: Option<ClientName>,
+    pub(crate) transaction: Option<IdempotencyKey>,
     pub(crate) scope: ViewScope,
     /// The conditions that must hold, or else nothing changes.
     pub(crate) conditions: ChangeConditions,

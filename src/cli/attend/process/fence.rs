@@ -7,7 +7,7 @@ use crate::limits::{FENCE_STDERR_BYTES_MAX, VIP_SILENCE_MS};
 use crate::runtime::clock;
 use quorate_model::attend::HelperAnswer;
 use quorate_model::attend::fence::{
-    FenceId, FenceOrder, FenceReport, FenceResult, PartnerProgram, failure_line,
+    FenceCommand, FenceId, FenceReport, FenceResult, PartnerProgram, failure_line,
 };
 use quorate_model::base::time::Timestamp;
 use rustix::fs::{Access, access};
@@ -146,7 +146,7 @@ struct FenceRun {
 }
 
 impl FenceRun {
-    fn start(settings: &FenceSettings, order: &FenceOrder, node: &str) -> io::Result<Self> {
+    fn start(settings: &FenceSettings, order: &FenceCommand, node: &str) -> io::Result<Self> {
         // The agent has fewer privileges than the program.
         if !is_plain_name(&order.partner) || !is_plain_name(node) {
             return Err(io::Error::other(

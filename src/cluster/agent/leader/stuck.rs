@@ -94,7 +94,7 @@ impl SuccessorSearch {
             self.better_voter_since.is_some_and(|since| now.ms_since(since) >= FEWER_UNAPPLIED_MS)
                 && ctx.rules.hold(Rule::LesserLackLeads);
         let can_help = |voter| {
-            if !peers.expected_unapplied(ctx, voter).is_flawless() {
+            if !peers.expected_unapplied(ctx, voter).is_fully_applied() {
                 return is_lasting;
             }
             peers.applications.has_applied_beyond(voter, own)

@@ -6,7 +6,9 @@ use crate::agent::surroundings::AgentContext;
 use crate::limits::{KEEPALIVE_MS, PARTICIPANTS_MAX, PERMIT_STEP_MS};
 use crate::replication::activity::HookState;
 use crate::rules::Rule;
-use quorate_model::api::hook::{Attached, Hook, HookCall, ParticipantId, RoleOrder, RoleStep};
+use quorate_model::api::hook::{
+    ApplicationRegistration, Hook, HookCall, ParticipantId, RoleCommand, RoleStep,
+};
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::split::{AddressClaim, HardwareClaim};
 use std::collections::BTreeMap;
@@ -40,7 +42,11 @@ enum Stage {
 }
 
 impl ActiveOnly {
-    pub(super) fn attach(&mut self, connection: ParticipantId, registration: &Attached) {
+    pub(super) fn attach(
+        &mut self,
+        connection: ParticipantId,
+        registration: &ApplicationRegistration,
+    ) {
         self.instances.remove(&registration.name);
         if !registration.is_active_only {
             return;
@@ -147,7 +153,7 @@ impl MemberRole {
             }
 
             let (lineage, term) = (ctx.parameters.lineage, ctx.node.term());
-            let call = Hook::Role(RoleOrder { lineage, term, step });
+            let call = Hook::Role(RoleCommand { lineage, term, step });
             ctx.effects.hooks.push(HookCall { participant, call });
         }
         deactivated

@@ -10,7 +10,7 @@ use crate::agent::surroundings::AgentContext;
 use crate::limits::{APPLYING_GRACE_MS, PARTICIPANTS_MAX, VALIDATOR_AWAY_MS, VALIDATOR_QUICK_MS};
 use crate::replication::state::FIRST_APPLICATION;
 use crate::rules::Rule;
-use quorate_model::api::hook::{Attached, CallId, Hook, HookCall, ParticipantId};
+use quorate_model::api::hook::{ApplicationRegistration, CallId, Hook, HookCall, ParticipantId};
 use quorate_model::base::time::{Now, Timestamp};
 use quorate_model::yang::schema::NodeId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -31,7 +31,7 @@ pub(super) struct Applications {
 
 /// An application that is connected, or was connected a short time ago.
 pub(super) struct Application {
-    pub(super) registration: Attached,
+    pub(super) registration: ApplicationRegistration,
     /// Its latest connection.
     pub(super) connection: ParticipantId,
     pub(super) status: ApplicationStatus,
@@ -154,7 +154,8 @@ impl Applications {
     pub(super) fn await_standby(&mut self, now: Now, validators: &[u32]) -> bool {
         let mut is_awaited = false;
         for (number, it) in &mut self.attached {
-            let Attached { name, is_on_trial: has_other_models, .. } = &it.registration;
+            let ApplicationRegistration { name, is_on_trial: has_other_models, .. } =
+                &it.registration;
             if it.status != ApplicationStatus::Standby || it.has_wait_expired || *has_other_models {
                 continue;
             }
@@ -228,7 +229,12 @@ impl Applications {
     }
 
     /// Adds an application. It keeps its number if it comes back with the same registration.
-    fn attach(&mut self, now: Now, connection: ParticipantId, registration: Attached) {
+    fn attach(
+        &mut self,
+        now: Now,
+        connection: ParticipantId,
+        registration: ApplicationRegistration,
+    ) {
         let known = self.attached.iter().find(|(_, it)| it.registration == registration);
         let number = known.map_or(self.next_number, |(number, _)| *number);
         self.next_number = self.next_number.max(number.saturating_add(1));
@@ -288,7 +294,7 @@ impl MemberRole {
         &mut self,
         ctx: &mut AgentContext,
         connection: ParticipantId,
-        registration: Attached,
+        registration: ApplicationRegistration,
     ) {
         self.disconnect(ctx, |known| known.registration.name == registration.name);
         self.active_only.attach(connection, &registration);

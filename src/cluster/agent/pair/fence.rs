@@ -5,7 +5,7 @@ use crate::agent::pair::Pairing;
 use crate::limits::FENCE_RESULT_MS;
 use crate::replication::pair::FenceHealth;
 use quorate_model::attend::HelperReport;
-use quorate_model::attend::fence::{FenceId, FenceOrder, FenceReport, PartnerProgram};
+use quorate_model::attend::fence::{FenceCommand, FenceId, FenceReport, PartnerProgram};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
 use smol_str::SmolStr;
@@ -27,7 +27,7 @@ pub(super) struct Fence {
 
 #[derive(Debug)]
 struct FenceRun {
-    start: FenceOrder,
+    start: FenceCommand,
     deadline: Timestamp,
     outcome: Option<Result<(), SmolStr>>,
 }
@@ -73,7 +73,7 @@ impl Fence {
         debug_assert!(self.can_run(), "a program runs only once at a time");
 
         self.attempts = self.attempts.saturating_add(1);
-        let order = FenceOrder {
+        let order = FenceCommand {
             id: FenceId { boot: core.parameters.boot, attempt: self.attempts },
             partner: core.state.name_of(partner).to_owned(),
             was_active: Pairing::was_last_leader(core),
@@ -91,7 +91,7 @@ impl Fence {
     }
 
     /// Takes the result out of a report. Returns the order, if it is still open.
-    pub(super) fn on_report(&mut self, report: Option<&FenceReport>) -> Option<FenceOrder> {
+    pub(super) fn on_report(&mut self, report: Option<&FenceReport>) -> Option<FenceCommand> {
         self.timeout_ms = report.map(|report| report.timeout_ms);
         let run = self.run.as_mut().filter(|run| run.outcome.is_none())?;
 
@@ -114,7 +114,7 @@ impl Pairing {
     pub(in crate::agent) fn on_fence_report(
         &mut self,
         report: Option<&HelperReport>,
-    ) -> Option<FenceOrder> {
+    ) -> Option<FenceCommand> {
         self.fence.has_helper = report.is_some();
         let check = self.lone_start.on_report(report.and_then(|report| report.absence.as_ref()));
         let report = report.and_then(|report| report.fence.as_ref());

@@ -10,7 +10,7 @@ use crate::logging;
 use crate::raft::EntryKind;
 use crate::replication::entry::{Body, Entry};
 use crate::rules::Rule;
-use quorate_model::attend::fence::{AbsenceReport, FenceOrder, PartnerProgram};
+use quorate_model::attend::fence::{AbsenceReport, FenceCommand, PartnerProgram};
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision};
 use quorate_model::base::time::Timestamp;
 use smol_str::SmolStr;
@@ -28,7 +28,7 @@ pub(super) struct LoneStart {
 
 impl LoneStart {
     /// Takes the result out of a report. Returns the order, if it is still open.
-    pub(super) fn on_report(&mut self, report: Option<&AbsenceReport>) -> Option<FenceOrder> {
+    pub(super) fn on_report(&mut self, report: Option<&AbsenceReport>) -> Option<FenceCommand> {
         self.wait_ms = report.map(|report| report.wait_ms);
         self.check.on_report(report.map(|report| &report.check))
     }

@@ -47,7 +47,7 @@ impl Peers {
         // While the own application restarts, any other one looks better than it is.
         let own = core.parameters.incarnation;
         !self.applications.has_failure(voter)
-            || !self.applications.unapplied(own).is_out()
+            || !self.applications.unapplied(own).is_down()
                 && self.compare(core, voter, own).loses == Shortfall::None
     }
 

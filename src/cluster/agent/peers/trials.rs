@@ -45,7 +45,7 @@ struct LeaderFailure {
 impl LeaderFailures {
     /// Returns the trouble that a member is expected to have again as the leader.
     pub(in crate::agent) fn expected(&self, member: Incarnation) -> Option<&DeviceBacklog> {
-        self.by_member.get(&member).map(LeaderFailure::expected).filter(|it| !it.is_flawless())
+        self.by_member.get(&member).map(LeaderFailure::expected).filter(|it| !it.is_fully_applied())
     }
 
     pub(in crate::agent) fn is_paused(&self, now: Timestamp) -> bool {

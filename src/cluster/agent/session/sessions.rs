@@ -15,7 +15,7 @@ use crate::replication::state::{FIRST_EARLY_ID, Member, early_session_ids};
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{SessionId, SessionKey};
 use quorate_model::datastore::conditions::ChangeConditions;
-use quorate_model::management::request::{ClientName, ViewScope};
+use quorate_model::management::request::{IdempotencyKey, ViewScope};
 use quorate_model::management::view::SessionState;
 use quorate_model::nacm::configuration::Nacm;
 use smol_str::SmolStr;
@@ -67,9 +67,9 @@ impl OpenSession {
 
 /// Returns the age of a named request: the age that its client states, counted from the time when
 /// the request began to arrive. The client counts whole seconds, so one second is added.
-fn idempotency_key_age(key: &ClientName) -> RequestAge {
+fn idempotency_key_age(key: &IdempotencyKey) -> RequestAge {
     let ms = key.age_s.map_or(0, |age_s| (u64::from(age_s) + 1) * 1000);
-    RequestAge { ms, in_transit_ms: 0, at: key.came }
+    RequestAge { ms, in_transit_ms: 0, at: key.received_at }
 }
 
 /// Returns the record of this member, once the log has its boot. Until then, the record has the ended
@@ -307,15 +307,14 @@ impl SessionRole {
         session: SessionKey,
         operation: &'static str,
         message_id: String,
-        transaction: Option<ClientName>,
+        transaction: Option<IdempotencyKey>,
     ) {
         if let Some(open) = self.open.get_mut(&session.id) {
             open.source.operation = operation;
             open.message_id = Some(message_id.into());
             open.age = transaction.as_ref().map(idempotency_key_age);
-            open.transaction = transaction.map(|ClientName { name, request, .. }| KeyedRequest {
-                name: name.into(),
-                request,
+            open.transaction = transaction.map(|IdempotencyKey { name, request, .. }| {
+                KeyedRequest { name: name.into(), request }
             });
         }
     }

@@ -3,7 +3,7 @@
 use crate::limits::{DRY_RUN_PAUSE_FACTOR, DRY_RUN_PAUSE_MS};
 use crate::replication::message::FreeSpace;
 use quorate_model::base::ids::{LogIndex, Revision};
-use quorate_model::base::models::{DryRunOrder, DryRunResult, OnLoss, SwitchProspect};
+use quorate_model::base::models::{DryRunRequest, DryRunResult, OnLoss, SwitchForecast};
 use quorate_model::base::time::Timestamp;
 
 /// The dry runs of one member. At most one is in progress.
@@ -12,7 +12,7 @@ pub(super) struct DryRunSchedule {
     current: Option<Run>,
     last: Option<(Run, DryRunResult)>,
     /// The last order of a leader.
-    order: Option<DryRunOrder>,
+    order: Option<DryRunRequest>,
     /// Before this time, only an order begins a run.
     paused_until: Timestamp,
 }
@@ -21,7 +21,7 @@ pub(super) struct DryRunSchedule {
 struct Run {
     began: Timestamp,
     revision: Revision,
-    order: Option<DryRunOrder>,
+    order: Option<DryRunRequest>,
 }
 
 /// The facts on which the next run depends.
@@ -36,7 +36,7 @@ pub(super) struct DryRunInputs {
 }
 
 impl DryRunSchedule {
-    pub(super) fn record_order(&mut self, order: DryRunOrder) {
+    pub(super) fn record_order(&mut self, order: DryRunRequest) {
         self.order = Some(order);
     }
 
@@ -76,9 +76,9 @@ impl DryRunSchedule {
     }
 
     /// Returns the prospect of a member with this free space.
-    pub(super) fn prospect(&self, free_space: FreeSpace) -> SwitchProspect {
-        let Some((run, result)) = &self.last else { return SwitchProspect::default() };
-        SwitchProspect {
+    pub(super) fn prospect(&self, free_space: FreeSpace) -> SwitchForecast {
+        let Some((run, result)) = &self.last else { return SwitchForecast::default() };
+        SwitchForecast {
             is_known: true,
             order: run.order,
             loss: result.loss.clone(),
@@ -117,7 +117,7 @@ mod tests {
     fn an_order_is_carried_out_once_as_soon_as_its_entry_is_applied() {
         let mut schedule = after_a_run_of_one_second();
         let now = Timestamp(1_001);
-        let order = DryRunOrder { last: LogIndex(3), attempt: now, on_loss: OnLoss::Refuse };
+        let order = DryRunRequest { last: LogIndex(3), attempt: now, on_loss: OnLoss::Refuse };
         schedule.record_order(order);
         assert!(!schedule.start_if_due(now, at(2)));
         assert!(schedule.start_if_due(now, at(3)));

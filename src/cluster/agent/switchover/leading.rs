@@ -10,7 +10,7 @@ use crate::replication::message::{PeerMessage, SwitchOrder};
 use crate::replication::state::State;
 use crate::rules::Rule;
 use quorate_model::base::ids::{Digest, Incarnation, LogIndex, TxId};
-use quorate_model::base::models::{DryRunOrder, OnLoss, SwitchProspect};
+use quorate_model::base::models::{DryRunRequest, OnLoss, SwitchForecast};
 use quorate_model::management::error::RequestError;
 
 /// The reason why the cluster does not switch now.
@@ -182,15 +182,15 @@ impl AgentContext {
 }
 
 /// Returns the prospects of this member and of the connected ones.
-fn prospects(ctx: &AgentContext) -> impl Iterator<Item = (Incarnation, &SwitchProspect)> {
+fn prospects(ctx: &AgentContext) -> impl Iterator<Item = (Incarnation, &SwitchForecast)> {
     let members = std::iter::once(&ctx.switchover.own).chain(ctx.peers.connected());
     members
         .filter_map(|member| Some((*member, ctx.switchover.offer_of(*member)?.prospect.as_ref()?)))
 }
 
-fn dry_run_order(ctx: &AgentContext) -> DryRunOrder {
+fn dry_run_order(ctx: &AgentContext) -> DryRunRequest {
     let plan = &ctx.switchover.plan;
-    DryRunOrder {
+    DryRunRequest {
         last: ctx.node.last_index(),
         attempt: plan.attempt_started,
         on_loss: plan.forced.unwrap_or_default(),
@@ -198,7 +198,7 @@ fn dry_run_order(ctx: &AgentContext) -> DryRunOrder {
 }
 
 /// Returns whether a prospect is about the data of the present attempt.
-fn is_for_current_attempt(ctx: &AgentContext, prospect: &SwitchProspect) -> bool {
+fn is_for_current_attempt(ctx: &AgentContext, prospect: &SwitchForecast) -> bool {
     ctx.switchover.plan.holds_requests() && prospect.order == Some(dry_run_order(ctx))
 }
 

@@ -43,7 +43,7 @@ use crate::replication::state::{Authority, ClusterIdentity};
 use quorate_model::base::ids::{Digest, LogIndex};
 use quorate_model::base::policy::Policy;
 use quorate_model::base::token::JoinToken;
-use quorate_model::management::request::{ClientName, ClusterRequest, TransactionName};
+use quorate_model::management::request::{ClusterRequest, IdempotencyKey, TransactionName};
 use std::collections::VecDeque;
 
 struct Node {
@@ -82,7 +82,7 @@ struct Cluster {
     /// True if a deferred commit index waits for its time. Otherwise, it is sent when all else is done.
     defers_commits: bool,
     /// The name that the client gives to the next request.
-    named: Option<ClientName>,
+    named: Option<IdempotencyKey>,
     /// The evaluations that wait until the test ends them, each with its node. With `None`, each
     /// one runs at once.
     evaluations: Option<Vec<(u64, StartedEvaluation)>>,
@@ -364,7 +364,8 @@ impl Cluster {
 
     fn begin(&mut self, (id, session): At, request: Request) -> ReplyTo {
         let came = self.now().monotonic;
-        let transaction = self.named.take().map(|named| ClientName { came, ..named });
+        let transaction =
+            self.named.take().map(|named| IdempotencyKey { received_at: came, ..named });
         self.send(
             id,
             SessionEvent::Request {

@@ -6,7 +6,9 @@ use crate::sim::node::NodeInput;
 use crate::sim::oracle::{Violation, ensure};
 use crate::sim::plans::Action;
 use crate::sim::world::{MS, World, WorldPhase};
-use quorate_model::api::hook::{Attached, Hook, ParticipantId, RoleStep, ValidatorEvent};
+use quorate_model::api::hook::{
+    ApplicationRegistration, Hook, ParticipantId, RoleStep, ValidatorEvent,
+};
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::request::ClusterRequest;
 
@@ -187,8 +189,8 @@ impl World {
     }
 }
 
-fn registration() -> Attached {
-    Attached {
+fn registration() -> ApplicationRegistration {
+    ApplicationRegistration {
         name: "driver".to_owned(),
         paths: Vec::new(),
         priority: 0,

@@ -6,7 +6,7 @@ use crate::rules::Rule;
 use crate::sim::node::Death;
 use crate::sim::oracle::{Violation, ensure};
 use crate::sim::world::{MS, World, WorldEvent, WorldPhase};
-use quorate_model::attend::fence::{FenceId, FenceOrder, FenceReport, FenceResult};
+use quorate_model::attend::fence::{FenceCommand, FenceId, FenceReport, FenceResult};
 
 pub(super) const TIMEOUT_MS: u64 = 3_000;
 /// The longest run of a fence that works.
@@ -23,7 +23,7 @@ pub(in crate::sim) struct SimFence {
 /// A reset that a fence is about to cause.
 pub(in crate::sim) struct FenceReset {
     by: usize,
-    order: FenceOrder,
+    order: FenceCommand,
     /// True if the reset comes even after the card of the fence has lost its power.
     is_sent: bool,
 }
@@ -50,7 +50,7 @@ impl World {
     pub(in crate::sim) fn begin_fence(
         &mut self,
         n: usize,
-        order: &FenceOrder,
+        order: &FenceCommand,
     ) -> Result<(), Violation> {
         let node = &mut self.nodes[n];
         if node.card.fence.begun.contains(&order.id) {

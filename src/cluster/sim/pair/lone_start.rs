@@ -10,7 +10,7 @@ use crate::sim::plans::Action;
 use crate::sim::world::{MS, World};
 use crate::sim::{HEALED_US, QUIET_US};
 use crate::storage::simulated_disk::Unsynced;
-use quorate_model::attend::fence::{AbsenceReport, FenceOrder, FenceReport, FenceResult};
+use quorate_model::attend::fence::{AbsenceReport, FenceCommand, FenceReport, FenceResult};
 
 const WAIT_MS: u64 = TAKEOVER_WAIT_MS;
 /// The time from a start in which a card has waited, and has run its check twice.
@@ -28,7 +28,7 @@ impl World {
     }
 
     /// Looks at the presence line of the other slot.
-    pub(in crate::sim) fn check_absence(&mut self, n: usize, order: &FenceOrder) {
+    pub(in crate::sim) fn check_absence(&mut self, n: usize, order: &FenceCommand) {
         let partner = self.nodes.iter().rfind(|node| node.name == order.partner);
         let is_absent = partner.is_none_or(|node| node.card.is_pulled || node.is_gone);
 

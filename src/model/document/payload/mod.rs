@@ -130,7 +130,7 @@ pub(crate) fn read_fitting_config(
 ) -> Result<(Edit, Vec<SchemaMismatch>), PayloadError> {
     let top = Frame::new(None, 0, EditOperation::Merge, None);
     let operations = Operations::Forbidden;
-    let aside = Some(Aside { text, mismatches: Vec::new() });
+    let aside = Some(MismatchLog { text, mismatches: Vec::new() });
     let payload =
         Payload { reader, schema, operations, open: Vec::new(), top, aside, running: None };
     let (nodes, mismatches) = payload.read()?;
@@ -138,7 +138,7 @@ pub(crate) fn read_fitting_config(
 }
 
 /// The parts that do not fit, and the text that contains them.
-struct Aside<'t> {
+struct MismatchLog<'t> {
     text: &'t [u8],
     mismatches: Vec<SchemaMismatch>,
 }
@@ -155,7 +155,7 @@ struct Payload<'p, 'a> {
     top: Frame,
     /// Collects the parts with errors, instead of failing. `None` if the first error ends the
     /// parsing.
-    aside: Option<Aside<'p>>,
+    aside: Option<MismatchLog<'p>>,
     running: Option<&'p Tree>,
 }
 

@@ -3,7 +3,7 @@
 use super::AlarmSeverity::{Major, Minor};
 use super::members::names;
 use super::{CLUSTER, NodeAlarm};
-use crate::base::models::SwitchProspect;
+use crate::base::models::SwitchForecast;
 use crate::management::view::{ClusterState, MemberState};
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(super) fn differ(state: &ClusterState) -> Option<NodeAlarm> {
     let others = || state.members.iter().filter(|it| it.offer.is_none());
     let offering = names(state.members.iter().filter(|it| it.offer.is_some()), "and");
     let any =
-        |holds: fn(&SwitchProspect) -> bool| state.members.iter().filter_map(prospect).any(holds);
+        |holds: fn(&SwitchForecast) -> bool| state.members.iter().filter_map(prospect).any(holds);
     let remedy = match names(others(), "and") {
         _ if groups.len() > 1 => {
             "The files of these members also differ from each other. Install the same ones on all members.".to_owned()
@@ -55,11 +55,11 @@ pub(super) fn differ(state: &ClusterState) -> Option<NodeAlarm> {
 
 /// Returns the alarm about a switch that would lose data, or for which a member lacks memory or disk space.
 pub(super) fn blocked(state: &ClusterState) -> Option<NodeAlarm> {
-    let members_where = |holds: fn(&SwitchProspect) -> bool| {
+    let members_where = |holds: fn(&SwitchForecast) -> bool| {
         names(state.members.iter().filter(|member| prospect(member).is_some_and(holds)), "and")
     };
 
-    let members = members_where(SwitchProspect::lacks_memory);
+    let members = members_where(SwitchForecast::lacks_memory);
     if !members.is_empty() {
         let needs = state.members.iter().filter_map(|member| prospect(member)?.needed_mib());
         let need = needs.max().map(|mib| format!(" It needs about {mib} MiB.")).unwrap_or_default();
@@ -96,6 +96,6 @@ pub(super) fn blocked(state: &ClusterState) -> Option<NodeAlarm> {
     ))
 }
 
-fn prospect(member: &MemberState) -> Option<&SwitchProspect> {
+fn prospect(member: &MemberState) -> Option<&SwitchForecast> {
     member.offer.as_ref()?.prospect.as_ref()
 }

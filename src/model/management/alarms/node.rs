@@ -114,7 +114,7 @@ fn keeps_data(state: &ClusterState) -> NodeAlarm {
     let remedy = format!(
         "If the data of this node count: see the end of `man quorate-lost-majority`\n\
          To save them to a file, and take those of the others: {}",
-        super::seeds::way_to_rejoin(state)
+        super::seeds::rejoin_advice(state)
     );
     Critical.alarm("quarantined", &state.node_name, cause, remedy)
 }

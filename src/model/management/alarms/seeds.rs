@@ -21,13 +21,13 @@ fn second_cluster(state: &ClusterState) -> Option<NodeAlarm> {
     let remedy = format!(
         "Compare them, and decide which data count: man quorate-lost-majority\n\
          On each member whose data you give up: {}",
-        way_to_rejoin(state)
+        rejoin_advice(state)
     );
     Some(Critical.alarm(SECOND_CLUSTER, CLUSTER, cause, remedy))
 }
 
 /// Returns the step with which a member gives up its data.
-pub(super) fn way_to_rejoin(state: &ClusterState) -> &'static str {
+pub(super) fn rejoin_advice(state: &ClusterState) -> &'static str {
     match state.seed_count {
         0 => "restart the agent with --join, --token and --discard-local-data",
         _ => REJOIN_COMMAND,

@@ -6,7 +6,7 @@ use super::{ALARM_IDS, NodeAlarm, alarms};
 use crate::attend::HelperProblem;
 use crate::base::ids::Revision;
 use crate::base::limits::ALARM_LAG_ENTRIES;
-use crate::base::models::{ModelOffer, SwitchProspect};
+use crate::base::models::{ModelOffer, SwitchForecast};
 use crate::base::policy::Policy;
 use crate::base::time::WallTime;
 use crate::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
@@ -174,7 +174,7 @@ fn pair_situations() -> Vec<Situation> {
 
 fn offer(loss: Option<&str>) -> Option<ModelOffer> {
     let prospect =
-        SwitchProspect { is_known: true, loss: loss.map(str::to_owned), ..Default::default() };
+        SwitchForecast { is_known: true, loss: loss.map(str::to_owned), ..Default::default() };
     Some(ModelOffer {
         schema_id: Default::default(),
         modules: "example".to_owned(),

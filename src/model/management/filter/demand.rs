@@ -71,8 +71,8 @@ impl Demand {
 
     /// Returns the keys that all needed entries of `node` and of the lists above it have.
     pub fn keys_at(&self, schema: &Schema, node: NodeId) -> KeyValues {
-        let way = [node].into_iter().chain(schema.ancestors(node));
-        let lists = way.filter(|list| !self.selects_above(schema, *list));
+        let ancestry = [node].into_iter().chain(schema.ancestors(node));
+        let lists = ancestry.filter(|list| !self.selects_above(schema, *list));
         lists.filter_map(|list| self.keys.get(&list)).flat_map(Clone::clone).collect()
     }
 

@@ -1,11 +1,11 @@
 //! The lists `alarm` and `member-alarm` in `cluster-state`.
 
-use super::grow::Grow;
+use super::grow::StateBuilder;
 use crate::base::report::ReportedAlarm;
 use crate::management::alarms::tracker::DatedAlarm;
 
 /// Adds the list and its length to `cluster-state`.
-pub(super) fn add(top: &mut Grow<'_>, alarms: &[DatedAlarm]) {
+pub(super) fn add(top: &mut StateBuilder<'_>, alarms: &[DatedAlarm]) {
     top.leaf("alarm-count", alarms.len().to_string());
     top.list("alarm", alarms, |entry, DatedAlarm { alarm, since, age_ms }| {
         entry.leaf("id", alarm.id).leaf("resource", &alarm.resource);
@@ -17,7 +17,7 @@ pub(super) fn add(top: &mut Grow<'_>, alarms: &[DatedAlarm]) {
 }
 
 /// Adds the alarms of the other members to `cluster-state`.
-pub(super) fn add_of_members(top: &mut Grow<'_>, alarms: &[(String, ReportedAlarm)]) {
+pub(super) fn add_of_members(top: &mut StateBuilder<'_>, alarms: &[(String, ReportedAlarm)]) {
     top.list("member-alarm", alarms, |entry, (member, alarm)| {
         entry.leaf("member", member).leaf("id", &alarm.id).leaf("resource", &alarm.resource);
         entry.leaf("severity", &alarm.severity).leaf("cause", &alarm.cause);

@@ -1,6 +1,6 @@
 //! The lists `application`, `unapplied` and `call-home-target` in `cluster-state`.
 
-use super::grow::Grow;
+use super::grow::StateBuilder;
 use crate::management::view::{ApplicationPresence, ApplicationState, ClusterState};
 use crate::yang::schema::Schema;
 use serde::Serialize;
@@ -39,7 +39,7 @@ pub enum CallStatus {
 }
 
 /// Fills an entry of the list `call-home-target`.
-pub(super) fn home_target(entry: &mut Grow<'_>, state: &HomeTargetState) {
+pub(super) fn home_target(entry: &mut StateBuilder<'_>, state: &HomeTargetState) {
     let CallProgress { status, failures, last_error } = &state.progress;
     let status = match status {
         CallStatus::Standby => "standby",
@@ -53,7 +53,11 @@ pub(super) fn home_target(entry: &mut Grow<'_>, state: &HomeTargetState) {
 }
 
 /// Fills an entry of the list `application`.
-pub(super) fn application(entry: &mut Grow<'_>, cluster: &ClusterState, state: &ApplicationState) {
+pub(super) fn application(
+    entry: &mut StateBuilder<'_>,
+    cluster: &ClusterState,
+    state: &ApplicationState,
+) {
     let presence = match state.presence {
         ApplicationPresence::Absent => "absent",
         ApplicationPresence::Starting => "starting",
@@ -80,7 +84,7 @@ pub(super) fn application(entry: &mut Grow<'_>, cluster: &ClusterState, state: &
 
 /// Adds the list `unapplied`, with the paths of this member and of the connected ones.
 pub(super) fn add_unapplied(
-    top: &mut Grow<'_>,
+    top: &mut StateBuilder<'_>,
     schema: &Schema,
     cluster: &ClusterState,
     own: &[ApplicationState],

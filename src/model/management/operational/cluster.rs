@@ -6,7 +6,7 @@
 
 use super::SuppliedState;
 use super::applications::{add_unapplied, application, home_target};
-use super::grow::Grow;
+use super::grow::StateBuilder;
 use crate::datastore::layout::DataClass;
 use crate::datastore::store::Datastore;
 use crate::management::pair::PairState;
@@ -48,7 +48,7 @@ pub(crate) fn add_current(
 ) {
     let schema = &*server.schema;
     let grow = |name| match schema.child_in_module(None, MODULE, name) {
-        Lookup::Found(node) if wanted(node) => Grow::top(schema, MODULE, name),
+        Lookup::Found(node) if wanted(node) => StateBuilder::top(schema, MODULE, name),
         Lookup::Found(_) | Lookup::UnknownNamespace | Lookup::UnknownElement => None,
     };
     if let Some(mut top) = grow(STATE) {
@@ -85,7 +85,7 @@ pub(crate) fn add_current(
 }
 
 /// Adds what can keep a change out: locks, a confirmed commit, and the edits in the candidate.
-fn blockers(top: &mut Grow<'_>, cluster: &ClusterState) {
+fn blockers(top: &mut StateBuilder<'_>, cluster: &ClusterState) {
     top.list("lock", &cluster.locks, |entry, lock| {
         let is_candidate = lock.datastore == Datastore::Candidate;
         entry.leaf("datastore", if is_candidate { "candidate" } else { "running" });
@@ -110,7 +110,7 @@ fn blockers(top: &mut Grow<'_>, cluster: &ClusterState) {
     }
 }
 
-fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
+fn state(top: &mut StateBuilder<'_>, cluster: &ClusterState) {
     top.leaf_if("cluster-name", non_empty(&cluster.cluster_name));
     top.leaf_if("cluster-id", identifier(cluster.cluster_id));
     top.leaf_if("lineage", identifier(cluster.lineage));
@@ -172,7 +172,7 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
     });
 }
 
-fn pair(entry: &mut Grow<'_>, pair: &PairState) {
+fn pair(entry: &mut StateBuilder<'_>, pair: &PairState) {
     entry.leaf("role", pair.role.name());
     entry.leaf_if("partner", pair.partner.as_deref());
     entry.leaf_if("active", pair.active.as_deref());
@@ -180,7 +180,7 @@ fn pair(entry: &mut Grow<'_>, pair: &PairState) {
     entry.leaf_if("obstacle", pair.obstacle.as_ref().map(ToString::to_string));
 }
 
-fn transactions(entry: &mut Grow<'_>, cluster: &ClusterState) {
+fn transactions(entry: &mut StateBuilder<'_>, cluster: &ClusterState) {
     entry.leaf("committed", cluster.committed.to_string());
     entry.leaf("failed", cluster.failed.to_string());
     entry.leaf("queue-depth", cluster.queue.to_string());
@@ -191,7 +191,7 @@ fn transactions(entry: &mut Grow<'_>, cluster: &ClusterState) {
     });
 }
 
-fn node_local(entry: &mut Grow<'_>, cluster: &ClusterState) {
+fn node_local(entry: &mut StateBuilder<'_>, cluster: &ClusterState) {
     for (name, class) in [("local", DataClass::Local), ("shared", DataClass::Shared)] {
         entry.leaf_list(name, cluster.layout.iter().filter(|it| it.1 == class).map(|it| &*it.0));
     }
@@ -201,14 +201,14 @@ fn node_local(entry: &mut Grow<'_>, cluster: &ClusterState) {
     entry.leaf_if("refusal", refusal.as_deref()).leaf_if("invalid", invalid.as_deref());
 }
 
-fn blocker(entry: &mut Grow<'_>, blocker: &Blocker) {
+fn blocker(entry: &mut StateBuilder<'_>, blocker: &Blocker) {
     entry.leaf("session-id", blocker.session.to_string());
     entry.leaf_if("user", non_empty(&blocker.user));
     entry.leaf_if("member", non_empty(&blocker.member));
     entry.leaf_if("since", blocker.since.map(|since| since.date_and_time()));
 }
 
-fn log(entry: &mut Grow<'_>, cluster: &ClusterState) {
+fn log(entry: &mut StateBuilder<'_>, cluster: &ClusterState) {
     let &ClusterState { first_index: first, last_index: last, commit_index: committed, .. } =
         cluster;
     entry.leaf_if("first-index", number(first));
@@ -237,7 +237,7 @@ fn is_in_sync(cluster: &ClusterState) -> bool {
     cluster.phase == NodePhase::Ready && cluster.applied_index >= cluster.commit_index
 }
 
-fn member(entry: &mut Grow<'_>, member: &MemberState) {
+fn member(entry: &mut StateBuilder<'_>, member: &MemberState) {
     entry.leaf("name", &member.name);
     entry.leaf_if("incarnation", number(member.incarnation));
     entry.leaf_if("address", non_empty(&member.address));
@@ -263,7 +263,7 @@ fn member(entry: &mut Grow<'_>, member: &MemberState) {
     }
 }
 
-fn commit(entry: &mut Grow<'_>, line: &HistoryLine) {
+fn commit(entry: &mut StateBuilder<'_>, line: &HistoryLine) {
     entry.leaf("number", line.number.to_string());
     entry.leaf("revision", line.revision.to_string());
     entry.leaf_if("transaction-id", non_empty(&line.transaction));

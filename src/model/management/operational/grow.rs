@@ -9,13 +9,13 @@ use crate::yang::tree::{Child, ChildRef, Container, ContainerRef, Entries, Key, 
 /// A name that the schema does not have at this place is ignored. This happens with an older
 /// revision, a deviation or a disabled feature. Empty nodes are left out, because `Tree` does not
 /// allow them.
-pub(super) struct Grow<'s> {
+pub(super) struct StateBuilder<'s> {
     schema: &'s Schema,
     node: NodeId,
     content: Container,
 }
 
-impl<'s> Grow<'s> {
+impl<'s> StateBuilder<'s> {
     /// Returns the top-level container `name` of the module `module`, or `None` if the schema does
     /// not implement it.
     pub(super) fn top(schema: &'s Schema, module: &str, name: &str) -> Option<Self> {
@@ -82,9 +82,14 @@ impl<'s> Grow<'s> {
     }
 
     /// Adds a container, unless `fill` leaves it empty.
-    pub(super) fn container(&mut self, name: &str, fill: impl FnOnce(&mut Grow<'s>)) -> &mut Self {
+    pub(super) fn container(
+        &mut self,
+        name: &str,
+        fill: impl FnOnce(&mut StateBuilder<'s>),
+    ) -> &mut Self {
         if let Some(node) = self.child(name) {
-            let mut child = Grow { schema: self.schema, node, content: Container::default() };
+            let mut child =
+                StateBuilder { schema: self.schema, node, content: Container::default() };
             fill(&mut child);
             if !child.content.is_empty() {
                 self.content.set(node, Child::Container(child.content));
@@ -94,7 +99,11 @@ impl<'s> Grow<'s> {
     }
 
     /// Adds a container with `presence`, even if it stays empty.
-    pub(super) fn present(&mut self, name: &str, fill: impl FnOnce(&mut Grow<'s>)) -> &mut Self {
+    pub(super) fn present(
+        &mut self,
+        name: &str,
+        fill: impl FnOnce(&mut StateBuilder<'s>),
+    ) -> &mut Self {
         if let Some(node) = self.child(name) {
             self.content.set(node, Child::Container(Container::default()));
         }
@@ -106,12 +115,13 @@ impl<'s> Grow<'s> {
         &mut self,
         name: &str,
         items: impl IntoIterator<Item = T>,
-        fill: impl Fn(&mut Grow<'s>, T),
+        fill: impl Fn(&mut StateBuilder<'s>, T),
     ) -> &mut Self {
         let Some(node) = self.child(name) else { return self };
         let mut entries = Entries::new(OrderedBy::System, Seed::default());
         for item in items {
-            let mut entry = Grow { schema: self.schema, node, content: Container::default() };
+            let mut entry =
+                StateBuilder { schema: self.schema, node, content: Container::default() };
             fill(&mut entry, item);
             if let Some(key) = entry.key() {
                 entries.insert(key, entry.content);

@@ -1,6 +1,6 @@
 //! The alarms of this node in the module ietf-alarms (RFC 8632), beside those of the device.
 
-use super::grow::Grow;
+use super::grow::StateBuilder;
 use crate::base::time::WallTime;
 use crate::management::alarms::tracker::{AlarmChange, DatedAlarm};
 use crate::management::alarms::{ALARM_IDS, AlarmSeverity, NodeAlarm};
@@ -29,7 +29,7 @@ pub fn is_served(schema: &Schema) -> bool {
 
 /// Adds the present alarms, and the inventory of all.
 pub(crate) fn add_current(schema: &Schema, alarms: &[DatedAlarm], root: &mut Container) {
-    let Some(mut top) = Grow::top(schema, MODULE, "alarms") else { return };
+    let Some(mut top) = StateBuilder::top(schema, MODULE, "alarms") else { return };
 
     top.container("alarm-inventory", |inventory| {
         inventory.list("alarm-type", ALARM_IDS, |entry, id| {

@@ -1,7 +1,7 @@
 //! The YANG library: `yang-library` (RFC 8525), and the deprecated `modules-state` (RFC 7895),
 //! which clients still read.
 
-use super::grow::Grow;
+use super::grow::StateBuilder;
 use crate::management::access::NMDA_MODULE;
 use crate::management::server::Features;
 use crate::yang::schema::{Module, ModuleId, NodeId};
@@ -39,17 +39,22 @@ pub(crate) fn build(
     content: &mut Container,
 ) {
     let (parent, mount) = point.unzip();
-    if let Some(mut library) = Grow::below(schema, parent, MODULE, "yang-library") {
+    if let Some(mut library) = StateBuilder::below(schema, parent, MODULE, "yang-library") {
         yang_library(schema, features, mount, &mut library);
         library.finish(content);
     }
-    if let Some(mut state) = Grow::below(schema, parent, MODULE, "modules-state") {
+    if let Some(mut state) = StateBuilder::below(schema, parent, MODULE, "modules-state") {
         modules_state(schema, mount, &mut state);
         state.finish(content);
     }
 }
 
-fn yang_library(schema: &Schema, features: Features, mount: Option<usize>, library: &mut Grow<'_>) {
+fn yang_library(
+    schema: &Schema,
+    features: Features,
+    mount: Option<usize>,
+    library: &mut StateBuilder<'_>,
+) {
     library.list("module-set", [COMPLETE], |set, name| {
         set.leaf("name", name);
         let [implemented, imported] = [true, false]
@@ -83,7 +88,7 @@ fn yang_library(schema: &Schema, features: Features, mount: Option<usize>, libra
     library.leaf("content-id", schema.content_id.to_string());
 }
 
-fn submodule_leafs(entry: &mut Grow<'_>, submodule: &Submodule) {
+fn submodule_leafs(entry: &mut StateBuilder<'_>, submodule: &Submodule) {
     entry.leaf("name", &submodule.name);
     entry.leaf_if("revision", non_empty(&submodule.revision));
 }
@@ -104,7 +109,7 @@ fn datastores(schema: &Schema, features: Features) -> Vec<&'static str> {
     .collect()
 }
 
-fn modules_state(schema: &Schema, mount: Option<usize>, state: &mut Grow<'_>) {
+fn modules_state(schema: &Schema, mount: Option<usize>, state: &mut StateBuilder<'_>) {
     state.leaf("module-set-id", schema.content_id.to_string());
     state.list("module", announced(schema, mount), |entry, (module, is_implemented)| {
         entry.leaf("name", &module.name);

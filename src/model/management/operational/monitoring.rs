@@ -1,7 +1,7 @@
 //! The container `netconf-state` (RFC 6022): the capabilities and schemas of the server, its open
 //! sessions and its locks.
 
-use super::grow::Grow;
+use super::grow::StateBuilder;
 use crate::datastore::footprint::instance_path;
 use crate::datastore::partial_locks::{PartialLock, exists};
 use crate::management::request::Datastore;
@@ -27,7 +27,7 @@ const LOCAL_IDENTITY: &str = "local-socket";
 
 /// Adds the part of `netconf-state` that never changes to `root`, as far as the schema has it.
 pub(crate) fn build_static(schema: &Schema, capabilities: &[String], root: &mut Container) {
-    if let Some(mut state) = Grow::top(schema, MODULE, STATE) {
+    if let Some(mut state) = StateBuilder::top(schema, MODULE, STATE) {
         state.container("capabilities", |entry| {
             entry.leaf_list("capability", capabilities.iter().map(String::as_str));
         });
@@ -80,7 +80,9 @@ pub(crate) fn node(schema: &Schema) -> Option<NodeId> {
 /// `build_static` created in `root`.
 pub(crate) fn add_current(server: &Server, view: &View, root: &mut Container) {
     let schema = &*server.schema;
-    let Some(mut state) = Grow::top_of(schema, MODULE, STATE, root.as_ref()) else { return };
+    let Some(mut state) = StateBuilder::top_of(schema, MODULE, STATE, root.as_ref()) else {
+        return;
+    };
     state.container("datastores", |datastores| {
         datastores.list("datastore", server.features.datastores(), |entry, (datastore, name)| {
             entry.leaf("name", name);
@@ -112,7 +114,7 @@ pub(crate) fn add_current(server: &Server, view: &View, root: &mut Container) {
     state.finish(root);
 }
 
-fn global_lock(entry: &mut Grow<'_>, datastore: Datastore, locks: &[LockState]) {
+fn global_lock(entry: &mut StateBuilder<'_>, datastore: Datastore, locks: &[LockState]) {
     if let Some(lock) = locks.iter().find(|lock| lock.datastore == datastore) {
         entry.leaf("locked-by-session", lock.holder.session.to_string());
         entry.leaf_if("locked-time", lock.holder.since.map(|since| since.date_and_time()));
@@ -120,7 +122,12 @@ fn global_lock(entry: &mut Grow<'_>, datastore: Datastore, locks: &[LockState]) 
 }
 
 /// Adds a lock with those of its nodes that `readable` has. The expressions of the client could reveal other data.
-fn partial_lock(schema: &Schema, entry: &mut Grow<'_>, lock: &PartialLock, readable: &Tree) {
+fn partial_lock(
+    schema: &Schema,
+    entry: &mut StateBuilder<'_>,
+    lock: &PartialLock,
+    readable: &Tree,
+) {
     let shown =
         lock.nodes.iter().filter(|node| !node.0.is_empty() && exists(schema, readable, node));
     let nodes = Vec::from_iter(
@@ -132,7 +139,7 @@ fn partial_lock(schema: &Schema, entry: &mut Grow<'_>, lock: &PartialLock, reada
     entry.leaf_list("locked-node", nodes.iter().map(String::as_str));
 }
 
-fn session(schema: &Schema, entry: &mut Grow<'_>, session: &SessionState) {
+fn session(schema: &Schema, entry: &mut StateBuilder<'_>, session: &SessionState) {
     entry.leaf("session-id", session.id.to_string());
     entry.leaf_if("transport", transport(schema, session.transport));
     entry.leaf("username", &session.user);
@@ -158,7 +165,7 @@ fn transport(schema: &Schema, transport: Transport) -> Option<String> {
     defined.then(|| format!("{module}:{name}"))
 }
 
-fn counters(entry: &mut Grow<'_>, counters: &Counters) {
+fn counters(entry: &mut StateBuilder<'_>, counters: &Counters) {
     entry.leaf("in-rpcs", text(&counters.in_rpcs));
     entry.leaf("in-bad-rpcs", text(&counters.in_bad_rpcs));
     entry.leaf("out-rpc-errors", text(&counters.out_rpc_errors));

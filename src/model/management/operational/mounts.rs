@@ -1,6 +1,6 @@
 //! The state that describes mounted schemas (RFC 8528, 3.2 and 3.3).
 
-use super::grow::Grow;
+use super::grow::StateBuilder;
 use super::library;
 use crate::base::steps::{Steps, Stopped};
 use crate::management::server::Server;
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 /// Adds `/schema-mounts` to `root`.
 pub(crate) fn build(schema: &Schema, root: &mut Container) {
-    let Some(mut mounts) = Grow::top(schema, MODULE, "schema-mounts") else { return };
+    let Some(mut mounts) = StateBuilder::top(schema, MODULE, "schema-mounts") else { return };
     let (mut used, mut points) = (BTreeSet::new(), Vec::new());
     for choice in schema.mounts.schemas.iter().map(|it| &it.choice) {
         let mut name = |prefix: &str| {
@@ -60,12 +60,12 @@ pub(crate) fn libraries(
         .filter_map(|(id, mount)| Some((schema.node(*id).parent?, *mount)))
         .collect();
     for point in points {
-        let (way, mut library) = (schema.path_to(Some(point.0)), Container::default());
-        if way.first().copied().is_some_and(&is_wanted) {
+        let (ancestry, mut library) = (schema.path_to(Some(point.0)), Container::default());
+        if ancestry.first().copied().is_some_and(&is_wanted) {
             library::build(schema, server.features, Some(point), &mut library);
             trees.extend(
                 LibraryCopies { schema, seed: running.seed, library, steps }
-                    .below(running.root.as_ref(), &way)?,
+                    .below(running.root.as_ref(), &ancestry)?,
             );
         }
     }
@@ -80,20 +80,22 @@ struct LibraryCopies<'a> {
 }
 
 impl LibraryCopies<'_> {
-    /// Returns the state for a container or entry, if `way` leads from it to a mount point.
+    /// Returns the state for a container or entry, if `ancestry` leads from it to a mount point.
     fn below(
         &self,
         content: ContainerRef<'_>,
-        way: &[NodeId],
+        ancestry: &[NodeId],
     ) -> Result<Option<Container>, Stopped> {
         self.steps.take(4)?;
-        let Some((id, way)) = way.split_first() else { return Ok(Some(self.library.clone())) };
+        let Some((id, ancestry)) = ancestry.split_first() else {
+            return Ok(Some(self.library.clone()));
+        };
         let child = match content.get(*id) {
-            Some(ChildRef::Container(inner)) => self.below(inner, way)?.map(Child::Container),
+            Some(ChildRef::Container(inner)) => self.below(inner, ancestry)?.map(Child::Container),
             Some(ChildRef::List(list)) => {
                 let mut entries = EntriesBuilder::new(list.order(), self.seed);
                 for (key, entry) in list.iter() {
-                    let Some(mut state) = self.below(entry, way)? else { continue };
+                    let Some(mut state) = self.below(entry, ancestry)? else { continue };
                     entry
                         .iter()
                         .take(self.schema.keys(*id).len())
@@ -106,7 +108,7 @@ impl LibraryCopies<'_> {
                 && self.schema.node(*id).cases.is_empty()
                 && self.schema.node(*id).whens.is_empty() =>
             {
-                self.below(Container::default().as_ref(), way)?.map(Child::Container)
+                self.below(Container::default().as_ref(), ancestry)?.map(Child::Container)
             }
             Some(_) | None => None,
         };

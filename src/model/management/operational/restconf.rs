@@ -1,6 +1,6 @@
 //! The container `/restconf-state` (RFC 8040, 9), and the URLs of the modules (3.7).
 
-use super::grow::Grow;
+use super::grow::StateBuilder;
 use super::library;
 use super::streams::ReplayLog;
 use crate::management::server::Server;
@@ -50,7 +50,7 @@ pub(crate) fn add_current(
     log: Option<ReplayLog>,
     root: &mut Container,
 ) {
-    let Some(mut top) = Grow::top(&server.schema, MODULE, "restconf-state") else { return };
+    let Some(mut top) = StateBuilder::top(&server.schema, MODULE, "restconf-state") else { return };
 
     top.container("capabilities", |all| _ = all.leaf_list("capability", CAPABILITIES));
     top.container("streams", |streams| {

@@ -1,6 +1,6 @@
 //! The list `/netconf/streams` (RFC 5277, 3.2.5).
 
-use super::grow::Grow;
+use super::grow::StateBuilder;
 use crate::base::time::EventTime;
 use crate::management::server::Server;
 use crate::yang::schema::{NodeId, Schema};
@@ -23,7 +23,7 @@ pub fn node(schema: &Schema) -> Option<NodeId> {
 
 /// Adds the list to `root`.
 pub(crate) fn add_current(server: &Server, log: ReplayLog, root: &mut Container) {
-    let Some(mut top) = Grow::top(&server.schema, MODULE, "netconf") else { return };
+    let Some(mut top) = StateBuilder::top(&server.schema, MODULE, "netconf") else { return };
     let ReplayLog { created, aged } = log;
     top.container("streams", |streams| {
         streams.list("stream", &server.streams().0, |entry, stream| {

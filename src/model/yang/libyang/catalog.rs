@@ -4,14 +4,14 @@
 //! are used only for what these lack, so a folder of drafts does not replace the modules beside it.
 
 use super::outline::{module_name, newest_revision};
-use super::readings::{ModuleInput, ReadingLog};
+use super::readings::{InputLog, ModuleInput};
 use super::stray_bytes::check_stray_bytes;
 use super::yin::yang_of_yin;
 use super::{CompileError, CompileOptions, confd};
 use crate::base::encoding::decode_file;
 use crate::base::ids::Digest;
 use crate::base::limits::{MODULE_BYTES_MAX, MODULE_FILES_MAX};
-use crate::base::text::{MendedText, decode_lossy};
+use crate::base::text::{LossyText, decode_lossy};
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
@@ -24,7 +24,7 @@ pub(super) struct Catalog {
     fallbacks: Vec<(String, &'static str)>,
     pub(super) dirs: Vec<PathBuf>,
     revisions: BTreeMap<String, String>,
-    readings: Option<ReadingLog>,
+    readings: Option<InputLog>,
     direct: OnceCell<ModuleFiles>,
     all: OnceCell<ModuleFiles>,
     /// The files with another name than their module. They are looked for only if a module is missing.
@@ -171,7 +171,7 @@ impl Catalog {
         }
 
         let bytes = bytes?;
-        let MendedText { text, stray_line } =
+        let LossyText { text, stray_line } =
             decode_lossy(&bytes).map_err(|error| failed(path, &error))?;
         let origin = path.display().to_string();
         let text = if path.extension().is_some_and(|extension| extension == "yang") {

@@ -6,7 +6,7 @@
 
 use super::TextChecksum;
 use super::derived::name_index;
-use super::readings::{ReadingLog, StoredReadings};
+use super::readings::{InputLog, StoredInputs};
 use crate::base::binary::EncodeError;
 use crate::base::ids::Digest;
 use crate::yang::matcher::PatternMatcher;
@@ -46,7 +46,7 @@ pub enum UnusableFile {
 struct FileHead {
     settings: Digest,
     dir_count: usize,
-    readings: StoredReadings,
+    readings: StoredInputs,
 }
 
 /// The parts of a schema that are stored, although serde skips them.
@@ -71,7 +71,7 @@ struct StoredNode {
 /// A file whose checksum is right, and that has the same key.
 pub struct CompiledFile<'a> {
     dirs: &'a [PathBuf],
-    readings: StoredReadings,
+    readings: StoredInputs,
     schema: &'a [u8],
 }
 
@@ -83,7 +83,7 @@ impl<'a> CompiledFile<'a> {
     pub fn write(
         schema: &mut Schema,
         key: &CompilationKey,
-        readings: &ReadingLog,
+        readings: &InputLog,
     ) -> Result<Vec<u8>, EncodeError> {
         let head = FileHead {
             settings: key.settings,

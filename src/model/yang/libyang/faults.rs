@@ -191,9 +191,9 @@ fn parents_with_few(
 
 /// Returns the path to a node. It selects all entries of the lists above the node.
 fn path_to(schema: &Schema, node: NodeId) -> InstancePath {
-    let mut way: Vec<NodeId> = std::iter::once(node).chain(schema.ancestors(node)).collect();
-    way.reverse();
-    way.into_iter().fold(InstancePath::default(), |path, node| path.child(node, Selector::None))
+    let mut route: Vec<NodeId> = std::iter::once(node).chain(schema.ancestors(node)).collect();
+    route.reverse();
+    route.into_iter().fold(InstancePath::default(), |path, node| path.child(node, Selector::None))
 }
 
 /// Returns the paths of the `unique` leafs in both entries.
@@ -212,8 +212,8 @@ fn non_unique(schema: &Schema, text: &str) -> Option<Vec<InstancePath>> {
     let leafs: Vec<Vec<NodeId>> =
         leafs.split(' ').filter_map(|path| relative_path(schema, list, path)).collect();
     let of_entry = |entry: &InstancePath| -> Vec<InstancePath> {
-        let leaf = |way: &Vec<NodeId>| {
-            way.iter().fold(entry.clone(), |path, node| path.child(*node, Selector::None))
+        let leaf = |route: &Vec<NodeId>| {
+            route.iter().fold(entry.clone(), |path, node| path.child(*node, Selector::None))
         };
         leafs.iter().map(leaf).collect()
     };
@@ -222,12 +222,12 @@ fn non_unique(schema: &Schema, text: &str) -> Option<Vec<InstancePath>> {
 
 /// Returns the nodes of a schema path below `from`, without choices and cases.
 fn relative_path(schema: &Schema, from: NodeId, path: &str) -> Option<Vec<NodeId>> {
-    let mut way = Vec::new();
+    let mut route = Vec::new();
     for name in path.split('/').filter(|name| !name.is_empty()) {
-        let parent = way.last().copied().unwrap_or(from);
-        way.extend(step(schema, Some(parent), None, name));
+        let parent = route.last().copied().unwrap_or(from);
+        route.extend(step(schema, Some(parent), None, name));
     }
-    (!way.is_empty()).then_some(way)
+    (!route.is_empty()).then_some(route)
 }
 
 /// Returns the node at a schema path (`/module:a/choice/case/b`).

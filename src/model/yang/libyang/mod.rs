@@ -63,7 +63,7 @@ pub(crate) use compiled_context::CompiledContext;
 pub use foreign_types::ForeignTypes;
 #[cfg(test)]
 pub(crate) use reader::rewritten;
-pub use readings::ReadingLog;
+pub use readings::InputLog;
 pub use texts::ModelTexts;
 
 /// Returns the arguments of the statements of a module that have these keywords, with any prefix.
@@ -125,7 +125,7 @@ pub struct CompileOptions {
     pub mock: Option<MockTolerances>,
     /// Notes the files that are read with these options and their copies.
     #[serde(skip)]
-    pub readings: Option<ReadingLog>,
+    pub readings: Option<InputLog>,
 }
 
 /// An error in the YANG modules, or another finding. `Display` gives one line.

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 ///
 /// An input that changes between two readings has both digests, so it is never found unchanged.
 #[derive(Debug, Clone, Default)]
-pub struct ReadingLog(Arc<Mutex<RecordedInputs>>);
+pub struct InputLog(Arc<Mutex<RecordedInputs>>);
 
 #[derive(Debug, Default)]
 struct RecordedInputs {
@@ -43,9 +43,9 @@ struct Reading {
 
 /// The inputs in each directory, with relative paths.
 #[derive(Serialize, Deserialize)]
-pub(super) struct StoredReadings(Vec<Vec<Reading>>);
+pub(super) struct StoredInputs(Vec<Vec<Reading>>);
 
-impl ReadingLog {
+impl InputLog {
     pub(super) fn record(&self, input: ModuleInput, path: &Path, digest: Option<Digest>) {
         self.recorded().all.insert(Reading { input, path: path.to_owned(), digest });
     }
@@ -63,7 +63,7 @@ impl ReadingLog {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn stored(&self, dirs: &[PathBuf]) -> StoredReadings {
+    pub(super) fn stored(&self, dirs: &[PathBuf]) -> StoredInputs {
         let recorded = self.recorded();
         let within = |dir: &PathBuf| {
             let relative = |reading: &Reading| {
@@ -71,11 +71,11 @@ impl ReadingLog {
             };
             recorded.all.iter().filter_map(relative).collect()
         };
-        StoredReadings(dirs.iter().map(within).collect())
+        StoredInputs(dirs.iter().map(within).collect())
     }
 }
 
-impl StoredReadings {
+impl StoredInputs {
     /// Reads the inputs in these directories again, and returns the first that has changed.
     pub(super) fn first_changed(&self, dirs: &[PathBuf]) -> Option<PathBuf> {
         for (dir, readings) in dirs.iter().zip(&self.0) {

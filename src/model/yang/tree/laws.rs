@@ -44,7 +44,7 @@ pub(super) fn edits(len: usize) -> impl Strategy<Value = Vec<ModelEdit>> {
         3 => (number(), spot()).prop_map(|(number, spot)| ModelAction::MoveUserEntry(number, spot)),
     ];
     let edit = (prop::collection::vec((way, number()), 0..4), action)
-        .prop_map(|(way, action)| ModelEdit { way, action });
+        .prop_map(|(way, action)| ModelEdit { route: way, action });
     prop::collection::vec(edit, 0..len)
 }
 
@@ -77,8 +77,8 @@ proptest! {
         let (mut content, mut model) = (Container::default(), ModelContent::new());
         for edit in &edits {
             let before = (content.clone(), read(content.as_ref()));
-            edit_tree(&mut content, &edit.way, &edit.action);
-            edit_model(&mut model, &edit.way, &edit.action);
+            edit_tree(&mut content, &edit.route, &edit.action);
+            edit_model(&mut model, &edit.route, &edit.action);
             prop_assert_eq!(&read(content.as_ref()), &model);
             prop_assert_eq!(read(before.0.as_ref()), before.1);
         }
@@ -90,11 +90,11 @@ proptest! {
     fn a_diff_turns_the_old_tree_into_the_new_one(first in edits(80), second in edits(30)) {
         let mut old = Container::default();
         for edit in &first {
-            edit_tree(&mut old, &edit.way, &edit.action);
+            edit_tree(&mut old, &edit.route, &edit.action);
         }
         let mut new = old.clone();
         for edit in &second {
-            edit_tree(&mut new, &edit.way, &edit.action);
+            edit_tree(&mut new, &edit.route, &edit.action);
         }
         // Test once with shared subtrees and once without.
         for (old, new) in [(old.clone(), new.clone()), (build(&read(old.as_ref())), new.clone())] {
@@ -133,7 +133,7 @@ proptest! {
             if at % 3 == 0 {
                 seen.push((digest(content.as_ref()), content.clone()));
             }
-            edit_tree(&mut content, &edit.way, &edit.action);
+            edit_tree(&mut content, &edit.route, &edit.action);
         }
         seen.push((digest(content.as_ref()), content.clone()));
         for (known, content) in &seen {
@@ -159,7 +159,7 @@ proptest! {
     fn a_tree_can_be_decoded_from_its_bytes(edits in edits(80), chunk_len in 1_usize..200) {
         let mut content = Container::default();
         for edit in &edits {
-            edit_tree(&mut content, &edit.way, &edit.action);
+            edit_tree(&mut content, &edit.route, &edit.action);
         }
         let tree = tree(content);
         let bytes = encoded(&tree);
@@ -177,7 +177,7 @@ proptest! {
     ) {
         let mut content = Container::default();
         for edit in &edits {
-            edit_tree(&mut content, &edit.way, &edit.action);
+            edit_tree(&mut content, &edit.route, &edit.action);
         }
         let tree = tree(content);
         let empty = Tree::empty(SEED);

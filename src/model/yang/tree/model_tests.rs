@@ -37,7 +37,7 @@ pub(super) enum ModelNode {
 
 #[derive(Debug, Clone)]
 pub(super) struct ModelEdit {
-    pub(super) way: Vec<(ModelStep, u8)>,
+    pub(super) route: Vec<(ModelStep, u8)>,
     pub(super) action: ModelAction,
 }
 
@@ -144,8 +144,12 @@ pub(super) fn sorted_insert<V>(entries: &mut Vec<(Key, V)>, own: Key, value: V) 
 }
 
 /// Makes the edit in the model.
-pub(super) fn edit_model(model: &mut ModelContent, way: &[(ModelStep, u8)], action: &ModelAction) {
-    if let Some(((step, number), rest)) = way.split_first() {
+pub(super) fn edit_model(
+    model: &mut ModelContent,
+    route: &[(ModelStep, u8)],
+    action: &ModelAction,
+) {
+    if let Some(((step, number), rest)) = route.split_first() {
         match step {
             ModelStep::Container | ModelStep::Presence => {
                 let node = if matches!(step, ModelStep::Container) { CONTAINER } else { PRESENCE };
@@ -247,8 +251,8 @@ pub(super) fn edit_model_here(model: &mut ModelContent, action: &ModelAction) {
 }
 
 /// Makes the edit in the tree.
-pub(super) fn edit_tree(content: &mut Container, way: &[(ModelStep, u8)], action: &ModelAction) {
-    if let Some(((step, number), rest)) = way.split_first() {
+pub(super) fn edit_tree(content: &mut Container, route: &[(ModelStep, u8)], action: &ModelAction) {
+    if let Some(((step, number), rest)) = route.split_first() {
         match step {
             ModelStep::Container | ModelStep::Presence => {
                 let node =

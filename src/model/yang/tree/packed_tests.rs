@@ -97,9 +97,9 @@ proptest! {
     #[ignore = "slow"]
     fn packing_changes_nothing_that_can_be_read(first in edits(80), second in edits(30)) {
         let mut old = Container::default();
-        first.iter().for_each(|edit| edit_tree(&mut old, &edit.way, &edit.action));
+        first.iter().for_each(|edit| edit_tree(&mut old, &edit.route, &edit.action));
         let mut new = old.clone();
-        second.iter().for_each(|edit| edit_tree(&mut new, &edit.way, &edit.action));
+        second.iter().for_each(|edit| edit_tree(&mut new, &edit.route, &edit.action));
         check(&old, &new);
     }
 }

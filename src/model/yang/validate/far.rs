@@ -65,7 +65,7 @@ struct Ancestry<'a> {
 struct TrailWalk<'w> {
     read: &'w FarRead,
     trail: &'w Trail,
-    way: Vec<NodeId>,
+    route: Vec<NodeId>,
     location: &'w [NodeStep],
 }
 
@@ -119,7 +119,7 @@ impl<'a> TrailFollower<'a> {
             keys: Vec::new(),
         };
         self.descend(
-            &TrailWalk { read, trail, way: self.schema.path_to(trail.node), location },
+            &TrailWalk { read, trail, route: self.schema.path_to(trail.node), location },
             &mut at,
         )
         .map(drop)
@@ -129,7 +129,7 @@ impl<'a> TrailFollower<'a> {
     fn descend(&mut self, walk: &TrailWalk<'_>, at: &mut Ancestry<'a>) -> Result<bool, Stopped> {
         self.steps.take(1)?;
         let (depth, length) = (at.nodes.len() - 1, at.keys.len());
-        let (Some(id), Some((_, parent))) = (walk.way.get(depth), at.nodes.last()) else {
+        let (Some(id), Some((_, parent))) = (walk.route.get(depth), at.nodes.last()) else {
             return self.follow(walk.read, walk.trail, at).map(|()| true);
         };
         // Below the scopes of all guards, each instance has the same readers.

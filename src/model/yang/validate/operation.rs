@@ -101,8 +101,8 @@ pub fn parameter_reads(schema: &Schema, operation: NodeId) -> BTreeSet<Option<No
     }
     // The parameters and their instance are at hand.
     let is_at_hand = |id: NodeId| {
-        let mut way = [id].into_iter().chain(schema.ancestors(id));
-        way.any(|id| id == operation) || schema.ancestors(operation).any(|above| above == id)
+        let mut ancestry = [id].into_iter().chain(schema.ancestors(id));
+        ancestry.any(|id| id == operation) || schema.ancestors(operation).any(|above| above == id)
     };
     reads.retain(|id| id.is_none_or(|id| !is_at_hand(id)));
     reads
@@ -253,8 +253,9 @@ impl<'a> ParameterChecker<'a> {
 
     fn are_unique(&self, list: NodeId, entries: ListRef<'_>) -> bool {
         let value = |entry: ContainerRef<'_>, leaf: NodeId| {
-            let way: Vec<_> = self.schema.ancestors(leaf).take_while(|id| *id != list).collect();
-            let parent = way.iter().rev().try_fold(entry, |data, id| data.container(*id))?;
+            let ancestry: Vec<_> =
+                self.schema.ancestors(leaf).take_while(|id| *id != list).collect();
+            let parent = ancestry.iter().rev().try_fold(entry, |data, id| data.container(*id))?;
             parent.leaf(leaf).map(Text::new)
         };
         let mut uniques = self.schema.node(list).list().into_iter().flat_map(|it| &it.uniques);

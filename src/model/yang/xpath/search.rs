@@ -36,7 +36,7 @@ impl<'a> Evaluator<'a> {
         let mut demands = Vec::new();
         if keys.is_none() && count > VISITED_MAX && frame.module.is_some() {
             let conditions = conditions(self.schema, place.id, &at.step.predicates, at.rest);
-            keys = self.keys_meeting(frame, place.id, &conditions)?;
+            keys = self.matching_keys(frame, place.id, &conditions)?;
             for tests in conditions.iter().filter(|_| keys.is_none()) {
                 demands.extend(self.demand(frame, place.id, tests)?);
             }
@@ -69,7 +69,7 @@ impl<'a> Evaluator<'a> {
     }
 
     /// Returns the keys that meet the conditions, if these determine all key leafs.
-    fn keys_meeting(
+    fn matching_keys(
         &mut self,
         frame: &mut EvaluationFrame,
         list: NodeId,

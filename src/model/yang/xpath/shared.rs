@@ -39,7 +39,7 @@ fn start_at_context(expr: &mut Expr) {
     expr.operands().into_iter().for_each(start_at_context);
 }
 
-fn mark_part(schema: &Schema, way: &[NodeId], expr: &mut Expr, is_condition: bool) {
+fn mark_part(schema: &Schema, route: &[NodeId], expr: &mut Expr, is_condition: bool) {
     let is_logic = matches!(
         expr,
         Expr::And(_) | Expr::Or(_) | Expr::Call(Function::Not | Function::Boolean, _)
@@ -49,11 +49,11 @@ fn mark_part(schema: &Schema, way: &[NodeId], expr: &mut Expr, is_condition: boo
         has_path |= matches!(part, Expr::Path(_));
         has_current |= matches!(part, Expr::Call(Function::Current, _));
     });
-    let mut up = way.len();
+    let mut up = route.len();
     each_relative(expr, &mut |steps| {
         up = up.min(steps.iter().take_while(|it| it.is_along(Axis::Parent)).count())
     });
-    let leaves_list = way.iter().rev().take(up).any(|id| schema.node(*id).elements().is_some());
+    let leaves_list = route.iter().rev().take(up).any(|id| schema.node(*id).elements().is_some());
     let is_boolean = is_condition || expr.value_type() == ValueType::Boolean;
     if is_logic
         || has_current
@@ -61,10 +61,13 @@ fn mark_part(schema: &Schema, way: &[NodeId], expr: &mut Expr, is_condition: boo
         || !leaves_list
         || !(is_boolean || expr.value_type() == ValueType::Number)
     {
-        return expr.operands().into_iter().for_each(|part| mark_part(schema, way, part, is_logic));
+        return expr
+            .operands()
+            .into_iter()
+            .for_each(|part| mark_part(schema, route, part, is_logic));
     }
     each_relative(expr, &mut |steps| drop(steps.drain(..up)));
-    let base = Expr::Path(match up == way.len() {
+    let base = Expr::Path(match up == route.len() {
         true => LocationPath { start: Start::Root, steps: Vec::new() },
         false => LocationPath {
             start: Start::Context,

@@ -2,7 +2,7 @@
 
 use super::PrivateCandidate;
 use crate::policy::incoming::{Admitted, Destination, Incoming};
-use quorate_model::base::text::NotText;
+use quorate_model::base::text::TextError;
 use quorate_model::document::confd;
 use quorate_model::management::editing::edit_of;
 use quorate_model::management::error::RequestError;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 pub(crate) struct LoadedText {
     pub(crate) bytes: Vec<u8>,
     /// A file can declare its encoding, but must not be decoded twice.
-    pub(crate) decode: fn(&[u8]) -> Result<Cow<'_, str>, NotText>,
+    pub(crate) decode: fn(&[u8]) -> Result<Cow<'_, str>, TextError>,
     /// The place at which commands and braces begin.
     pub(crate) level: InstancePath,
     pub(crate) mode: LoadMode,

@@ -7,7 +7,7 @@ use crate::limits::{
     VALIDATION_MARGIN_MS, VALIDATOR_AWAY_MS, VALIDATOR_RECONNECT_MS,
 };
 use crate::replication::message::FreeSpace;
-use quorate_model::api::hook::{Attached, RequiredApplication, ValidatorEvent};
+use quorate_model::api::hook::{ApplicationRegistration, RequiredApplication, ValidatorEvent};
 use quorate_model::base::policy::Policy;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::path_text::parse_schema_path;
@@ -31,7 +31,7 @@ impl Cluster {
         let voters: Vec<u64> = (1..=count).collect();
         voters.iter().for_each(|id| cluster.add(*id, &voters, Vec::new()));
         let mut start = AgentStart::for_test(&cluster.schema, count, &voters);
-        let Attached { name, paths, .. } = cluster.validator("a", &["a"]);
+        let ApplicationRegistration { name, paths, .. } = cluster.validator("a", &["a"]);
         start.parameters.required = vec![RequiredApplication { name, paths }];
         if let Request::EditConfig { edit, .. } = cluster.set(Datastore::Running, "a", initial) {
             start.parameters.initial = initial.map(|_| edit);
@@ -46,10 +46,10 @@ impl Cluster {
     }
 
     /// Returns the registration of an application that prepares changes of these leafs.
-    pub(super) fn validator(&self, name: &str, leafs: &[&str]) -> Attached {
+    pub(super) fn validator(&self, name: &str, leafs: &[&str]) -> ApplicationRegistration {
         let path = |leaf| parse_schema_path(&self.schema, &format!("/m:c/{leaf}")).unwrap();
         let (name, paths) = (name.to_owned(), leafs.iter().map(path).collect());
-        Attached {
+        ApplicationRegistration {
             name,
             paths,
             priority: 0,
@@ -62,7 +62,11 @@ impl Cluster {
         }
     }
 
-    pub(super) fn connect_validator(&mut self, id: u64, registration: Attached) -> Connection {
+    pub(super) fn connect_validator(
+        &mut self,
+        id: u64,
+        registration: ApplicationRegistration,
+    ) -> Connection {
         self.next_reply += 1;
         let number = ParticipantId::FIRST_CONNECTION.0 + u32::try_from(self.next_reply).unwrap();
         let connection = (id, ParticipantId(number));
@@ -173,8 +177,11 @@ impl Cluster {
 #[test]
 fn an_application_gets_only_its_phases_and_learns_the_decision() {
     let mut cluster = Cluster::for_applications(3);
-    let validating =
-        Attached { validates: true, prepares: false, ..cluster.validator("v", &["a"]) };
+    let validating = ApplicationRegistration {
+        validates: true,
+        prepares: false,
+        ..cluster.validator("v", &["a"])
+    };
     let id = cluster.follower();
     let (validator, preparer) =
         (cluster.connect_validator(id, validating), cluster.attach(id, "a"));
@@ -235,7 +242,7 @@ fn a_required_application_that_is_away_blocks_only_its_own_paths() {
     let reply = cluster.change("a", "x");
     assert!(cluster.refusal(reply).contains("a on node-3 refused the change: this application is"));
     assert_eq!(cluster.write("b", "1"), Some(Answer::Ok));
-    let observer = Attached { prepares: false, ..cluster.validator("a", &["a"]) };
+    let observer = ApplicationRegistration { prepares: false, ..cluster.validator("a", &["a"]) };
     let observer = cluster.connect_validator(3, observer);
     assert_eq!(cluster.write("a", "x"), Some(Answer::Ok));
     cluster.validator_event(observer, ValidatorEvent::Gone);
@@ -350,8 +357,10 @@ fn a_repeated_vote_replaces_the_first_one_even_if_the_abort_is_lost() {
     cluster.change("a", "x");
     cluster.accepts(old, "prepare - > a=x");
     // With another priority, the application counts as another voter.
-    let present =
-        ValidatorEvent::Present(Attached { priority: 1, ..cluster.validator("a", &["a"]) });
+    let present = ValidatorEvent::Present(ApplicationRegistration {
+        priority: 1,
+        ..cluster.validator("a", &["a"])
+    });
     let (new, now) = ((id, ParticipantId(old.1.0 + 100)), cluster.now());
     cluster.nodes.get_mut(&id).unwrap().agent.on_application_event(now, new.1, present);
     let mut lost = 0;

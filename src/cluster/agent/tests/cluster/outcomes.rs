@@ -107,14 +107,14 @@ fn a_named_change_that_is_sent_again_to_another_node_takes_effect_once() {
     cluster.check_running("a=between");
 }
 
-fn named(name: &str, age_s: Option<u32>) -> Option<ClientName> {
+fn named(name: &str, age_s: Option<u32>) -> Option<IdempotencyKey> {
     let (name, came, request) = (name.to_owned(), Timestamp::default(), RequestDigest::default());
-    Some(ClientName { name, age_s, came, request })
+    Some(IdempotencyKey { name, age_s, received_at: came, request })
 }
 
 /// Returns the same as `named`, but with the digest of another request.
-fn named_other(name: &str) -> Option<ClientName> {
-    Some(ClientName { request: RequestDigest([1; 8]), ..named(name, None)? })
+fn named_other(name: &str) -> Option<IdempotencyKey> {
+    Some(IdempotencyKey { request: RequestDigest([1; 8]), ..named(name, None)? })
 }
 
 /// The client has got an error, so the request must not take effect later (PROTOCOL F2).
@@ -205,7 +205,8 @@ fn the_name_of_a_change_outlives_the_history_and_the_leader() {
 }
 
 fn request_that_came(at: At, came: Timestamp, request: Request) -> SessionEvent {
-    let transaction = named("change-7", None).map(|named| ClientName { came, ..named });
+    let transaction =
+        named("change-7", None).map(|named| IdempotencyKey { received_at: came, ..named });
     SessionEvent::Request {
         conditions: Default::default(),
         scope: ViewScope::default(),

@@ -3,7 +3,7 @@
 use super::applications::Connection;
 use super::*;
 use crate::limits::{VALIDATIONS_OVERTAKEN_MAX, VALIDATIONS_STACKED_MAX, VALIDATOR_QUICK_MS};
-use quorate_model::api::hook::Attached;
+use quorate_model::api::hook::ApplicationRegistration;
 
 /// Returns a cluster with a voter for `a` on each node. They have accepted `a=0` quickly.
 fn with_validators(count: u64) -> (Cluster, Vec<Connection>) {
@@ -201,7 +201,8 @@ fn an_answer_to_a_later_call_does_not_stop_the_deadline_of_an_earlier_one() {
 #[test]
 fn a_voter_that_turns_slow_under_a_stack_is_not_passed_over() {
     let mut cluster = Cluster::for_applications(3);
-    let registration = Attached { validates: true, ..cluster.validator("a", &["a"]) };
+    let registration =
+        ApplicationRegistration { validates: true, ..cluster.validator("a", &["a"]) };
     let validator = cluster.connect_validator(cluster.follower(), registration);
     cluster.change("a", "0");
     cluster.accepts(validator, "voting, validate");
@@ -222,8 +223,11 @@ fn a_voter_that_turns_slow_under_a_stack_is_not_passed_over() {
 #[ignore = "slow"]
 fn a_prepared_change_is_kept_while_the_leader_waits_for_other_members() {
     let (mut cluster, validators) = with_validators(3);
-    let slow =
-        Attached { validates: true, deadline_ms: 60_000, ..cluster.validator("slow", &["a"]) };
+    let slow = ApplicationRegistration {
+        validates: true,
+        deadline_ms: 60_000,
+        ..cluster.validator("slow", &["a"])
+    };
     let slow = cluster.connect_validator(1, slow);
     let reply = cluster.change("a", "x");
     validators[1..].iter().for_each(|validator| cluster.accepts(*validator, "prepare a=0 > a=x"));
@@ -250,7 +254,8 @@ fn a_voter_on_a_member_with_a_full_disk_delays_nobody() {
 #[test]
 fn answers_to_withdrawn_calls_do_not_make_a_slow_voter_quick() {
     let mut cluster = Cluster::for_applications(1);
-    let registration = Attached { validates: true, ..cluster.validator("a", &["a"]) };
+    let registration =
+        ApplicationRegistration { validates: true, ..cluster.validator("a", &["a"]) };
     let validator = cluster.connect_validator(1, registration);
     cluster.change("a", "0");
     cluster.accepts(validator, "voting, validate");

@@ -4,7 +4,7 @@ use super::*;
 use crate::agent::input::Input;
 use crate::limits::TAKEOVER_WAIT_MS;
 use crate::replication::fork::{Fork, content_digest};
-use quorate_model::management::split::OtherSide;
+use quorate_model::management::split::OtherCluster;
 
 /// Returns the fork of a takeover by this member.
 fn fork_at(cluster: &Cluster, id: u64) -> Fork {
@@ -126,7 +126,7 @@ fn a_connected_member_with_a_newer_change_does_not_follow() {
 fn rejoin_is_refused_unless_another_cluster_can_admit_the_node() {
     let rejoin = || ClusterRequest::Rejoin { is_test: true };
     let meeting = |has_leader| {
-        let side = OtherSide { has_leader, keeps_addresses: false };
+        let side = OtherCluster { has_leader, keeps_addresses: false };
         Input::ForeignMember("n9:8830".to_owned(), Some(side))
     };
     let mut cluster = Cluster::new(3);

@@ -4,7 +4,7 @@ use super::{find, options};
 use crate::base::ids::Digest;
 use crate::yang::libyang::compiled_file::{CompilationKey, CompiledFile, UnusableFile};
 use crate::yang::libyang::repair::repair;
-use crate::yang::libyang::{CompileOptions, ModelTexts, ReadingLog, compile};
+use crate::yang::libyang::{CompileOptions, InputLog, ModelTexts, compile};
 use crate::yang::mounts::MountChoice;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::types::ModuleNames;
@@ -16,7 +16,7 @@ fn key() -> CompilationKey {
 }
 
 fn file_of(schema: &mut Schema) -> Vec<u8> {
-    CompiledFile::write(schema, &key(), &ReadingLog::default()).unwrap()
+    CompiledFile::write(schema, &key(), &InputLog::default()).unwrap()
 }
 
 fn check(mut compiled: Schema) -> Schema {

@@ -473,8 +473,8 @@ fn invalid_data(schema: &Schema, error: &DataError) -> String {
 
 /// Returns the path of a node without any keys.
 pub(crate) fn schema_path(schema: &Schema, node: NodeId) -> InstancePath {
-    let way: Vec<NodeId> = [node].into_iter().chain(schema.ancestors(node)).collect();
-    way.iter().rev().fold(InstancePath::default(), |path, node| path.child(*node, Selector::None))
+    let nodes: Vec<NodeId> = [node].into_iter().chain(schema.ancestors(node)).collect();
+    nodes.iter().rev().fold(InstancePath::default(), |path, node| path.child(*node, Selector::None))
 }
 
 pub(super) fn from_json<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, DataError> {

@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A page while its pieces arrive.
-pub(super) struct GrowingPage {
+pub(super) struct PageBuilder {
     pub(super) request: PageRequest,
     rights: Option<Arc<Rights>>,
     pub(super) entries: Option<Child>,
@@ -40,7 +40,7 @@ pub(super) struct GrowingPage {
     pub(super) has_more: bool,
 }
 
-impl GrowingPage {
+impl PageBuilder {
     pub(super) fn new(request: PageRequest, rights: Option<Arc<Rights>>) -> Self {
         Self {
             request,

@@ -3,7 +3,7 @@
 //! The order is that of the provider. The agent never compares keys, except for equality.
 
 use super::gathering::{all_of, keys_for};
-use super::growing_page::{GrowingPage, entries_at};
+use super::growing_page::{PageBuilder, entries_at};
 use super::provider::{ListPart, Provider, ProviderQuery, ReadError};
 use super::{Device, GatheredState, StateWorker, lock};
 use crate::application::pieces::{ChunkExtent, EntryCursor, ListChunk};
@@ -204,9 +204,9 @@ impl PagedList {
         worker: &StateWorker,
         reader: PageReader<'_>,
         parent: &InstancePath,
-    ) -> Result<GrowingPage, FailedProvider> {
+    ) -> Result<PageBuilder, FailedProvider> {
         let (schema, list) = (&*worker.schema, self.node());
-        let mut page = GrowingPage::new(self.request.clone(), reader.rights.cloned());
+        let mut page = PageBuilder::new(self.request.clone(), reader.rights.cloned());
         let after = match &self.request.after {
             None => None,
             Some(PageStart::Cursor(json)) => {
@@ -215,7 +215,7 @@ impl PagedList {
             Some(PageStart::Keys(values)) => {
                 if !self.has_own_cursors() {
                     let after = Some(EntryCursor::from_keys(schema, list, values));
-                    let plain = GrowingPage::new(self.request.clone(), reader.rights.cloned());
+                    let plain = PageBuilder::new(self.request.clone(), reader.rights.cloned());
                     let result = self.fill(worker, reader, (parent, after), plain).await;
                     if result.as_ref().is_ok_and(|page| page.seen == 0) {
                         self.learn_spelling(worker, reader, parent).await?;
@@ -243,7 +243,7 @@ impl PagedList {
         if !self.provider.has_sent_entries.load(Ordering::Relaxed) {
             let request =
                 PageRequest { limit: PROVIDER_CHUNK_ENTRIES_MAX - 1, ..PageRequest::default() };
-            self.fill(worker, reader, (parent, None), GrowingPage::new(request, None)).await?;
+            self.fill(worker, reader, (parent, None), PageBuilder::new(request, None)).await?;
         }
         Ok(())
     }
@@ -258,8 +258,8 @@ impl PagedList {
         worker: &StateWorker,
         reader: PageReader<'_>,
         (parent, mut after): (&InstancePath, Option<EntryCursor>),
-        mut page: GrowingPage,
-    ) -> Result<GrowingPage, FailedProvider> {
+        mut page: PageBuilder,
+    ) -> Result<PageBuilder, FailedProvider> {
         let provider = &self.provider;
         let mut cursors = BTreeSet::from_iter(after.iter().map(|it| it.json.clone()));
         let mut received = 0;
@@ -315,9 +315,9 @@ impl PagedList {
         &self,
         worker: &StateWorker,
         parent: &InstancePath,
-        page: GrowingPage,
+        page: PageBuilder,
     ) -> Result<(ProvidedState, Option<PageEnd>), FailedProvider> {
-        let GrowingPage { request, entries, marks, loss, seen, last, has_more, .. } = page;
+        let PageBuilder { request, entries, marks, loss, seen, last, has_more, .. } = page;
         let mut root = Container::default();
         if let Some(list) = entries {
             root = rooted(&worker.schema, worker.seed, &parent.0, self.node(), list);

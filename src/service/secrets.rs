@@ -53,13 +53,13 @@ pub(super) fn mask_vetoes(session: &ClientSession, errors: &mut [RequestError]) 
 }
 
 /// Takes the later outcome of a revision from the application of this session.
-pub(crate) async fn restate(
+pub(crate) async fn update_outcome(
     session: &ClientSession,
     record: &ApplicationRecord,
     revision: Revision,
     error: Option<String>,
 ) {
-    let Some(reason) = error else { return record.restate(revision, None) };
+    let Some(reason) = error else { return record.update_outcome(revision, None) };
 
     let member = session.service.cluster().node_name.clone();
     let mut given = GivenData::default();
@@ -71,7 +71,7 @@ pub(crate) async fn restate(
 
     let computations = &session.service.computations;
     let mask = ReasonMask { record, schema: session.schema(), computations };
-    record.restate(revision, Some(mask.reason(given, printable(&reason)).await));
+    record.update_outcome(revision, Some(mask.reason(given, printable(&reason)).await));
 }
 
 /// Takes the request `discarded` of an application, without the secrets in its text. The alarm is then durable.

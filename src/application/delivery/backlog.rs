@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// The tasks of one application or linked participant.
 ///
 /// Invariant: the revisions in it have no gap that concerns the hooks, except before a
-/// `First`. `revisions` and `bytes` are the number and the size of its `Commit` tasks.
+/// `FullSync`. `revisions` and `bytes` are the number and the size of its `Commit` tasks.
 pub(super) struct Backlog {
     tasks: VecDeque<ChangeTask>,
     revisions: usize,
@@ -36,7 +36,7 @@ pub(crate) enum HookKind {
 #[derive(Debug)]
 pub(super) enum ChangeTask {
     /// A linked participant answers the call when it has started.
-    First(FullConfig, Option<CallId>),
+    FullSync(FullConfig, Option<CallId>),
     Commit(NewRevision),
     Validation {
         phase: ChangePhase,
@@ -133,7 +133,9 @@ impl Backlog {
     pub(super) fn push(&mut self, task: ChangeTask) -> bool {
         match task {
             ChangeTask::Commit(new) => return self.push_revision(new),
-            ChangeTask::First(content, _) if !self.is_linked => self.start_again(content),
+            ChangeTask::FullSync(content, _) if !self.is_linked => {
+                self.collapse_to_full_sync(content)
+            }
             // A linked participant that hangs is still asked, but its answer would come too late.
             ChangeTask::Validation { .. } if self.is_linked && self.is_full() => {}
             task => self.tasks.push_back(task),
@@ -168,7 +170,7 @@ impl Backlog {
         self.tasks.insert(self.tasks.len() - overtaken, ChangeTask::Commit(new));
         self.revisions += 1;
 
-        full_sync.into_iter().for_each(|content| self.start_again(content));
+        full_sync.into_iter().for_each(|content| self.collapse_to_full_sync(content));
         !is_too_far
     }
 
@@ -182,12 +184,12 @@ impl Backlog {
     /// Replaces all revisions by the whole configuration. Votes that wait are about changes of the
     /// left-out revisions, or of this one, so they come after it. An abort comes before it, because
     /// the application would otherwise release what it has just applied.
-    fn start_again(&mut self, content: FullConfig) {
+    fn collapse_to_full_sync(&mut self, content: FullConfig) {
         let (mut ends, mut rest, mut start) = (VecDeque::new(), Vec::new(), None);
         for task in std::mem::take(&mut self.tasks) {
             match task {
                 // The agent waits only for the answer to the newest start.
-                ChangeTask::First(_, call) => start = call.or(start),
+                ChangeTask::FullSync(_, call) => start = call.or(start),
                 // The start of a linked participant ends all that it has prepared.
                 _ if self.is_linked => {}
                 ChangeTask::Commit(it) => ends.extend(it.prepared.map(ChangeTask::Committed)),
@@ -198,7 +200,7 @@ impl Backlog {
             }
         }
 
-        ends.push_back(ChangeTask::First(content, start));
+        ends.push_back(ChangeTask::FullSync(content, start));
         ends.extend(rest);
         (self.tasks, self.revisions, self.bytes) = (ends, 0, 0);
     }
@@ -228,7 +230,7 @@ impl Backlog {
 
     /// Returns whether the whole configuration waits.
     pub(super) fn has_full_sync(&self) -> bool {
-        self.tasks.iter().any(|task| matches!(task, ChangeTask::First(..)))
+        self.tasks.iter().any(|task| matches!(task, ChangeTask::FullSync(..)))
     }
 
     /// Returns whether a task waits that is no vote.
@@ -313,7 +315,7 @@ mod tests {
             backlog.push(commit(revision, bytes));
         }
         let text = |task| match task {
-            ChangeTask::First(it, _) => format!("first {}", it.revision.0),
+            ChangeTask::FullSync(it, _) => format!("first {}", it.revision.0),
             ChangeTask::Commit(it) => format!("commit {}", it.revision.0),
             other => format!("{other:?}"),
         };
@@ -347,7 +349,7 @@ mod tests {
         let mut backlog = backlog();
         backlog.push(ChangeTask::Abort(CallId(1)));
         let (revision, tree) = (Revision(1), Tree::default());
-        backlog.push(ChangeTask::First(FullConfig { revision, tree, is_stale: false }, None));
+        backlog.push(ChangeTask::FullSync(FullConfig { revision, tree, is_stale: false }, None));
         assert!(matches!(backlog.pop(), Some(ChangeTask::Abort(_))));
     }
 

@@ -18,7 +18,7 @@ use quorate_model::yang::tree::Tree;
 /// Something that has happened to the configuration, the application or its hooks.
 pub(crate) enum Event {
     /// The node hands out the whole configuration. A linked participant answers the call.
-    Content {
+    FullConfig {
         content: FullConfig,
         call: Option<CallId>,
         is_concerned: bool,
@@ -26,24 +26,24 @@ pub(crate) enum Event {
     /// A revision concerns the hooks.
     Committed(NewRevision),
     /// A revision with a change of this size does not concern them.
-    Passed {
+    Unrelated {
         version: Version,
         bytes: u64,
     },
     /// The earlier versions of an absent application may take this much memory.
-    Rationed(u64),
+    MemoryLimitSet(u64),
     /// The node has caught up with its cluster.
-    BecameCurrent,
+    CaughtUp,
     /// The member has begun or ceased to lead.
-    Leads(bool),
+    LeadershipChanged(bool),
     /// The agent gives an order to an active-only application.
     Role(RoleCommand),
     /// A revision may concern an application on trial, but has no converted copy yet.
-    Unconverted(Revision),
-    /// The hooks have got the copy of this revision, as `Content` or `Committed`.
+    ConversionPending(Revision),
+    /// The hooks have got the copy of this revision, as `FullConfig` or `Committed`.
     Converted(Revision),
     /// There is no copy. The text names the nodes that the new models replace.
-    NotConverted(String),
+    ConversionFailed(String),
 
     /// The agent asks about a change.
     Validation {
@@ -56,7 +56,7 @@ pub(crate) enum Event {
     /// The change of this call will not be committed.
     Aborted(CallId),
     /// This call has missed its deadline.
-    Late(CallId),
+    ValidationLate(CallId),
     /// The application takes part in votes from now on.
     Admitted,
 
@@ -75,42 +75,42 @@ pub(crate) enum Event {
     SchemaMismatch(String),
     Disconnected,
     /// Another application waits for this one, so revisions are not merged any longer.
-    Hurried,
+    DependentWaiting,
     /// The node stops. The hooks still get the tasks that wait.
     Closed,
 
     /// The oldest open request is a commit, and has this answer.
-    Answered(CommitAnswer),
+    CommitAnswered(CommitAnswer),
     /// It is a vote. `reservation` is set if the hook holds something until the change ends.
     Verdict {
         answer: HookAnswer,
         reservation: Option<Reservation>,
     },
     /// The result of `Action::FindPaths`.
-    Found(ChangedPaths),
+    PathsFound(ChangedPaths),
     /// The hardware has lost some entries.
-    Lost(Losses),
+    EntriesLost(Losses),
     /// The application states a later outcome of a revision.
-    Restated(Revision, Option<String>),
+    OutcomeUpdated(Revision, Option<String>),
 
     /// A client or an operator asks for a repair.
     RepairRequested(RepairTrigger),
     /// An ok no longer waits for this revision.
     DeadlineMissed(Revision),
     /// An operator has corrected the device.
-    Forgotten,
+    AlarmsCleared,
     /// The request `discarded`, with its text.
     Discarded(String),
 
     /// The results of the inquiries.
     HistoryLoaded(LoadedVersions),
-    Outlined(Outline),
+    OutlineComputed(Outline),
     PendingFound(PendingMark, ChangedPaths),
 }
 
 /// A consequence of an event that operators should see.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Remark {
+pub(crate) enum DeliveryWarning {
     /// The hooks get the whole configuration in place of their revisions.
     TooFarBehind,
     /// The late vote was still waiting behind an earlier request.
@@ -125,7 +125,7 @@ pub(crate) enum Action {
     Request(HookRequest),
     /// Wait for the answer to the oldest open request: `Event::Answered` or `Event::Verdict`.
     AwaitAnswer,
-    /// Answer with `Event::Found`. This can take long.
+    /// Answer with `Event::PathsFound`. This can take long.
     FindPaths(PathQuery),
     /// Answer with `Event::HistoryLoaded`.
     LoadHistory(HistoryQuery),
@@ -191,10 +191,10 @@ pub(crate) enum CommitAnswer {
 }
 
 /// A question whose answer takes long, and for which no hook waits.
-pub(crate) enum Inquiry {
+pub(crate) enum BackgroundQuery {
     /// Answer with `Event::HistoryLoaded`.
     LoadHistory(HistoryQuery),
-    /// Answer with `Event::Outlined`.
+    /// Answer with `Event::OutlineComputed`.
     Outline(Version),
     /// Answer with `Event::PendingFound`.
     Pending(PendingMark, PathQuery),
@@ -224,13 +224,13 @@ impl Event {
         !matches!(
             self,
             Self::Committed(_)
-                | Self::Rationed(_)
-                | Self::Passed { .. }
+                | Self::MemoryLimitSet(_)
+                | Self::Unrelated { .. }
                 | Self::Validation { .. }
                 | Self::Decided(_)
                 | Self::Aborted(_)
                 | Self::Verdict { .. }
-                | Self::Hurried
+                | Self::DependentWaiting
                 | Self::Role(RoleCommand { step: RoleStep::Extend(_), .. })
         )
     }

@@ -16,8 +16,8 @@ pub(crate) use self::convergence::{
     Convergence, DeliveryOptions, RepairTrigger, RevisionSpan, StoredConvergence, Version,
 };
 pub(crate) use self::event::{
-    Action, CommitAnswer, Event, FullSyncRequest, HistoryQuery, HookRequest, Inquiry,
-    LoadedVersions, PrintedChange, Remark, Reservation,
+    Action, BackgroundQuery, CommitAnswer, DeliveryWarning, Event, FullSyncRequest, HistoryQuery,
+    HookRequest, LoadedVersions, PrintedChange, Reservation,
 };
 pub(crate) use self::role::{Role, RoleStatus};
 pub(crate) use self::sequence::Sequence;
@@ -55,33 +55,33 @@ impl Delivery {
     }
 
     /// Takes an event. Returns what its sender may want to tell an operator.
-    pub(crate) fn handle(&mut self, now: Timestamp, event: Event) -> Option<Remark> {
+    pub(crate) fn handle(&mut self, now: Timestamp, event: Event) -> Option<DeliveryWarning> {
         let device = &mut self.convergence;
         match event {
-            Event::Content { content, call, is_concerned } => {
+            Event::FullConfig { content, call, is_concerned } => {
                 self.replace_content(content, call, is_concerned);
             }
             Event::Committed(revision) => return self.commit(revision),
-            Event::Passed { version, bytes } => self.pass(version, bytes),
-            Event::Rationed(bytes_max) => {
+            Event::Unrelated { version, bytes } => self.on_unrelated(version, bytes),
+            Event::MemoryLimitSet(bytes_max) => {
                 self.bytes_max = Some(bytes_max);
-                self.outlast(0);
+                self.count_missed_change(0);
             }
-            Event::BecameCurrent => {
+            Event::CaughtUp => {
                 self.running.iter_mut().for_each(|running| running.is_stale = false);
                 device.became_current(now);
             }
 
-            Event::Leads(leads) => {
+            Event::LeadershipChanged(leads) => {
                 self.role.member_leads = leads;
                 self.follow_role();
             }
-            Event::Role(order) => self.obey(order),
-            Event::Unconverted(revision) => device.await_copy(revision),
+            Event::Role(order) => self.apply_role_order(order),
+            Event::ConversionPending(revision) => device.await_copy(revision),
             Event::Converted(revision) => device.got_copy(revision),
-            Event::NotConverted(reason) => {
+            Event::ConversionFailed(reason) => {
                 device.withhold(&reason);
-                self.follower().into_iter().for_each(Sequence::announce);
+                self.active_sequence().into_iter().for_each(Sequence::announce);
             }
 
             Event::Expected(options) => {
@@ -103,28 +103,28 @@ impl Delivery {
                 self.follow_role();
             }
 
-            Event::Restated(revision, error) => device.restate(revision, error),
+            Event::OutcomeUpdated(revision, error) => device.update_outcome(revision, error),
             Event::RepairRequested(trigger) => device.request_repair(now, trigger),
             Event::DeadlineMissed(revision) => {
-                return device.miss_deadline(revision).then_some(Remark::Overdue);
+                return device.miss_deadline(revision).then_some(DeliveryWarning::Overdue);
             }
-            Event::Forgotten => device.forget(),
+            Event::AlarmsCleared => device.forget(),
             Event::Discarded(text) => device.record_discarded(text),
 
             Event::HistoryLoaded(loaded) => device.on_history_loaded(loaded),
-            Event::Outlined(outline) => device.set_outline(outline),
+            Event::OutlineComputed(outline) => device.set_outline(outline),
             Event::PendingFound(mark, paths) => device.set_pending(mark, paths),
 
             Event::Validation { .. }
             | Event::Decided(_)
             | Event::Aborted(_)
-            | Event::Late(_)
+            | Event::ValidationLate(_)
             | Event::Admitted
-            | Event::Lost(_)
-            | Event::Hurried
+            | Event::EntriesLost(_)
+            | Event::DependentWaiting
             | Event::Closed
-            | Event::Answered(_)
-            | Event::Found(_)
+            | Event::CommitAnswered(_)
+            | Event::PathsFound(_)
             | Event::Verdict { .. } => return self.sequence.as_mut()?.handle(now, event, device),
         }
         None
@@ -155,19 +155,23 @@ impl Delivery {
     }
 
     /// Returns the next question whose answer completes the status. Ask regularly.
-    pub(crate) fn next_inquiry(&self, now: Timestamp, is_switch_near: bool) -> Option<Inquiry> {
+    pub(crate) fn next_background_query(
+        &self,
+        now: Timestamp,
+        is_switch_near: bool,
+    ) -> Option<BackgroundQuery> {
         let (device, running) = (&self.convergence, self.running.as_ref()?);
         if let Some(query) = device.history_to_load(running.version())
             && !device.has_released_versions()
         {
-            return Some(Inquiry::LoadHistory(query));
+            return Some(BackgroundQuery::LoadHistory(query));
         }
 
         // A switch of models can make the earlier revisions unreadable.
         if is_switch_near && device.needs_outline() {
-            return Some(Inquiry::Outline(running.version()));
+            return Some(BackgroundQuery::Outline(running.version()));
         }
-        device.pending_needed(now).map(|(mark, query)| Inquiry::Pending(mark, query))
+        device.pending_needed(now).map(|(mark, query)| BackgroundQuery::Pending(mark, query))
     }
 
     /// Removes the votes that the hooks have not been asked for. The caller must answer these calls.
@@ -201,14 +205,14 @@ impl Delivery {
     }
 
     /// Returns the sequence, if the hooks get changes.
-    fn follower(&mut self) -> Option<&mut Sequence> {
+    fn active_sequence(&mut self) -> Option<&mut Sequence> {
         self.sequence.as_deref_mut().filter(|_| self.role.gets_hooks())
     }
 
-    fn obey(&mut self, order: RoleCommand) {
+    fn apply_role_order(&mut self, order: RoleCommand) {
         let Some(sequence) = self.sequence.as_mut() else { return };
         let was_active = self.role.tenure().is_some();
-        self.role.obey(order);
+        self.role.apply_role_order(order);
 
         match order.step {
             RoleStep::Standby if was_active => {
@@ -251,45 +255,49 @@ impl Delivery {
 
         // The new content shares nothing with the earlier versions.
         if is_replaced {
-            self.outlast(u64::MAX);
+            self.count_missed_change(u64::MAX);
         }
 
-        if let Some(sequence) = self.follower().filter(|_| is_concerned) {
-            sequence.push(ChangeTask::First(content, call));
+        if let Some(sequence) = self.active_sequence().filter(|_| is_concerned) {
+            sequence.push(ChangeTask::FullSync(content, call));
         }
     }
 
-    fn commit(&mut self, new: NewRevision) -> Option<Remark> {
+    fn commit(&mut self, new: NewRevision) -> Option<DeliveryWarning> {
         let after = Version { revision: new.revision, tree: new.change.after.clone() };
-        let before = self.move_on(after.clone());
+        let before = self.advance_running(after.clone());
         self.convergence.on_relevant_revision(before, after);
 
-        let Some(sequence) = self.follower() else {
-            self.outlast(new.bytes);
+        let Some(sequence) = self.active_sequence() else {
+            self.count_missed_change(new.bytes);
             return None;
         };
-        (!sequence.commit(new)).then_some(Remark::TooFarBehind)
+        (!sequence.commit(new)).then_some(DeliveryWarning::TooFarBehind)
     }
 
-    fn pass(&mut self, after: Version, bytes: u64) {
-        self.convergence.passed(after.revision);
-        self.move_on(after);
+    fn on_unrelated(&mut self, after: Version, bytes: u64) {
+        self.convergence.on_unrelated_revision(after.revision);
+        self.advance_running(after);
 
-        match self.follower() {
-            Some(sequence) => sequence.pass(),
-            None => self.outlast(bytes),
+        match self.active_sequence() {
+            Some(sequence) => sequence.on_unrelated(),
+            None => self.count_missed_change(bytes),
         }
     }
 
     /// Counts a change of this size, if the application is absent.
-    fn outlast(&mut self, bytes: u64) {
+    fn count_missed_change(&mut self, bytes: u64) {
         if let Some(running) = self.running.as_ref().filter(|_| !self.convergence.is_connected()) {
-            self.convergence.outlasted(&running.tree, bytes, self.bytes_max.unwrap_or(u64::MAX));
+            self.convergence.count_missed_change(
+                &running.tree,
+                bytes,
+                self.bytes_max.unwrap_or(u64::MAX),
+            );
         }
     }
 
     /// Makes a version running, and returns the one before.
-    fn move_on(&mut self, Version { revision, tree }: Version) -> Option<Version> {
+    fn advance_running(&mut self, Version { revision, tree }: Version) -> Option<Version> {
         let is_stale = self.running.as_ref().is_some_and(|running| running.is_stale);
         let before = self.running.replace(FullConfig { revision, tree, is_stale })?;
         Some(Version { revision: before.revision, tree: before.tree })

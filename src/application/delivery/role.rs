@@ -11,7 +11,7 @@ pub(super) struct RoleState {
     pub(super) is_active_only: bool,
     pub(super) member_leads: bool,
     /// `None` while it is absent, and until the first order of its connection.
-    office: Option<(Lineage, Term)>,
+    leadership: Option<(Lineage, Term)>,
     /// The number of the tenure, and the end of its permit.
     tenure: Option<(u64, Timestamp)>,
 }
@@ -38,12 +38,12 @@ pub(crate) enum Role {
 impl RoleState {
     /// Begins or ends a connection.
     pub(super) fn forget_orders(&mut self) {
-        self.office = None;
+        self.leadership = None;
         self.tenure = None;
     }
 
-    pub(super) fn obey(&mut self, RoleCommand { lineage, term, step }: RoleCommand) {
-        self.office = Some((lineage, term));
+    pub(super) fn apply_role_order(&mut self, RoleCommand { lineage, term, step }: RoleCommand) {
+        self.leadership = Some((lineage, term));
         self.tenure = match step {
             RoleStep::Standby => None,
             RoleStep::Activate { tenure, until } => Some((tenure, until)),
@@ -70,7 +70,7 @@ impl RoleState {
     }
 
     pub(super) fn status(&self, now: Timestamp) -> Option<RoleStatus> {
-        let (lineage, term) = self.office?;
+        let (lineage, term) = self.leadership?;
         let (role, until) = match self.tenure {
             None => (Role::Standby, None),
             Some(_) if self.is_paused(now) => (Role::Paused, None),

@@ -4,7 +4,7 @@
 use super::backlog::{Backlog, ChangeTask, FullConfig, HookKind, NewRevision};
 use super::convergence::{Convergence, Freshness, FullSyncContext, FullSyncPurpose, Version};
 use super::event::{
-    Action, CommitAnswer, Event, FullSyncRequest, HookRequest, Remark, Reservation,
+    Action, CommitAnswer, DeliveryWarning, Event, FullSyncRequest, HookRequest, Reservation,
 };
 use crate::application::attach::ChangePhase;
 use crate::application::changed_paths::ChangedPaths;
@@ -134,7 +134,7 @@ impl Sequence {
     }
 
     /// Takes a revision for which the hooks get no `commit`.
-    pub(super) fn pass(&mut self) {
+    pub(super) fn on_unrelated(&mut self) {
         if let Some(call) = self.decided.take() {
             self.push(ChangeTask::Committed(call));
         }
@@ -150,7 +150,7 @@ impl Sequence {
         now: Timestamp,
         event: Event,
         device: &mut Convergence,
-    ) -> Option<Remark> {
+    ) -> Option<DeliveryWarning> {
         match event {
             Event::Validation { phase, call, change } => {
                 self.push(ChangeTask::Validation { phase, call, change });
@@ -159,14 +159,18 @@ impl Sequence {
             Event::Aborted(call) if !self.backlog.withdraw(call) => {
                 self.push(ChangeTask::Abort(call));
             }
-            Event::Late(call) => return self.backlog.withdraw(call).then_some(Remark::NotSentYet),
+            Event::ValidationLate(call) => {
+                return self.backlog.withdraw(call).then_some(DeliveryWarning::NotSentYet);
+            }
             Event::Admitted => drop(self.push(ChangeTask::Admit)),
-            Event::Hurried => self.is_hurried = self.pause_end.take().is_none_or(|end| end <= now),
+            Event::DependentWaiting => {
+                self.is_hurried = self.pause_end.take().is_none_or(|end| end <= now)
+            }
             Event::Closed => (self.is_closed, self.pause_end) = (true, None),
-            Event::Lost(losses) => self.lost.add(losses),
-            Event::Answered(answer) => self.answered(now, answer, device),
-            Event::Found(paths) if self.unsettled.is_none() => device.record_attempts(paths),
-            Event::Found(paths) => self.settle(now, paths, device),
+            Event::EntriesLost(losses) => self.lost.add(losses),
+            Event::CommitAnswered(answer) => self.answered(now, answer, device),
+            Event::PathsFound(paths) if self.unsettled.is_none() => device.record_attempts(paths),
+            Event::PathsFound(paths) => self.settle(now, paths, device),
             Event::Verdict { answer, reservation } => {
                 self.on_verdict(now, answer, reservation);
                 let has_validation =
@@ -306,7 +310,7 @@ impl Sequence {
     ) -> Option<Action> {
         let oldest = self.prepared.front().map(|(call, _)| *call);
         let needs_empty_pipeline = match self.backlog.next()? {
-            ChangeTask::First(..) => {
+            ChangeTask::FullSync(..) => {
                 let query = running.and_then(|running| device.history_to_load(running.version()));
                 if let Some(query) = query {
                     return Some(Action::LoadHistory(query));
@@ -332,7 +336,7 @@ impl Sequence {
         running: Option<&FullConfig>,
     ) -> Option<Action> {
         match task {
-            ChangeTask::First(mut content, call) => {
+            ChangeTask::FullSync(mut content, call) => {
                 // Content that was taken before the node caught up stays stale.
                 content.is_stale &=
                     running.is_none_or(|it| it.is_stale || it.revision != content.revision);

@@ -102,7 +102,7 @@ impl World {
             7 | 8 => (0..dice.below(6)).for_each(|_| _ = self.step()),
             9 | 10 => self.prepare(hardware::random_content(dice)),
             11 => self.decide(),
-            15 => self.handle(Event::Rationed(dice.below(3).try_into().unwrap())),
+            15 => self.handle(Event::MemoryLimitSet(dice.below(3).try_into().unwrap())),
             16 if self.linked.is_none() && dice.below(8) == 0 => {
                 self.restore(dice.below(self.history.len()))
             }

@@ -7,7 +7,7 @@ use super::record::ApplicationRecord;
 use super::registry::{KnownApplication, Registry, RegistryState};
 use super::trial::TrialRecord;
 use crate::application::attach::{Attach, ChangePhase};
-use crate::application::delivery::{Event, FullConfig, NewRevision, Remark, Version};
+use crate::application::delivery::{DeliveryWarning, Event, FullConfig, NewRevision, Version};
 use crate::runtime::lock;
 use quorate_cluster::agent::input::Input;
 use quorate_model::api::hook::{
@@ -51,11 +51,11 @@ impl Registry {
     }
 
     /// Notes that the node has caught up with its cluster.
-    pub(super) fn become_current(&self) {
+    pub(super) fn mark_caught_up(&self) {
         let mut state = lock(&self.state);
         state.newest.iter_mut().for_each(|newest| newest.is_stale = false);
         for record in state.records() {
-            record.handle(Event::BecameCurrent);
+            record.handle(Event::CaughtUp);
         }
     }
 
@@ -91,7 +91,7 @@ impl RegistryState {
         let event = match call {
             Hook::Start { id, revision, tree, stale: is_stale } => {
                 let content = FullConfig { revision, tree, is_stale };
-                Event::Content { content, call: Some(id), is_concerned: true }
+                Event::FullConfig { content, call: Some(id), is_concerned: true }
             }
             Hook::Commit { revision, change, bytes } => {
                 let client = change.session.and_then(|session| self.requests.get_mut(&session));
@@ -120,7 +120,7 @@ impl RegistryState {
             };
             let is_concerned =
                 mailbox.is_some() || attach.as_deref().zip(before.as_ref()).is_some_and(differs);
-            record.handle(Event::Content { content: content.clone(), call: None, is_concerned });
+            record.handle(Event::FullConfig { content: content.clone(), call: None, is_concerned });
         }
     }
 
@@ -136,7 +136,7 @@ impl RegistryState {
         // The linked participants that it concerns have got it already.
         let version = || Version { revision, tree: change.after.clone() };
         for (record, _) in self.linked.values() {
-            record.handle(Event::Passed { version: version(), bytes });
+            record.handle(Event::Unrelated { version: version(), bytes });
         }
         if self.known.is_empty() {
             return;
@@ -151,7 +151,7 @@ impl RegistryState {
 
             let Some(attach) = attach.as_deref().filter(|it| needs_commit(it, before_after)) else {
                 let version = Version { revision, tree: change.after.clone() };
-                record.handle(Event::Passed { version, bytes });
+                record.handle(Event::Unrelated { version, bytes });
                 continue;
             };
 
@@ -162,8 +162,8 @@ impl RegistryState {
                 all.push(Receipt::new(record, revision, Duration::from_millis(attach.deadline_ms)));
             }
 
-            let remark = record.handle(Event::Committed(new));
-            if remark == Some(Remark::TooFarBehind) {
+            let warning = record.handle(Event::Committed(new));
+            if warning == Some(DeliveryWarning::TooFarBehind) {
                 tracing::warn!(
                     target: LOG_TARGET,
                     application = attach.name,
@@ -189,7 +189,7 @@ fn await_copy(
         return;
     }
 
-    record.handle(Event::Unconverted(revision));
+    record.handle(Event::ConversionPending(revision));
     if let Some(all) = receipts.filter(|_| attach.is_awaited) {
         all.push(Receipt::new(record, revision, Duration::from_millis(attach.deadline_ms)));
     }
@@ -200,11 +200,11 @@ fn give_order(record: &ApplicationRecord, order: RoleCommand) {
     match order.step {
         RoleStep::Standby => {
             tracing::info!(target: LOG_TARGET, application, term, "application is standby");
-            record.becomes(ApplicationPresence::Standby);
+            record.set_presence(ApplicationPresence::Standby);
         }
         RoleStep::Activate { .. } => {
             tracing::info!(target: LOG_TARGET, application, term, "application is active");
-            record.becomes(ApplicationPresence::Starting);
+            record.set_presence(ApplicationPresence::Starting);
         }
         RoleStep::Repeat => tracing::warn!(
             target: LOG_TARGET,
@@ -218,10 +218,12 @@ fn give_order(record: &ApplicationRecord, order: RoleCommand) {
 
 fn record_late(record: &ApplicationRecord, call: CallId) {
     record.count_missed_deadline();
-    record.set_last_error(if record.handle(Event::Late(call)) == Some(Remark::NotSentYet) {
-        "missed the deadline of a vote, because it had not answered an earlier request"
-    } else {
-        "missed the deadline of a vote"
-    });
-    record.becomes(ApplicationPresence::Late);
+    record.set_last_error(
+        if record.handle(Event::ValidationLate(call)) == Some(DeliveryWarning::NotSentYet) {
+            "missed the deadline of a vote, because it had not answered an earlier request"
+        } else {
+            "missed the deadline of a vote"
+        },
+    );
+    record.set_presence(ApplicationPresence::Late);
 }

@@ -61,18 +61,18 @@ impl Registry {
 
         let (id, leads) = (state.next_id(), state.leads);
         let mut running = state.newest.clone();
-        let known = state.know(&attach.name, &self.signals);
+        let known = state.known_or_insert(&attach.name, &self.signals);
         let earlier = known.attach.clone();
         let record = if attach.trial.is_some() {
             running = None;
             self.begin_trial(known, &attach, leads)
         } else {
-            self.begin_to_follow(known, &attach)
+            self.begin_delivery(known, &attach)
         };
 
         let mailbox = Arc::new(Mailbox::new(&attach, &record));
         known.mailbox = known.trial.is_none().then(|| Arc::clone(&mailbox));
-        record.becomes(ApplicationPresence::Starting);
+        record.set_presence(ApplicationPresence::Starting);
 
         let kind = HookKind::Application(Arc::clone(&attach));
         let sequence = Sequence::new(kind, Arc::clone(schema), memory::shares().backlog());
@@ -90,13 +90,13 @@ impl Registry {
         Ok(AppRegistration { registry, id, attach, record, mailbox, is_known_to_agent, earlier })
     }
 
-    fn begin_to_follow(
+    fn begin_delivery(
         &self,
         known: &mut KnownApplication,
         attach: &Arc<Attach>,
     ) -> Arc<ApplicationRecord> {
         let record = Arc::clone(&known.record);
-        record.handle(Event::Rationed(memory::shares().backlog()));
+        record.handle(Event::MemoryLimitSet(memory::shares().backlog()));
         let has_replaced_data = self.file.as_ref().is_some_and(|file| file.has_replaced_data);
         if has_replaced_data && !record.update(|it| it.is_remembered) {
             record.handle(Event::HistoryLost);
@@ -116,7 +116,7 @@ impl Registry {
     ) -> Arc<ApplicationRecord> {
         let new = || Arc::new(ApplicationRecord::new(&attach.name, Arc::clone(&self.signals)));
         let record = known.trial.take().map_or_else(new, |trial| trial.record);
-        record.handle(Event::Leads(leads));
+        record.handle(Event::LeadershipChanged(leads));
 
         let settings = known.record.update(|it| (it.is_required, it.checks_logins));
         record.update(|it| {
@@ -149,7 +149,7 @@ impl RegistryState {
             return Err(RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, message));
         }
 
-        if self.closes_circle(attach) {
+        if self.has_after_cycle(attach) {
             return Err(invalid(format!(
                 "after leads back to {name}, so it would wait for itself"
             )));
@@ -158,7 +158,7 @@ impl RegistryState {
     }
 
     /// Returns whether `after` leads from a new application through connected ones back to itself.
-    fn closes_circle(&self, new: &Attach) -> bool {
+    fn has_after_cycle(&self, new: &Attach) -> bool {
         let (mut pending, mut earlier) = (vec![new], BTreeSet::new());
         while let Some(attach) = pending.pop() {
             let known = attach
@@ -201,12 +201,12 @@ impl AppRegistration {
     /// A parameter is wrong.
     pub(crate) fn record_loss(&self, schema: &Schema, params: &str) -> Result<(), RequestError> {
         let losses = Losses::from_report(schema, &self.attach, &parameters(params)?)?;
-        self.record.handle(Event::Lost(losses));
+        self.record.handle(Event::EntriesLost(losses));
         Ok(())
     }
 
     /// Restores the earlier registration, because the `attach` is refused after all.
-    pub(crate) fn take_back(&mut self) {
+    pub(crate) fn revert(&mut self) {
         let known = &mut lock(&self.registry.state).known;
         match known.get_mut(&self.attach.name) {
             Some(it)
@@ -238,6 +238,6 @@ impl Drop for AppRegistration {
         if let Some(known) = state.known.get_mut(&self.attach.name) {
             known.mailbox = None;
         }
-        self.record.becomes(ApplicationPresence::Absent);
+        self.record.set_presence(ApplicationPresence::Absent);
     }
 }

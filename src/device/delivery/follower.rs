@@ -4,7 +4,7 @@ use super::enrolment::AppRegistration;
 use super::history::RunningHistory;
 use super::masking::ReasonMask;
 use super::requests::{ChangeSubject, RequestSender, SentChange};
-use super::roles::RoleTeller;
+use super::roles::RoleNotifier;
 use crate::application::attach::ChangePhase;
 use crate::application::delivery::{
     Action, CommitAnswer, Event, HookRequest, PrintedChange, Reservation,
@@ -32,13 +32,13 @@ use tokio::time::timeout;
 const LOG_TARGET: &str = "quorate::service::applications::follower";
 
 /// Carries out the actions for one connected application.
-pub(crate) struct Follower<'a, A> {
+pub(crate) struct ActionLoop<'a, A> {
     registration: &'a AppRegistration,
     link: &'a ApplicationLink,
     history: &'a RunningHistory,
     amendments: &'a A,
     /// `None` unless the application is active only.
-    roles: Option<RoleTeller<'a>>,
+    roles: Option<RoleNotifier<'a>>,
     /// True while the agent knows that a commit holds up the votes, so that this time does not count
     /// against their deadlines.
     is_applying: AtomicBool,
@@ -64,15 +64,17 @@ enum ChangeAnswer {
     Failed(ApplicationError),
 }
 
-impl<'a, A: AmendmentReader> Follower<'a, A> {
+impl<'a, A: AmendmentReader> ActionLoop<'a, A> {
     pub(crate) fn new(
         registration: &'a AppRegistration,
         link: &'a ApplicationLink,
         history: &'a RunningHistory,
         amendments: &'a A,
     ) -> Self {
-        let roles =
-            registration.attach.is_active_only.then(|| RoleTeller::new(&registration.record, link));
+        let roles = registration
+            .attach
+            .is_active_only
+            .then(|| RoleNotifier::new(&registration.record, link));
         Self {
             registration,
             link,
@@ -102,7 +104,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     async fn carry_out(&self) -> Result<(), Disconnected> {
         let AppRegistration { registry, record, attach, .. } = self.registration;
         if self.history.has_caught_up() {
-            registry.become_current();
+            registry.mark_caught_up();
         }
 
         let mut requests = RequestSender::new(
@@ -126,7 +128,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
                 }
                 Action::FindPaths(query) => {
                     let search = Box::pin(self.history.changed_paths(attach, query));
-                    record.handle(Event::Found(self.applying(search).await?));
+                    record.handle(Event::PathsFound(self.applying(search).await?));
                     self.resume_validations().await?;
                 }
                 Action::LoadHistory(query) => {
@@ -192,7 +194,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
             self.end_probation(&answer).await?;
         }
         self.log_outcome(subject, &answer);
-        Ok(Event::Answered(match answer {
+        Ok(Event::CommitAnswered(match answer {
             ChangeAnswer::NotSent => CommitAnswer::Skipped,
             ChangeAnswer::Accepted(..) => CommitAnswer::Applied,
             ChangeAnswer::Failed(ApplicationError { message: reason, named, .. }) => {
@@ -217,7 +219,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
 
     /// The libraries break a request off when their member becomes standby, which is no failure.
     fn unless_standby(&self, answer: ChangeAnswer) -> ChangeAnswer {
-        let is_standby = self.roles.as_ref().is_some_and(RoleTeller::is_standby);
+        let is_standby = self.roles.as_ref().is_some_and(RoleNotifier::is_standby);
         if is_standby { ChangeAnswer::NotSent } else { answer }
     }
 
@@ -227,7 +229,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
             roles.sync().await?;
         }
 
-        self.registration.record.becomes(ApplicationPresence::Standby);
+        self.registration.record.set_presence(ApplicationPresence::Standby);
         self.resume_validations().await?;
         self.report_validator(ValidatorEvent::Released).await
     }
@@ -337,7 +339,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         }
 
         if !is_known_to_agent {
-            record.becomes(ApplicationPresence::Present);
+            record.set_presence(ApplicationPresence::Present);
             return Ok(());
         }
         self.register().await
@@ -363,7 +365,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
 
     async fn admit(&self) -> Result<(), Disconnected> {
         self.is_on_probation.store(true, Ordering::Relaxed);
-        self.registration.record.becomes(ApplicationPresence::Present);
+        self.registration.record.set_presence(ApplicationPresence::Present);
         self.link.send(message::notification("voting", "{}")).await
     }
 

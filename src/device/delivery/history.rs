@@ -3,7 +3,7 @@
 use crate::application::attach::{Attach, ChangePhase};
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
 use crate::application::delivery::{
-    Event, HistoryQuery, Inquiry, LoadedVersions, RevisionSpan, Version,
+    BackgroundQuery, Event, HistoryQuery, LoadedVersions, RevisionSpan, Version,
 };
 use crate::application::outline::Outline;
 use crate::runtime::computations::Computations;
@@ -24,7 +24,7 @@ use tokio::time::sleep;
 /// No absent application may hold more, so the count can stop here.
 const MEASURED_BYTES_MAX: usize = 64 << 20;
 /// The computing steps between two looks at the memory.
-const STEPS_PER_LOOK: u64 = 32 << 10;
+const STEPS_PER_MEMORY_CHECK: u64 = 32 << 10;
 /// The time before the only further attempt to compute a revision that did not fit.
 const PAUSE_FOR_MEMORY: Duration = Duration::from_secs(2);
 
@@ -38,7 +38,7 @@ pub(crate) struct RunningHistory {
 
 /// An earlier revision, and the way that has led to it.
 struct ComputedRevision {
-    way: revisions::RevisionHandle,
+    handle: revisions::RevisionHandle,
     running: Running,
     /// The memory of the process before the first revision of the walk.
     size_at_start: u64,
@@ -60,13 +60,19 @@ impl RunningHistory {
     }
 
     /// Returns the event that answers an inquiry.
-    pub(super) async fn answer(&self, attach: &Arc<Attach>, inquiry: Inquiry) -> Event {
-        match inquiry {
-            Inquiry::LoadHistory(query) => {
+    pub(super) async fn answer(
+        &self,
+        attach: &Arc<Attach>,
+        background_query: BackgroundQuery,
+    ) -> Event {
+        match background_query {
+            BackgroundQuery::LoadHistory(query) => {
                 Event::HistoryLoaded(self.load_history(attach, query).await)
             }
-            Inquiry::Outline(version) => Event::Outlined(self.outline(attach, version).await),
-            Inquiry::Pending(mark, query) => {
+            BackgroundQuery::Outline(version) => {
+                Event::OutlineComputed(self.outline(attach, version).await)
+            }
+            BackgroundQuery::Pending(mark, query) => {
                 Event::PendingFound(mark, self.changed_paths(attach, query).await)
             }
         }
@@ -166,11 +172,11 @@ impl RunningHistory {
             .agent
             .request(SessionEvent::EarlierRevision(RevisionName::Number(revision.0)))
             .await?;
-        let Answer::EarlierRevision(_, way) = answer else { return None };
+        let Answer::EarlierRevision(_, handle) = answer else { return None };
         let size_at_start = walk.as_ref().map_or_else(memory::size, |it| it.size_at_start);
         let rest = match walk.take() {
-            Some(later) => way.shortened_by(&later.way, &later.running),
-            None => way.clone(),
+            Some(later) => handle.shortened_by(&later.handle, &later.running),
+            None => handle.clone(),
         };
 
         let running = match self.compute(rest.clone(), size_at_start, application).await {
@@ -185,7 +191,7 @@ impl RunningHistory {
         let (own, member) = (running.clone(), self.agent.view().cluster.node_name.clone());
         let tree = self.computations.work(&Arc::from(application), move || own.view(&member)).await;
 
-        *walk = Some(ComputedRevision { way, running, size_at_start });
+        *walk = Some(ComputedRevision { handle, running, size_at_start });
         Some(Version { revision, tree })
     }
 
@@ -193,15 +199,16 @@ impl RunningHistory {
     /// follows, which cannot be refused.
     async fn compute(
         &self,
-        way: revisions::RevisionHandle,
+        handle: revisions::RevisionHandle,
         size_at_start: u64,
         application: &str,
     ) -> Result<Option<Running>, Stopped> {
         let schema = Arc::clone(&self.schema);
         let compute = move || {
-            let grant =
-                || if memory::is_exhausted_since(size_at_start) { 0 } else { STEPS_PER_LOOK };
-            way.load(&schema, &Steps::granted_by(&grant)).map(Result::ok)
+            let grant = || {
+                if memory::is_exhausted_since(size_at_start) { 0 } else { STEPS_PER_MEMORY_CHECK }
+            };
+            handle.load(&schema, &Steps::granted_by(&grant)).map(Result::ok)
         };
         self.computations.work(&Arc::from(application), compute).await
     }

@@ -184,7 +184,7 @@ impl Worker {
                 }
                 Action::FindPaths(query) => {
                     let paths = self.subscriptions.as_ref().map(|it| query.run(&self.schema, it));
-                    Event::Found(paths.unwrap_or_default())
+                    Event::PathsFound(paths.unwrap_or_default())
                 }
                 Action::Abort(_) => {
                     self.guarded("abort", |participant| participant.abort());
@@ -282,12 +282,12 @@ impl Worker {
     /// Returns the event for the result of a hook. `None` stands for a panic.
     fn outcome(&self, revision: Revision, done: Option<Result<(), Alarm>>) -> Event {
         let reason = match done {
-            Some(Ok(())) => return Event::Answered(CommitAnswer::Applied),
+            Some(Ok(())) => return Event::CommitAnswered(CommitAnswer::Applied),
             Some(Err(Alarm(error))) => printable(&error),
             None => PANICKED.to_owned(),
         };
         self.record.record_failure(revision, &reason);
-        Event::Answered(CommitAnswer::Failed { reason, named: None })
+        Event::CommitAnswered(CommitAnswer::Failed { reason, named: None })
     }
 
     /// Calls the participant. Returns `None` if the participant panics.

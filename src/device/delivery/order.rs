@@ -23,17 +23,17 @@ impl CommitOrder {
     ) -> Vec<&String> {
         let AppRegistration { registry, attach, record, .. } = registration;
         let deadline = Instant::now() + Duration::from_millis(attach.deadline_ms / 2);
-        self.overtaken.retain(|name, missed| !registry.has_passed(name, *missed));
+        self.overtaken.retain(|name, missed| !registry.has_answered(name, *missed));
 
         for name in &attach.after {
             while !self.overtaken.contains_key(name) {
                 // Listen before the check, so that no answer in between is missed.
                 let progress = registry.signals.progress.notified();
-                if registry.has_passed(name, revision) {
+                if registry.has_answered(name, revision) {
                     break;
                 }
 
-                registry.hurry(name);
+                registry.skip_merge_pause(name);
                 if timeout_at(deadline, progress).await.is_err() {
                     record.set_last_error(&format!(
                         "got revision {} before {name}, which is absent or late",

@@ -2,7 +2,7 @@
 
 use super::record::ApplicationRecord;
 use super::registry::Registry;
-use crate::application::delivery::{Convergence, Event, Remark, RepairTrigger};
+use crate::application::delivery::{Convergence, DeliveryWarning, Event, RepairTrigger};
 use crate::application::message::{invalid, printable};
 use crate::limits::{OUTCOME_REPORT_MS, RETRY_WAIT_MS};
 use crate::runtime::lock;
@@ -121,7 +121,8 @@ impl Registry {
             };
             let is_overdue = || {
                 began.elapsed() >= deadline
-                    && record.handle(Event::DeadlineMissed(revision)) == Some(Remark::Overdue)
+                    && record.handle(Event::DeadlineMissed(revision))
+                        == Some(DeliveryWarning::Overdue)
             };
             let is_applied = match self.await_progress(limit.cut(began + deadline), outcome).await {
                 Some(is_applied) => is_applied,
@@ -241,7 +242,7 @@ impl Registry {
     /// # Errors
     /// This node does not know the application.
     pub(crate) fn forget(&self, name: &str) -> Result<(), RequestError> {
-        self.record_named(name)?.handle(Event::Forgotten);
+        self.record_named(name)?.handle(Event::AlarmsCleared);
 
         let known = &mut lock(&self.state).known;
         known.retain(|other, it| other != name || !it.is_removable());
@@ -263,7 +264,7 @@ impl Registry {
     async fn await_repair(&self, record: &ApplicationRecord, until: Instant) -> Option<Laggard> {
         let has_ended = |it: &Convergence, now| (!it.is_being_repaired(now)).then_some(());
         self.await_record(record, until, has_ended).await;
-        record.device(|it, now| it.is_out_of_step(now)).then(|| Laggard::from_record(record))
+        record.device(|it, now| it.is_out_of_sync(now)).then(|| Laggard::from_record(record))
     }
 
     async fn await_record<T>(

@@ -1,7 +1,7 @@
 //! The record of one application or linked participant. `Delivery` makes the decisions; the record gives it
 //! the time, and wakes the loop of the hooks and the clients whose ok waits.
 
-use crate::application::delivery::{Action, Convergence, Delivery, Event, Remark};
+use crate::application::delivery::{Action, Convergence, Delivery, DeliveryWarning, Event};
 use crate::application::message::printable;
 use crate::application::reasons::QuotedSecrets;
 use crate::runtime::clock;
@@ -67,7 +67,7 @@ impl ApplicationRecord {
     pub(crate) fn status(&self) -> ApplicationState {
         let state = lock(&self.state);
         let mut status = state.status.clone();
-        state.delivery.device().show(clock::now(), &mut status);
+        state.delivery.device().fill_status(clock::now(), &mut status);
         status
     }
 
@@ -98,7 +98,7 @@ impl ApplicationRecord {
     }
 
     /// Passes an event to the state machine, and wakes those whom it concerns.
-    pub(super) fn handle(&self, event: Event) -> Option<Remark> {
+    pub(super) fn handle(&self, event: Event) -> Option<DeliveryWarning> {
         let (may_change_status, now) = (event.may_change_status(), clock::now());
         let is_about_role = matches!(event, Event::Role(_));
         let failure = |it: &Delivery| (it.device().has_failed(), it.device().can_be_repaired());
@@ -106,7 +106,7 @@ impl ApplicationRecord {
         let mut state = lock(&self.state);
         let RecordState { delivery, sleep, .. } = &mut *state;
         let before = may_change_status.then(|| failure(delivery));
-        let remark = delivery.handle(now, event);
+        let warning = delivery.handle(now, event);
         let has_changed = before.is_some_and(|before| before != failure(delivery));
         let wakes = sleep.take_if(|end| *end != delivery.due(now)).is_some();
         let is_linked = state.status.presence == ApplicationPresence::Linked;
@@ -127,7 +127,7 @@ impl ApplicationRecord {
             self.signals.changed.notify_one();
             self.signals.failure.notify_one();
         }
-        remark
+        warning
     }
 
     /// Waits for the next action for an application.
@@ -158,7 +158,7 @@ impl ApplicationRecord {
     }
 
     /// Notes a new presence, and its time. The clients of an absent application wait no longer.
-    pub(crate) fn becomes(&self, presence: ApplicationPresence) {
+    pub(crate) fn set_presence(&self, presence: ApplicationPresence) {
         self.update(|status| {
             if std::mem::replace(&mut status.presence, presence) != presence {
                 status.since = clock::wall();
@@ -181,10 +181,10 @@ impl ApplicationRecord {
     }
 
     /// Takes the request `applied`.
-    pub(crate) fn restate(&self, revision: Revision, error: Option<String>) {
+    pub(crate) fn update_outcome(&self, revision: Revision, error: Option<String>) {
         let error = error.as_deref().map(printable);
         error.iter().for_each(|reason| self.record_failure(revision, reason));
-        self.handle(Event::Restated(revision, error));
+        self.handle(Event::OutcomeUpdated(revision, error));
     }
 
     /// Takes the request `discarded`.

@@ -37,7 +37,7 @@ pub(crate) struct Registry {
 #[derive(Default)]
 pub(super) struct RegistryState {
     /// `None` until the node has a configuration that it may hand out. It is stale from a start
-    /// without a leader until `become_current`.
+    /// without a leader until `mark_caught_up`.
     pub(super) newest: Option<FullConfig>,
     /// The required applications, and those that have been connected, by their names.
     pub(super) known: BTreeMap<String, KnownApplication>,
@@ -93,20 +93,26 @@ impl Registry {
         let registry = Self { state: Arc::default(), inputs, signals: Arc::default(), file: None };
         for name in required {
             let mut state = lock(&registry.state);
-            state.know(name, &registry.signals).record.update(|it| it.is_required = true);
+            state
+                .known_or_insert(name, &registry.signals)
+                .record
+                .update(|it| it.is_required = true);
         }
         registry
     }
 
     /// Lists the application that checks logins, also before it attaches.
     pub(crate) fn expect_logins(&self, name: &str) {
-        lock(&self.state).know(name, &self.signals).record.update(|it| it.checks_logins = true);
+        lock(&self.state)
+            .known_or_insert(name, &self.signals)
+            .record
+            .update(|it| it.checks_logins = true);
     }
 
     /// Treats an application as if it had been attached in this way, and were absent now.
     pub(crate) fn expect(&self, attach: Attach) {
         let mut state = lock(&self.state);
-        let known = state.know(&attach.name, &self.signals);
+        let known = state.known_or_insert(&attach.name, &self.signals);
         known.record.handle(Event::Expected(DeliveryOptions::from_attach(&attach)));
         known.attach = Some(Arc::new(attach));
     }
@@ -118,7 +124,7 @@ impl Registry {
         for known in state.known.values() {
             let trial = known.trial.as_ref().map(|it| &it.record);
             for record in trial.into_iter().chain([&known.record]) {
-                record.handle(Event::Leads(leads));
+                record.handle(Event::LeadershipChanged(leads));
             }
         }
         self.signals.changed.notify_one();
@@ -150,7 +156,7 @@ impl Registry {
         followed: Vec<Option<NodeId>>,
     ) -> Arc<ApplicationRecord> {
         let record = Arc::new(ApplicationRecord::new(name, Arc::clone(&self.signals)));
-        record.becomes(ApplicationPresence::Linked);
+        record.set_presence(ApplicationPresence::Linked);
 
         let mut state = lock(&self.state);
         if let Some(stored) = state.linked_failures.remove(name) {
@@ -174,7 +180,7 @@ impl Registry {
         let mut state = lock(&self.state);
         if !state.records().any(|it| it.name == name && !it.is_absent()) {
             state.evict_if_full();
-            let known = state.know(name, &self.signals);
+            let known = state.known_or_insert(name, &self.signals);
             known.trial = None;
             known.record.handle(Event::SchemaMismatch(reason.to_owned()));
             self.signals.changed.notify_one();
@@ -182,18 +188,18 @@ impl Registry {
     }
 
     /// Returns whether an application has answered everything up to a revision.
-    pub(super) fn has_passed(&self, name: &str, revision: Revision) -> bool {
+    pub(super) fn has_answered(&self, name: &str, revision: Revision) -> bool {
         lock(&self.state)
             .known
             .get(name)
-            .is_some_and(|it| it.current_record().device(|it, _| it.has_passed(revision)))
+            .is_some_and(|it| it.current_record().device(|it, _| it.has_answered(revision)))
     }
 
     /// Lets an application get its merged revisions now, because another one waits for it.
-    pub(super) fn hurry(&self, name: &str) {
+    pub(super) fn skip_merge_pause(&self, name: &str) {
         if let Some(mailbox) = lock(&self.state).known.get(name).and_then(|it| it.mailbox.as_ref())
         {
-            mailbox.record.handle(Event::Hurried);
+            mailbox.record.handle(Event::DependentWaiting);
         }
     }
 
@@ -247,14 +253,14 @@ impl KnownApplication {
 
 impl RegistryState {
     /// Returns the application with this name, which is added if necessary.
-    pub(super) fn know(
+    pub(super) fn known_or_insert(
         &mut self,
         name: &str,
         signals: &Arc<RecordSignals>,
     ) -> &mut KnownApplication {
         self.known.entry(name.to_owned()).or_insert_with(|| {
             let record = Arc::new(ApplicationRecord::new(name, Arc::clone(signals)));
-            record.handle(Event::Leads(self.leads));
+            record.handle(Event::LeadershipChanged(self.leads));
             KnownApplication { record, attach: None, mailbox: None, trial: None }
         })
     }

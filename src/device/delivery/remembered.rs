@@ -132,7 +132,8 @@ impl Registry {
         let is_foreign = content.lineage != lineage && content.incarnation != incarnation;
         for StoredApplication { attach, state } in content.applications.iter().cloned() {
             let Some(attach) = Attach::from_remembered(schema, attach) else { continue };
-            let record = Arc::clone(&lock(&self.state).know(&attach.name, &self.signals).record);
+            let record =
+                Arc::clone(&lock(&self.state).known_or_insert(&attach.name, &self.signals).record);
             record.with(|delivery, _| *delivery = Delivery::from_stored(state));
             if is_foreign {
                 record.handle(Event::HistoryLost);
@@ -145,7 +146,7 @@ impl Registry {
 
         // A listed application can be forgotten.
         for name in content.providers.keys().chain(content.validators.keys()) {
-            lock(&self.state).know(name, &self.signals);
+            lock(&self.state).known_or_insert(name, &self.signals);
         }
         lock(&self.state).providers.clone_from(&content.providers);
         lock(&self.state).validators.known.clone_from(&content.validators);
@@ -176,7 +177,7 @@ impl Registry {
         let newest = lock(&self.state).revision().unwrap_or_default();
         let is_recent = |stored: &Revision| {
             let middle = oldest.0.midpoint(newest.0);
-            (middle..=newest.0).contains(&stored.0) && self.newest_concern() <= *stored
+            (middle..=newest.0).contains(&stored.0) && self.last_relevant_revision() <= *stored
         };
 
         let last_write = lock(&file.last_write);
@@ -190,9 +191,11 @@ impl Registry {
     }
 
     /// Returns the newest revision that has concerned an application.
-    fn newest_concern(&self) -> Revision {
-        let each =
-            self.registered().into_iter().map(|(it, _)| it.device(|it, _| it.newest_concern()));
+    fn last_relevant_revision(&self) -> Revision {
+        let each = self
+            .registered()
+            .into_iter()
+            .map(|(it, _)| it.device(|it, _| it.last_relevant_revision()));
         each.max().unwrap_or_default()
     }
 

@@ -49,7 +49,7 @@ impl Registry {
                 has_failed: record.device(|it, _| it.can_be_repaired()),
                 fitness,
                 is_out: match status.is_required {
-                    true => record.device(|it, now| it.is_out(now, status.presence)),
+                    true => record.device(|it, now| it.is_unavailable(now, status.presence)),
                     false => attach.as_ref().is_some_and(|it| cannot_validate(it, status.presence)),
                 },
                 unapplied: first_paths(status.unapplied, &mut bytes_left),

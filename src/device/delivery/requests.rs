@@ -2,7 +2,7 @@
 
 use super::enrolment::AppRegistration;
 use super::order::CommitOrder;
-use super::roles::{RoleTeller, office};
+use super::roles::{RoleNotifier, leader_fields};
 use crate::application::attach::ChangePhase;
 use crate::application::changes::{ChangeRequest, ChunkSink, FullSyncExtras, last_line};
 use crate::application::delivery::{
@@ -26,10 +26,10 @@ pub(super) struct RequestSender<'a> {
     link: &'a ApplicationLink,
     schema: &'a Arc<Schema>,
     /// `None` unless the application is active only.
-    roles: Option<&'a RoleTeller<'a>>,
+    roles: Option<&'a RoleNotifier<'a>>,
     order: CommitOrder,
     /// The members that each of its requests has.
-    office: String,
+    leader_fields: String,
 }
 
 /// A request with a change, whose answer is not handled yet.
@@ -58,7 +58,7 @@ pub(super) enum ChangeSubject {
 /// Whether a change that touches no subscription is sent.
 enum IfEmpty {
     /// It is the whole content, and these deletions come with it.
-    SendAsFirst(FullSyncExtras),
+    SendAsFullSync(FullSyncExtras),
     Send,
     Skip,
 }
@@ -68,7 +68,7 @@ impl<'a> RequestSender<'a> {
         registration: &'a AppRegistration,
         link: &'a ApplicationLink,
         schema: &'a Arc<Schema>,
-        roles: Option<&'a RoleTeller<'a>>,
+        roles: Option<&'a RoleNotifier<'a>>,
     ) -> Self {
         Self {
             registration,
@@ -76,14 +76,14 @@ impl<'a> RequestSender<'a> {
             schema,
             roles,
             order: CommitOrder::default(),
-            office: String::new(),
+            leader_fields: String::new(),
         }
     }
 
     /// Sends a request, unless it has nothing for the application.
     pub(super) async fn send(&mut self, request: HookRequest) -> Result<SentChange, Disconnected> {
         if let Some(roles) = self.roles {
-            self.office = roles.notify().await?.map(office).unwrap_or_default();
+            self.leader_fields = roles.notify().await?.map(leader_fields).unwrap_or_default();
         }
 
         match request {
@@ -132,11 +132,16 @@ impl<'a> RequestSender<'a> {
             &lost.unwrap_or_default(),
             &self.wait_for_predecessors(revision).await,
             &format!("\"revision\":{},", revision.0),
-            &self.office,
+            &self.leader_fields,
         ];
         let before_after = [Tree::empty(tree.seed), tree];
-        self.send_change(subject, members.concat(), before_after, IfEmpty::SendAsFirst(additions))
-            .await
+        self.send_change(
+            subject,
+            members.concat(),
+            before_after,
+            IfEmpty::SendAsFullSync(additions),
+        )
+        .await
     }
 
     async fn commit(
@@ -150,7 +155,7 @@ impl<'a> RequestSender<'a> {
         let members = [
             self.wait_for_predecessors(revision).await,
             format!("\"revision\":{},", revision.0),
-            self.office.clone(),
+            self.leader_fields.clone(),
             request_id.map(|id| format!("\"question\":{id},")).unwrap_or_default(),
             if is_own { "\"own\":true," } else { "" }.to_owned(),
             if change.is_provisional { "\"provisional\":true," } else { "" }.to_owned(),
@@ -185,7 +190,8 @@ impl<'a> RequestSender<'a> {
         }
 
         let deadline_ms = self.registration.attach.deadline_ms;
-        let members = format!("\"deadline-ms\":{deadline_ms},{}{}", self.office, author(&change));
+        let members =
+            format!("\"deadline-ms\":{deadline_ms},{}{}", self.leader_fields, author(&change));
         let before_after = [change.before, change.after];
         self.send_change(
             ChangeSubject::Validation(phase, call),
@@ -215,7 +221,7 @@ impl<'a> RequestSender<'a> {
         let repeated = members.clone();
         let may_skip = matches!(if_empty, IfEmpty::Skip);
         let full_sync =
-            if let IfEmpty::SendAsFirst(missed) = if_empty { Some(missed) } else { None };
+            if let IfEmpty::SendAsFullSync(missed) = if_empty { Some(missed) } else { None };
         let given = given_data(&before_after, full_sync.as_ref());
         let mut printing = Printing::start(move |steps: &Steps<'_>, sink: ChunkSink<'_>| {
             let (schema, attach, method) = (&*schema, &*attach, phase.name());

@@ -11,17 +11,17 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 /// The longest wait for the end of a permit, so that the timer cannot overflow.
-const PERMIT_LOOK_MS: u64 = 3_600_000;
+const PERMIT_WAIT_MS_MAX: u64 = 3_600_000;
 
 /// Sends the notification `role` on one connection. An ordinary application has no role, and gets none.
-pub(super) struct RoleTeller<'a> {
+pub(super) struct RoleNotifier<'a> {
     record: &'a ApplicationRecord,
     link: &'a ApplicationLink,
     /// The parameters of the last notification. The lock keeps the notifications in order.
     last_sent: Mutex<String>,
 }
 
-impl<'a> RoleTeller<'a> {
+impl<'a> RoleNotifier<'a> {
     pub(super) fn new(record: &'a ApplicationRecord, link: &'a ApplicationLink) -> Self {
         Self { record, link, last_sent: Mutex::default() }
     }
@@ -31,7 +31,7 @@ impl<'a> RoleTeller<'a> {
         loop {
             let until = self.notify().await?.and_then(|status| status.until);
             let rest_ms = until.map_or(u64::MAX, |until| until.ms_since(clock::now()));
-            let rest = Duration::from_millis(rest_ms.clamp(1, PERMIT_LOOK_MS));
+            let rest = Duration::from_millis(rest_ms.clamp(1, PERMIT_WAIT_MS_MAX));
             timeout(rest, self.record.role.notified()).await.unwrap_or_default();
         }
     }
@@ -43,7 +43,7 @@ impl<'a> RoleTeller<'a> {
             return Ok(None);
         };
 
-        let params = format!("{{{}\"role\":\"{}\"}}", office(status), status.role.name());
+        let params = format!("{{{}\"role\":\"{}\"}}", leader_fields(status), status.role.name());
         if *last_sent != params {
             self.link.send(message::notification("role", &params)).await?;
             *last_sent = params;
@@ -72,6 +72,6 @@ impl<'a> RoleTeller<'a> {
 }
 
 /// Returns the members with which hardware can refuse an earlier leader.
-pub(super) fn office(RoleStatus { lineage, term, .. }: RoleStatus) -> String {
+pub(super) fn leader_fields(RoleStatus { lineage, term, .. }: RoleStatus) -> String {
     format!("\"lineage\":\"{:032x}\",\"term\":{},", lineage.0, term.0)
 }

@@ -44,7 +44,7 @@ impl TrialRecord {
         let version = match (copy, &self.attach.trial) {
             (ConvertedCopy::Converted(version), _) => version,
             (ConvertedCopy::Failed, Some(trial)) => {
-                self.record.handle(Event::NotConverted(trial.replaced.clone()));
+                self.record.handle(Event::ConversionFailed(trial.replaced.clone()));
                 return;
             }
             (ConvertedCopy::Untried | ConvertedCopy::Failed | ConvertedCopy::Unchanged(..), _) => {
@@ -56,7 +56,7 @@ impl TrialRecord {
         match self.given.replace(version.clone()) {
             None => {
                 let content = FullConfig { revision, tree, is_stale };
-                self.record.handle(Event::Content { content, call: None, is_concerned: true });
+                self.record.handle(Event::FullConfig { content, call: None, is_concerned: true });
             }
             Some(given) if given.revision != revision || !given.tree.root.same(&tree.root) => {
                 let change = Arc::new(unsigned_change(given.tree, tree));

@@ -5,7 +5,7 @@ use super::history::RunningHistory;
 use super::record::ApplicationRecord;
 use super::registry::Registry;
 use crate::application::attach::Attach;
-use crate::application::delivery::{Event, Inquiry};
+use crate::application::delivery::{BackgroundQuery, Event};
 use crate::limits::{APPLICATIONS_REPORT_PAUSE_MS, APPLICATIONS_STORE_MS, REPORT_POLL_MS};
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::shutdown::Shutdown;
@@ -25,7 +25,7 @@ pub(crate) async fn run(applications: Registry, history: RunningHistory, mut shu
         () = shutdown.requested() => {}
         () = report_to_members(&applications, &history.agent) => {}
         () = complete_records(&applications, &history) => {}
-        () = keep_file(&applications, &history.agent) => {}
+        () = maintain_file(&applications, &history.agent) => {}
     }
 }
 
@@ -73,22 +73,24 @@ async fn report_to_members(applications: &Registry, agent: &AgentHandle) {
 async fn complete_records(applications: &Registry, history: &RunningHistory) {
     loop {
         if history.has_caught_up() {
-            applications.become_current();
+            applications.mark_caught_up();
         }
 
         let is_switch_near = history.schema.offered.get().is_some();
         let registered = applications.registered();
         let bytes_max = share_of_each_absent(&registered);
         for (record, attach) in registered {
-            while let Some(inquiry) = record.with(|it, now| it.next_inquiry(now, is_switch_near)) {
+            while let Some(background_query) =
+                record.with(|it, now| it.next_background_query(now, is_switch_near))
+            {
                 // Under a stream of commits, the pending paths are outdated at once.
-                let is_last = matches!(inquiry, Inquiry::Pending(..));
-                record.handle(history.answer(&attach, inquiry).await);
+                let is_last = matches!(background_query, BackgroundQuery::Pending(..));
+                record.handle(history.answer(&attach, background_query).await);
                 if is_last {
                     break;
                 }
             }
-            record.handle(Event::Rationed(bytes_max));
+            record.handle(Event::MemoryLimitSet(bytes_max));
         }
         clock::sleep_until_multiple(APPLICATIONS_STORE_MS).await;
     }
@@ -100,7 +102,7 @@ fn share_of_each_absent(registered: &[(Arc<ApplicationRecord>, Arc<Attach>)]) ->
     memory::shares().backlog() / u64::try_from(absent).unwrap_or(u64::MAX).max(1)
 }
 
-async fn keep_file(applications: &Registry, agent: &AgentHandle) {
+async fn maintain_file(applications: &Registry, agent: &AgentHandle) {
     let mut had_any = false;
     loop {
         if std::mem::replace(&mut had_any, applications.has_any()) || had_any {

@@ -11,7 +11,7 @@ use crate::application::message::{self, ApplicationRequest, ReceivedMessage, inv
 use crate::application::offers::Offers;
 use crate::application::types::{Withheld, check_types};
 use crate::device::delivery::enrolment::AppRegistration;
-use crate::device::delivery::follower::Follower;
+use crate::device::delivery::follower::ActionLoop;
 use crate::device::delivery::history::RunningHistory;
 use crate::device::delivery::record::ApplicationRecord;
 use crate::device::link::ApplicationLink;
@@ -253,7 +253,7 @@ impl ApplicationConnection<'_> {
         };
         let offered = offers.map(|it| sessions.device().attach(&user.link, it)).transpose();
         if let (Err(_), Some(registration)) = (&offered, &mut registration) {
-            registration.take_back();
+            registration.revert();
         }
         let offered = offered?;
         if let Some(registration) = &registration {
@@ -397,7 +397,7 @@ impl ApplicationConnection<'_> {
         let Some(registration) = registration else { return pending().await };
         let schema = Arc::clone(&user.server_of_changes().schema);
         let history = RunningHistory { schema, ..user.session.service().running_history() };
-        let follower = Follower::new(registration, &user.link, &history, &user.session);
+        let follower = ActionLoop::new(registration, &user.link, &history, &user.session);
         follower.run().await.map_or(CloseReason::Closed, |()| CloseReason::Shutdown)
     }
 }

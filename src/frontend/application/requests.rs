@@ -18,7 +18,7 @@ use crate::policy::startup::Save;
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::read::reads::{Answered, ReadOptions};
-use crate::service::secrets::{record_discarded, restate};
+use crate::service::secrets::{record_discarded, update_outcome};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use portable_atomic::{AtomicU64, Ordering};
 use quorate_cluster::limits::OWN_VERDICT_WAIT_MS;
@@ -124,7 +124,8 @@ pub(super) async fn report_of_device(
         },
         Some(registration) => match parameters(params) {
             Ok(LaterOutcome { revision, error }) => {
-                restate(&user.session, &registration.record, Revision(revision), error).await;
+                update_outcome(&user.session, &registration.record, Revision(revision), error)
+                    .await;
                 Ok(())
             }
             Err(error) => Err(error),

@@ -24,13 +24,13 @@ const CONTACT_CHECK_MS: u64 = 500;
 
 /// The subscriptions of all sessions.
 pub(super) struct SubscriptionSlots {
-    by_id: BTreeMap<u32, Occupant>,
+    by_id: BTreeMap<u32, SlotEntry>,
     /// Invariant: no count is 0.
     count_by_user: BTreeMap<Arc<str>, usize>,
     last_id: u32,
 }
 
-struct Occupant {
+struct SlotEntry {
     end: Arc<SetOnce<EndReason>>,
     /// False if it began while the node was cut off, for example to watch the alarms.
     had_contact: bool,
@@ -67,7 +67,7 @@ impl SubscriptionSlots {
     }
 
     /// Adds a subscription and returns its id, unless there are too many.
-    fn insert(&mut self, user: &Arc<str>, occupant: Occupant) -> Result<u32, RequestError> {
+    fn insert(&mut self, user: &Arc<str>, entry: SlotEntry) -> Result<u32, RequestError> {
         let count = self.count_by_user.get(user).copied().unwrap_or_default();
         let node_max = NODE_SUBSCRIPTIONS_MAX.min(memory::shares().subscriptions());
         let user_max = USER_SUBSCRIPTIONS_MAX.min(node_max / 4 * 3);
@@ -82,7 +82,7 @@ impl SubscriptionSlots {
 
         let id = self.next_id();
         self.count_by_user.insert(Arc::clone(user), count + 1);
-        self.by_id.insert(id, occupant);
+        self.by_id.insert(id, entry);
         Ok(id)
     }
 
@@ -108,16 +108,16 @@ impl SubscriptionSlots {
     }
 
     fn record_contact(&mut self) {
-        for occupant in self.by_id.values_mut() {
-            occupant.had_contact = true;
+        for entry in self.by_id.values_mut() {
+            entry.had_contact = true;
         }
     }
 
     /// Ends the subscriptions during which the node had contact, and returns their number.
     fn cut_off(&self) -> usize {
         let mut count = 0;
-        for occupant in self.by_id.values() {
-            if occupant.had_contact && occupant.end.set(EndReason::CutOff).is_ok() {
+        for entry in self.by_id.values() {
+            if entry.had_contact && entry.end.set(EndReason::CutOff).is_ok() {
                 count += 1;
             }
         }
@@ -129,7 +129,7 @@ impl ClientSession {
     /// Returns a place for a subscription, unless there are too many.
     pub(crate) fn subscription_slot(&self) -> Result<SubscriptionSlot, RequestError> {
         let end = Arc::default();
-        let occupant = Occupant {
+        let entry = SlotEntry {
             end: Arc::clone(&end),
             had_contact: has_leader(&self.service),
             listed: None,
@@ -137,7 +137,7 @@ impl ClientSession {
         };
 
         let publisher = Arc::clone(&self.service.publisher);
-        let id = lock(&publisher.slots).insert(&self.user, occupant)?;
+        let id = lock(&publisher.slots).insert(&self.user, entry)?;
         Ok(SubscriptionSlot { id, end, user: Arc::clone(&self.user), publisher })
     }
 }
@@ -164,13 +164,13 @@ impl SubscriptionSlot {
 
     /// Adds the subscription to `/subscriptions`.
     pub(super) fn list(&self, listed: ListedSubscription) {
-        self.update(|occupant| occupant.listed = Some(listed));
+        self.update(|entry| entry.listed = Some(listed));
     }
 
     /// Changes its entry in `/subscriptions`, if it has one.
     pub(super) fn update_listing(&self, change: impl FnOnce(&mut ListedSubscription)) {
-        self.update(|occupant| {
-            if let Some(listed) = &mut occupant.listed {
+        self.update(|entry| {
+            if let Some(listed) = &mut entry.listed {
                 change(listed);
             }
         });
@@ -178,12 +178,12 @@ impl SubscriptionSlot {
 
     /// Sets the selection that `watch_providers` checks.
     pub(super) fn set_on_change_selection(&self, selection: Option<Arc<Selection>>) {
-        self.update(|occupant| occupant.on_change_selection = selection);
+        self.update(|entry| entry.on_change_selection = selection);
     }
 
-    fn update(&self, change: impl FnOnce(&mut Occupant)) {
-        if let Some(occupant) = lock(&self.publisher.slots).by_id.get_mut(&self.id) {
-            change(occupant);
+    fn update(&self, change: impl FnOnce(&mut SlotEntry)) {
+        if let Some(entry) = lock(&self.publisher.slots).by_id.get_mut(&self.id) {
+            change(entry);
         }
     }
 }
@@ -198,8 +198,8 @@ impl Publisher {
     /// Returns the entries of `/subscriptions`.
     pub(super) fn listed(&self) -> Vec<ListedSubscription> {
         let slots = lock(&self.slots);
-        let live = slots.by_id.values().filter(|occupant| !occupant.end.initialized());
-        live.filter_map(|occupant| occupant.listed.clone()).collect()
+        let live = slots.by_id.values().filter(|entry| !entry.end.initialized());
+        live.filter_map(|entry| entry.listed.clone()).collect()
     }
 
     /// Carries out `kill-subscription`.
@@ -208,9 +208,9 @@ impl Publisher {
             let message = "this subscription is configured: delete it from /subscriptions";
             return Err(refusal(Reason::NoSuchSubscription, message));
         }
-        if let Some(occupant) = lock(&self.slots).by_id.get(&id)
-            && occupant.listed.is_some()
-            && occupant.end.set(EndReason::Killed).is_ok()
+        if let Some(entry) = lock(&self.slots).by_id.get(&id)
+            && entry.listed.is_some()
+            && entry.end.set(EndReason::Killed).is_ok()
         {
             return Ok(());
         }
@@ -228,9 +228,9 @@ pub(super) async fn watch_providers(service: &SessionService) {
 
         // There can be thousands of selections, so they are checked without the lock.
         let mut on_change = Vec::new();
-        for occupant in lock(&service.publisher.slots).by_id.values() {
-            if let Some(selection) = &occupant.on_change_selection {
-                on_change.push((Arc::clone(selection), Arc::clone(&occupant.end)));
+        for entry in lock(&service.publisher.slots).by_id.values() {
+            if let Some(selection) = &entry.on_change_selection {
+                on_change.push((Arc::clone(selection), Arc::clone(&entry.end)));
             }
         }
 

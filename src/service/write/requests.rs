@@ -16,7 +16,7 @@ use crate::service::auth::host_keys;
 use crate::service::secrets::mask_vetoes;
 use crate::service::write::commit::changes_running;
 use crate::service::write::flip::SiteFlip;
-use crate::service::write::restoring::pass_on;
+use crate::service::write::restoring::send_admitted;
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
 use quorate_cluster::agent::event::{Answer, Entropy, SessionEvent};
 use quorate_cluster::limits::OWN_VERDICT_WAIT_MS;
@@ -148,12 +148,12 @@ impl ClientSession {
         };
 
         let record = self.record_request(&mut admitted.content);
-        let result = self.carry_out(admitted, options).await;
+        let result = self.authorize_and_route(admitted, options).await;
         record.finish_request(&result);
         result
     }
 
-    async fn carry_out(
+    async fn authorize_and_route(
         &self,
         admitted: Admitted<Request>,
         options: RequestOptions,
@@ -166,7 +166,7 @@ impl ClientSession {
         }
 
         if !self.needs_transfer(request, None) {
-            return pass_on(self, access, admitted, options).await;
+            return send_admitted(self, access, admitted, options).await;
         }
         Box::pin(self.request_with_transfer(access, admitted, options)).await
     }
@@ -191,7 +191,7 @@ impl ClientSession {
         let RequestOptions { save, message_id, transaction, scope, conditions, memory } = options;
         let event =
             SessionEvent::Request { session, message_id, request, transaction, scope, conditions };
-        let mut result = self.submit(access, event, save, memory).await;
+        let mut result = self.send_and_await(access, event, save, memory).await;
 
         if let Err(NotAccepted::Errors(errors)) = &mut result
             && let Some(error) = errors.first_mut().filter(|_| reads_candidate)
@@ -223,12 +223,12 @@ impl ClientSession {
         options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
         let record = self.record_cluster(&request);
-        let result = self.carry_out_in_cluster(request, options).await;
+        let result = self.run_cluster_operation(request, options).await;
         record.finish_request(&result);
         result
     }
 
-    async fn carry_out_in_cluster(
+    async fn run_cluster_operation(
         &self,
         request: ClusterRequest,
         options: RequestOptions,
@@ -298,11 +298,11 @@ impl ClientSession {
             scope,
             entropy: fresh,
         };
-        self.submit(access, event, save, memory).await
+        self.send_and_await(access, event, save, memory).await
     }
 
     /// Sends a request to the agent. An ok waits for the applications.
-    async fn submit(
+    async fn send_and_await(
         &self,
         access: Authorized,
         event: SessionEvent,

@@ -19,7 +19,7 @@ use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 
 /// Passes an admitted request to the agent.
-pub(super) async fn pass_on(
+pub(super) async fn send_admitted(
     session: &ClientSession,
     access: Authorized,
     admitted: Admitted<Request>,

@@ -10,7 +10,7 @@ use crate::service::read::reads::ReadOptions;
 use crate::service::write::files::ExportedContent;
 use crate::service::write::hidden::{narrowed, replaces_hidden};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
-use crate::service::write::restoring::{pass_on, restore_context};
+use crate::service::write::restoring::{restore_context, send_admitted};
 use crate::service::write::startup::Startup;
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::apply::tree_of;
@@ -51,7 +51,7 @@ impl ClientSession {
     ) -> Result<Accepted, NotAccepted> {
         let has_file = names_file(&request.content);
         let result = match Box::pin(self.transfer(&access, request, None)).await {
-            Ok(Some(request)) => Box::pin(pass_on(self, access, request, options)).await,
+            Ok(Some(request)) => Box::pin(send_admitted(self, access, request, options)).await,
             Ok(None) => Ok(Accepted::default()),
             Err(refusal) => Err(refusal),
         };

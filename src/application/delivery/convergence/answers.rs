@@ -73,7 +73,7 @@ impl Convergence {
                     return Some(PathQuery::All([before.clone(), after]));
                 }
 
-                let only = match self.unapplied.has_doubts() {
+                let only = match self.unapplied.has_uncertain_entries() {
                     true => None,
                     false => Some(named?.paths.keys().cloned().collect()),
                 };
@@ -133,7 +133,7 @@ impl Convergence {
 
         // Only a content without these deletions shows whether anything else has failed.
         if has_attempts && outcome.error().is_some_and(|it| it.named.is_none()) {
-            self.repairs.plan(now, RepairTrigger::Pause);
+            self.repairs.plan(now, RepairTrigger::Timer);
         }
         self.plan_attempts(now);
     }
@@ -169,10 +169,10 @@ impl Convergence {
                 }
                 self.change_answered(now, after.revision, outcome, paths);
             }
-            CommitKind::FullSync { repair: None, .. } if self.outlasts_start(outcome) => {
-                self.link = Link::Following;
+            CommitKind::FullSync { repair: None, .. } if self.failure_survives_start(outcome) => {
+                self.link = Link::Ready;
                 self.versions = DeviceVersions::default();
-                self.repairs.plan(now, RepairTrigger::Pause);
+                self.repairs.plan(now, RepairTrigger::Timer);
             }
             CommitKind::FullSync { is_stale, loss, .. } => {
                 let (options, revision) = (&self.options.clone(), after.revision);
@@ -191,7 +191,7 @@ impl Convergence {
             self.fail(after.revision.min(self.last_relevant), reason, is_repair);
             self.failure.iter_mut().for_each(|failure| failure.first = failure.first.min(first));
             if is_repair {
-                self.repairs.rest(since, now);
+                self.repairs.start_cooldown(since, now);
             }
             if self.options.repairs == Repairs::Periodic {
                 self.repairs.plan_after_pause(now, is_new, &self.options);
@@ -201,21 +201,23 @@ impl Convergence {
         let revision = after.revision;
         match touched {
             _ if matches!(outcome, CommitOutcome::Skipped) && first == revision => {
-                self.spare(revision)
+                self.mark_unaffected(revision)
             }
-            Some(touched) if !is_own_failure && !is_stated => self.judge(revision, &touched),
+            Some(touched) if !is_own_failure && !is_stated => {
+                self.attribute_failure(revision, &touched)
+            }
             Some(_) | None => {}
         }
 
         if !is_repair {
-            self.pass(after);
+            self.mark_answered(after);
         } else if self.target.is_some() {
             self.versions.set_answered(Some(after));
         }
-        if let Some((later, error)) = self.restated.take_if(|(later, _)| *later <= revision)
+        if let Some((later, error)) = self.updated_outcome.take_if(|(later, _)| *later <= revision)
             && later == revision
         {
-            self.restate(revision, error);
+            self.update_outcome(revision, error);
         }
     }
 
@@ -229,20 +231,20 @@ impl Convergence {
     }
 
     /// Decides by the paths of a change whether its client hears of the failure.
-    fn judge(&mut self, revision: Revision, touched: &TouchedPaths) {
+    fn attribute_failure(&mut self, revision: Revision, touched: &TouchedPaths) {
         if touched.overlapped.iter().any(|path| self.unapplied.has(path)) {
             self.failure.iter_mut().for_each(|failure| failure.through = revision);
         } else if self.unapplied.knows_each_failure() && !is_planted(Bug::FailureTaintsAll) {
-            self.spare(revision);
+            self.mark_unaffected(revision);
         }
     }
 
     /// A provisional change repeats its revision, so one answer does not speak for that number.
-    fn spare(&mut self, revision: Revision) {
+    fn mark_unaffected(&mut self, revision: Revision) {
         let is_repeated =
             self.answered >= Some(revision) || self.last_relevant == revision && self.behind > 1;
         if !is_repeated {
-            self.spared.insert(revision);
+            self.unaffected.insert(revision);
         }
     }
 
@@ -267,7 +269,7 @@ impl Convergence {
                 self.repairs.on_applied_change();
                 // Only the proof is missing, and that takes the hooks little time.
                 if self.options.lets_failures_wait && !self.unapplied.has_failures() {
-                    self.repairs.end_rest();
+                    self.repairs.end_cooldown();
                 }
                 self.request_repair(now, RepairTrigger::Change);
             }
@@ -276,14 +278,14 @@ impl Convergence {
 
     /// Returns whether a failure stays although the hooks have started. The `start` of a linked
     /// participant may have no way to fail, so it proves nothing if there is a `repair`.
-    fn outlasts_start(&self, outcome: CommitOutcome<'_>) -> bool {
+    fn failure_survives_start(&self, outcome: CommitOutcome<'_>) -> bool {
         let needs_repair = self.options.needs_repair && !is_planted(Bug::StartEndsFailure);
         needs_repair && self.failure.is_some() && outcome.error().is_none()
     }
 
     fn full_sync_answered(&mut self, outcome: FullSyncOutcome<'_>, paths: ChangedPaths) {
         let FullSyncOutcome { is_stale, error, .. } = outcome;
-        self.link = Link::Following;
+        self.link = Link::Ready;
         let has_deletions = !paths.deletions.is_empty() || self.has_untried_deletions();
         let is_owed =
             self.options.removes_leftovers() || self.options.tries_deletions() && has_deletions;
@@ -326,7 +328,7 @@ impl Convergence {
     }
 
     /// Notes that the application has answered a version, with whatever outcome.
-    fn pass(&mut self, version: Version) {
+    fn mark_answered(&mut self, version: Version) {
         self.answered = Some(version.revision);
         self.overdue.take_if(|overdue| *overdue <= version.revision);
 

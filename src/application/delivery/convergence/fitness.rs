@@ -9,7 +9,7 @@ use quorate_model::base::unapplied::Fitness;
 #[derive(Debug, Default)]
 pub(super) struct FitnessWatch {
     /// The beginning of the present trouble, and the revision that the device has lacked then.
-    trouble: Option<(Timestamp, Revision)>,
+    outage: Option<(Timestamp, Revision)>,
     is_stuck: bool,
     back_off_ms: u64,
     back_off_end: Timestamp,
@@ -27,13 +27,13 @@ pub(super) enum Condition {
 }
 
 impl FitnessWatch {
-    pub(super) fn look(&mut self, now: Timestamp, condition: Condition) -> Fitness {
+    pub(super) fn update(&mut self, now: Timestamp, condition: Condition) -> Fitness {
         let unapplied = match condition {
             Condition::Works(applied) => return self.works(now, applied),
             Condition::Broken(unapplied) | Condition::Hangs(unapplied) => unapplied,
         };
 
-        let (since, revision) = *self.trouble.get_or_insert((now, unapplied));
+        let (since, revision) = *self.outage.get_or_insert((now, unapplied));
         self.is_stuck |=
             matches!(condition, Condition::Hangs(_)) || now.ms_since(since) >= APPLICATION_STUCK_MS;
         if self.is_stuck { Fitness::Stuck(revision) } else { Fitness::Unfit }
@@ -42,8 +42,8 @@ impl FitnessWatch {
     /// The back-off doubles whenever the application is stuck again soon.
     fn works(&mut self, now: Timestamp, applied: Revision) -> Fitness {
         let (shortest, longest) = STUCK_BACK_OFF_MS.into_inner();
-        let trouble = self.trouble.take();
-        if let Some((since, _)) = trouble.filter(|_| std::mem::take(&mut self.is_stuck)) {
+        let outage = self.outage.take();
+        if let Some((since, _)) = outage.filter(|_| std::mem::take(&mut self.is_stuck)) {
             let is_relapse = since.ms_since(self.back_off_end) < longest;
             let doubled = if is_relapse { self.back_off_ms.saturating_mul(2) } else { 0 };
             self.back_off_ms = doubled.clamp(shortest, longest);

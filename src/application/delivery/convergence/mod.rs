@@ -25,7 +25,7 @@ pub(crate) use self::versions::{RevisionSpan, Version};
 use self::fitness::FitnessWatch;
 use self::restarts::Restarts;
 use self::schedule::RepairSchedule;
-use self::spared::SparedRevisions;
+use self::spared::UnaffectedRevisions;
 use self::unapplied::UnappliedList;
 use self::versions::DeviceVersions;
 use super::event::{HistoryQuery, LoadedVersions};
@@ -69,11 +69,11 @@ pub(crate) struct Convergence {
     overdue: Option<Revision>,
     failure: Option<Failure>,
     /// A later outcome of a revision, which has overtaken the first one on its way here.
-    restated: Option<(Revision, Option<String>)>,
+    updated_outcome: Option<(Revision, Option<String>)>,
     unapplied: UnappliedList,
     /// The application's words about data of the device that it has given up, until an operator ends the alarm.
     discarded: Option<String>,
-    spared: SparedRevisions,
+    unaffected: UnaffectedRevisions,
     /// The paths between the device and running, while the application is away or hangs.
     pending: Option<(PendingMark, ChangedPaths)>,
     /// Counts the calls of `told`.
@@ -115,7 +115,7 @@ enum Link {
     Absent,
     /// It has not answered the whole content yet.
     Starting,
-    Following,
+    Ready,
 }
 
 #[derive(Debug)]
@@ -213,7 +213,7 @@ impl Convergence {
     /// Forgets the hardware. The next active member applies everything, and has its own alarms.
     pub(super) fn stand_by(&mut self) {
         let last = std::mem::take(self);
-        let was_active = last.link == Link::Following;
+        let was_active = last.link == Link::Ready;
         *self = Self {
             is_standby: true,
             is_proven: if was_active { !last.has_failed() } else { last.is_proven },
@@ -287,7 +287,7 @@ impl Convergence {
         }
 
         self.last_relevant = after.revision;
-        self.spared.remove_from(after.revision);
+        self.unaffected.remove_from(after.revision);
         self.answered.take_if(|answered| *answered >= after.revision);
         self.behind += 1;
         self.relevant_count += 1;
@@ -295,15 +295,15 @@ impl Convergence {
     }
 
     /// Notes that a revision does not concern the application.
-    pub(super) fn passed(&mut self, revision: Revision) {
+    pub(super) fn on_unrelated_revision(&mut self, revision: Revision) {
         if revision > self.last_relevant && !self.is_standby {
-            self.spared.insert(revision);
+            self.unaffected.insert(revision);
         }
     }
 
     /// Notes a change of this size during the absence of the application, whether or not it concerns it.
-    pub(super) fn outlasted(&mut self, newest: &Tree, bytes: u64, bytes_max: u64) {
-        self.versions.outlast(bytes, bytes_max);
+    pub(super) fn count_missed_change(&mut self, newest: &Tree, bytes: u64, bytes_max: u64) {
+        self.versions.count_missed_change(bytes, bytes_max);
         self.target.iter_mut().for_each(|target| target.tree = newest.clone());
     }
 
@@ -318,8 +318,8 @@ impl Convergence {
 
     /// Returns whether the absent application has applied running, whose outline is not noted yet.
     pub(super) fn needs_outline(&self) -> bool {
-        let is_in_step = self.target.is_none() && self.versions.are_settled();
-        self.link == Link::Absent && is_in_step && self.versions.outline.is_none()
+        let is_in_sync = self.target.is_none() && self.versions.are_settled();
+        self.link == Link::Absent && is_in_sync && self.versions.outline.is_none()
     }
 
     /// Notes the outline of running, unless something has happened since `needs_outline`.
@@ -362,7 +362,7 @@ impl Convergence {
         after: Version,
         FullSyncContext { purpose, freshness, lost }: FullSyncContext,
     ) -> FullSyncExtras {
-        let trigger = self.repairs.take().unwrap_or(RepairTrigger::Pause);
+        let trigger = self.repairs.take().unwrap_or(RepairTrigger::Timer);
         let repair = (purpose == FullSyncPurpose::Repair).then_some(trigger);
         let is_stale = freshness == Freshness::Stale;
         self.versions.interrupt();
@@ -392,13 +392,13 @@ impl Convergence {
     }
 
     /// Takes the request `applied`: a later outcome of a revision that the application has answered.
-    pub(super) fn restate(&mut self, revision: Revision, error: Option<String>) {
+    pub(super) fn update_outcome(&mut self, revision: Revision, error: Option<String>) {
         let is_open = self.open.iter().any(|it| it.after.revision == revision);
         if is_open
             || self.answered.is_none()
             || self.target.is_some() && self.answered < Some(revision)
         {
-            self.restated = Some((revision, error));
+            self.updated_outcome = Some((revision, error));
             return;
         }
 
@@ -427,7 +427,7 @@ impl Convergence {
     /// leftovers now.
     pub(super) fn became_current(&mut self, now: Timestamp) {
         if self.owes_removal && self.failure.is_none() && self.open.is_empty() {
-            self.repairs.plan(now, RepairTrigger::Pause);
+            self.repairs.plan(now, RepairTrigger::Timer);
         }
     }
 
@@ -449,7 +449,7 @@ impl Convergence {
 
     /// Returns whether the hooks have got their first content, and have no open commit.
     pub(super) fn may_get_repair(&self) -> bool {
-        self.link == Link::Following && self.open.is_empty()
+        self.link == Link::Ready && self.open.is_empty()
     }
 
     /// Returns the content of a repair: the last version that the hooks have got.
@@ -460,7 +460,7 @@ impl Convergence {
     /// Notes that an ok no longer waits for this revision. Returns false if the application has
     /// answered it, and only its repair takes long.
     pub(super) fn miss_deadline(&mut self, revision: Revision) -> bool {
-        let is_missed = !self.has_passed(revision);
+        let is_missed = !self.has_answered(revision);
         if is_missed {
             self.overdue = Some(self.last_relevant);
         }

@@ -13,19 +13,19 @@ pub(super) struct RepairSchedule {
     /// The periodic repairs that were wanted since the last new failure, also those beyond their limit.
     periodic_count: u32,
     /// The end of the rest after the last repair.
-    rested_at: Timestamp,
+    cooldown_end: Timestamp,
     /// True if the last change has failed.
     has_failed_change: bool,
     /// True if the present rest has ended early, and if the one before has.
-    is_rest_cut: bool,
-    was_rest_cut: bool,
+    is_cooldown_cut: bool,
+    was_cooldown_cut: bool,
 }
 
 /// The reason for a repair. A later one outranks an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RepairTrigger {
     /// The pause after a failure is over.
-    Pause,
+    Timer,
     /// A later change has succeeded, or a client has repeated a change.
     Change,
     /// An operator asks for it, so it does not wait for the rest.
@@ -35,12 +35,12 @@ pub(crate) enum RepairTrigger {
 impl RepairSchedule {
     pub(super) fn due(&self) -> Option<Timestamp> {
         let (at, trigger) = self.next?;
-        Some(if trigger == RepairTrigger::Command { at } else { at.max(self.rested_at) })
+        Some(if trigger == RepairTrigger::Command { at } else { at.max(self.cooldown_end) })
     }
 
     /// Returns whether a client has caused the repair, and it begins so soon that the client can wait.
     pub(super) fn is_imminent(&self, now: Timestamp) -> bool {
-        self.next.is_some_and(|(_, trigger)| trigger != RepairTrigger::Pause)
+        self.next.is_some_and(|(_, trigger)| trigger != RepairTrigger::Timer)
             && self.due().is_some_and(|due| due <= now.plus_ms(*REPAIR_PAUSE_MS.start()))
     }
 
@@ -67,7 +67,7 @@ impl RepairSchedule {
         if !self.is_used_up(options) {
             let doubled = self.pause_ms.saturating_mul(2);
             self.pause_ms = doubled.clamp(*REPAIR_PAUSE_MS.start(), *REPAIR_PAUSE_MS.end());
-            self.plan(now.plus_ms(self.pause_ms), RepairTrigger::Pause);
+            self.plan(now.plus_ms(self.pause_ms), RepairTrigger::Timer);
         }
     }
 
@@ -93,22 +93,22 @@ impl RepairSchedule {
     /// The first success after a failed change ends the rest, because it has probably removed the cause.
     /// The next rest is complete, or changes that fail in turn would leave the hooks no other work.
     pub(super) fn on_applied_change(&mut self) {
-        if std::mem::take(&mut self.has_failed_change) && !self.was_rest_cut {
-            self.end_rest();
+        if std::mem::take(&mut self.has_failed_change) && !self.was_cooldown_cut {
+            self.end_cooldown();
         }
     }
 
-    pub(super) fn end_rest(&mut self) {
-        self.rested_at = Timestamp::default();
-        self.is_rest_cut = true;
+    pub(super) fn end_cooldown(&mut self) {
+        self.cooldown_end = Timestamp::default();
+        self.is_cooldown_cut = true;
     }
 
     /// Begins the rest after a repair.
-    pub(super) fn rest(&mut self, began: Timestamp, now: Timestamp) {
+    pub(super) fn start_cooldown(&mut self, began: Timestamp, now: Timestamp) {
         let repair_ms = now.ms_since(began);
         let longest_ms = REPAIR_COOLDOWN_MS_MAX.max(repair_ms.saturating_mul(2));
-        self.rested_at =
+        self.cooldown_end =
             now.plus_ms(repair_ms.saturating_mul(REPAIR_COOLDOWN_FACTOR).min(longest_ms));
-        self.was_rest_cut = std::mem::take(&mut self.is_rest_cut);
+        self.was_cooldown_cut = std::mem::take(&mut self.is_cooldown_cut);
     }
 }

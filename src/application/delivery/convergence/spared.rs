@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 ///
 /// A revision that is missing here is judged by the state of the whole application.
 #[derive(Debug, Default)]
-pub(super) struct SparedRevisions {
+pub(super) struct UnaffectedRevisions {
     /// The last revision of each range, by its first one.
     ranges: BTreeMap<Revision, Revision>,
 }
 
-impl SparedRevisions {
+impl UnaffectedRevisions {
     pub(super) fn insert(&mut self, revision: Revision) {
         match self.ranges.range_mut(..=revision).next_back() {
             Some((_, last)) if revision.0 <= last.0.saturating_add(1) => {

@@ -64,7 +64,7 @@ impl Convergence {
     }
 
     /// Returns the newest revision that concerns the application.
-    pub(crate) fn newest_concern(&self) -> Revision {
+    pub(crate) fn last_relevant_revision(&self) -> Revision {
         self.last_relevant
     }
 
@@ -110,7 +110,7 @@ impl Convergence {
     }
 
     /// Returns whether the application has answered everything up to a revision that concerns it.
-    pub(crate) fn has_passed(&self, revision: Revision) -> bool {
+    pub(crate) fn has_answered(&self, revision: Revision) -> bool {
         self.is_standby
             || self.answered >= Some(self.last_relevant.min(revision))
                 && !self.awaits_copy(revision)
@@ -119,15 +119,15 @@ impl Convergence {
     /// Returns whether this revision, or a later one, has concerned the application.
     pub(crate) fn is_concerned_since(&self, revision: Revision) -> bool {
         let is_unconverted = self.unconverted.is_some_and(|(_, last)| last >= revision);
-        (self.last_relevant >= revision || is_unconverted) && !self.spared.contains(revision)
+        (self.last_relevant >= revision || is_unconverted) && !self.unaffected.contains(revision)
     }
 
     /// Returns whether the device uses a revision that concerns it, or `None` if the client must wait.
     pub(crate) fn outcome(&self, now: Timestamp, revision: Revision) -> Option<bool> {
-        if self.spared.contains(revision) {
+        if self.unaffected.contains(revision) {
             return Some(true);
         }
-        if !self.has_passed(revision) {
+        if !self.has_answered(revision) {
             let is_away = self.link == Link::Absent || self.mismatch.is_some();
             return (is_away || self.hanging(now).is_some()).then_some(false);
         }
@@ -137,8 +137,8 @@ impl Convergence {
     /// Returns whether the application has answered a revision, and has not failed with it.
     pub(crate) fn has_applied(&self, revision: Revision) -> bool {
         let has_failed = |it: &Failure| (it.first..=it.through).contains(&revision);
-        self.spared.contains(revision)
-            || self.has_passed(revision)
+        self.unaffected.contains(revision)
+            || self.has_answered(revision)
                 && !self.failure.as_ref().is_some_and(has_failed)
                 && !self.unapplied.has_missed(revision)
     }
@@ -150,14 +150,14 @@ impl Convergence {
 
     /// Returns whether a repair that a client has caused is about to show the state of the device.
     pub(crate) fn is_being_repaired(&self, now: Timestamp) -> bool {
-        let is_caused = |it: &OpenCommit| matches!(it.kind, CommitKind::FullSync { repair: Some(by), .. } if by != RepairTrigger::Pause);
+        let is_caused = |it: &OpenCommit| matches!(it.kind, CommitKind::FullSync { repair: Some(by), .. } if by != RepairTrigger::Timer);
         let is_next =
             self.link != Link::Absent && self.target.is_none() && self.repairs.is_imminent(now);
         (is_next || self.open.iter().any(is_caused)) && self.hanging(now).is_none()
     }
 
     /// Returns whether the application is known not to use the newest revision that concerns it.
-    pub(crate) fn is_out_of_step(&self, now: Timestamp) -> bool {
+    pub(crate) fn is_out_of_sync(&self, now: Timestamp) -> bool {
         !self.is_standby && (self.has_failed() || self.is_held_up(now) || self.mismatch.is_some())
     }
 
@@ -246,14 +246,14 @@ impl Convergence {
         };
 
         // A slow commit makes a poor successor at once, but only a hang makes the application stuck.
-        match self.fitness.look(now, condition) {
+        match self.fitness.update(now, condition) {
             Fitness::Fit(_) if self.may_hang(now) => Fitness::Unfit,
             fitness => fitness,
         }
     }
 
     /// Returns whether the application applies nothing at the moment, or nothing for long.
-    pub(crate) fn is_out(&self, now: Timestamp, presence: ApplicationPresence) -> bool {
+    pub(crate) fn is_unavailable(&self, now: Timestamp, presence: ApplicationPresence) -> bool {
         self.is_away(presence)
             || self.may_hang(now)
             || self.hanging(now).is_some()
@@ -261,8 +261,7 @@ impl Convergence {
     }
 
     fn is_away(&self, presence: ApplicationPresence) -> bool {
-        let is_ready =
-            if self.is_standby { self.is_connected() } else { self.link == Link::Following };
+        let is_ready = if self.is_standby { self.is_connected() } else { self.link == Link::Ready };
         !is_ready || presence == ApplicationPresence::Late || self.mismatch.is_some()
     }
 
@@ -286,7 +285,7 @@ impl Convergence {
     }
 
     /// Fills in the state for operators.
-    pub(crate) fn show(&self, now: Timestamp, status: &mut ApplicationState) {
+    pub(crate) fn fill_status(&self, now: Timestamp, status: &mut ApplicationState) {
         // Every user can read the alarm, so it must not contain the reason.
         let failed = self.failure.as_ref().map(|it| it.last);
         let failed = failed.or(self.unapplied.failed_deletion().map(|(revision, _)| revision));
@@ -305,7 +304,7 @@ impl Convergence {
         status.revisions_behind = self.behind;
         status.is_proven = self.is_standby && self.is_proven;
         // After its answer to the whole content, it only waits for the agent to let it vote.
-        let makes_progress = !self.open.is_empty() || self.link == Link::Following;
+        let makes_progress = !self.open.is_empty() || self.link == Link::Ready;
         status.is_taking_over = self.options.is_active_only && makes_progress && hanging.is_none();
         status.keeps_restarting = self.restarts.are_loop(now);
         status.repairs = match &self.failure {

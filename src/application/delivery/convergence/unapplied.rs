@@ -107,7 +107,7 @@ impl UnappliedList {
     }
 
     /// Returns whether `add_skipped_deletions` can find any.
-    pub(super) fn has_doubts(&self) -> bool {
+    pub(super) fn has_uncertain_entries(&self) -> bool {
         self.failed.values().any(|it| it.may_exist)
     }
 

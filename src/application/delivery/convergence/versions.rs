@@ -34,7 +34,7 @@ pub(super) struct DeviceVersions {
     tried_before: Option<Revision>,
     tried_count: usize,
     /// The memory of the versions: the changes during the absence of the application.
-    outlasted_bytes: u64,
+    missed_bytes: u64,
     /// The outline of the only version, if the application was away while a switch of models was near.
     pub(super) outline: Option<Outline>,
 }
@@ -124,7 +124,7 @@ impl DeviceVersions {
 
         self.has_gap |= !is_complete;
         self.is_released = false;
-        self.outlasted_bytes = self.outlasted_bytes.saturating_add(bytes);
+        self.missed_bytes = self.missed_bytes.saturating_add(bytes);
         let later = std::mem::take(&mut self.earlier);
         self.tried_count = 0;
         for version in versions.into_iter().chain(later) {
@@ -174,19 +174,19 @@ impl DeviceVersions {
 
     /// Counts a change that an absent application misses. Past the limit, only the numbers of the
     /// versions stay.
-    pub(super) fn outlast(&mut self, bytes: u64, bytes_max: u64) {
+    pub(super) fn count_missed_change(&mut self, bytes: u64, bytes_max: u64) {
         self.interrupt();
         if self.earlier.is_empty() {
             return;
         }
 
-        self.outlasted_bytes = self.outlasted_bytes.saturating_add(bytes);
-        if self.outlasted_bytes > bytes_max {
+        self.missed_bytes = self.missed_bytes.saturating_add(bytes);
+        if self.missed_bytes > bytes_max {
             self.stored = self.stored(None, false).revisions.map(|span| RevisionSpan {
                 last: span.last.map(|last| self.held().map(|it| it.revision).fold(last, Ord::max)),
                 ..span
             });
-            (self.earlier, self.outlasted_bytes, self.is_released) = (Vec::new(), 0, true);
+            (self.earlier, self.missed_bytes, self.is_released) = (Vec::new(), 0, true);
             self.tried_count = 0;
         }
     }

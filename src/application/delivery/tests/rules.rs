@@ -119,16 +119,16 @@ fn a_later_success_brings_a_repair_of_items() {
 #[test]
 fn the_outcome_of_an_older_revision_ends_no_alarm() {
     let mut world = failing(json!({}), Driver::default());
-    world.handle(Event::Restated(Revision(0), None));
+    world.handle(Event::OutcomeUpdated(Revision(0), None));
     assert!(world.status().alarm.is_some());
-    world.handle(Event::Restated(Revision(1), None));
+    world.handle(Event::OutcomeUpdated(Revision(1), None));
     assert_eq!((world.status().alarm, listed(&world)), (None, vec![]));
 }
 
 #[test]
 fn a_repair_that_calls_no_hook_does_not_end_a_stated_failure() {
     let mut world = world(json!({}), Driver::new(true, true));
-    world.handle(Event::Restated(Revision(0), Some("the card is gone".to_owned())));
+    world.handle(Event::OutcomeUpdated(Revision(0), Some("the card is gone".to_owned())));
     assert_eq!(world.machine.due(world.now), None);
 
     world.handle(Event::RepairRequested(RepairTrigger::Command));
@@ -147,7 +147,7 @@ fn stale_content_comes_without_deletions_and_is_followed_by_a_repair() {
     world.run_for(100);
     assert_eq!(world.driver.differences(&ports([])).len(), 1);
 
-    world.handle(Event::BecameCurrent);
+    world.handle(Event::CaughtUp);
     world.run_for(0);
     assert!(world.driver.differences(&ports([])).is_empty());
 }
@@ -177,7 +177,7 @@ fn beyond_the_kept_versions_the_missed_deletions_are_unknown() {
     world.run_for(0);
     assert_eq!(listed(&world), [(UnappliedCause::Missed, UnappliedChange::Unknown)]);
 
-    world.handle(Event::Forgotten);
+    world.handle(Event::AlarmsCleared);
     assert_eq!(listed(&world), []);
 }
 
@@ -271,7 +271,7 @@ fn a_change_that_does_not_concern_the_hooks_is_not_blamed_for_a_later_one() {
     let mut world = world(json!({}), Driver::default());
     let version = Version { revision: Revision(1), ..world.newest() };
     world.history.push(world.history[0].clone());
-    world.handle(Event::Passed { version, bytes: 1 });
+    world.handle(Event::Unrelated { version, bytes: 1 });
     world.commit(ports([1]));
 
     let device = world.machine.device();
@@ -336,14 +336,14 @@ fn an_absent_application_leaves_large_versions_to_the_history() {
     world.commit(ports([1]));
     world.run_for(0);
     world.disconnect(false);
-    world.handle(Event::Rationed(1));
+    world.handle(Event::MemoryLimitSet(1));
 
     world.commit(ports([2]));
     world.run_for(0);
     assert_eq!(listed(&world).len(), 2);
     world.commit(ports([0]));
     world.run_for(0);
-    assert!(world.machine.next_inquiry(world.now, false).is_none());
+    assert!(world.machine.next_background_query(world.now, false).is_none());
     assert!(listed(&world).contains(&(UnappliedCause::Pending, UnappliedChange::Unknown)));
 
     world.connect();
@@ -370,7 +370,7 @@ fn a_missed_deletion_arrives_without_an_option_and_after_stale_content() {
         world.run_for(10);
         assert_eq!(world.driver.differences(&ports([2])).len(), usize::from(is_stale));
 
-        world.handle(Event::BecameCurrent);
+        world.handle(Event::CaughtUp);
         world.run_for(0);
         assert_eq!((world.driver.differences(&ports([2])), listed(&world)), (vec![], vec![]));
     }
@@ -384,7 +384,7 @@ fn stale_content_without_missed_deletions_is_not_repeated() {
     world.connect_with(FullConfig { is_stale: true, ..world.running() });
     world.run_for(0);
 
-    world.handle(Event::BecameCurrent);
+    world.handle(Event::CaughtUp);
     world.run_for(10);
     assert_eq!(world.repairs, 0);
 }

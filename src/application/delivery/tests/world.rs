@@ -4,9 +4,9 @@ use super::hardware::{Driver, MODULE, entries};
 use crate::application::attach::{Attach, ChangePhase, Leftovers};
 use crate::application::changes::{ChangeRequest, FullSyncExtras, last_line};
 use crate::application::delivery::{
-    Action, CommitAnswer, Delivery, DeliveryOptions, Event, FullConfig, HistoryQuery, HookKind,
-    HookRequest, Inquiry, LoadedVersions, NewRevision, Reservation, RevisionSpan, Sequence,
-    Version,
+    Action, BackgroundQuery, CommitAnswer, Delivery, DeliveryOptions, Event, FullConfig,
+    HistoryQuery, HookKind, HookRequest, LoadedVersions, NewRevision, Reservation, RevisionSpan,
+    Sequence, Version,
 };
 use crate::application::losses::Losses;
 use quorate_model::api::hook::{CallId, HookAnswer, ProposedChange};
@@ -224,7 +224,7 @@ impl World {
         self.lost.push(path.clone());
 
         let report = serde_json::from_value(json!({ "paths": [path], "number": self.lost.len() }));
-        self.handle(Event::Lost(
+        self.handle(Event::EntriesLost(
             Losses::from_report(&self.schema, &self.attach, &report.unwrap()).unwrap(),
         ));
     }
@@ -250,7 +250,7 @@ impl World {
         }
 
         self.handle(Event::Expected(self.options()));
-        self.handle(Event::Content { content: self.running(), call: None, is_concerned: false });
+        self.handle(Event::FullConfig { content: self.running(), call: None, is_concerned: false });
     }
 
     /// Replaces the data by a backup of an earlier revision, which has no file about applications.
@@ -295,7 +295,7 @@ impl World {
                     has_answered = true;
                 }
                 Some(Action::FindPaths(query)) => {
-                    self.handle(Event::Found(query.run(&self.schema, &self.attach)));
+                    self.handle(Event::PathsFound(query.run(&self.schema, &self.attach)));
                 }
                 Some(Action::LoadHistory(query)) => self.handle(self.load_history(query)),
                 Some(Action::Abort(Reservation { request_id, .. })) => {
@@ -386,7 +386,7 @@ impl World {
         self.covered_losses = self.covered_losses.max(covered);
 
         let failures = self.driver.apply(&text, &self.attach).filter(|_| !hides_failure);
-        Event::Answered(failures.map_or(CommitAnswer::Applied, |failures| {
+        Event::CommitAnswered(failures.map_or(CommitAnswer::Applied, |failures| {
             let is_named = self.driver.names_paths && !failures.paths.is_empty();
             let named = is_named.then(|| Box::new(failures));
             CommitAnswer::Failed { reason: "it has failed".to_owned(), named }
@@ -399,20 +399,20 @@ impl World {
             self.now = self.now.plus_ms(1000);
         }
 
-        while let Some(inquiry) = self.machine.next_inquiry(self.now, false) {
+        while let Some(inquiry) = self.machine.next_background_query(self.now, false) {
             self.handle(match inquiry {
-                Inquiry::LoadHistory(query) => self.load_history(query),
-                Inquiry::Pending(mark, query) => {
+                BackgroundQuery::LoadHistory(query) => self.load_history(query),
+                BackgroundQuery::Pending(mark, query) => {
                     Event::PendingFound(mark, query.run(&self.schema, &self.attach))
                 }
-                Inquiry::Outline(_) => panic!("no switch of models is near"),
+                BackgroundQuery::Outline(_) => panic!("no switch of models is near"),
             });
         }
     }
 
     pub(super) fn status(&self) -> ApplicationState {
         let mut status = ApplicationState::default();
-        self.machine.device().show(self.now, &mut status);
+        self.machine.device().fill_status(self.now, &mut status);
         status
     }
 }

@@ -8,7 +8,7 @@ use crate::policy::operations::{CandidateKind, names_file};
 use crate::service::access::Authorized;
 use crate::service::write::is_conflict;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
-use crate::service::write::restoring::pass_on;
+use crate::service::write::restoring::send_admitted;
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::access::{PRIVATE_CANDIDATE_MODULE, concealed};
@@ -122,7 +122,7 @@ impl PrivateCandidate<'_> {
             }
             content => {
                 let accepted =
-                    pass_on(session, access, Admitted { content, partial }, options).await?;
+                    send_admitted(session, access, Admitted { content, partial }, options).await?;
                 // Running has its changes now, as after a commit.
                 if is_copied {
                     self.discard();

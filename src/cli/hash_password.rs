@@ -42,9 +42,9 @@ impl HashPasswordArguments {
 }
 
 /// A terminal that does not show the input. Dropping the value restores the terminal.
-struct Hidden(Termios);
+struct HiddenInput(Termios);
 
-impl Hidden {
+impl HiddenInput {
     fn new() -> io::Result<Self> {
         let before = tcgetattr(io::stdin())?;
         let mut hidden = before.clone();
@@ -56,7 +56,7 @@ impl Hidden {
     }
 }
 
-impl Drop for Hidden {
+impl Drop for HiddenInput {
     fn drop(&mut self) {
         // This fails only if the terminal is closed.
         let _ = tcsetattr(io::stdin(), OptionalActions::Flush, &self.0);
@@ -64,7 +64,7 @@ impl Drop for Hidden {
 }
 
 fn read_password(prompt: &str) -> anyhow::Result<String> {
-    let hidden = Hidden::new().context("cannot hide the password on this terminal")?;
+    let hidden = HiddenInput::new().context("cannot hide the password on this terminal")?;
     io::stderr().write_all(prompt.as_bytes())?;
     let line = read_line(&mut io::stdin().lock());
     drop(hidden);

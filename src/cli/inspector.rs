@@ -15,12 +15,12 @@ use std::path::Path;
 /// A connection that asks about the other applications.
 pub(super) struct Inspector {
     socket: BufReader<UnixStream>,
-    form: Form,
+    form: OutputFormat,
 }
 
 /// The form of the output.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum OutputFormat {
     Text,
     Json,
 }
@@ -35,7 +35,7 @@ struct Traced {
 }
 
 impl Inspector {
-    pub(super) fn connect(path: &Path, form: Form) -> anyhow::Result<Self> {
+    pub(super) fn connect(path: &Path, form: OutputFormat) -> anyhow::Result<Self> {
         let socket = UnixStream::connect(path)
             .with_context(|| format!("cannot connect to {}", path.display()))?;
         socket.set_read_timeout(Some(CONNECT_TIMEOUT))?;
@@ -48,7 +48,7 @@ impl Inspector {
     pub(super) fn coverage(&mut self) -> anyhow::Result<()> {
         let gaps: Gaps = serde_json::from_value(self.request("coverage", &json!({}))?)?;
         let mut out = io::stdout();
-        if self.form == Form::Json {
+        if self.form == OutputFormat::Json {
             return Ok(writeln!(out, "{}", serde_json::to_string_pretty(&gaps)?)?);
         }
         if gaps == Gaps::default() {
@@ -76,8 +76,8 @@ impl Inspector {
         loop {
             let params = self.receive("params")?;
             let line = match self.form {
-                Form::Json => params.to_string(),
-                Form::Text => serde_json::from_value::<Traced>(params)?.into_text(),
+                OutputFormat::Json => params.to_string(),
+                OutputFormat::Text => serde_json::from_value::<Traced>(params)?.into_text(),
             };
             if writeln!(io::stdout(), "{line}").is_err() {
                 return Ok(());

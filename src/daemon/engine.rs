@@ -13,13 +13,13 @@ mod snapshot_work;
 mod waiting;
 
 pub(super) use self::disk_space::Usage;
-use self::flushes::{Flushes, Synced};
+use self::flushes::{FlushResult, Flushes};
 use self::long_write::LongWrites;
 use self::snapshot_work::SnapshotOutcome;
 use self::waiting::{Sleeper, finished_snapshot, snapshot_result, take_more};
 use super::commit_index::CommitIndexWriter;
 use super::configuration::StorageSettings;
-use super::evaluations::{Ended, EvaluationThreads};
+use super::evaluations::{EvaluationThreads, FinishedEvaluation};
 use super::logging;
 use super::migration::dry_run::DryRunner;
 use super::migration::former;
@@ -27,7 +27,7 @@ use super::migration::handover::Handover;
 use super::migration::set_aside::set_aside_files;
 use super::recorder::RecordedAgent;
 use super::snapshots::Schedule;
-use super::space::Space;
+use super::space::DiskBudget;
 use super::spare::SpareSegments;
 use crate::device::delivery::linked::ParticipantThreads;
 use crate::limits::{AGENT_BATCH_MAX, AGENT_QUEUE_MAX, PEER_BULK_EVENTS_MAX};
@@ -93,7 +93,7 @@ pub(crate) struct RunningEngine {
 }
 
 /// Everything that the engine needs at its start.
-pub(crate) struct Parts {
+pub(crate) struct EngineParts {
     pub(super) agent: RecordedAgent,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) log: Log,
@@ -111,7 +111,7 @@ pub(crate) struct Parts {
     pub(crate) storage: StorageSettings,
     /// The size of the file system.
     pub(crate) total_bytes: u64,
-    pub(crate) space: Space,
+    pub(crate) space: DiskBudget,
     pub(crate) usage: Usage,
     /// Exists if this node offers models.
     pub(crate) dry_runner: Option<Arc<DryRunner>>,
@@ -147,7 +147,7 @@ struct Engine {
     schedule: Schedule,
     storage: StorageSettings,
     total_bytes: u64,
-    space: Space,
+    space: DiskBudget,
     usage: Usage,
     /// Set when the process is stopping: the time until which a leader may still transfer
     /// leadership.
@@ -176,13 +176,13 @@ struct Engine {
 struct Batch {
     requests: Vec<AgentRequest>,
     hooks: Vec<Input>,
-    evaluated: Vec<Ended>,
+    evaluated: Vec<FinishedEvaluation>,
     /// Events of members that must be processed quickly.
     prompt: Vec<PeerEvent>,
     /// Large messages of members.
     bulk: Vec<PeerEvent>,
     snapshot: Option<SnapshotOutcome>,
-    synced: Option<Result<Synced, EngineError>>,
+    synced: Option<Result<FlushResult, EngineError>>,
     written: Option<Result<WrittenLongRecord, EngineError>>,
     stop: bool,
 }
@@ -206,7 +206,7 @@ impl Batch {
 }
 
 /// Starts the engine on a thread of its own.
-pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
+pub(crate) fn start(parts: EngineParts) -> std::io::Result<RunningEngine> {
     let (request_sender, requests) = mpsc::channel(AGENT_QUEUE_MAX);
     let (views, view_receiver) = watch::channel(parts.view);
     let (ends, _) = broadcast::channel(AGENT_QUEUE_MAX);

@@ -21,14 +21,14 @@ use tokio::sync::mpsc;
 const STEPS_PER_LOOK: u64 = 4 << 10;
 
 /// A finished evaluation with its outcome.
-pub(super) type Ended = (EvaluationId, Result<Outcome, Stopped>);
+pub(super) type FinishedEvaluation = (EvaluationId, Result<Outcome, Stopped>);
 
 /// The running evaluations.
 pub(super) struct EvaluationThreads {
     /// An evaluation ends soon after its flag is set.
     stops: BTreeMap<EvaluationId, Arc<AtomicBool>>,
-    sender: mpsc::Sender<Ended>,
-    ended: mpsc::Receiver<Ended>,
+    sender: mpsc::Sender<FinishedEvaluation>,
+    ended: mpsc::Receiver<FinishedEvaluation>,
     /// Evaluations for which no thread could be created.
     failed: Vec<EvaluationId>,
 }
@@ -79,7 +79,7 @@ impl EvaluationThreads {
     }
 
     /// Waits for the next evaluation that ends.
-    pub(super) async fn next(&mut self) -> Option<Ended> {
+    pub(super) async fn next(&mut self) -> Option<FinishedEvaluation> {
         if let Some(ended) = self.try_next() {
             return Some(ended);
         }
@@ -89,7 +89,7 @@ impl EvaluationThreads {
     }
 
     /// Returns an evaluation that has ended, if there is one.
-    pub(super) fn try_next(&mut self) -> Option<Ended> {
+    pub(super) fn try_next(&mut self) -> Option<FinishedEvaluation> {
         let ended = match self.failed.pop() {
             Some(id) => (id, Err(Stopped)),
             None => self.ended.try_recv().ok()?,

@@ -1,6 +1,6 @@
 //! Decides when snapshots are taken, and writes them.
 
-use super::space::Space;
+use super::space::DiskBudget;
 use crate::limits::{SNAPSHOT_BYTES_PER_ENTRY, SNAPSHOT_ENTRIES};
 use crate::peer::snapshot_files::{ensure_space, write_snapshot};
 use crate::runtime::memory;
@@ -176,7 +176,7 @@ pub(super) fn write(
     disk: &Arc<dyn Disk>,
     meta: SnapshotMeta,
     mut state: State,
-    space: Space,
+    space: DiskBudget,
     schema: &Schema,
 ) -> anyhow::Result<u64> {
     memory::trim();

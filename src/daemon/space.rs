@@ -24,7 +24,7 @@ const RESERVE_PART: u64 = 16;
 
 /// The sizes of the files in the data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Space {
+pub(crate) struct DiskBudget {
     /// The number of bytes by which the log grows between two snapshots.
     pub(super) log_bytes: u64,
     /// The size of a log segment.
@@ -38,7 +38,7 @@ pub(crate) struct Space {
     pub(super) needed_bytes: u64,
 }
 
-impl Space {
+impl DiskBudget {
     /// Computes the sizes for a file system of `total` bytes and a newest snapshot of `snapshot`
     /// bytes.
     pub(super) fn new(settings: &StorageSettings, total: u64, snapshot: u64) -> Self {
@@ -69,7 +69,7 @@ impl Space {
 
 #[cfg(test)]
 mod tests {
-    use super::{Space, StorageSettings};
+    use super::{DiskBudget, StorageSettings};
 
     const MIB: u64 = 1 << 20;
     const DEFAULT: StorageSettings =
@@ -77,14 +77,14 @@ mod tests {
 
     /// Returns the maximum use of the disk: two snapshots, the reserve, and the log, which grows
     /// while the second snapshot is written.
-    fn used_max(space: &Space, snapshot: u64) -> u64 {
+    fn used_max(space: &DiskBudget, snapshot: u64) -> u64 {
         2 * snapshot + space.log_bytes + 3 * space.segment_bytes + space.reserve_bytes
     }
 
     #[test]
     fn a_small_configuration_needs_8_mib_on_any_file_system() {
         for total in [16 * MIB, 64 * MIB, 1 << 30, 1 << 40, u64::MAX] {
-            let space = Space::new(&DEFAULT, total, 300 << 10);
+            let space = DiskBudget::new(&DEFAULT, total, 300 << 10);
             assert!(used_max(&space, 300 << 10) <= 8 * MIB, "{total}: {space:?}");
         }
     }
@@ -93,7 +93,7 @@ mod tests {
     #[test]
     fn many_named_changes_need_16_mib() {
         for total in [16 * MIB, 64 * MIB, 1 << 30, 1 << 40, u64::MAX] {
-            let space = Space::new(&DEFAULT, total, 684 << 10);
+            let space = DiskBudget::new(&DEFAULT, total, 684 << 10);
             assert!(used_max(&space, 684 << 10) <= 16 * MIB, "{total}: {space:?}");
         }
     }
@@ -102,7 +102,7 @@ mod tests {
     fn log_and_reserve_never_fill_the_file_system() {
         for total in [8 * MIB, 16 * MIB, 100 * MIB, 1 << 34] {
             for snapshot in [0, total / 64, total / 8, total] {
-                let space = Space::new(&DEFAULT, total, snapshot);
+                let space = DiskBudget::new(&DEFAULT, total, snapshot);
                 assert!(used_max(&space, 0) <= total / 3, "{total}, {snapshot}: {space:?}");
             }
         }
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn a_large_configuration_is_written_rarely() {
-        let space = Space::new(&DEFAULT, 1 << 40, 100 * MIB);
+        let space = DiskBudget::new(&DEFAULT, 1 << 40, 100 * MIB);
         assert_eq!((space.log_bytes, space.segment_bytes), (64 * MIB, 16 * MIB));
         assert_eq!((space.reserve_bytes, space.needed_bytes), (64 * MIB, 132 * MIB));
     }
@@ -122,7 +122,7 @@ mod tests {
             log_segment_bytes: Some(5 * MIB),
             reserve_bytes: Some(0),
         };
-        let space = Space::new(&settings, 16 * MIB, 0);
+        let space = DiskBudget::new(&settings, 16 * MIB, 0);
         assert_eq!((space.log_bytes, space.segment_bytes, space.reserve_bytes), (MIB, 5 * MIB, 0));
     }
 }

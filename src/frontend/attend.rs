@@ -35,18 +35,18 @@ pub(crate) struct AttendService {
     sessions: SessionService,
     shutdown: Shutdown,
     /// Locked while a process is connected. The reports of two processes would contradict each other.
-    memory: Arc<Mutex<AttendMemory>>,
+    memory: Arc<Mutex<AttendState>>,
 }
 
 /// The facts that outlast a connection.
-struct AttendMemory {
+struct AttendState {
     taken: TakenAddresses,
     /// The configured addresses of the last process that may have set them, and when they have expired.
     last_set: Option<(String, Timestamp)>,
     data_dir: PathBuf,
 }
 
-impl AttendMemory {
+impl AttendState {
     /// A new process waits for the addresses of a killed one only if it has the same. Otherwise, it
     /// cannot promise that none is set.
     fn add_leftovers(&self, report: &mut HelperReport) {
@@ -82,7 +82,7 @@ impl AttendService {
     /// Creates the service. After the shutdown signal, it lets the addresses be removed, and ends.
     pub(crate) fn new(sessions: SessionService, shutdown: Shutdown, data_dir: PathBuf) -> Self {
         let taken = TakenAddresses::read(data_dir.clone());
-        let memory = AttendMemory { taken, last_set: None, data_dir };
+        let memory = AttendState { taken, last_set: None, data_dir };
         Self { sessions, shutdown, memory: Arc::new(Mutex::new(memory)) }
     }
 
@@ -91,7 +91,7 @@ impl AttendService {
         &self,
         Connection { reader, mut writer, .. }: Connection,
         held: &mut Vec<IpAddr>,
-        memory: &mut AttendMemory,
+        memory: &mut AttendState,
     ) -> io::Result<()> {
         let mut reader = BufReader::new(reader);
         let mut last: Option<(HelperReport, u64)> = None;

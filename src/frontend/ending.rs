@@ -9,7 +9,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 /// The reason why a session ends, unless the agent has ended it.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Ending {
+pub(super) enum SessionEndReason {
     /// The rules of its protocol end it.
     #[error("{0}")]
     Protocol(String, EndCause),
@@ -36,7 +36,7 @@ pub(super) enum Ending {
     Subscription(#[from] SubscriptionFailed),
 }
 
-impl Ending {
+impl SessionEndReason {
     pub(super) fn cause(&self) -> EndCause {
         match self {
             Self::Protocol(_, cause) => *cause,
@@ -53,11 +53,12 @@ pub(super) async fn write_all(
     writer: &mut (impl AsyncWrite + Unpin),
     mut rest: &[u8],
     limit: Duration,
-) -> Result<(), Ending> {
+) -> Result<(), SessionEndReason> {
     while !rest.is_empty() {
-        let written =
-            unless_stalled(limit, writer.write(rest)).await.ok_or(Ending::WriteStall)??;
-        rest = rest.get(written..).filter(|_| written > 0).ok_or(Ending::WriteStall)?;
+        let written = unless_stalled(limit, writer.write(rest))
+            .await
+            .ok_or(SessionEndReason::WriteStall)??;
+        rest = rest.get(written..).filter(|_| written > 0).ok_or(SessionEndReason::WriteStall)?;
     }
     Ok(())
 }

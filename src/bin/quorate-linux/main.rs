@@ -58,12 +58,12 @@ fn serve(socket: &Path, state_dir: &Path, daemons: system_settings::Daemons) -> 
 
     let intended = Arc::default();
     let settings = settings::Settings::open(state_dir)?;
-    let (system, lease_signal) = system::SystemKeeper::new(daemons, state_dir)?;
+    let (system, lease_signal) = system::SystemJob::new(daemons, state_dir)?;
     let jobs: [Box<dyn job::Job>; 5] = [
         Box::new(apply::Applier::new(settings, state_dir, Arc::clone(&intended), lease_signal)?),
         Box::new(system),
         Box::new(checks::Checker(daemons)),
-        Box::new(state::Reporter(intended)),
+        Box::new(state::StateJob(intended)),
         Box::new(link_events::LinkWatcher::default()),
     ];
     let (ended, end) = mpsc::sync_channel(jobs.len());

@@ -26,7 +26,7 @@ const IPV6_RIB: &str = "/ietf-routing:routing/ribs/rib[name='ipv6-main']/routes/
 const PART_BYTES: usize = 24 << 10;
 
 /// The job.
-pub(crate) struct Reporter(pub(crate) Arc<Mutex<Intended>>);
+pub(crate) struct StateJob(pub(crate) Arc<Mutex<Intended>>);
 
 /// The facts about the configuration that tell which parts of it are not applied.
 #[derive(Clone, Default)]
@@ -37,7 +37,7 @@ pub(crate) struct Intended {
     pub(crate) missing_routes: Arc<BTreeSet<Prefix>>,
 }
 
-impl Job for Reporter {
+impl Job for StateJob {
     fn attach(&self) -> Attach {
         let paths = [HOSTNAME, SYSTEM, INTERFACE, IPV4_ROUTE, IPV6_ROUTE, RIB, IPV4_RIB, IPV6_RIB];
         Attach { providers: paths.map(Offer::new).into(), ..Attach::new("linux-state") }
@@ -57,7 +57,7 @@ impl Job for Reporter {
     }
 }
 
-impl Reporter {
+impl StateJob {
     fn answer(&self, kernel: &mut Netlink, agent: &Writer, read: &Request) -> io::Result<()> {
         let answer = match read.text("path").unwrap_or_default() {
             HOSTNAME => Answer::Data(json!(hostname())),

@@ -21,7 +21,7 @@ const SET_CLOCK: &str = "/ietf-system:set-current-datetime";
 const RESTART: &str = "/ietf-system:system-restart";
 
 /// The job.
-pub(crate) struct SystemKeeper {
+pub(crate) struct SystemJob {
     daemons: Daemons,
     state_dir: PathBuf,
     /// `None` until the first commit.
@@ -37,7 +37,7 @@ pub(crate) struct LeaseSignal {
     waker: UnixDatagram,
 }
 
-impl Job for SystemKeeper {
+impl Job for SystemJob {
     fn attach(&self) -> Attach {
         Attach {
             subscriptions: vec![Subscription::entries(SYSTEM)],
@@ -86,7 +86,7 @@ impl Job for SystemKeeper {
     }
 }
 
-impl SystemKeeper {
+impl SystemJob {
     /// Creates the job, and the means to wake it.
     pub(crate) fn new(daemons: Daemons, state_dir: &Path) -> Result<(Self, LeaseSignal)> {
         let (wake_ups, waker) = UnixDatagram::pair()?;

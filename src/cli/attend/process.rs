@@ -55,7 +55,7 @@ impl AttendSettings {
 
 /// The state that the parts of the process share. They run on one thread.
 #[derive(Default)]
-struct Attending {
+struct SharedState {
     hooks: RefCell<HookQueue>,
     check: Cell<Probation>,
     /// True if the process was asked to end.
@@ -75,7 +75,7 @@ pub(crate) async fn attend(settings: &AttendSettings, stop: impl Future) -> io::
     let absence_check =
         FenceRunner::new(PartnerProgram::AbsenceCheck, settings.absence_check.clone())?;
     let network = AddressedNetwork::open(&settings.addresses, settings.interface.clone()).await?;
-    let shared = Attending::default();
+    let shared = SharedState::default();
     let gates = KernelGates::new(&settings.addresses);
     let mut link = AgentLink {
         shared: &shared,
@@ -113,7 +113,7 @@ pub(crate) async fn attend(settings: &AttendSettings, stop: impl Future) -> io::
 
 /// The part of the process that talks to the agent and changes the addresses.
 struct AgentLink<'a> {
-    shared: &'a Attending,
+    shared: &'a SharedState,
     network: AddressedNetwork,
     gates: KernelGates,
     holder: AddressHolder,
@@ -228,18 +228,18 @@ impl AgentLink<'_> {
     }
 
     fn report(&mut self) -> HelperReport {
-        let troubles = [
+        let problems = [
             (self.shared.ends.get(), HelperProblem::Absent),
             (!self.network.is_usable(), HelperProblem::NoInterface),
             (self.shared.check.get().lasts(clock::now()), HelperProblem::CheckFails),
         ];
-        let trouble = troubles.into_iter().find_map(|(applies, it)| applies.then_some(it));
+        let problem = problems.into_iter().find_map(|(applies, it)| applies.then_some(it));
         let may_hold = self.holder.report() || self.network.may_have_leftovers();
         let wait_ms = self.settings.partner_wait_s.saturating_mul(1_000);
         HelperReport {
             absence: self.absence_check.report().map(|check| AbsenceReport { wait_ms, check }),
             held: may_hold.then(|| self.network.describe()),
-            trouble,
+            trouble: problem,
             configured: Some(self.network.configured()),
             fence: self.fence.report(),
             has_gate: self.holder.has_gate(),

@@ -3,7 +3,7 @@
 use super::call;
 use super::state;
 use crate::cli::client::NetconfClient;
-use crate::cli::inspector::{Form, Inspector};
+use crate::cli::inspector::{Inspector, OutputFormat};
 use crate::daemon::configuration::{DEFAULT_SOCKET, sibling_socket_path};
 use crate::status::parts::{ApplicationStatus, UnappliedStatus};
 use crate::status::state::ClusterStatus;
@@ -72,7 +72,7 @@ impl ApplicationsArguments {
     pub(in crate::cli) fn run(self) -> anyhow::Result<ExitCode> {
         if self.coverage || self.trace.is_some() {
             let sibling = sibling_socket_path(&self.socket, "applications");
-            let form = if self.json { Form::Json } else { Form::Text };
+            let form = if self.json { OutputFormat::Json } else { OutputFormat::Text };
             let mut inspector = Inspector::connect(&self.applications.unwrap_or(sibling), form)?;
             match self.trace {
                 Some(name) => inspector.trace(&name)?,

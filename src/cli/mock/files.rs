@@ -28,7 +28,7 @@ const KEPT_NODES_MAX: usize = 50_000;
 const TEXT_EXTENSIONS: [&str; 5] = ["txt", "log", "out", "cfg", "conf"];
 
 /// The inode, the size and the time of the last change of each file.
-type Stamps = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
+type FileStamps = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
 
 /// The data of a folder.
 pub(super) struct WatchedFiles<'a> {
@@ -37,8 +37,8 @@ pub(super) struct WatchedFiles<'a> {
     /// `None` while a large one is not needed.
     schema: Option<Rc<Schema>>,
     /// The files at the last look, and as they were read.
-    seen: Stamps,
-    read: Stamps,
+    seen: FileStamps,
+    read: FileStamps,
     /// The last good content of each file.
     contents: BTreeMap<PathBuf, MockData>,
     pub(super) data: MockData,
@@ -90,7 +90,7 @@ impl<'a> WatchedFiles<'a> {
             folder,
             models,
             seen: stamps(folder),
-            read: Stamps::new(),
+            read: FileStamps::new(),
             contents: BTreeMap::new(),
             data: MockData::default(),
             version: 0,
@@ -269,8 +269,8 @@ fn all_files(folder: &Path) -> Vec<PathBuf> {
     files
 }
 
-fn stamps(folder: &Path) -> Stamps {
-    let mut stamps = Stamps::new();
+fn stamps(folder: &Path) -> FileStamps {
+    let mut stamps = FileStamps::new();
     for path in all_files(folder) {
         let needs_start = has_extension(&path, &["yang"]) || path.ends_with(SETTINGS_FILE);
         if (has_data(&path) || needs_start && path.parent() == Some(folder))

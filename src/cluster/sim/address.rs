@@ -53,7 +53,7 @@ impl SimAttendant {
 impl World {
     /// Disturbs the holder of the address again and again.
     pub(super) fn live_attended(&mut self) -> Result<(), Violation> {
-        (self.habits.is_wired, self.habits.has_roles) = (false, false);
+        (self.profile.is_wired, self.profile.has_roles) = (false, false);
         self.faults =
             Faults { sync_errors: false, full_disks: false, hunts_leader: true, ..self.faults };
         self.attendants.resize_with(self.nodes.len(), SimAttendant::default);

@@ -58,13 +58,13 @@ impl World {
         let has_links = |n: usize| {
             self.nodes[n].life.as_ref().is_some_and(Life::has_links) && !self.is_cut_off(n)
         };
-        !self.habits.is_wired || has_links(a) && has_links(b)
+        !self.profile.is_wired || has_links(a) && has_links(b)
     }
 
     /// Returns the time that the nodes need to connect again, in addition to the time for an
     /// election.
     pub(super) fn alone_us(&self) -> u64 {
-        if self.habits.is_wired { ALONE_US } else { 0 }
+        if self.profile.is_wired { ALONE_US } else { 0 }
     }
 
     /// Checks that the leader handles the pending confirmed commit in time, and notes what the node
@@ -111,7 +111,7 @@ impl World {
     /// second before the power failure (U0).
     pub(super) fn check_commit_index(&self, n: usize, found: HardState) -> Result<(), Violation> {
         let known = self.nodes[n].known;
-        ensure("U0", found.committed >= known || !self.habits.is_wired, || {
+        ensure("U0", found.committed >= known || !self.profile.is_wired, || {
             format!(
                 "{n} had applied {known}, but only knows that {} is committed after its start",
                 found.committed

@@ -32,7 +32,7 @@ pub(super) type SeenValues = Vec<Option<String>>;
 
 /// The applications that the nodes of a run have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cast {
+pub(super) enum ApplicationMix {
     Nobody,
     Optional,
     /// Optional ones, of which one is asked for amendments. So it is serial, too.
@@ -94,7 +94,7 @@ pub(super) struct Verdicts {
     pub(super) revisions: BTreeMap<Revision, (Term, BTreeSet<Incarnation>)>,
 }
 
-impl Cast {
+impl ApplicationMix {
     /// Returns the applications for a seed.
     pub(super) fn from_seed(seed: u64) -> Self {
         match seed % 20 {
@@ -114,7 +114,7 @@ impl World {
     }
 
     fn is_required(&self, n: usize, application: usize) -> bool {
-        self.habits.cast == Cast::Required
+        self.profile.cast == ApplicationMix::Required
             && (n == 0 || self.has_stand_ins())
             && application == REQUIRED
     }
@@ -124,7 +124,7 @@ impl World {
             SUBSCRIPTIONS[application].iter().map(|spot| self.model.path(*spot)).collect();
         paths.dedup();
         let (name, validates) = (format!("a{application}"), application != 2);
-        let rewrites = self.habits.cast == Cast::Amending && application == 1;
+        let rewrites = self.profile.cast == ApplicationMix::Amending && application == 1;
         ApplicationRegistration {
             name,
             paths,
@@ -265,7 +265,7 @@ impl World {
         }
         // Only some nodes have the last application, so that the voters on a leaf differ.
         let has_last =
-            if self.habits.applications_edit { n == LONE_NODE } else { n.is_multiple_of(2) };
+            if self.profile.applications_edit { n == LONE_NODE } else { n.is_multiple_of(2) };
         for application in 0..SUBSCRIPTIONS.len() - usize::from(!has_last) {
             let wait = self.chance.below(300 * MS);
             self.schedule(n, wait, ApplicationEvent::Comes(application));
@@ -313,7 +313,7 @@ impl World {
         match self.chance.below(200) {
             0 if has_faults => takes = 2 * DEADLINE_MS * MS,
             1 | 2 => self.schedule(n, takes / 2, ApplicationEvent::Dies(connection)),
-            3..8 if self.habits.refusals > 0 => {
+            3..8 if self.profile.refusals > 0 => {
                 let (reason, app_tag) = ("rejected".to_owned(), Some("simulated".to_owned()));
                 let tag = call.0.is_multiple_of(2).then(|| "in-use".to_owned());
                 answer = HookAnswer::Refuses { reason, tag, app_tag, path: None };

@@ -160,7 +160,7 @@ impl World {
         (self.clients[c].node, self.clients[c].life) = (n, life.number);
         let client = Opening {
             identity: Identity {
-                recovery: self.habits.has_views || self.phase == WorldPhase::Probe,
+                recovery: self.profile.has_views || self.phase == WorldPhase::Probe,
                 ..Identity::for_user(format!("user-{c}"))
             },
             transport: Transport::Unix,
@@ -258,7 +258,7 @@ impl World {
             request,
         };
         let echoes =
-            self.habits.echoes && matches!(action, Action::Confirm { persist_id: Some(_) });
+            self.profile.echoes && matches!(action, Action::Confirm { persist_id: Some(_) });
         let again = echoes.then(|| action.clone());
         self.send_request(c, Some(action), value, event);
         again.map_or(Ok(()), |action| self.echo(action))
@@ -269,7 +269,7 @@ impl World {
     fn name_for(&mut self, c: usize, action: &Action, value: &str) -> Option<IdempotencyKey> {
         let came = self.nodes[self.clients[c].node].clock.now(self.time).monotonic;
         match action {
-            Action::Edit(spot) if self.habits.repeats => {
+            Action::Edit(spot) if self.profile.repeats => {
                 let sent = Sent { client: c, spot: *spot, value: value.to_owned(), at: self.time };
                 self.sent.push(sent);
                 let request = RequestDigest::default();

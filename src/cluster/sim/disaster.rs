@@ -37,8 +37,8 @@ impl World {
     pub(super) fn has_disaster(&self) -> bool {
         self.seed % 13 == 12
             && self.founders > 1
-            && !self.habits.has_roles
-            && !self.habits.applications_edit
+            && !self.profile.has_roles
+            && !self.profile.applications_edit
     }
 
     /// Returns whether this run checks that connected members follow a takeover.

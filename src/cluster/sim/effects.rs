@@ -110,7 +110,7 @@ impl crate::agent::effects::Environment for Host<'_> {
     }
 
     fn store_next_models(&mut self, note: ModelSwitchRecord) -> Result<(), Self::End> {
-        Ok(self.world.note_models(self.n, note)?)
+        Ok(self.world.store_models_note(self.n, note)?)
     }
 
     fn dry_run(&mut self, state: Box<State>) -> Result<(), Self::End> {

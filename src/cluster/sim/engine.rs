@@ -226,7 +226,7 @@ impl World {
             boot,
             // The first program of a founder may not know the newest formats.
             newest_level: if n < self.founders && self.nodes[n].lives == 0 {
-                self.habits.first_level
+                self.profile.first_level
             } else {
                 level::NEWEST
             },
@@ -260,7 +260,7 @@ impl World {
             participants: participants.iter().map(Scripted::registration).collect(),
             required: self.required(n),
             validators: self.remembered_validators(n),
-            inline_steps_max: self.habits.steps_at_once,
+            inline_steps_max: self.profile.steps_at_once,
         }
     }
 

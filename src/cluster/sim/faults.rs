@@ -1,6 +1,6 @@
 //! Random faults, and their end.
 
-use super::node::{Boundary, Death, Doom, Node};
+use super::node::{Boundary, Death, Node, PlannedCrash};
 use super::oracle::Violation;
 use super::world::{MS, World, WorldEvent, WorldPhase};
 use crate::agent::effects::KINDS;
@@ -132,7 +132,7 @@ impl World {
         };
         let death = self.draw_death();
         if let Some(life) = &mut self.nodes[n].life {
-            life.doom = Some(Doom { at, death });
+            life.doom = Some(PlannedCrash { at, death });
             self.for_life(n, 400 * MS, |node, life| WorldEvent::Doom { node, life });
         }
     }
@@ -160,7 +160,7 @@ impl World {
     /// Blocks some directions of the network for a while: around one node, to or from it, or
     /// between two groups.
     fn partition(&mut self, n: usize) {
-        if self.habits.is_wired && self.chance.below(2) == 0 {
+        if self.profile.is_wired && self.chance.below(2) == 0 {
             return self.isolate_all();
         }
         let others: Vec<usize> = (0..self.nodes.len()).filter(|other| *other != n).collect();

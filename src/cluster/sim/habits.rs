@@ -1,6 +1,6 @@
 //! The kind of load and faults that a seed chooses for a run.
 
-use super::applications::Cast;
+use super::applications::ApplicationMix;
 use super::faults::Faults;
 use super::model::SPOTS;
 use super::participants::have_pipelines;
@@ -12,7 +12,7 @@ use quorate_model::base::limits::EVALUATION_STEPS_AT_ONCE;
 
 /// The kind of load and faults in a run, drawn once from the seed.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Habits {
+pub(super) struct RunProfile {
     /// True if clients only edit and read, so that there are more edits and reads.
     pub(super) is_simple: bool,
     /// True if nodes join and members are removed.
@@ -44,7 +44,7 @@ pub(super) struct Habits {
     pub(super) is_wired: bool,
     /// The newest feature level of the first programs.
     pub(super) first_level: FeatureLevel,
-    pub(super) cast: Cast,
+    pub(super) cast: ApplicationMix,
     /// True if the applications also edit running (see `own_edits.rs`).
     pub(super) applications_edit: bool,
     /// True if there are node-local data (see `views.rs`).
@@ -58,9 +58,9 @@ pub(super) struct Habits {
 pub(super) fn wire(
     seed: u64,
     may_be_wired: bool,
-    habits: Habits,
+    habits: RunProfile,
     faults: Faults,
-) -> (Habits, Faults) {
+) -> (RunProfile, Faults) {
     if !may_be_wired || SplitMix64::new(seed ^ 0xA10E).below(6) != 0 {
         return (habits, faults);
     }
@@ -72,18 +72,22 @@ pub(super) fn wire(
         full_disks: false,
         ..faults
     };
-    (Habits { is_wired: true, is_simple: false, ..habits }, faults)
+    (RunProfile { is_wired: true, is_simple: false, ..habits }, faults)
 }
 
 /// Returns the habits and the number of linked participants. Most runs with applications have none,
 /// because they vote on every change, one at a time.
-pub(super) fn with_applications(seed: u64, habits: Habits, participants: u32) -> (Habits, u32) {
+pub(super) fn with_applications(
+    seed: u64,
+    habits: RunProfile,
+    participants: u32,
+) -> (RunProfile, u32) {
     let least = u32::from(habits.is_wired || have_pipelines(seed));
-    if habits.cast == Cast::Nobody {
+    if habits.cast == ApplicationMix::Nobody {
         return (habits, participants.max(least));
     }
     let participants = if seed.is_multiple_of(3) { participants } else { 0 };
-    (Habits { spots: SPOTS, ..habits }, participants.max(least))
+    (RunProfile { spots: SPOTS, ..habits }, participants.max(least))
 }
 
 /// Returns the number of steps that an evaluation may take on the agent's thread. In some runs,

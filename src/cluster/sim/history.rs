@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 /// A committed entry, and the state after it.
-struct Done {
+struct HistoryEntry {
     entry: LogEntry,
     state: State,
     electorate: Rc<Electorate>,
@@ -43,7 +43,7 @@ pub(super) enum Effective {
 }
 
 /// A lock of running, from its grant to its release.
-struct Span {
+struct LockSpan {
     session: SessionKey,
     from: LogIndex,
     to: Option<LogIndex>,
@@ -57,14 +57,14 @@ pub(super) struct History {
     /// The rules of the agents. If one is disabled, the checks here must detect the consequences.
     rules: Rules,
     initial: State,
-    entries: Vec<Done>,
+    entries: Vec<HistoryEntry>,
     values: BTreeMap<String, Vec<LogPosition>>,
     /// The values of confirmed commits. After a rollback, only their sessions may commit them again (Q4).
     tried: BTreeMap<String, SessionKey>,
     outcomes: BTreeSet<TxId>,
     over: BTreeSet<SessionKey>,
     confirmed: ConfirmedCommits,
-    locks: Vec<Span>,
+    locks: Vec<LockSpan>,
     effective: BTreeMap<(SessionKey, Effective), u64>,
     founders: Rc<Electorate>,
     /// The digests of the data that participants have rejected, with the term and the member. Each
@@ -133,7 +133,7 @@ impl History {
         u64::try_from(self.entries.len()).unwrap_or(u64::MAX)
     }
 
-    fn done(&self, index: LogIndex) -> Option<&Done> {
+    fn done(&self, index: LogIndex) -> Option<&HistoryEntry> {
         self.entries.get(usize::try_from(index.0.checked_sub(1)?).ok()?)
     }
 
@@ -250,7 +250,7 @@ impl History {
                 self.commit(time, entry, change.context(), &before)?
             }
         };
-        self.entries.push(Done { entry: entry.clone(), state, electorate, known_in: term });
+        self.entries.push(HistoryEntry { entry: entry.clone(), state, electorate, known_in: term });
         Ok(())
     }
 
@@ -474,7 +474,7 @@ impl History {
             }
             (None, Body::Lock { request, target: LockTarget::Running }) => {
                 let session = request.session().expect("a lock has a session");
-                self.locks.push(Span { session, from: index, to: None });
+                self.locks.push(LockSpan { session, from: index, to: None });
             }
             (Some(span), _) if ends(span.session) => span.to = Some(index),
             _ => {}

@@ -66,7 +66,7 @@ impl World {
         if self.phase != WorldPhase::Faults {
             return;
         }
-        let is_first = self.habits.by_twos && self.tokens_used.is_multiple_of(2);
+        let is_first = self.profile.by_twos && self.tokens_used.is_multiple_of(2);
         let wait = if is_first { 0 } else { 300 * MS };
         let wait = wait + self.chance.below(if is_first { 200 * MS } else { 2_000 * MS });
         self.after(wait, WorldEvent::Join);

@@ -205,7 +205,7 @@ impl World {
             self.act_soon(c, wait);
         }
         self.after(CALM_US, WorldEvent::Fault);
-        if self.habits.is_growing {
+        if self.profile.is_growing {
             self.after(CALM_US, WorldEvent::Join);
         }
         let mut trouble = 4_000 * MS + self.chance.below(6_000 * MS);
@@ -215,7 +215,7 @@ impl World {
         }
         self.run_with_status_check(CALM_US + trouble)?;
         self.phase = WorldPhase::Healed;
-        if self.habits.is_wired {
+        if self.profile.is_wired {
             self.power_cut()?;
         }
         self.heal()?;
@@ -225,14 +225,14 @@ impl World {
             return Err(Violation::new("V1", "there is no leader"));
         }
         self.come_to_rest()?;
-        if self.habits.has_views {
+        if self.profile.has_views {
             self.settle_views()?;
         }
-        if self.habits.applications_edit {
+        if self.profile.applications_edit {
             self.overtake_participant_validation()?;
             self.probe_own_edits()?;
         }
-        if self.habits.has_roles {
+        if self.profile.has_roles {
             self.lose_leader_for_good()?;
         } else if self.is_separated_later() {
             self.separate_by_change()?;
@@ -353,7 +353,7 @@ impl World {
 
     /// Checks that a new write and a new read succeed on each node (V1, V4).
     fn probe_all(&mut self) -> Result<(), Violation> {
-        (self.phase, self.habits.refusals) = (WorldPhase::Probe, 0);
+        (self.phase, self.profile.refusals) = (WorldPhase::Probe, 0);
         for n in self.members() {
             let (before, end) = (self.oracle.counts, self.time + PROBE_US);
             let revision = self.oracle.acknowledged;

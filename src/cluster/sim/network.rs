@@ -48,23 +48,23 @@ pub(super) struct Packet {
     from: usize,
     to: usize,
     epoch: u64,
-    what: Cargo,
+    what: PacketContent,
 }
 
 /// A snapshot on its way, with the Raft message that announces it.
 #[derive(Debug, Clone)]
-struct SnapshotCargo {
+struct SnapshotPacket {
     index: LogIndex,
     bytes: Vec<u8>,
     frame: Vec<u8>,
 }
 
 #[derive(Debug, Clone)]
-enum Cargo {
+enum PacketContent {
     /// A message, with the data that is sent beside it.
     Message(Lane, Vec<u8>, Vec<EntryPayload>),
     /// A snapshot, with the frame that follows it.
-    Snapshot(SnapshotCargo),
+    Snapshot(SnapshotPacket),
 }
 
 /// A message of an agent that left its connection. It arrives at any time, whatever happens to the
@@ -80,7 +80,7 @@ pub(super) struct Stray {
 
 /// The quality of the network.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Weather {
+pub(super) struct NetworkQuality {
     pub(super) latency_us: (u64, u64),
     /// The largest additional delay of the bulk lane.
     bulk_us: u64,
@@ -96,7 +96,7 @@ pub(super) struct Weather {
     stray_us: u64,
 }
 
-impl Weather {
+impl NetworkQuality {
     /// A fast network without faults.
     pub(super) const CALM: Self = Self {
         latency_us: (50, MS),
@@ -132,7 +132,7 @@ impl Weather {
 pub(super) struct Network {
     directions: BTreeMap<(usize, usize), Direction>,
     pairs: BTreeMap<(usize, usize), Pair>,
-    pub(super) weather: Weather,
+    pub(super) weather: NetworkQuality,
 }
 
 fn pair_of(a: usize, b: usize) -> (usize, usize) {
@@ -140,7 +140,7 @@ fn pair_of(a: usize, b: usize) -> (usize, usize) {
 }
 
 impl Network {
-    pub(super) fn new(weather: Weather) -> Self {
+    pub(super) fn new(weather: NetworkQuality) -> Self {
         Self { directions: BTreeMap::new(), pairs: BTreeMap::new(), weather }
     }
 
@@ -210,13 +210,13 @@ impl World {
         // As on a real network, the receiver gets bytes of its own.
         let copies =
             message.large_entries().iter().map(|payload| payload.to_vec().into()).collect();
-        self.dispatch(from, to, Cargo::Message(message.lane(), bytes, copies));
+        self.dispatch(from, to, PacketContent::Message(message.lane(), bytes, copies));
     }
 
     /// Decides whether a message goes astray instead of being sent. Sometimes only a copy goes
     /// astray.
     fn strays(&mut self, from: usize, to: usize, bytes: &[u8], is_request: bool) -> bool {
-        let Weather { stray, stray_us, .. } = self.network.weather;
+        let NetworkQuality { stray, stray_us, .. } = self.network.weather;
         let draw = if stray > 0 { self.chance.below(1000) } else { u64::MAX };
         if draw < 2 * stray {
             let wait = MS + self.chance.below(stray_us);
@@ -253,7 +253,7 @@ impl World {
     /// Lets a removed member send false messages. It still has its keys, and tells the other
     /// members that they have been removed.
     pub(super) fn send_false_messages(&mut self, liar: usize) {
-        if !self.habits.have_liars {
+        if !self.profile.have_liars {
             return;
         }
         let from = self.nodes[liar].incarnation;
@@ -299,7 +299,11 @@ impl World {
         self.dispatch(
             from,
             to,
-            Cargo::Snapshot(SnapshotCargo { index: snapshot.index, bytes, frame: snapshot.frame }),
+            PacketContent::Snapshot(SnapshotPacket {
+                index: snapshot.index,
+                bytes,
+                frame: snapshot.frame,
+            }),
         );
     }
 
@@ -308,14 +312,16 @@ impl World {
         self.give(from, NodeInput::SnapshotSent(to, SnapshotDelivery::Failed));
     }
 
-    fn dispatch(&mut self, from: usize, to: usize, what: Cargo) {
+    fn dispatch(&mut self, from: usize, to: usize, what: PacketContent) {
         let pair = self.network.pair(from, to);
         if !pair.connected {
             return;
         }
         let packet = Packet { from, to, epoch: pair.epoch, what };
         let weather = self.network.weather;
-        if self.chance.below(1000) < weather.lost && matches!(packet.what, Cargo::Message(..)) {
+        if self.chance.below(1000) < weather.lost
+            && matches!(packet.what, PacketContent::Message(..))
+        {
             return;
         }
         if self.chance.below(1000) < weather.twice {
@@ -330,12 +336,12 @@ impl World {
         let mut takes = low + self.chance.below(high - low + 1);
         let bulk_us = self.network.weather.bulk_us;
         let lane = match &packet.what {
-            Cargo::Message(Lane::Urgent, ..) => Lane::Urgent,
-            Cargo::Message(Lane::Bulk, ..) => {
+            PacketContent::Message(Lane::Urgent, ..) => Lane::Urgent,
+            PacketContent::Message(Lane::Bulk, ..) => {
                 takes += if bulk_us > 0 { self.chance.below(bulk_us) } else { 0 };
                 Lane::Bulk
             }
-            Cargo::Snapshot(SnapshotCargo { bytes, .. }) => {
+            PacketContent::Snapshot(SnapshotPacket { bytes, .. }) => {
                 takes += 10 * MS + u64::try_from(bytes.len()).unwrap_or(0);
                 Lane::Bulk
             }
@@ -359,7 +365,7 @@ impl World {
         let Packet { from, to, epoch, what } = packet;
         let pair = self.network.pair(from, to);
         if !pair.connected || pair.epoch != epoch {
-            if matches!(what, Cargo::Snapshot(..)) {
+            if matches!(what, PacketContent::Snapshot(..)) {
                 self.snapshot_failed(from, to);
             }
             return Ok(());
@@ -371,13 +377,13 @@ impl World {
         }
         let sender = self.nodes[from].incarnation;
         match what {
-            Cargo::Message(_, bytes, beside) => {
+            PacketContent::Message(_, bytes, beside) => {
                 let message =
                     PeerMessage::decode(&bytes, beside).expect("an encoded message can be decoded");
                 self.say(format_args!("{from}->{to} {}", brief(&message)));
                 self.give(to, NodeInput::Peer(sender, message));
             }
-            Cargo::Snapshot(snapshot) => {
+            PacketContent::Snapshot(snapshot) => {
                 self.say(format_args!("{from}->{to} snapshot {}", snapshot.index));
                 self.take_snapshot_in(from, to, snapshot)?;
             }
@@ -389,7 +395,7 @@ impl World {
         &mut self,
         from: usize,
         to: usize,
-        SnapshotCargo { index, ref bytes, frame }: SnapshotCargo,
+        SnapshotPacket { index, ref bytes, frame }: SnapshotPacket,
     ) -> Result<(), Violation> {
         let meta = self.nodes[from].snapshots.get(&index).cloned();
         let (Some(meta), true) = (meta, self.nodes[to].life.is_some()) else {
@@ -463,7 +469,7 @@ impl World {
         let mut failed = Vec::new();
         for (from, to) in [(a, b), (b, a)] {
             let held = std::mem::take(&mut self.network.direction(from, to).held);
-            if held.iter().any(|packet| matches!(packet.what, Cargo::Snapshot(..))) {
+            if held.iter().any(|packet| matches!(packet.what, PacketContent::Snapshot(..))) {
                 failed.push((from, to));
             }
         }

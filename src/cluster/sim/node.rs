@@ -50,7 +50,7 @@ pub(super) struct Death {
 
 /// A crash that will happen at a certain point.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Doom {
+pub(super) struct PlannedCrash {
     pub(super) at: Boundary,
     pub(super) death: Death,
 }
@@ -180,7 +180,7 @@ pub(super) struct Life {
     pub(super) snapshot_at: u64,
     /// The snapshot that is being written.
     pub(super) snapshot: Option<(SnapshotMeta, Box<State>)>,
-    pub(super) doom: Option<Doom>,
+    pub(super) doom: Option<PlannedCrash>,
     pub(super) participants: Vec<Scripted>,
     pub(super) applications: SimApplications,
     /// The running evaluations that have not been stopped.

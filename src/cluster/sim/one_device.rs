@@ -2,7 +2,7 @@
 //! reaches another member with each connection, while members crash.
 
 use super::PROBE_US;
-use super::applications::Cast;
+use super::applications::ApplicationMix;
 use super::model::{SPOTS, Spot};
 use super::node::{Death, NodeInput};
 use super::oracle::{Fate, Violation, ensure};
@@ -45,13 +45,13 @@ impl OneDevice {
 
 impl World {
     pub(super) fn is_one_device(&self) -> bool {
-        let habits = &self.habits;
+        let habits = &self.profile;
         self.seed % 11 == 4
             && self.members().len() > 2
             && !(habits.has_roles
                 || habits.has_views
                 || habits.is_wired
-                || habits.cast != Cast::Nobody)
+                || habits.cast != ApplicationMix::Nobody)
             && !self.has_disaster()
             && !self.has_upgrade()
     }

@@ -56,7 +56,7 @@ impl World {
 
     /// Lets an application react to a revision. To some revisions, all of them react in `commit`.
     pub(super) fn may_edit(&mut self, n: usize, application: usize, revision: Revision) {
-        if !self.habits.applications_edit || self.phase >= WorldPhase::Quiet {
+        if !self.profile.applications_edit || self.phase >= WorldPhase::Quiet {
             return;
         }
         let is_common = revision.0 % 16 == 5;
@@ -130,7 +130,7 @@ impl World {
     /// once, each must get an outcome (V2). If one does it alone, it must succeed (V4).
     pub(super) fn probe_own_edits(&mut self) -> Result<(), Violation> {
         // With many members, some voter would refuse almost every change.
-        self.habits.refusals = 0;
+        self.profile.refusals = 0;
         let spot = SUBSCRIPTIONS[EVERYWHERE][0];
         self.members().into_iter().for_each(|n| self.begin_edit(n, EVERYWHERE, spot, true));
         self.wait_for_clients()?;

@@ -1,7 +1,7 @@
 //! Simulated participants. They accept, reject, amend or answer late, and check what they are told
 //! (S15).
 
-use super::applications::Cast;
+use super::applications::ApplicationMix;
 use super::history::History;
 use super::node::Life;
 use super::oracle::{Violation, ensure};
@@ -195,7 +195,7 @@ impl World {
         let (stage, change) = match &call.call {
             Hook::Validate { change, .. } => (1, change),
             Hook::Prepare { change, .. } => (2, change),
-            Hook::Rewrite { .. } => return self.chance.below(100) < self.habits.refusals,
+            Hook::Rewrite { .. } => return self.chance.below(100) < self.profile.refusals,
             Hook::Start { .. }
             | Hook::Commit { .. }
             | Hook::Abort { .. }
@@ -213,7 +213,7 @@ impl World {
         self.oracle.history.validation_requests.insert((term, result, member));
         let who = format!("{n} {} {stage} {term} {result}", call.participant.0);
         let mut chance = SplitMix64::new(u64::from(crc32fast::hash(who.as_bytes())));
-        let refuses = chance.below(100) < self.habits.refusals;
+        let refuses = chance.below(100) < self.profile.refusals;
 
         let vetoes = self.oracle.history.vetoes.entry((term, result, member)).or_default();
         if refuses {
@@ -231,7 +231,7 @@ impl World {
         let Some(life) = &mut self.nodes[n].life else { return };
         let new = std::mem::take(&mut life.new_peers);
         let seen = life.agent.inspect();
-        if self.participants == 0 && self.habits.cast == Cast::Nobody {
+        if self.participants == 0 && self.profile.cast == ApplicationMix::Nobody {
             return;
         }
         let reach: BTreeSet<Incarnation> =
@@ -254,7 +254,7 @@ impl World {
             return Ok(());
         }
         if call.participant >= ParticipantId::FIRST_CONNECTION {
-            if self.habits.cast == Cast::Nobody {
+            if self.profile.cast == ApplicationMix::Nobody {
                 return Ok(());
             }
             self.say(format_args!("{n} calls p{}: {}", call.participant.0, brief(&call.call)));
@@ -299,7 +299,7 @@ impl World {
             }
             Hook::Rewrite { id, .. } | Hook::Validate { id, .. } => (id, rejection()),
         };
-        let late = self.chance.below(100) < 4 && self.habits.refusals > 0;
+        let late = self.chance.below(100) < 4 && self.profile.refusals > 0;
         let takes = if late { late_us } else { self.chance.below(20 * MS) };
         self.for_life(n, takes, |node, life| WorldEvent::Hook { node, life, call: id, answer });
         Ok(())

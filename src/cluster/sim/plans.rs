@@ -69,7 +69,7 @@ impl World {
         };
         use Datastore::{Candidate, Running};
         let mut spot = || {
-            let spots = self.habits.spots;
+            let spots = self.profile.spots;
             // If there are only a few places, use both leafs and list entries.
             let number = (SPOTS - spots) / 2 + self.chance.index_below(spots);
             self.model.spot(number)
@@ -79,26 +79,26 @@ impl World {
             return vec![Read, Action::Close];
         }
         if self.is_watcher(c) {
-            return vec![Read, Sleep(self.chance.below((self.habits.pace - 1) * 20 * MS))];
+            return vec![Read, Sleep(self.chance.below((self.profile.pace - 1) * 20 * MS))];
         }
-        if self.phase == WorldPhase::Faults && self.chance.below(100) < self.habits.operations {
+        if self.phase == WorldPhase::Faults && self.chance.below(100) < self.profile.operations {
             return vec![self.operation()];
         }
-        if self.habits.has_views && self.chance.below(3) != 0 {
+        if self.profile.has_views && self.chance.below(3) != 0 {
             return self.plan_in_views();
         }
-        if self.habits.repeats && self.chance.below(3) == 0 {
+        if self.profile.repeats && self.chance.below(3) == 0 {
             let own: Vec<&Sent> = self.sent.iter().filter(|sent| sent.client == c).collect();
             if let Some(sent) = own.get(self.chance.index_below(own.len().max(1))) {
                 return vec![Action::Again((*sent).clone()), Read];
             }
         }
-        let longest = if self.habits.is_simple { 50 * MS } else { 300 * MS };
-        let pause = Sleep(self.chance.below(longest * self.habits.pace));
-        if self.chance.below(100) < self.habits.removals {
+        let longest = if self.profile.is_simple { 50 * MS } else { 300 * MS };
+        let pause = Sleep(self.chance.below(longest * self.profile.pace));
+        if self.chance.below(100) < self.profile.removals {
             return vec![Remove(a), pause];
         }
-        let draw = self.chance.below(if self.habits.is_simple { 34 } else { 100 });
+        let draw = self.chance.below(if self.profile.is_simple { 34 } else { 100 });
         let mut plan = match draw {
             0..28 => vec![Edit(a), Read],
             28..34 => vec![Remove(a)],
@@ -148,13 +148,13 @@ impl World {
 
     /// Returns a request of an operator.
     fn operation(&mut self) -> Action {
-        if self.habits.is_growing
+        if self.profile.is_growing
             && self.chance.below(2) == 0
             && let Some(name) = self.any_member()
         {
             return Action::Expel(name);
         }
-        if self.habits.has_roles && self.chance.below(2) == 0 {
+        if self.profile.has_roles && self.chance.below(2) == 0 {
             return Action::Operate(self.change_of_roles());
         }
         if self.pair.is_on {

@@ -61,7 +61,7 @@ impl World {
             && own.agent.inspect().state.confirmed.is_none();
         let differs =
             own.participants.iter().any(|it| it.is_configured() && !it.uses(&shown.view.running));
-        ensure("S15", !(self.habits.has_views && is_plain && differs), || {
+        ensure("S15", !(self.profile.has_views && is_plain && differs), || {
             format!("the participants of {node} do not use running")
         })?;
         let slow = self.chance.below(20) == 0;

@@ -22,7 +22,7 @@ pub(super) fn has_roles(seed: u64) -> bool {
 
 impl World {
     pub(super) fn is_witness(&self, n: usize) -> bool {
-        self.habits.has_roles && n == WITNESS
+        self.profile.has_roles && n == WITNESS
     }
 
     /// Returns a random request of an operator.
@@ -70,7 +70,7 @@ impl World {
     /// Destroys the leader and its disk after a change that no other voter than the witness may have,
     /// and lets an operator remove it. The others must go on (V9).
     pub(super) fn lose_leader_for_good(&mut self) -> Result<(), Violation> {
-        (self.phase, self.habits.refusals) = (WorldPhase::Probe, 0);
+        (self.phase, self.profile.refusals) = (WorldPhase::Probe, 0);
         let (members, leader) = (self.members(), self.nodes.iter().position(Node::decides));
         let Some(leader) = leader.filter(|n| *n != WITNESS) else { return Ok(()) };
         if members.len() < 3 || !members.contains(&WITNESS) {

@@ -3,10 +3,10 @@
 //! A script only sends requests and causes faults. It does not know which rules are in force. The
 //! seed still determines the first leader, the clocks and the short delays.
 
-use super::applications::Cast;
-use super::habits::Habits;
+use super::applications::ApplicationMix;
+use super::habits::RunProfile;
 use super::model::Spot;
-use super::network::Weather;
+use super::network::NetworkQuality;
 use super::node::{Death, Node};
 use super::oracle::{Violation, ensure};
 use super::plans::Action;
@@ -75,16 +75,16 @@ impl World {
     /// Runs a scenario in a cluster without random faults and requests. Afterwards, the cluster
     /// must recover as in any other run.
     pub(super) fn live_scenario(&mut self, scenario: Scenario) -> Result<(), Violation> {
-        self.network.weather = Weather::CALM;
+        self.network.weather = NetworkQuality::CALM;
         self.participants = 0;
-        self.habits = Habits {
+        self.profile = RunProfile {
             repeats: false,
             is_wired: false,
-            cast: Cast::Nobody,
+            cast: ApplicationMix::Nobody,
             applications_edit: false,
             has_roles: false,
             first_level: level::NEWEST,
-            ..self.habits
+            ..self.profile
         };
         if scenario.nodes == 2 {
             self.make_pair();

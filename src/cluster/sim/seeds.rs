@@ -1,6 +1,6 @@
 //! Runs with seeds (PROTOCOL G2, G3, G5). In the end, two learners come and go, and a voter loses its disk.
 
-use super::applications::Cast;
+use super::applications::ApplicationMix;
 use super::node::{Death, Node};
 use super::oracle::{Violation, ensure};
 use super::pair::FENCE_AFTER_MS;
@@ -18,12 +18,12 @@ const STEP_US: u64 = 5_000 * MS;
 
 impl World {
     pub(super) fn has_seeds(&self) -> bool {
-        let habits = &self.habits;
+        let habits = &self.profile;
         let is_special = habits.has_roles
             || habits.has_views
             || habits.is_wired
             || habits.is_growing
-            || habits.cast != Cast::Nobody;
+            || habits.cast != ApplicationMix::Nobody;
         self.seed % 17 == 9
             && self.seed > 1000
             && self.founders > 2

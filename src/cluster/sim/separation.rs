@@ -26,9 +26,9 @@ pub(super) struct LinkValue(Option<String>);
 impl World {
     /// Returns whether this run ends with such a change.
     pub(super) fn is_separated_later(&self) -> bool {
-        self.habits.is_wired
-            && !self.habits.has_views
-            && !self.habits.applications_edit
+        self.profile.is_wired
+            && !self.profile.has_views
+            && !self.profile.applications_edit
             && !self.seed.is_multiple_of(3)
     }
 
@@ -69,7 +69,7 @@ impl World {
 
     /// Makes the change, and waits until it is undone everywhere (V10).
     pub(super) fn separate_by_change(&mut self) -> Result<(), Violation> {
-        (self.phase, self.habits.refusals) = (WorldPhase::Probe, 0);
+        (self.phase, self.profile.refusals) = (WorldPhase::Probe, 0);
         let Some(n) = self.nodes.iter().position(Node::decides) else { return Ok(()) };
         self.run_plan(n, vec![Action::FinishUpgrade, Action::Discard, Action::Edit(SPOT)])?;
         self.converge()?;

@@ -1,7 +1,7 @@
 //! Runs in which all members require an application. In the end they restart one after the other, and
 //! the application is late on each (PROTOCOL M8).
 
-use super::applications::{Cast, REQUIRED, SUBSCRIPTIONS};
+use super::applications::{ApplicationMix, REQUIRED, SUBSCRIPTIONS};
 use super::node::Death;
 use super::oracle::{Violation, ensure};
 use super::plans::Action;
@@ -16,14 +16,16 @@ const ATTEMPTS: usize = 15;
 
 impl World {
     pub(super) fn has_stand_ins(&self) -> bool {
-        self.habits.cast == Cast::Required && self.seed / 40 % 3 == 2 && !self.habits.has_views
+        self.profile.cast == ApplicationMix::Required
+            && self.seed / 40 % 3 == 2
+            && !self.profile.has_views
     }
 
     /// Checks that changes pass while one member has the application (V22). The applications check that
     /// none passes after that (S22).
     pub(super) fn restart_without_application(&mut self) -> Result<(), Violation> {
         let state = self.oracle.history.last_state();
-        if state.policy == Policy::FullySynchronous || self.habits.has_roles {
+        if state.policy == Policy::FullySynchronous || self.profile.has_roles {
             return Ok(());
         }
 

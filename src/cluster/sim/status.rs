@@ -1,6 +1,6 @@
 //! A cluster that takes no writes never looks healthy (S52).
 
-use super::applications::Cast;
+use super::applications::ApplicationMix;
 use super::node::{Node, NodeInput};
 use super::oracle::{Violation, ensure};
 use super::world::{MS, World};
@@ -24,7 +24,7 @@ impl World {
         // The alarms about applications come from the daemon.
         let is_explained = self.oracle.history.is_pending()
             || !self.oracle.history.last_state().locks.is_empty()
-            || self.habits.cast != Cast::Nobody;
+            || self.profile.cast != ApplicationMix::Nobody;
         let is_stuck = self.oracle.counts.acknowledged == before
             && self.clients.iter().any(|client| !client.is_idle());
         if is_stuck && !is_explained { self.check_alarms() } else { Ok(()) }

@@ -1,7 +1,7 @@
 //! New models (PROTOCOL K1 to K5). In the end of some runs, the members get them one after the other while clients
 //! work. One of them goes back in between, and one may miss the switch. In half of these runs, some data do not fit.
 
-use super::applications::Cast;
+use super::applications::ApplicationMix;
 use super::node::{Death, NodeInput};
 use super::oracle::{Violation, ensure};
 use super::plans::Action;
@@ -74,13 +74,13 @@ impl World {
     }
 
     pub(super) fn has_upgrade(&self) -> bool {
-        let habits = &self.habits;
+        let habits = &self.profile;
         self.seed % 7 == 3
             && self.founders > 2
             && !(habits.has_roles
                 || habits.has_views
                 || habits.is_wired
-                || habits.cast != Cast::Nobody)
+                || habits.cast != ApplicationMix::Nobody)
             && !self.has_disaster()
             && !self.has_seeds()
     }
@@ -134,7 +134,7 @@ impl World {
 
     /// Stores the note of a node. If it has ordered a switch, checks that all members have the models, and
     /// that nothing is lost (S33).
-    pub(super) fn note_models(
+    pub(super) fn store_models_note(
         &mut self,
         n: usize,
         note: ModelSwitchRecord,

@@ -7,7 +7,7 @@ use super::model::{Model, SPOTS};
 use super::oracle::{Violation, ensure};
 use super::plans::Action;
 use super::world::{MS, World};
-use super::{QUIET_US, applications::Cast};
+use super::{QUIET_US, applications::ApplicationMix};
 use crate::agent::event::{Answer, SessionEvent};
 use crate::replication::entry::{Body, Decision, LayoutChange};
 use crate::replication::state::{LockTarget, State};
@@ -259,7 +259,7 @@ impl World {
             }
             18..26 => {
                 // The checks for applications know nothing about changes without a revision.
-                let is_local = self.habits.cast == Cast::Nobody;
+                let is_local = self.profile.cast == ApplicationMix::Nobody;
                 ViewAction::Edit(
                     ViewScope { is_local, ..scope },
                     format!("<hostname>{value}</hostname>"),
@@ -403,7 +403,7 @@ impl World {
 
     /// Repairs the views of new members, and waits until all participants use running again (V2).
     pub(super) fn settle_views(&mut self) -> Result<(), Violation> {
-        self.habits.refusals = 0;
+        self.profile.refusals = 0;
         let end = self.time + 2 * QUIET_US;
         while let Some(n) = self.members().into_iter().find(|n| !self.has_settled(*n)) {
             ensure("V2", self.time < end, || {

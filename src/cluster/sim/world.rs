@@ -1,13 +1,15 @@
 //! The state of a run: virtual time, scheduled events, nodes, network and clients.
 
 use super::address::SimAttendant;
-use super::applications::{ApplicationEvent, Cast};
+use super::applications::{ApplicationEvent, ApplicationMix};
 use super::clients::SimClient;
 use super::faults::Faults;
-use super::habits::{Habits, first_level, steps_at_once, stored_level, wire, with_applications};
+use super::habits::{
+    RunProfile, first_level, steps_at_once, stored_level, wire, with_applications,
+};
 use super::members::{JoiningNode, first_state};
 use super::model::{Model, SPOTS, Spot};
-use super::network::{Network, Packet, Stray, Weather};
+use super::network::{Network, NetworkQuality, Packet, Stray};
 use super::node::{Clock, Node, NodeInput, PublishedView};
 use super::oracle::{Oracle, Violation};
 use super::pair::{PairEvent, SimCard, SimPair};
@@ -177,7 +179,7 @@ pub(super) struct World {
     pub(super) proofs: BTreeMap<ReplyTo, (usize, SessionKey, Revision)>,
     pub(super) next_reply: u64,
     values: u64,
-    pub(super) habits: Habits,
+    pub(super) profile: RunProfile,
     /// The persist-ids that clients have used.
     pub(super) tokens: Vec<String>,
     pub(super) sent: Vec<Sent>,
@@ -195,8 +197,8 @@ pub(super) struct World {
     pub(super) linearizable_reads: LinearizableReads,
 }
 
-fn weather(seed: u64, chance: &mut SplitMix64, is_hostile: bool) -> Weather {
-    let mut weather = Weather::draw(chance, is_hostile);
+fn weather(seed: u64, chance: &mut SplitMix64, is_hostile: bool) -> NetworkQuality {
+    let mut weather = NetworkQuality::draw(chance, is_hostile);
     // This depends on the seed directly, as `by_twos` below. With this latency, members never
     // get leases.
     if seed % 8 == 6 {
@@ -230,7 +232,7 @@ impl World {
         let nodes: Vec<Node> = (0..size).zip(1..).map(node).collect();
         let founders = nodes.iter().map(|node| node.incarnation).collect();
         let participants = participant_count(&mut chance, is_hostile);
-        let habits = Habits {
+        let profile = RunProfile {
             is_simple: chance.below(3) == 0,
             is_growing: size > 1 && !outage && chance.below(4) == 0,
             // This depends on the seed directly. Another draw would change the runs of all other
@@ -248,15 +250,16 @@ impl World {
             repeats: SplitMix64::new(!seed).below(16) / 4 == 1,
             is_wired: false,
             first_level: first_level(seed),
-            cast: Cast::from_seed(seed),
-            applications_edit: Cast::from_seed(seed) != Cast::Nobody && seed / 20 % 2 == 1,
+            cast: ApplicationMix::from_seed(seed),
+            applications_edit: ApplicationMix::from_seed(seed) != ApplicationMix::Nobody
+                && seed / 20 % 2 == 1,
             has_views: has_views(seed),
             has_roles: has_roles(seed) && size > 1,
         };
-        let may_be_wired = size > 1 && !outage && !habits.is_growing;
-        let (habits, faults) = wire(seed, may_be_wired, habits, faults);
-        let (habits, participants) = with_applications(seed, habits, participants);
-        let operations = habits.operations.max(if habits.has_roles { 10 } else { 0 });
+        let may_be_wired = size > 1 && !outage && !profile.is_growing;
+        let (profile, faults) = wire(seed, may_be_wired, profile, faults);
+        let (profile, participants) = with_applications(seed, profile, participants);
+        let operations = profile.operations.max(if profile.has_roles { 10 } else { 0 });
         Self {
             time: 0,
             sequence: 0,
@@ -281,7 +284,7 @@ impl World {
             values: 0,
             tokens: Vec::new(),
             sent: Vec::new(),
-            habits: Habits { operations, ..habits },
+            profile: RunProfile { operations, ..profile },
             participants,
             oracle: Oracle::new(model.clone(), rules, state, founders),
             phase: WorldPhase::Faults,

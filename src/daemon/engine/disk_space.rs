@@ -6,7 +6,7 @@
 //! by the same size.
 
 use super::{Engine, EngineError, now};
-use crate::daemon::space::Space;
+use crate::daemon::space::DiskBudget;
 use crate::limits::{LOG_LAST_BYTES, SHORT_ENTRY_BYTES, STORAGE_LAST_BYTES, STORAGE_WAIT_MS};
 use crate::runtime::clock;
 use quorate_cluster::agent::input::Input;
@@ -97,13 +97,13 @@ impl Usage {
 
     /// Returns whether `more` bytes are free in addition to the space for the next snapshot and the
     /// next segments.
-    fn has_free(&self, space: &Space, more: u64) -> bool {
+    fn has_free(&self, space: &DiskBudget, more: u64) -> bool {
         let needed = space.needed_bytes.saturating_add(self.grown).saturating_add(more);
         self.free.saturating_add(self.returning) >= needed
     }
 
     /// Returns the size of changes that can be accepted, for a disk that is not full.
-    fn free_space(&self, space: &Space) -> FreeSpace {
+    fn free_space(&self, space: &DiskBudget) -> FreeSpace {
         let snapshot = space.snapshot_bytes().saturating_add(self.grown);
         let left = self.free.saturating_add(self.returning).saturating_sub(snapshot);
         let change = (left / 2).min(self.free).max(1);
@@ -120,7 +120,7 @@ impl Usage {
     /// reserve counts as free space, so that the member accepts every change for which it has
     /// reported room. After a longer entry, there may be no room for a snapshot, and the log could
     /// never be deleted.
-    fn entry_bytes(&self, space: &Space, more: u64) -> u64 {
+    fn entry_bytes(&self, space: &DiskBudget, more: u64) -> u64 {
         let all = self.free.saturating_add(self.held);
         let snapshot = space.snapshot_bytes().saturating_add(self.grown);
         let half = all.saturating_add(more).saturating_sub(snapshot) / 2;
@@ -290,7 +290,7 @@ impl Engine {
 
     /// Adapts the sizes of the log and of the reserve to the size of the newest snapshot.
     pub(super) fn resize(&mut self, snapshot_bytes: u64) {
-        self.space = Space::new(&self.storage, self.total_bytes, snapshot_bytes);
+        self.space = DiskBudget::new(&self.storage, self.total_bytes, snapshot_bytes);
         self.log.set_segment_bytes(self.space.segment_bytes);
         if !self.agent.free_space().is_full() {
             self.schedule.log_bytes = self.space.log_bytes;
@@ -300,7 +300,7 @@ impl Engine {
 
 /// Returns whether the free space is enough for normal operation, for two more segments, and for
 /// the reserve if it is missing.
-fn has_enough_space(disk: &dyn Disk, space: &Space) -> bool {
+fn has_enough_space(disk: &dyn Disk, space: &DiskBudget) -> bool {
     let reserve = Reserve { bytes: space.reserve_bytes };
     let missing = if reserve.is_allocated(disk).unwrap_or(false) { 0 } else { reserve.bytes };
     let wanted = space.needed_bytes.saturating_add(space.segment_bytes.saturating_mul(2));
@@ -310,12 +310,12 @@ fn has_enough_space(disk: &dyn Disk, space: &Space) -> bool {
 #[cfg(test)]
 mod tests {
     use super::{
-        Disk, LogIndex, Reserve, Revision, STORAGE_WAIT_MS, Space, Timestamp, Usage,
+        Disk, DiskBudget, LogIndex, Reserve, Revision, STORAGE_WAIT_MS, Timestamp, Usage,
         has_enough_space,
     };
     use quorate_cluster::storage::simulated_disk::SimulatedDisk;
 
-    const SPACE: Space = Space {
+    const SPACE: DiskBudget = DiskBudget {
         log_bytes: 64_000,
         segment_bytes: 16_000,
         reserve_bytes: 64_000,

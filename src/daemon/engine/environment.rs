@@ -114,8 +114,8 @@ impl Environment for Engine {
         if let Some(event) = StreamEvent::pair_change(&before.cluster, &view.cluster) {
             self.events.emit(event);
         }
-        if let Some(command) = way_to_writes(&view)
-            && way_to_writes(&before).is_none()
+        if let Some(command) = command_to_allow_writes(&view)
+            && command_to_allow_writes(&before).is_none()
         {
             tracing::warn!("{}", takeover_advice(&command));
         }
@@ -255,7 +255,7 @@ fn has_lone_start(view: &View) -> Option<bool> {
 }
 
 /// Returns the command that lets a card write, once it serves clients without its partner.
-fn way_to_writes(view: &View) -> Option<String> {
+fn command_to_allow_writes(view: &View) -> Option<String> {
     let command = view.cluster.pair.as_ref()?.takeover_command()?;
 
     // An agent that ends for a restart has no leader either.

@@ -27,7 +27,7 @@ const LONE_FLUSHES: u8 = 8;
 /// The thread that waits for the disk, and its work.
 pub(super) struct Flushes {
     records: std::sync::mpsc::Sender<UnsyncedRecord>,
-    synced: mpsc::Receiver<Synced>,
+    synced: mpsc::Receiver<FlushResult>,
     thread: JoinHandle<()>,
     running: Option<RunningFlush>,
     /// The last write for the next flush, and the number of entries up to it.
@@ -47,9 +47,9 @@ struct RunningFlush {
 }
 
 /// The end of a flush on the other thread.
-pub(super) struct Synced {
+pub(super) struct FlushResult {
     result: Result<(), DiskError>,
-    took: Duration,
+    elapsed: Duration,
 }
 
 impl Flushes {
@@ -66,7 +66,7 @@ impl Flushes {
                 let result = record.sync();
 
                 // If the engine has stopped in the meantime, nothing was promised.
-                sender.blocking_send(Synced { result, took: measured() }).ok();
+                sender.blocking_send(FlushResult { result, elapsed: measured() }).ok();
             }
         })?;
 
@@ -83,12 +83,12 @@ impl Flushes {
     }
 
     /// Waits for the end of the running flush, or forever if there is none.
-    pub(super) async fn next(&mut self) -> Result<Synced, EngineError> {
+    pub(super) async fn next(&mut self) -> Result<FlushResult, EngineError> {
         self.synced.recv().await.ok_or_else(panicked)
     }
 
     /// Returns the result of the running flush if it has ended.
-    pub(super) fn try_next(&mut self) -> Option<Synced> {
+    pub(super) fn try_next(&mut self) -> Option<FlushResult> {
         self.synced.try_recv().ok()
     }
 
@@ -220,11 +220,11 @@ impl Engine {
     }
 
     /// Handles the end of the running flush.
-    pub(super) fn flush_ended(&mut self, synced: Synced) -> Result<(), EngineError> {
+    pub(super) fn flush_ended(&mut self, synced: FlushResult) -> Result<(), EngineError> {
         let Some(running) = self.flushes.running.take() else { return Ok(()) };
         self.log.end_flush(synced.result)?;
 
-        self.measure_flush(running.bytes, synced.took);
+        self.measure_flush(running.bytes, synced.elapsed);
         self.report_persisted(running.last);
         Ok(())
     }
@@ -235,8 +235,8 @@ impl Engine {
         self.agent.take_in(now(&self.peers), Input::Persisted(last));
     }
 
-    fn measure_flush(&mut self, bytes: u64, took: Duration) {
-        let took_us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+    fn measure_flush(&mut self, bytes: u64, elapsed: Duration) {
+        let took_us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
         self.flush_times.add(took_us);
 
         // A large write takes long on any disk, so it does not count.

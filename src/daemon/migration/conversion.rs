@@ -24,7 +24,7 @@ mod views;
 
 use self::pieces::StoredView;
 use self::prepared::{PreparedConversion, StartData, StartOptions};
-use super::converter::{Bounds, TooLong, convert};
+use super::converter::{ConverterLimits, TooLong, convert};
 use super::former;
 use super::set_aside::short;
 use crate::daemon::configuration::Settings;
@@ -109,7 +109,7 @@ struct FittedConfiguration {
 }
 
 /// How a configuration was brought into the form for the current models.
-enum Method {
+enum ConversionMethod {
     /// This file contained the data that the node had under these models.
     Restored(String),
     /// The operator's program converted it.
@@ -120,7 +120,7 @@ enum Method {
     ProgramFailed(String),
 }
 
-impl std::fmt::Display for Method {
+impl std::fmt::Display for ConversionMethod {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Restored(file) => write!(f, "restored the configuration from {file}"),
@@ -132,7 +132,7 @@ impl std::fmt::Display for Method {
 }
 
 /// The initial configuration, or an empty tree if there is no valid one.
-struct Initial {
+struct InitialConfiguration {
     is_given: bool,
     tree: Tree,
 }
@@ -315,20 +315,20 @@ impl ModelChange<'_> {
         &self,
         earlier: Option<(String, Vec<u8>)>,
         stored: StoredView<'_>,
-        initial: &Initial,
-    ) -> (FittedConfiguration, Method) {
+        initial: &InitialConfiguration,
+    ) -> (FittedConfiguration, ConversionMethod) {
         if let Some((file, text)) = earlier {
             match self.read(text, initial) {
-                Ok(fitted) => return (fitted, Method::Restored(file)),
+                Ok(fitted) => return (fitted, ConversionMethod::Restored(file)),
                 Err(reason) => tracing::error!(file, reason, "could not restore this backup"),
             }
         }
         match self.run_converter(stored, initial) {
-            Some(Ok(fitted)) => (fitted, Method::Program),
+            Some(Ok(fitted)) => (fitted, ConversionMethod::Program),
             Some(Err(reason)) => {
-                (self.read_or_replace(stored, initial), Method::ProgramFailed(reason))
+                (self.read_or_replace(stored, initial), ConversionMethod::ProgramFailed(reason))
             }
-            None => (self.read_or_replace(stored, initial), Method::Fitted),
+            None => (self.read_or_replace(stored, initial), ConversionMethod::Fitted),
         }
     }
 
@@ -337,7 +337,7 @@ impl ModelChange<'_> {
     fn run_converter(
         &self,
         stored: StoredView<'_>,
-        initial: &Initial,
+        initial: &InitialConfiguration,
     ) -> Option<Result<FittedConfiguration, String>> {
         let program = self.settings.data_converter.as_ref()?;
         let time = Duration::from_secs(self.settings.data_converter_timeout_s);
@@ -346,7 +346,7 @@ impl ModelChange<'_> {
 
         growth::take(0).ok()?;
         memory::trim();
-        let bounds = Bounds {
+        let bounds = ConverterLimits {
             time,
             bytes: CONVERTED_BYTES_MAX.min(memory::free_bytes().max(FREE_GROWTH_BYTES)),
         };
@@ -380,12 +380,12 @@ impl ModelChange<'_> {
 
     /// Returns the initial configuration if it is valid. It is served as a whole or not at all, but its
     /// access rules never replace the stored ones.
-    fn valid_initial(&self, initial: Option<&Edit>, before: &Tree) -> Initial {
+    fn valid_initial(&self, initial: Option<&Edit>, before: &Tree) -> InitialConfiguration {
         let nothing = Tree::empty(before.seed);
         let tree = initial.and_then(|edit| tree_of(self.schema, before.seed, edit).ok());
         let fitted = tree.and_then(|tree| self.fit(tree, &nothing).ok());
         let valid = fitted.filter(|fitted| fitted.mismatches.is_empty());
-        Initial {
+        InitialConfiguration {
             is_given: valid.is_some(),
             tree: valid.map_or(nothing, |fitted| without_rules(self.schema, &fitted.tree)),
         }
@@ -396,7 +396,11 @@ impl ModelChange<'_> {
     /// # Errors
     /// Returns the reason why no part of it can be served, without any value. Without an initial configuration, an
     /// empty one is served then.
-    fn read(&self, text: Vec<u8>, initial: &Initial) -> Result<FittedConfiguration, String> {
+    fn read(
+        &self,
+        text: Vec<u8>,
+        initial: &InitialConfiguration,
+    ) -> Result<FittedConfiguration, String> {
         self.usable_part(self.parse(text, initial.tree.seed)?, initial)
     }
 
@@ -419,7 +423,7 @@ impl ModelChange<'_> {
     fn usable_part(
         &self,
         parsed: ParsedConfiguration,
-        initial: &Initial,
+        initial: &InitialConfiguration,
     ) -> Result<FittedConfiguration, String> {
         let ParsedConfiguration { tree, mut mismatches } = parsed;
         let mut fitted = self.fit(tree, &initial.tree)?;
@@ -440,7 +444,11 @@ impl ModelChange<'_> {
     }
 
     /// Reads the stored data, or returns the initial configuration if no part can be served.
-    fn read_or_replace(&self, stored: StoredView<'_>, initial: &Initial) -> FittedConfiguration {
+    fn read_or_replace(
+        &self,
+        stored: StoredView<'_>,
+        initial: &InitialConfiguration,
+    ) -> FittedConfiguration {
         let read = self.parse_stored(stored).and_then(|parsed| self.usable_part(parsed, initial));
         read.unwrap_or_else(|reason| {
             let Ok(text) = stored.text() else {

@@ -10,13 +10,13 @@ use std::time::Duration;
 
 /// The limits for the program.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::daemon) struct Bounds {
+pub(in crate::daemon) struct ConverterLimits {
     pub(in crate::daemon) time: Duration,
     /// The maximum size of the output.
     pub(in crate::daemon) bytes: u64,
 }
 
-/// The output has exceeded `Bounds::bytes`.
+/// The output has exceeded `ConverterLimits::bytes`.
 #[derive(Debug, thiserror::Error)]
 #[error("it wrote more than {0} bytes")]
 pub(in crate::daemon) struct TooLong(u64);
@@ -29,7 +29,7 @@ pub(in crate::daemon) struct TooLong(u64);
 pub(in crate::daemon) fn convert(
     mut program: Command,
     write_input: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
-    bounds: Bounds,
+    bounds: ConverterLimits,
 ) -> anyhow::Result<Vec<u8>> {
     let mut child = program
         .stdin(Stdio::piped())
@@ -78,7 +78,7 @@ pub(in crate::daemon) fn convert(
 
 #[cfg(test)]
 mod tests {
-    use super::{Bounds, convert};
+    use super::{ConverterLimits, convert};
     use std::process::Command;
     use std::time::Duration;
 
@@ -87,7 +87,7 @@ mod tests {
         let run = |script: &str, time| {
             let mut program = Command::new("sh");
             program.args(["-c", script]);
-            let bounds = Bounds { time, bytes: 8 };
+            let bounds = ConverterLimits { time, bytes: 8 };
             convert(program, |input| input.write_all(b"<a/>"), bounds)
                 .map_err(|error| error.to_string())
         };
@@ -103,7 +103,7 @@ mod tests {
         let late = run("exec sleep 1000", Duration::from_millis(20)).unwrap_err();
         assert!(late.contains("did not end"), "{late}");
         let missing = Command::new("/does/not/exist");
-        let bounds = Bounds { time: long, bytes: 8 };
+        let bounds = ConverterLimits { time: long, bytes: 8 };
         assert!(convert(missing, |_| Ok(()), bounds).is_err());
     }
 }

@@ -2,7 +2,7 @@
 //! so an agent can run or start meanwhile.
 
 use super::compiled::Compiler;
-use super::memory_need::{InsufficientMemory, UpdateMeasurements, UpdateNeed};
+use super::memory_need::{InsufficientMemory, UpdateEstimate, UpdateMeasurements};
 use super::models::LoadedModels;
 use super::previous::PreviousModels;
 use super::{listeners, models, start};
@@ -36,7 +36,7 @@ pub(crate) struct StartCheck {
     /// All that would keep the agent from starting with its whole configuration.
     pub(crate) problems: Vec<anyhow::Error>,
     /// Exists if the data were written under other models.
-    pub(crate) update: Option<UpdateNeed>,
+    pub(crate) update: Option<UpdateEstimate>,
 }
 
 /// Checks the settings, the models and the data.
@@ -76,7 +76,7 @@ pub(crate) fn check(settings: &Settings) -> anyhow::Result<StartCheck> {
             compilation: previous.cost(),
             running_bytes: report.running_bytes,
         };
-        UpdateNeed::new(settings, &schema, measurements)
+        UpdateEstimate::new(settings, &schema, measurements)
     });
 
     if update.is_some() {

@@ -6,7 +6,7 @@
 use super::recipe::ModelOptions;
 use super::trial;
 use crate::daemon::configuration::Settings;
-use crate::daemon::space::Space;
+use crate::daemon::space::DiskBudget;
 use crate::limits::{COMPILED_MODELS_BYTES_MAX, COMPILED_MODELS_SPACE_FACTOR};
 use anyhow::ensure;
 use quorate_cluster::storage::Disk;
@@ -194,7 +194,7 @@ fn check_free_space(settings: &Settings, bytes: &[u8]) -> anyhow::Result<()> {
     let total = system.f_blocks.saturating_mul(system.f_frsize);
     let free = system.f_bavail.saturating_mul(system.f_frsize);
 
-    let data_bytes = Space::new(&settings.storage, total, 0).needed_bytes;
+    let data_bytes = DiskBudget::new(&settings.storage, total, 0).needed_bytes;
     let needed = u64::try_from(bytes.len())?.saturating_add(data_bytes);
     // Some file systems report no size.
     ensure!(

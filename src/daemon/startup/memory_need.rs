@@ -30,7 +30,7 @@ pub(crate) enum InsufficientMemory {
 }
 
 /// The memory and the disk space for a start with new models, up to the end of the switch.
-pub(crate) struct UpdateNeed {
+pub(crate) struct UpdateEstimate {
     memory_mib: u64,
     /// The memory of the start that compiles the previous models, unless a file has them.
     compilation_mib: Option<u64>,
@@ -47,7 +47,7 @@ pub(super) struct UpdateMeasurements {
     pub(super) running_bytes: usize,
 }
 
-impl UpdateNeed {
+impl UpdateEstimate {
     /// Computes it in a process that has both sets of models, and no data any more.
     pub(super) fn new(settings: &Settings, own: &Schema, measurements: UpdateMeasurements) -> Self {
         let UpdateMeasurements { own_size, cache_bytes, compilation, running_bytes } = measurements;
@@ -79,7 +79,7 @@ impl UpdateNeed {
     }
 }
 
-impl fmt::Display for UpdateNeed {
+impl fmt::Display for UpdateEstimate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { memory_mib, compilation_mib, disk_mib } = self;
         write!(

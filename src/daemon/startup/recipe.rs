@@ -137,7 +137,7 @@ impl ModelOptions {
             anyhow::bail!("the directory with YANG modules {} does not exist", missing.display());
         }
 
-        let mut options = named_in(settings)?;
+        let mut options = explicit_options(settings)?;
         options.dirs.extend(standard_dir);
         if let Some(file) = &settings.yang_library {
             let mut listed = read_library(file)?;
@@ -249,7 +249,7 @@ pub(super) fn program_digest() -> Digest {
 }
 
 /// Returns the options that stand in the settings themselves.
-fn named_in(settings: &Settings) -> anyhow::Result<CompileOptions> {
+fn explicit_options(settings: &Settings) -> anyhow::Result<CompileOptions> {
     let named = |modules: &[ModuleChoice]| {
         modules.iter().map(|it| (it.name.clone(), it.revision.clone())).collect::<Vec<_>>()
     };

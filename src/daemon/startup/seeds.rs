@@ -56,7 +56,7 @@ pub(super) enum SeedOutcome {
 
 /// The way in which a former member joins again.
 #[derive(Default)]
-struct Comeback {
+struct RejoinPlan {
     /// The lineage that it must not join.
     ended: Option<Lineage>,
     /// A member to ask besides the seeds.
@@ -65,7 +65,7 @@ struct Comeback {
     is_optional: bool,
 }
 
-impl Comeback {
+impl RejoinPlan {
     /// Returns `None` if the task is another one, or is left over from an earlier identity.
     fn new(own: &MemberIdentity, next: NextStart) -> Option<Self> {
         match next {
@@ -85,13 +85,13 @@ impl Comeback {
 }
 
 /// Tells the operator why the node waits.
-struct Waiting {
+struct WaitReporter {
     since: Timestamp,
     reason: String,
     socket: Option<InitSocket>,
 }
 
-impl Waiting {
+impl WaitReporter {
     fn ms(&self) -> u64 {
         clock::now().ms_since(self.since)
     }
@@ -132,9 +132,9 @@ pub(super) fn join(
 ) -> anyhow::Result<SeedOutcome> {
     let (disk, previous) = (&**setup.disk, known.map(|(identity, _)| identity));
     let comeback =
-        previous.zip(next_start::read(disk)?).and_then(|(own, next)| Comeback::new(own, next));
+        previous.zip(next_start::read(disk)?).and_then(|(own, next)| RejoinPlan::new(own, next));
     let was_member = comeback.is_some();
-    let Comeback { ended, contact, is_optional } = comeback.unwrap_or_default();
+    let RejoinPlan { ended, contact, is_optional } = comeback.unwrap_or_default();
     if !was_member
         && known.is_some_and(|(it, credentials)| credentials.is_some() || it.incarnation != FOUNDER)
     {
@@ -153,7 +153,7 @@ pub(super) fn join(
         first_contact: Default::default(),
     };
     let socket = if was_member { None } else { InitSocket::open(setup)? };
-    let mut waiting = Waiting { since: clock::now(), reason: String::new(), socket };
+    let mut waiting = WaitReporter { since: clock::now(), reason: String::new(), socket };
     let mut pause_ms = PAUSE_MS.0;
     let outcome = loop {
         let (found, init) = waiting.search(setup.runtime, &search)?;

@@ -11,7 +11,7 @@ use super::stores;
 use crate::daemon::configuration::served::ModelSwitch;
 use crate::daemon::configuration::{Settings, StartupChoice, value};
 use crate::daemon::engine;
-use crate::daemon::engine::{Parts, RunningEngine, Usage};
+use crate::daemon::engine::{EngineParts, RunningEngine, Usage};
 use crate::daemon::migration::conversion::prepared::{StartData, StartOptions};
 use crate::daemon::migration::dry_run::DryRunner;
 use crate::daemon::migration::handover::HandoverContent;
@@ -19,7 +19,7 @@ use crate::daemon::migration::{conversion, directory, former};
 use crate::daemon::recorder::RecordedAgent;
 use crate::daemon::recovery::takeover;
 use crate::daemon::snapshots;
-use crate::daemon::space::Space;
+use crate::daemon::space::DiskBudget;
 use crate::device::delivery::linked::{ParticipantThreads, Registered};
 use crate::device::delivery::registry::Registry;
 use crate::peer;
@@ -138,7 +138,7 @@ pub(crate) fn start(
     let Recovered { log, raft, .. } = recovered(settings, &disk)?;
     let has_key = credentials.is_some() || is_alone(&identity, &raft);
     anyhow::ensure!(has_key, without_credentials(&settings.data_dir, &identity));
-    let space = Space::new(&settings.storage, total_bytes, snapshot_bytes(&disk, &raft)?);
+    let space = DiskBudget::new(&settings.storage, total_bytes, snapshot_bytes(&disk, &raft)?);
     let model_change =
         conversion::ModelChange { settings, disk: &disk, schema, lineage: identity.lineage };
     let HandoverContent { prepared, mut ended } = std::mem::take(&mut *models.handover.content());
@@ -295,7 +295,7 @@ pub(crate) fn start(
         ParticipantThreads::start(participants, schema, &applications, new_hash_text)?;
     let events = EventStream::start(writer)?;
     let clocks = Arc::clone(handle.clocks());
-    let mut running = engine::start(Parts {
+    let mut running = engine::start(EngineParts {
         agent,
         disk: Arc::clone(&disk),
         log,
@@ -461,7 +461,7 @@ fn snapshot_bytes(disk: &Arc<dyn Disk>, raft: &RecoveredLog) -> anyhow::Result<u
 
 /// Reserves disk space for the time when the disk is full. If the disk is full already, the node
 /// still serves reads, but accepts no changes.
-fn hold_reserve(disk: &dyn Disk, space: Space) -> anyhow::Result<FreeSpace> {
+fn hold_reserve(disk: &dyn Disk, space: DiskBudget) -> anyhow::Result<FreeSpace> {
     match (Reserve { bytes: space.reserve_bytes }).allocate(disk) {
         Ok(()) => Ok(FreeSpace::ENOUGH),
         Err(error) if error.is_no_space() => {

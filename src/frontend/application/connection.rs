@@ -2,7 +2,7 @@
 
 use super::ApplicationService;
 use super::input::MessageReader;
-use super::listening::{Listening, notification_nodes, report_subscribers};
+use super::listening::{NotificationListener, notification_nodes, report_subscribers};
 use super::requests::{ApplicationUser, is_for_agent, report_of_device};
 use super::trace;
 use crate::application::attach::{Attach, has_subscriptions, name_in, welcome};
@@ -50,7 +50,7 @@ struct AttachedApplication {
     offered: Option<Offered>,
     /// `None` unless the application takes part.
     registration: Option<AppRegistration>,
-    listening: Option<Listening>,
+    listening: Option<NotificationListener>,
     /// The notifications about whose subscribers it is told.
     supervised: Vec<Vec<NodeId>>,
     protocol: u64,
@@ -225,7 +225,7 @@ impl ApplicationConnection<'_> {
                 session.log_denial("attach", None);
             }
         })?;
-        let listening = Listening::begin(&session, &attach.notifications).await?;
+        let listening = NotificationListener::begin(&session, &attach.notifications).await?;
         let supervised = notification_nodes(&session, &attach.subscribers)?;
         if takes_part {
             let schema = Arc::clone(&models);

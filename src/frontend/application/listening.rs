@@ -18,12 +18,12 @@ use serde_json::json;
 use std::sync::Arc;
 
 /// The `notifications` of one application. They share a subscription, so that their events keep their order.
-pub(super) struct Listening {
+pub(super) struct NotificationListener {
     filters: Vec<EventSelection>,
     start: SubscriptionStart,
 }
 
-impl Listening {
+impl NotificationListener {
     /// Fixes the first event. Returns `None` if nothing is wanted.
     pub(super) async fn begin(
         session: &ClientSession,

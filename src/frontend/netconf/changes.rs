@@ -1,7 +1,7 @@
 //! Requests that change or lock data, with their transaction ids, and the operations that a session prepares itself.
 
-use super::Conversation;
-use crate::frontend::ending::Ending;
+use super::NetconfConnection;
+use crate::frontend::ending::SessionEndReason;
 use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
 use crate::policy::incoming::Incoming;
 use crate::service::read::compare::ComparedData;
@@ -50,7 +50,7 @@ impl Staging {
     }
 }
 
-impl<'a> Conversation<'a> {
+impl<'a> NetconfConnection<'a> {
     /// Returns the private candidate, if the client has asked for one.
     fn private(&mut self) -> Option<&mut PrivateCandidate<'a>> {
         let new = || Box::new(self.session.candidate(PRIVATE_CANDIDATE_BYTES_MAX).for_session());
@@ -138,7 +138,10 @@ impl<'a> Conversation<'a> {
     }
 
     /// Carries out an operation, and sends the reply.
-    pub(super) async fn prepare(&mut self, operation: PreparedOperation) -> Result<(), Ending> {
+    pub(super) async fn prepare(
+        &mut self,
+        operation: PreparedOperation,
+    ) -> Result<(), SessionEndReason> {
         let content = match operation {
             PreparedOperation::PartialLock(selects) => {
                 let locked =

@@ -9,7 +9,7 @@ pub(super) mod relayed;
 #[cfg(test)]
 mod tests;
 
-use super::ending::{Ending, write_all};
+use super::ending::{SessionEndReason, write_all};
 use crate::policy::startup::Save;
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
@@ -68,7 +68,7 @@ async fn serve_with(
     let conversation = move |id| {
         let machine = Session::new(Arc::clone(service.server()), session.counters());
         let (memory, read_at) = (session.memory(), clock::now());
-        Conversation {
+        NetconfConnection {
             session,
             machine,
             id,
@@ -90,7 +90,7 @@ async fn serve_with(
 }
 
 /// An open session.
-struct Conversation<'a> {
+struct NetconfConnection<'a> {
     session: &'a ClientSession,
     machine: Session,
     id: SessionId,
@@ -122,12 +122,12 @@ enum InputOutcome {
     Updates(Vec<u32>),
 }
 
-impl Conversation<'_> {
+impl NetconfConnection<'_> {
     async fn run(mut self) -> EndCause {
         let ending = match self.serve_requests().await {
             Ok(ending) | Err(ending) => ending,
         };
-        if let Ending::Subscription(reason) = &ending {
+        if let SessionEndReason::Subscription(reason) = &ending {
             let (session, user) = (self.id.0, &*self.session.client().identity.user);
             tracing::warn!(
                 session,
@@ -148,7 +148,7 @@ impl Conversation<'_> {
         ending.cause()
     }
 
-    async fn serve_requests(&mut self) -> Result<Ending, Ending> {
+    async fn serve_requests(&mut self) -> Result<SessionEndReason, SessionEndReason> {
         let hello_deadline = Instant::now() + self.session.service().limits().hello_timeout;
         let hello = self.machine.opened(self.id);
         self.write(&hello).await?;
@@ -188,7 +188,7 @@ impl Conversation<'_> {
                 SessionStep::Close(closing) => return Ok(ending_of(&closing)),
                 SessionStep::Wait => {
                     if let InputOutcome::End = input {
-                        return Ok(Ending::EndOfInput);
+                        return Ok(SessionEndReason::EndOfInput);
                     }
                     self.memory.set_usage(self.machine.held_bytes(), self.machine.has_message());
                     let before = clock::now();
@@ -233,12 +233,12 @@ impl Conversation<'_> {
         }
     }
 
-    async fn refuse(&mut self, error: RequestError) -> Result<(), Ending> {
+    async fn refuse(&mut self, error: RequestError) -> Result<(), SessionEndReason> {
         let reply = self.machine.answered(Err(vec![error]));
         self.write(&reply).await
     }
 
-    async fn refuse_unparsed(&mut self, reply: &[u8]) -> Result<(), Ending> {
+    async fn refuse_unparsed(&mut self, reply: &[u8]) -> Result<(), SessionEndReason> {
         if let Some((name, error)) = self.machine.take_refused() {
             let schema = self.session.schema();
             let name = name.as_str();
@@ -252,7 +252,10 @@ impl Conversation<'_> {
         self.write(reply).await
     }
 
-    async fn reply(&mut self, result: Result<Accepted, NotAccepted>) -> Result<(), Ending> {
+    async fn reply(
+        &mut self,
+        result: Result<Accepted, NotAccepted>,
+    ) -> Result<(), SessionEndReason> {
         if let Ok(Accepted { unapplied: Some(it), .. }) = &result {
             let (members, reason) = (it.members(), it.reason());
             self.machine.not_applied_by(&it.applications(), members.as_deref(), reason.as_deref());
@@ -265,7 +268,7 @@ impl Conversation<'_> {
             Ok(Accepted { output: Some(elements), .. }) => self.machine.output(&elements),
             Ok(_) => self.machine.answered(Ok(())),
             Err(NotAccepted::Errors(errors)) => self.machine.answered(Err(errors)),
-            Err(NotAccepted::Unanswered) => return Err(Ending::AgentGone),
+            Err(NotAccepted::Unanswered) => return Err(SessionEndReason::AgentGone),
         };
         // If the client did not wait for the reply, its next request has already arrived, at least
         // in part.
@@ -273,7 +276,7 @@ impl Conversation<'_> {
         self.write(&reply).await
     }
 
-    async fn read(&mut self, read: Read) -> Result<(), Ending> {
+    async fn read(&mut self, read: Read) -> Result<(), SessionEndReason> {
         let extent = if read.filter().is_none() { Extent::Full } else { Extent::Part };
         let private = match self
             .private_content(read.datastore() == Some(Datastore::Candidate), extent)
@@ -293,7 +296,7 @@ impl Conversation<'_> {
         let answer = tokio::select! {
             biased;
             answer = self.session.read(read, options) => answer,
-            () = &mut self.stopped_reading => return Err(Ending::StoppedReading),
+            () = &mut self.stopped_reading => return Err(SessionEndReason::StoppedReading),
         };
         match answer {
             Ok(answer) => {
@@ -323,11 +326,11 @@ impl Conversation<'_> {
         &mut self,
         (member, message): (SmolStr, Vec<u8>),
         kind: RelayKind,
-    ) -> Result<(), Ending> {
+    ) -> Result<(), SessionEndReason> {
         let relayed = tokio::select! {
             biased;
             relayed = self.session.relay(&member, message, kind) => relayed,
-            () = &mut self.stopped_reading => return Err(Ending::StoppedReading),
+            () = &mut self.stopped_reading => return Err(SessionEndReason::StoppedReading),
         };
         let reply = match relayed {
             Ok(reply) => self.machine.relayed(&reply.bytes, reply.is_error),
@@ -337,7 +340,7 @@ impl Conversation<'_> {
     }
 
     /// Executes an operation of the device. It is cancelled if the client goes.
-    async fn call(&mut self, call: Call) -> Result<(), Ending> {
+    async fn call(&mut self, call: Call) -> Result<(), SessionEndReason> {
         if let Some(operation) = own_operation(self.session.service().server(), &call) {
             return Box::pin(self.operate(operation, call)).await;
         }
@@ -345,7 +348,7 @@ impl Conversation<'_> {
         let (output, is_stale) = tokio::select! {
             biased;
             called = self.session.watch_staleness(Box::pin(self.session.call(call))) => called,
-            () = &mut self.stopped_reading => return Err(Ending::StoppedReading),
+            () = &mut self.stopped_reading => return Err(SessionEndReason::StoppedReading),
         };
         if is_stale {
             self.machine.mark_stale();
@@ -366,7 +369,7 @@ impl Conversation<'_> {
         self.flush().await
     }
 
-    async fn stream(&mut self, mut reply: DataReply) -> Result<(), Ending> {
+    async fn stream(&mut self, mut reply: DataReply) -> Result<(), SessionEndReason> {
         let mut chunk = Vec::with_capacity(REPLY_CHUNK_BYTES.saturating_mul(2));
         if reply.fill(&mut chunk) == Fill::Done {
             return self.write(&chunk).await;
@@ -387,7 +390,7 @@ impl Conversation<'_> {
         &mut self,
         buffer: &mut Vec<u8>,
         hello_deadline: Instant,
-    ) -> Result<InputOutcome, Ending> {
+    ) -> Result<InputOutcome, SessionEndReason> {
         self.flush().await?;
         let hello_done = self.machine.hello_done();
         let idle_timeout = self
@@ -406,10 +409,12 @@ impl Conversation<'_> {
         let reading = async {
             let read = self.reader.read_buf(buffer);
             match (hello_done, idle_timeout) {
-                (false, _) => {
-                    timeout_at(hello_deadline, read).await.map_err(|_e| Ending::HelloTimeout)
+                (false, _) => timeout_at(hello_deadline, read)
+                    .await
+                    .map_err(|_e| SessionEndReason::HelloTimeout),
+                (true, Some(limit)) => {
+                    timeout(limit, read).await.map_err(|_e| SessionEndReason::IdleTimeout)
                 }
-                (true, Some(limit)) => timeout(limit, read).await.map_err(|_e| Ending::IdleTimeout),
                 (true, None) => Ok(read.await),
             }
         };
@@ -417,30 +422,30 @@ impl Conversation<'_> {
             () = self.memory.refused() => return Ok(InputOutcome::Refused),
             read = reading => read??,
             outcome = events => return Ok(outcome),
-            () = shutdown.requested() => return Err(Ending::Shutdown),
+            () = shutdown.requested() => return Err(SessionEndReason::Shutdown),
         };
         Ok(if read == 0 { InputOutcome::End } else { InputOutcome::Bytes })
     }
 
-    async fn write(&mut self, bytes: &[u8]) -> Result<(), Ending> {
+    async fn write(&mut self, bytes: &[u8]) -> Result<(), SessionEndReason> {
         write_all(&mut self.writer, bytes, self.session.service().limits().write_stall_timeout)
             .await
     }
 
-    async fn flush(&mut self) -> Result<(), Ending> {
+    async fn flush(&mut self) -> Result<(), SessionEndReason> {
         let flush = self.writer.flush();
         timeout(self.session.service().limits().write_stall_timeout, flush)
             .await
-            .map_err(|_elapsed| Ending::WriteStall)?
-            .map_err(Ending::Transport)
+            .map_err(|_elapsed| SessionEndReason::WriteStall)?
+            .map_err(SessionEndReason::Transport)
     }
 }
 
-fn ending_of(closing: &Closing) -> Ending {
+fn ending_of(closing: &Closing) -> SessionEndReason {
     let cause = match closing {
         Closing::CloseSession => EndCause::Closed,
         Closing::Hello(_) => EndCause::BadHello,
         _ => EndCause::Failed,
     };
-    Ending::Protocol(closing.to_string(), cause)
+    SessionEndReason::Protocol(closing.to_string(), cause)
 }

@@ -1,7 +1,7 @@
 //! The only subscription of a session of NETCONF (RFC 5277).
 
-use super::Conversation;
-use crate::frontend::ending::Ending;
+use super::NetconfConnection;
+use crate::frontend::ending::SessionEndReason;
 use crate::service::subscription::Notice;
 use quorate_cluster::notification::shown::VisibleEvent;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
@@ -13,9 +13,9 @@ use quorate_protocols::netconf::notification::{
 };
 use std::sync::Arc;
 
-impl Conversation<'_> {
+impl NetconfConnection<'_> {
     /// Answers a `<create-subscription>`.
-    pub(super) async fn subscribe(&mut self, request: Subscribe) -> Result<(), Ending> {
+    pub(super) async fn subscribe(&mut self, request: Subscribe) -> Result<(), SessionEndReason> {
         if self.dynamic.first().is_some() {
             return self.refuse(super::push::mixed_subscriptions_error()).await;
         }
@@ -34,7 +34,7 @@ impl Conversation<'_> {
     }
 
     /// Sends the next few notifications.
-    pub(super) async fn notify(&mut self) -> Result<(), Ending> {
+    pub(super) async fn notify(&mut self) -> Result<(), SessionEndReason> {
         let Some(mut subscription) = self.subscription.take() else { return Ok(()) };
         let (notices, mut out) = (subscription.take().await?, Vec::new());
         let goes_on = !matches!(notices.last(), Some(Notice::Complete(_)));
@@ -52,13 +52,13 @@ impl Conversation<'_> {
     }
 
     /// Writes notifications.
-    pub(super) async fn deliver(&mut self, out: &[u8]) -> Result<(), Ending> {
+    pub(super) async fn deliver(&mut self, out: &[u8]) -> Result<(), SessionEndReason> {
         let mut shutdown = self.session.service().shutdown();
         // The session ends if the write is cancelled. The client gets the rest from a replay.
         tokio::select! {
             biased;
             sent = async { self.write(out).await?; self.flush().await } => sent?,
-            () = shutdown.requested() => return Err(Ending::Shutdown),
+            () = shutdown.requested() => return Err(SessionEndReason::Shutdown),
         }
         // Let other sessions use this thread, even if the client reads everything immediately.
         tokio::task::yield_now().await;

@@ -1,7 +1,7 @@
 //! Dynamic subscriptions over NETCONF (RFC 8640).
 
-use super::Conversation;
-use crate::frontend::ending::Ending;
+use super::NetconfConnection;
+use crate::frontend::ending::SessionEndReason;
 use crate::service::publisher::dynamic::Operated;
 use quorate_model::management::call::Call;
 use quorate_model::management::error::RequestError;
@@ -18,13 +18,13 @@ pub(super) fn mixed_subscriptions_error() -> RequestError {
     )
 }
 
-impl Conversation<'_> {
+impl NetconfConnection<'_> {
     /// Answers an operation on subscriptions.
     pub(super) async fn operate(
         &mut self,
         operation: SubscriptionOperation,
         call: Call,
-    ) -> Result<(), Ending> {
+    ) -> Result<(), SessionEndReason> {
         if operation == SubscriptionOperation::Establish && self.subscription.is_some() {
             return self.refuse(mixed_subscriptions_error()).await;
         }
@@ -44,7 +44,7 @@ impl Conversation<'_> {
     }
 
     /// Sends the next notifications of these subscriptions.
-    pub(super) async fn push(&mut self, ids: &[u32]) -> Result<(), Ending> {
+    pub(super) async fn push(&mut self, ids: &[u32]) -> Result<(), SessionEndReason> {
         let mut out = Vec::new();
         for id in ids {
             let messages = self.dynamic.take(*id).await;
@@ -58,7 +58,7 @@ impl Conversation<'_> {
         &mut self,
         messages: Vec<PushMessage>,
         out: &mut Vec<u8>,
-    ) -> Result<(), Ending> {
+    ) -> Result<(), SessionEndReason> {
         for PushMessage(mut chunks) in messages {
             while let Some(chunk) = self.session.next_chunk(&mut chunks).await {
                 if chunks.is_empty() {

@@ -1,7 +1,7 @@
 //! The configuration mode. It edits the private candidate of the session.
 
 use super::{ShellResult, ShellSession, ShellStop};
-use crate::frontend::ending::Ending;
+use crate::frontend::ending::SessionEndReason;
 use crate::limits::SHELL_EDITS_BYTES_MAX;
 use crate::runtime::{clock, random};
 use crate::service::write::candidate::{PrivateCandidate, Removal};
@@ -211,7 +211,7 @@ impl<'a> ShellSession<'a> {
         }
         let has_edits = self.candidate()?.bytes() > 0 || self.has_edits_of_driver;
         let has_changes = self.candidate.has_changes();
-        let persist = new_persist_id().map_err(Ending::from)?;
+        let persist = new_persist_id().map_err(SessionEndReason::from)?;
         let awaited = self.awaited.clone().filter(|_| kind != TransactionKind::Check);
         let may_end = awaited.map_or_else(|| MayEnd::Family(FAMILY.to_owned()), MayEnd::Only);
         let transaction = Transaction {

@@ -1,7 +1,7 @@
 //! The input and the output of a command line, with or without a terminal.
 
 use super::script_decoder::ScriptDecoder;
-use crate::frontend::ending::{Ending, write_all};
+use crate::frontend::ending::{SessionEndReason, write_all};
 use crate::limits::{SHELL_LOAD_BYTES_MAX, SHELL_PASTE_PAUSE_MS};
 use crate::runtime::admission::MemoryAccount;
 use crate::service::ClientSession;
@@ -60,11 +60,11 @@ pub(super) struct Console<'a> {
     pub(super) screen_elsewhere: Option<ScreenSize>,
     keys: KeyDecoder,
     pub(super) editor: LineEditor,
-    pub(super) unseen: Unseen,
+    pub(super) unseen: HiddenInput,
 }
 
 /// The part of a line that appears as stars.
-pub(super) enum Unseen {
+pub(super) enum HiddenInput {
     /// Programs that drive a terminal wait for the echo of their command.
     Nothing,
     /// The values of secret leafs, in a command at this level.
@@ -108,7 +108,7 @@ impl<'a> Console<'a> {
             screen_elsewhere: None,
             keys,
             editor,
-            unseen: Unseen::Nothing,
+            unseen: HiddenInput::Nothing,
         }
     }
 
@@ -127,24 +127,26 @@ impl<'a> Console<'a> {
     }
 
     /// Gives the terminal its usual state back, and sends the last output, followed by `trailer`.
-    pub(super) async fn close(&mut self, trailer: &str) -> Result<(), Ending> {
+    pub(super) async fn close(&mut self, trailer: &str) -> Result<(), SessionEndReason> {
         self.output.extend([self.screen.map_or("", |_| PASTE_MARKS_OFF), trailer]);
         self.flush().await
     }
 
-    pub(super) async fn flush(&mut self) -> Result<(), Ending> {
+    pub(super) async fn flush(&mut self) -> Result<(), SessionEndReason> {
         let (output, limit) =
             (std::mem::take(&mut self.output), self.session.service().limits().write_stall_timeout);
         write_all(&mut self.writer, output.as_bytes(), limit).await?;
-        Ok(timeout(limit, self.writer.flush()).await.map_err(|_elapsed| Ending::WriteStall)??)
+        Ok(timeout(limit, self.writer.flush())
+            .await
+            .map_err(|_elapsed| SessionEndReason::WriteStall)??)
     }
 
-    pub(super) async fn flush_if_full(&mut self) -> Result<(), Ending> {
+    pub(super) async fn flush_if_full(&mut self) -> Result<(), SessionEndReason> {
         if self.output.len() >= REPLY_CHUNK_BYTES { self.flush().await } else { Ok(()) }
     }
 
     /// Waits for more input. Dropping the future loses nothing.
-    async fn receive(&mut self) -> Result<(), Ending> {
+    async fn receive(&mut self) -> Result<(), SessionEndReason> {
         let mut buffer = Vec::with_capacity(READ_BYTES);
         self.has_ended = self.reader.read_buf(&mut buffer).await? == 0;
         self.has_typed_cancel = buffer == [CTRL_C];
@@ -168,7 +170,7 @@ impl<'a> Console<'a> {
     }
 
     /// Returns the next byte, or `None` at the end of the input.
-    async fn next_byte(&mut self) -> Result<Option<u8>, Ending> {
+    async fn next_byte(&mut self) -> Result<Option<u8>, SessionEndReason> {
         // The bytes that have come may be only a part of a character.
         while self.input.is_empty() && !self.has_ended {
             self.flush().await?;
@@ -178,9 +180,9 @@ impl<'a> Console<'a> {
             let limit = self.session.service().limits().idle_timeout.unwrap_or(Duration::MAX);
             tokio::select! {
                 biased;
-                () = shutdown.requested() => return Err(Ending::Shutdown),
-                () = shortage.wait() => return Err(Ending::Memory),
-                received = timeout(limit, self.receive()) => received.map_err(|_elapsed| Ending::IdleTimeout)??,
+                () = shutdown.requested() => return Err(SessionEndReason::Shutdown),
+                () = shortage.wait() => return Err(SessionEndReason::Memory),
+                received = timeout(limit, self.receive()) => received.map_err(|_elapsed| SessionEndReason::IdleTimeout)??,
             }
         }
         Ok(self.input.pop_front())
@@ -207,7 +209,7 @@ impl<'a> Console<'a> {
         &mut self,
         prompt: &str,
         completes: bool,
-    ) -> Result<Typed, Ending> {
+    ) -> Result<Typed, SessionEndReason> {
         self.flush_if_full().await?;
         if self.screen.is_none() {
             return self.script_line(SHELL_LINE_BYTES_MAX, 0).await;
@@ -220,7 +222,7 @@ impl<'a> Console<'a> {
 
     /// Waits for a line of a `load`. A script can have its whole text in one line. The session holds
     /// `held` bytes already.
-    pub(super) async fn read_text_line(&mut self, held: usize) -> Result<Typed, Ending> {
+    pub(super) async fn read_text_line(&mut self, held: usize) -> Result<Typed, SessionEndReason> {
         if self.screen.is_some() {
             self.read_line("", false).await
         } else {
@@ -228,7 +230,7 @@ impl<'a> Console<'a> {
         }
     }
 
-    async fn script_line(&mut self, limit: usize, held: usize) -> Result<Typed, Ending> {
+    async fn script_line(&mut self, limit: usize, held: usize) -> Result<Typed, SessionEndReason> {
         if self.script.is_none() {
             self.script = Some(ScriptDecoder::new());
             let received = Vec::from(std::mem::take(&mut self.input));
@@ -262,7 +264,7 @@ impl<'a> Console<'a> {
         &mut self,
         count: usize,
         held: usize,
-    ) -> Result<Vec<u8>, Ending> {
+    ) -> Result<Vec<u8>, SessionEndReason> {
         let mut bytes = Vec::new();
         while bytes.len() < count
             && let Some(first) = self.next_byte().await?
@@ -275,7 +277,11 @@ impl<'a> Console<'a> {
     }
 
     /// Waits for a line on a terminal. Returns `None` if the line is too long.
-    async fn edit_line(&mut self, prompt: &str, completes: bool) -> Result<Option<Typed>, Ending> {
+    async fn edit_line(
+        &mut self,
+        prompt: &str,
+        completes: bool,
+    ) -> Result<Option<Typed>, SessionEndReason> {
         loop {
             let columns = self.columns();
             if self.input.is_empty() {
@@ -334,17 +340,17 @@ impl<'a> Console<'a> {
     /// Returns the bytes of a line that appear as stars.
     pub(super) fn secrets_in(&self, line: &str) -> Vec<Range<usize>> {
         match &self.unseen {
-            Unseen::Nothing => Vec::new(),
-            Unseen::Secrets(level) => {
+            HiddenInput::Nothing => Vec::new(),
+            HiddenInput::Secrets(level) => {
                 let own = &self.session.service().product().commands;
                 secrets_in(self.session.schema(), own, level.as_ref(), line)
             }
-            Unseen::Everything => Vec::from_iter(std::iter::once(0..line.len())),
+            HiddenInput::Everything => Vec::from_iter(std::iter::once(0..line.len())),
         }
     }
 
     /// Returns whether the input ends at once, as that from a pipe does. Then nobody can answer a question.
-    pub(super) async fn ends_now(&mut self) -> Result<bool, Ending> {
+    pub(super) async fn ends_now(&mut self) -> Result<bool, SessionEndReason> {
         let pause = Duration::from_millis(SHELL_PASTE_PAUSE_MS);
         if !self.has_ended {
             timeout(pause, self.receive()).await.unwrap_or(Ok(()))?;
@@ -370,7 +376,7 @@ impl<'a> Console<'a> {
 
     /// Drops the rest of pasted text, and returns whether it had a command. Not every terminal marks such
     /// text, so all input counts that comes without a pause.
-    pub(super) async fn skip_paste(&mut self) -> Result<bool, Ending> {
+    pub(super) async fn skip_paste(&mut self) -> Result<bool, SessionEndReason> {
         self.flush().await?;
         let mut had_text = false;
         loop {
@@ -389,7 +395,7 @@ impl<'a> Console<'a> {
     }
 
     /// Completes when the user has pressed Ctrl-C, and drops the input up to there.
-    pub(super) async fn cancelled(&mut self) -> Result<(), Ending> {
+    pub(super) async fn cancelled(&mut self) -> Result<(), SessionEndReason> {
         while self.screen.is_some() {
             let at = match self.keys.is_pasting {
                 true => self.input.len().checked_sub(1).filter(|_| self.has_typed_cancel),
@@ -412,12 +418,12 @@ impl<'a> Console<'a> {
     pub(super) async fn unless_cancelled<T>(
         &mut self,
         work: impl Future<Output = T>,
-    ) -> Result<Option<T>, Ending> {
+    ) -> Result<Option<T>, SessionEndReason> {
         self.flush().await?;
         let mut shutdown = self.session.service().shutdown();
         tokio::select! {
             biased;
-            () = shutdown.requested() => Err(Ending::Shutdown),
+            () = shutdown.requested() => Err(SessionEndReason::Shutdown),
             cancelled = self.cancelled() => cancelled.map(|()| None),
             result = work => Ok(Some(result)),
         }
@@ -435,7 +441,7 @@ impl<'a> Console<'a> {
         &mut self,
         mut lines: Lines,
         mut pipes: Pipes,
-    ) -> Result<bool, Ending> {
+    ) -> Result<bool, SessionEndReason> {
         let mut rows = 0;
         loop {
             let is_costly = pipes.has_pattern();
@@ -467,7 +473,7 @@ impl<'a> Console<'a> {
         &mut self,
         line: &str,
         rows: &mut usize,
-    ) -> Result<bool, Ending> {
+    ) -> Result<bool, SessionEndReason> {
         let Some(page) = self.screen.and_then(ScreenSize::rows) else { return Ok(true) };
         let needed = width(&printable(line)).div_ceil(self.columns()).max(1);
         // Commands that were pasted or typed ahead must not be taken for answers.

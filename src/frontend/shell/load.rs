@@ -1,6 +1,6 @@
 //! The command `load`: receives a text, and changes the candidate by it.
 
-use super::console::{Typed, Unseen};
+use super::console::{HiddenInput, Typed};
 use super::{ShellResult, ShellSession};
 use crate::limits::{FREE_GROWTH_BYTES, IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
 use crate::runtime::memory_turns::{IMPORT_LOCK, ImportPermit};
@@ -94,7 +94,7 @@ impl ShellSession<'_> {
     async fn read_text(&mut self) -> ShellResult<String> {
         let (mut text, mut error, bytes) = (String::new(), None, self.candidate()?.bytes());
         // The rule for the lines outside a value, while one goes on in further lines.
-        let mut usual: Option<Unseen> = None;
+        let mut usual: Option<HiddenInput> = None;
         while error.is_none() || self.console.screen.is_some() {
             let typed = self.console.read_text_line(bytes + text.len()).await?;
             if let Typed::Line(line) = &typed
@@ -126,7 +126,7 @@ impl ShellSession<'_> {
     }
 
     /// Decides what the screen shows of the lines after this one.
-    fn hide_long_secret(&mut self, line: &str, usual: &mut Option<Unseen>) {
+    fn hide_long_secret(&mut self, line: &str, usual: &mut Option<HiddenInput>) {
         match (ends_in_quotes(line, usual.is_some()), usual.take()) {
             (true, None) => {
                 let unseen = self.unseen_after(line);

@@ -1,6 +1,6 @@
 //! A quoted value that goes on in further lines, such as a pasted certificate.
 
-use super::console::{Typed, Unseen, too_long};
+use super::console::{HiddenInput, Typed, too_long};
 use super::{ShellResult, ShellSession};
 use quorate_protocols::limits::SHELL_LINE_BYTES_MAX;
 use quorate_protocols::shell::ShellError;
@@ -46,19 +46,19 @@ impl ShellSession<'_> {
     }
 
     /// Returns what must not be shown of the lines that continue the last value of this one.
-    pub(super) fn unseen_after(&self, line: &str) -> Unseen {
+    pub(super) fn unseen_after(&self, line: &str) -> HiddenInput {
         let is_secret = self.console.secrets_in(line).iter().any(|it| it.end == line.len());
         if is_secret || self.has_person() && begins_private_key(line) {
-            Unseen::Everything
+            HiddenInput::Everything
         } else {
-            Unseen::Nothing
+            HiddenInput::Nothing
         }
     }
 
     /// Hides the rest of a value if this line of it begins a private key.
     pub(super) fn hide_private_key(&mut self, line: &str) {
         if self.has_person() && begins_private_key(line) {
-            self.console.unseen = Unseen::Everything;
+            self.console.unseen = HiddenInput::Everything;
         }
     }
 }

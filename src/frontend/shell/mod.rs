@@ -15,8 +15,8 @@ mod script_decoder;
 mod watch;
 
 use self::configure::Configuring;
-use self::console::{Console, Typed, Unseen};
-use super::ending::Ending;
+use self::console::{Console, HiddenInput, Typed};
+use super::ending::SessionEndReason;
 use crate::limits::SHELL_EDITS_BYTES_MAX;
 use crate::policy::incoming::Incoming;
 use crate::policy::startup::Save;
@@ -50,7 +50,7 @@ enum ShellStop {
     Refused(Vec<RequestError>),
     /// The user ends the session.
     Exit,
-    Ending(Ending),
+    Ending(SessionEndReason),
 }
 
 impl From<ShellError> for ShellStop {
@@ -74,8 +74,8 @@ impl From<LoadError> for ShellStop {
     }
 }
 
-impl From<Ending> for ShellStop {
-    fn from(ending: Ending) -> Self {
+impl From<SessionEndReason> for ShellStop {
+    fn from(ending: SessionEndReason) -> Self {
         Self::Ending(ending)
     }
 }
@@ -249,7 +249,7 @@ impl<'a> ShellSession<'a> {
 
         let level = self.level().cloned();
         self.console.unseen =
-            if self.has_person() { Unseen::Secrets(level) } else { Unseen::Nothing };
+            if self.has_person() { HiddenInput::Secrets(level) } else { HiddenInput::Nothing };
         loop {
             // Completion reads, too.
             drop(self.session.take_copies());

@@ -1,6 +1,6 @@
 //! The questions before an operation. Only a person at a terminal gets them.
 
-use super::console::{Typed, Unseen};
+use super::console::{HiddenInput, Typed};
 use super::{ShellResult, ShellSession};
 use quorate_model::datastore::edit::EditOperation;
 use quorate_model::management::path_edit::PathEdit;
@@ -101,7 +101,7 @@ impl ShellSession<'_> {
     }
 
     async fn unseen_line(&mut self, prompt: &str) -> ShellResult<String> {
-        let usual = std::mem::replace(&mut self.console.unseen, Unseen::Everything);
+        let usual = std::mem::replace(&mut self.console.unseen, HiddenInput::Everything);
         let typed = self.console.read_line(prompt, false).await;
         self.console.unseen = usual;
 

@@ -1,7 +1,7 @@
 //! The output that goes on until Ctrl-C: repeated commands, and events.
 
 use super::{ShellResult, ShellSession};
-use crate::frontend::ending::Ending;
+use crate::frontend::ending::SessionEndReason;
 use crate::runtime::clock;
 use crate::service::subscription::{Notice, Subscription};
 use quorate_model::base::time::EventTime;
@@ -39,7 +39,7 @@ impl ShellSession<'_> {
                 return Ok(());
             }
         };
-        watched.map_err(|_elapsed| Ending::IdleTimeout)?
+        watched.map_err(|_elapsed| SessionEndReason::IdleTimeout)?
     }
 
     async fn repeat(

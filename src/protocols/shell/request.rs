@@ -32,14 +32,14 @@ pub fn call_of(
         let earlier = root
             .as_ref()
             .zip(inside)
-            .and_then(|(root, way)| content_at(schema, root.as_ref(), way)?.leaf(target.node));
+            .and_then(|(root, steps)| content_at(schema, root.as_ref(), steps)?.leaf(target.node));
         if matches!((earlier, &value), (Some(earlier), Some(Child::Leaf(text))) if text != earlier)
         {
             let name = &schema.node(target.node).name;
             return Err(bad_element(name, format!("{name} is given twice")));
         }
         let part =
-            value.zip(inside).map(|(value, way)| rooted(schema, seed, way, target.node, value));
+            value.zip(inside).map(|(value, steps)| rooted(schema, seed, steps, target.node, value));
         root = Container::union(root, part, &Steps::only(u64::MAX)).unwrap_or_default();
     }
     let input = root.unwrap_or_default();

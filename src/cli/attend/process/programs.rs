@@ -1,6 +1,6 @@
 //! Runs the programs of the operator: the hooks and the health check.
 
-use super::{Attending, REPORT_PAUSE};
+use super::{REPORT_PAUSE, SharedState};
 use crate::limits::{CHECK_FAILURES, CHECK_INTERVAL_S, HOOK_TIMEOUT_S};
 use crate::runtime::clock;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, geteuid, kill_process_group, waitid};
@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 const LINKS_MAX: u32 = 40;
 
 /// Runs the hooks for each event, one after the other, until the process has ended.
-pub(super) async fn run_hooks(directory: &Path, shared: &Attending) {
+pub(super) async fn run_hooks(directory: &Path, shared: &SharedState) {
     loop {
         let next = shared.hooks.borrow_mut().take();
         let Some((event, environment)) = next else {
@@ -59,7 +59,7 @@ fn hooks_in(directory: &Path) -> Vec<PathBuf> {
 }
 
 /// Runs the check again and again. This never ends.
-pub(super) async fn check_health(check: Option<&Path>, shared: &Attending) {
+pub(super) async fn check_health(check: Option<&Path>, shared: &SharedState) {
     let Some(check) = check else { return std::future::pending().await };
     let interval = Duration::from_secs(CHECK_INTERVAL_S);
     let mut failures = 0_u32;

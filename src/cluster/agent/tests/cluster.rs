@@ -82,7 +82,7 @@ struct Cluster {
     /// True if a deferred commit index waits for its time. Otherwise, it is sent when all else is done.
     defers_commits: bool,
     /// The name that the client gives to the next request.
-    named: Option<IdempotencyKey>,
+    idempotency_key: Option<IdempotencyKey>,
     /// The evaluations that wait until the test ends them, each with its node. With `None`, each
     /// one runs at once.
     evaluations: Option<Vec<(u64, StartedEvaluation)>>,
@@ -141,7 +141,7 @@ impl Cluster {
             clock_ms: 1000,
             next_reply: 1,
             defers_commits: false,
-            named: None,
+            idempotency_key: None,
             evaluations: None,
         }
     }
@@ -365,7 +365,7 @@ impl Cluster {
     fn begin(&mut self, (id, session): At, request: Request) -> ReplyTo {
         let came = self.now().monotonic;
         let transaction =
-            self.named.take().map(|named| IdempotencyKey { received_at: came, ..named });
+            self.idempotency_key.take().map(|named| IdempotencyKey { received_at: came, ..named });
         self.send(
             id,
             SessionEvent::Request {

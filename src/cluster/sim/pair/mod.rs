@@ -11,8 +11,8 @@ mod scripts;
 mod steps;
 
 use super::address::SimAttendant;
-use super::applications::Cast;
-use super::network::Weather;
+use super::applications::ApplicationMix;
+use super::network::NetworkQuality;
 use super::node::{Death, NodeInput};
 use super::oracle::Violation;
 use super::world::{MS, World, WorldEvent, WorldPhase};
@@ -124,7 +124,7 @@ impl World {
         }
 
         self.come_to_rest()?;
-        if self.habits.has_views {
+        if self.profile.has_views {
             self.settle_views()?;
         }
         self.await_armed()?;
@@ -142,11 +142,11 @@ impl World {
     pub(super) fn make_pair(&mut self) {
         self.pair.is_on = true;
         self.pair.has_setting = true;
-        self.habits.is_growing = false;
-        self.habits.is_wired = false;
-        self.habits.has_roles = false;
-        self.habits.operations = self.habits.operations.clamp(2, 10);
-        self.habits.pace = 1 + self.chance.below(4);
+        self.profile.is_growing = false;
+        self.profile.is_wired = false;
+        self.profile.has_roles = false;
+        self.profile.operations = self.profile.operations.clamp(2, 10);
+        self.profile.pace = 1 + self.chance.below(4);
         self.faults.every_us = 300 * MS + self.chance.below(3_000 * MS);
 
         for n in self.members() {
@@ -164,7 +164,7 @@ impl World {
 
     /// Returns whether changes depend neither on applications nor on node-local data.
     fn has_plain_data(&self) -> bool {
-        self.habits.cast == Cast::Nobody && !self.habits.has_views
+        self.profile.cast == ApplicationMix::Nobody && !self.profile.has_views
     }
 
     fn wake_clients(&mut self) {
@@ -189,8 +189,8 @@ impl World {
         self.come_to_rest()?;
         self.await_armed()?;
 
-        self.network.weather = Weather::CALM;
-        self.habits.refusals = 0;
+        self.network.weather = NetworkQuality::CALM;
+        self.profile.refusals = 0;
         Ok(())
     }
 

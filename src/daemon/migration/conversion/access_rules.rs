@@ -1,6 +1,6 @@
 //! Converts `/nacm`, so that new models give nobody more rights.
 
-use super::{FittedConfiguration, Initial, ModelChange, data_to_convert};
+use super::{FittedConfiguration, InitialConfiguration, ModelChange, data_to_convert};
 use quorate_cluster::replication::state::State;
 use quorate_model::document::{SchemaMismatch, write_document};
 use quorate_model::nacm::configuration::{
@@ -29,8 +29,10 @@ impl ModelChange<'_> {
         let mut is_damaged = fitted.mismatches.iter().any(is_in_rules);
         if !is_damaged && !has_rules(schema, &fitted.tree) {
             let rules = with_rules_of(&from, &nothing, stored);
-            let read = self
-                .read(write_document(&from, &rules), &Initial { is_given: false, tree: nothing });
+            let read = self.read(
+                write_document(&from, &rules),
+                &InitialConfiguration { is_given: false, tree: nothing },
+            );
             is_damaged =
                 read.as_ref().map_or(true, |rules| rules.mismatches.iter().any(is_in_rules));
             if let Ok(rules) = read {

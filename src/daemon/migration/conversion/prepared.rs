@@ -2,7 +2,7 @@
 
 use super::files::length_of;
 use super::views::ConvertedViews;
-use super::{DATA_BYTES_MAX, LOG_SPACE_BYTES, Method, ModelChange, data_to_convert};
+use super::{ConversionMethod, DATA_BYTES_MAX, LOG_SPACE_BYTES, ModelChange, data_to_convert};
 use crate::application::delivery::Version;
 use crate::daemon::migration::set_aside::write_parts;
 use crate::device::delivery::trial::ConvertedCopy;
@@ -119,9 +119,9 @@ impl PreparedConversion {
     /// Returns whether another run on the same data may give a better result, after a repair of the converter.
     pub(in crate::daemon) fn depends_on_converter(&self) -> bool {
         self.converted.as_ref().is_some_and(|converted| match converted.method {
-            Method::ProgramFailed(_) => true,
-            Method::Program => !converted.mismatches.is_empty(),
-            Method::Restored(_) | Method::Fitted => false,
+            ConversionMethod::ProgramFailed(_) => true,
+            ConversionMethod::Program => !converted.mismatches.is_empty(),
+            ConversionMethod::Restored(_) | ConversionMethod::Fitted => false,
         })
     }
 
@@ -179,7 +179,7 @@ impl PreparedConversion {
         let shortened = |text: String| text.chars().take(LOSS_PART_CHARS_MAX).collect::<String>();
 
         let mut parts = Vec::new();
-        if let Method::ProgramFailed(reason) = &converted.method {
+        if let ConversionMethod::ProgramFailed(reason) = &converted.method {
             parts.push(shortened(format!("the data-converter has failed: {reason}")));
         }
         for (applies, text) in [

@@ -3,8 +3,8 @@
 use super::files::{digest_of, length_of, write, write_long};
 use super::views::ConvertedViews;
 use super::{
-    DATA_BYTES_MAX, LOG_SPACE_BYTES, Method, ModelChange, PREVIOUS_FILES, PREVIOUS_PREFIX,
-    data_to_convert,
+    ConversionMethod, DATA_BYTES_MAX, LOG_SPACE_BYTES, ModelChange, PREVIOUS_FILES,
+    PREVIOUS_PREFIX, data_to_convert,
 };
 use crate::daemon::kept_files::{FileSeries, backup_head};
 use crate::daemon::migration::set_aside::{
@@ -45,11 +45,11 @@ impl ModelChange<'_> {
         // If earlier data are restored, the current data are only a converted form of them, perhaps
         // without some parts. Do not save the current data: if they were restored later, nobody
         // would notice that parts are missing.
-        let has_previous = matches!(method, Method::Restored(_))
+        let has_previous = matches!(method, ConversionMethod::Restored(_))
             || write_long(disk, &previous, &text, PREVIOUS_FILES, for_log)?;
         // Nobody knows what a program leaves out.
         anyhow::ensure!(
-            has_previous || !matches!(method, Method::Program),
+            has_previous || !matches!(method, ConversionMethod::Program),
             "disk full: there is no space to save the configuration from before the conversion. \
              Free {} KiB and start again, or start with the modules that were used last",
             ((head.len() + stored_bytes) >> 10).saturating_add(1)
@@ -92,9 +92,9 @@ impl ModelChange<'_> {
     }
 }
 
-fn history_comment(state: &State, method: &Method) -> String {
+fn history_comment(state: &State, method: &ConversionMethod) -> String {
     let mut comment = format!("models changed: {method}");
-    if matches!(method, Method::ProgramFailed(_)) {
+    if matches!(method, ConversionMethod::ProgramFailed(_)) {
         comment.push_str(", without the data-converter, which failed");
     }
     if state.confirmed.is_some() {

@@ -1,7 +1,7 @@
 use super::files::{digest_of, write};
 use super::{
-    DATA_BYTES_MAX, Disk, Initial, ModelChange, PREVIOUS_PREFIX, Settings, StoredView, Tree,
-    read_fitting, short, tree_of,
+    DATA_BYTES_MAX, Disk, InitialConfiguration, ModelChange, PREVIOUS_PREFIX, Settings, StoredView,
+    Tree, read_fitting, short, tree_of,
 };
 use crate::daemon::configuration::Overrides;
 use crate::daemon::kept_files::{FileSeries, backup_head};
@@ -105,7 +105,7 @@ fn data_that_do_not_fit_into_a_log_entry_are_set_aside() {
     let read = |length: usize| {
         let name = "x".repeat(length);
         let text = format!("<top xmlns=\"urn:t\"><name>{name}</name></top>");
-        let initial = Initial { is_given: false, tree: nothing.clone() };
+        let initial = InitialConfiguration { is_given: false, tree: nothing.clone() };
         let tree = &change.parse(text.into_bytes(), Seed(1)).unwrap().tree;
         let converted = change.read_or_replace(StoredView { schema: &schema, tree }, &initial);
         (converted.tree == nothing, converted.mismatches.len())

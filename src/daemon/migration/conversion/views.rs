@@ -2,7 +2,7 @@
 
 use super::files::{PreviousData, length_of};
 use super::pieces::StoredView;
-use super::{FittedConfiguration, Method, ModelChange, data_to_convert};
+use super::{ConversionMethod, FittedConfiguration, ModelChange, data_to_convert};
 use quorate_cluster::replication::models::all_renumbered;
 use quorate_cluster::replication::state::State;
 use quorate_model::base::growth::{self, NoMemory};
@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 pub(super) struct ConvertedViews {
     pub(super) running: Running,
     pub(super) mismatches: Vec<SchemaMismatch>,
-    pub(super) method: Method,
+    pub(super) method: ConversionMethod,
     pub(super) stored: PreviousData,
     /// The length of its text.
     pub(super) stored_bytes: usize,
@@ -60,7 +60,7 @@ impl ModelChange<'_> {
     ) -> Result<ConvertedViews, NoMemory> {
         let (from, (source, _)) = (state.shared_models(self.schema), data_to_convert(state));
         let initial = self.valid_initial(initial, &source.shared);
-        let (mut views, mut method) = (Vec::<(SmolStr, Tree)>::new(), Method::Fitted);
+        let (mut views, mut method) = (Vec::<(SmolStr, Tree)>::new(), ConversionMethod::Fitted);
         let mut stored = Vec::new();
         let mut mismatches_by_view: Vec<Vec<SchemaMismatch>> = Vec::new();
         for name in source.view_names(&state.member_names()) {
@@ -78,7 +78,7 @@ impl ModelChange<'_> {
                 method = used;
             } else {
                 stored.push((heading, source.local(&name)));
-                if matches!(used, Method::ProgramFailed(_)) {
+                if matches!(used, ConversionMethod::ProgramFailed(_)) {
                     method = used;
                 }
                 // A part that is in every view is saved once.

@@ -99,22 +99,22 @@ fn a_named_change_that_is_sent_again_to_another_node_takes_effect_once() {
     let (one, two) = (cluster.open(1), cluster.open(2));
     let add = |value: &str| set(&cluster.schema, Datastore::Running, "a", Some(value));
     let (first, between) = (add("first"), add("between"));
-    cluster.named = named("change-7", None);
+    cluster.idempotency_key = idempotency_key("change-7", None);
     cluster.ok(one, first.clone());
     cluster.ok(one, between);
-    cluster.named = named("change-7", None);
+    cluster.idempotency_key = idempotency_key("change-7", None);
     cluster.ok(two, first);
     cluster.check_running("a=between");
 }
 
-fn named(name: &str, age_s: Option<u32>) -> Option<IdempotencyKey> {
+fn idempotency_key(name: &str, age_s: Option<u32>) -> Option<IdempotencyKey> {
     let (name, came, request) = (name.to_owned(), Timestamp::default(), RequestDigest::default());
     Some(IdempotencyKey { name, age_s, received_at: came, request })
 }
 
 /// Returns the same as `named`, but with the digest of another request.
-fn named_other(name: &str) -> Option<IdempotencyKey> {
-    Some(IdempotencyKey { request: RequestDigest([1; 8]), ..named(name, None)? })
+fn key_with_other_digest(name: &str) -> Option<IdempotencyKey> {
+    Some(IdempotencyKey { request: RequestDigest([1; 8]), ..idempotency_key(name, None)? })
 }
 
 /// The client has got an error, so the request must not take effect later (PROTOCOL F2).
@@ -159,10 +159,10 @@ fn a_named_change_that_changed_nothing_has_no_effect_when_it_is_sent_again() {
     let add = |value: &str| set(&cluster.schema, Datastore::Running, "a", Some(value));
     let (same, between) = (add("same"), add("between"));
     cluster.ok(one, same.clone());
-    cluster.named = named("change-7", None);
+    cluster.idempotency_key = idempotency_key("change-7", None);
     cluster.ok(one, same.clone());
     cluster.ok(one, between);
-    cluster.named = named("change-7", Some(1));
+    cluster.idempotency_key = idempotency_key("change-7", Some(1));
     cluster.ok(two, same);
     cluster.check_running("a=between");
 }
@@ -177,7 +177,7 @@ fn the_name_of_a_change_outlives_the_history_and_the_leader() {
     let (first, between) = (add("first"), [add("x"), add("between")]);
     let leader = cluster.leader();
     let at = cluster.open(leader);
-    cluster.named = named("change-7", None);
+    cluster.idempotency_key = idempotency_key("change-7", None);
     cluster.ok(at, first.clone());
     for turn in 0..=HISTORY_MAX {
         cluster.ok(at, between[turn % 2].clone());
@@ -191,22 +191,22 @@ fn the_name_of_a_change_outlives_the_history_and_the_leader() {
         let id = cluster.follower();
         cluster.open(id)
     };
-    cluster.named = named("change-7", Some(502));
+    cluster.idempotency_key = idempotency_key("change-7", Some(502));
     cluster.ok(at, first.clone());
     cluster.check_running(["a=x", "a=between"][last]);
     // This name is unknown. But the change is so old that its name may be forgotten.
-    cluster.named = named("change-8", Some(601));
+    cluster.idempotency_key = idempotency_key("change-8", Some(601));
     let error = cluster.error(at, first.clone());
     assert_eq!(error.app_tag.as_deref(), Some("quorate:outcome-forgotten"));
     cluster.check_running(["a=x", "a=between"][last]);
-    cluster.named = named("change-8", Some(600));
+    cluster.idempotency_key = idempotency_key("change-8", Some(600));
     cluster.ok(at, first);
     cluster.check_running("a=first");
 }
 
 fn request_that_came(at: At, came: Timestamp, request: Request) -> SessionEvent {
-    let transaction =
-        named("change-7", None).map(|named| IdempotencyKey { received_at: came, ..named });
+    let transaction = idempotency_key("change-7", None)
+        .map(|named| IdempotencyKey { received_at: came, ..named });
     SessionEvent::Request {
         conditions: Default::default(),
         scope: ViewScope::default(),
@@ -244,21 +244,21 @@ fn many_names_shorten_the_time_for_which_names_are_kept() {
         let id = cluster.follower();
         cluster.open(id)
     };
-    cluster.named = named("change-7", None);
+    cluster.idempotency_key = idempotency_key("change-7", None);
     cluster.ok(at, first.clone());
     cluster.wait(10_000);
     for number in 0..KEYS_BYTES_MAX / KEY_BYTES {
-        cluster.named = named(&number.to_string(), None);
+        cluster.idempotency_key = idempotency_key(&number.to_string(), None);
         cluster.ok(at, other.clone());
     }
     for age_s in [10, 13] {
-        cluster.named = named("change-7", Some(age_s));
+        cluster.idempotency_key = idempotency_key("change-7", Some(age_s));
         let error = cluster.error(at, first.clone());
         assert_eq!(error.app_tag.as_deref(), Some("quorate:outcome-forgotten"), "{error:?}");
         cluster.check_running("a=other");
         cluster.wait(3000);
     }
-    cluster.named = named("change-8", Some(3));
+    cluster.idempotency_key = idempotency_key("change-8", Some(3));
     cluster.ok(at, first);
     cluster.check_running("a=first");
 }
@@ -271,12 +271,12 @@ fn a_named_commit_that_was_rolled_back_is_not_made_again() {
     let (at, other) = (cluster.open(1), cluster.open(1));
     let edit = cluster.set(Datastore::Candidate, "a", Some("tried"));
     cluster.ok(at, edit);
-    cluster.named = named("change-7", None);
+    cluster.idempotency_key = idempotency_key("change-7", None);
     cluster.ok(at, confirmed(10, None, None));
     cluster.wait(12_000);
     let edit = cluster.set(Datastore::Candidate, "b", Some("unfinished"));
     cluster.ok(other, edit);
-    cluster.named = named("change-7", Some(15));
+    cluster.idempotency_key = idempotency_key("change-7", Some(15));
     let reply = cluster.begin(at, confirmed(10, None, None));
     let Some(Answer::Errors(errors)) = cluster.answer(1, reply) else { panic!("an error") };
     assert_eq!(errors[0].app_tag.as_deref(), Some("quorate:rolled-back"));
@@ -289,11 +289,11 @@ fn a_named_commit_that_is_sent_again_leaves_later_edits_in_the_candidate() {
     let (one, other) = (cluster.open(1), cluster.open(1));
     let edit = cluster.set(Datastore::Candidate, "a", Some("x"));
     cluster.ok(one, edit);
-    cluster.named = named("change-7", None);
+    cluster.idempotency_key = idempotency_key("change-7", None);
     cluster.ok(one, commit(None));
     let edit = cluster.set(Datastore::Candidate, "a", Some("later"));
     cluster.ok(other, edit);
-    cluster.named = named("change-7", Some(1));
+    cluster.idempotency_key = idempotency_key("change-7", Some(1));
     cluster.ok(one, commit(None));
     cluster.check_running("a=x");
     cluster.ok(other, commit(None));
@@ -306,7 +306,7 @@ fn another_request_under_a_known_name_is_refused() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.leader();
     let at = cluster.open(leader);
-    cluster.named = named("change-7", None);
+    cluster.idempotency_key = idempotency_key("change-7", None);
     cluster.ok(at, cluster.set(Datastore::Running, "a", Some("first")));
     for is_later_leader in [false, true] {
         if is_later_leader {
@@ -315,11 +315,11 @@ fn another_request_under_a_known_name_is_refused() {
         }
         for id in cluster.nodes.keys().copied().collect::<Vec<_>>() {
             let at = cluster.open(id);
-            cluster.named = named_other("change-7");
+            cluster.idempotency_key = key_with_other_digest("change-7");
             let error = cluster.error(at, cluster.set(Datastore::Running, "a", Some("other")));
             assert_eq!(error.tag, ErrorTag::BadAttribute);
             assert_eq!(error.app_tag.as_deref(), Some("quorate:transaction-id-used"));
-            cluster.named = named("change-7", None);
+            cluster.idempotency_key = idempotency_key("change-7", None);
             cluster.ok(at, cluster.set(Datastore::Running, "a", Some("first")));
             cluster.check_running("a=first");
         }
@@ -338,9 +338,13 @@ fn of_two_requests_with_one_name_at_the_same_time_only_one_takes_effect() {
         for node in cluster.nodes.values_mut() {
             node.agent.ctx.parameters.inline_steps_max = 0;
         }
-        cluster.named = named("change-7", None);
+        cluster.idempotency_key = idempotency_key("change-7", None);
         let one = cluster.begin(sessions[0], cluster.set(Datastore::Running, "a", Some("one")));
-        cluster.named = if is_same { named("change-7", None) } else { named_other("change-7") };
+        cluster.idempotency_key = if is_same {
+            idempotency_key("change-7", None)
+        } else {
+            key_with_other_digest("change-7")
+        };
         let two = cluster.begin(sessions[1], cluster.set(Datastore::Running, "a", Some("two")));
         let waiting = cluster.evaluations.take().unwrap();
         assert_eq!(waiting.len(), 2, "both are being evaluated");
@@ -370,7 +374,7 @@ impl Cluster {
         self.wait(1000);
         assert_eq!(self.leader(), leader, "the leader has changed");
         let at = self.open(leader);
-        self.named = named("the next one", None);
+        self.idempotency_key = idempotency_key("the next one", None);
         self.ok(at, self.set(Datastore::Running, "b", Some("1")));
     }
 }
@@ -385,7 +389,7 @@ fn a_new_change_succeeds_on_a_member_that_was_disconnected_for_a_long_time() {
     let node = cluster.nodes.remove(&away).unwrap();
     cluster.forget_names();
     cluster.nodes.insert(away, node);
-    cluster.named = named("change-7", None);
+    cluster.idempotency_key = idempotency_key("change-7", None);
     let reply = cluster.begin(at, cluster.set(Datastore::Running, "a", Some("x")));
     cluster.wait(2 * RESEND_MS);
     assert_eq!(cluster.answer(away, reply), Some(Answer::Ok));
@@ -420,8 +424,8 @@ fn late_change(cluster: &mut Cluster) -> String {
     late.retain(|(_, sent)| matches!(sent.message, PeerMessage::Request(_)));
     assert_eq!(late.len(), 1);
     cluster.nodes.remove(&origin);
-    for (again, value) in [(named("change-7", Some(1)), "x"), (None, "between")] {
-        cluster.named = again;
+    for (again, value) in [(idempotency_key("change-7", Some(1)), "x"), (None, "between")] {
+        cluster.idempotency_key = again;
         let reply = cluster.begin(at, cluster.set(Datastore::Running, "a", Some(value)));
         // The answer waits until the lease of the absent member is over.
         cluster.wait(ACK_TIMEOUT_MS);
@@ -441,17 +445,17 @@ fn a_named_commit_has_its_outcome_although_another_session_locks_the_candidate()
         let mut cluster = Cluster::new(3);
         let (one, other) = (cluster.open(id), cluster.open(id));
         cluster.ok(one, cluster.set(Datastore::Candidate, "a", Some("x")));
-        cluster.named = named("change-7", None);
+        cluster.idempotency_key = idempotency_key("change-7", None);
         cluster.ok(one, commit(None));
         cluster.ok(other, Request::Lock { target: Datastore::Candidate });
         cluster.ok(other, cluster.set(Datastore::Candidate, "a", Some("later")));
         cluster.ok(one, cluster.set(Datastore::Running, "a", Some("between")));
-        cluster.named = named("change-7", Some(1));
+        cluster.idempotency_key = idempotency_key("change-7", Some(1));
         cluster.ok(one, commit(None));
-        cluster.named = named_other("change-7");
+        cluster.idempotency_key = key_with_other_digest("change-7");
         let error = cluster.error(one, commit(None));
         assert_eq!(error.app_tag.as_deref(), Some("quorate:transaction-id-used"));
-        cluster.named = named("change-8", None);
+        cluster.idempotency_key = idempotency_key("change-8", None);
         assert_eq!(cluster.error(one, commit(None)).tag, ErrorTag::InUse);
         cluster.check_running("a=between");
         let error = cluster.error(other, commit(None));

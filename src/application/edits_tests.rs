@@ -106,7 +106,7 @@ fn edits_in_one_request_do_what_they_do_one_after_the_other() {
 }
 
 #[test]
-fn a_point_is_not_taken_from_a_place_that_its_entry_has_left() {
+fn an_insertion_point_does_not_use_the_old_position_of_a_moved_entry() {
     let (first, last) = ("merge /u[k='b'] {} first", "merge /u[k='b'] {} last");
     let (before, after_it) = (tree("c{ u[a] u[b] }"), "merge /u[k='c'] {} after /u[k='b']");
     assert_eq!(apply(&before, &[first, after_it]), Ok(tree("c{ u[b] u[c] u[a] }")));

@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_response_has_the_place_of_its_request() {
+    fn a_response_is_masked_by_the_node_of_its_request() {
         let read = r#"{"id":1,"method":"read","params":{"path":"/m:user/in"}}"#;
         check(&[read, r#"{"id":1,"result":{"data":[{"keys":{"name":"open"},"value":BOTH}]}}"#]);
         check(&[read, r#"{"method":"part","params":{"response":1,"data":[{"value":BOTH}]}}"#]);

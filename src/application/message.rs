@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn other_lines_are_no_messages() {
+    fn lines_that_are_not_messages_are_rejected() {
         check(r#""id":1"#, None);
         check(r#""id":1,"result":{},"error":{"code":1}"#, None);
         check(r#""id":1,"method":"get","params":[]"#, None);

@@ -55,7 +55,7 @@ fn check(path: &str, before: Value, after: Value, expected: Value) {
 }
 
 #[test]
-fn a_change_beside_the_path_gives_nothing() {
+fn a_change_outside_the_path_gives_no_request() {
     let (one, other) = (json!({ "name": "a", "tag": ["x"] }), json!({ "name": "a", "tag": ["y"] }));
     check("/m:c/name", one.clone(), other.clone(), Value::Null);
     check("/m:c/l", one, other, Value::Null);

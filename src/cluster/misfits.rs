@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     #[ignore = "slow"]
-    fn misfits_are_found_in_the_last_piece_and_between_pieces() {
+    fn mismatches_are_found_in_the_last_chunk_and_between_chunks() {
         assert_eq!(check(NODES), "");
         assert!(check(&NODES.replace("uint32;", "uint32 { range 0..19999; }")).contains("/m:c/b"));
         assert!(check(&format!("choice one {{ {NODES} }}")).contains("different cases"));

@@ -91,7 +91,7 @@ mod tests {
 
     /// The names of 16,384 changes take 384 KiB of a snapshot.
     #[test]
-    fn many_named_changes_need_16_mib() {
+    fn many_idempotency_keys_need_16_mib() {
         for total in [16 * MIB, 64 * MIB, 1 << 30, 1 << 40, u64::MAX] {
             let space = DiskBudget::new(&DEFAULT, total, 684 << 10);
             assert!(used_max(&space, 684 << 10) <= 16 * MIB, "{total}: {space:?}");

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ended_trace_frees_its_place() {
+    fn an_ended_trace_frees_its_slot() {
         let traces = Traces::default();
         let mut open: Vec<_> = std::iter::from_fn(|| traces.watch("a".to_owned())).collect();
         assert_eq!(open.len(), TRACES_MAX);

@@ -54,7 +54,7 @@ mod tests {
     const MEMBER: Incarnation = Incarnation(2);
 
     #[tokio::test(start_paused = true)]
-    async fn a_process_that_was_seen_beside_the_member_for_long_stays_refused() {
+    async fn clone_that_overlapped_with_the_member_for_long_stays_refused() {
         let [first, next] = [7, 8].map(|nonce| Boot { counter: 1, nonce });
         let (clones, refused) =
             (DiskClones::default(), Duration::from_millis(PEER_CLONE_REFUSED_MS));

@@ -48,7 +48,7 @@ mod tests {
 
     /// Members join and leave for years. The notes about current members are kept.
     #[test]
-    fn a_problem_is_logged_once_and_notes_are_limited() {
+    fn error_is_logged_once_and_the_table_is_limited() {
         let mut errors = LastErrors::default();
         let is_member = |member: Incarnation| member.0 <= 3;
         for member in [1, 2, 3] {

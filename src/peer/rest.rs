@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_time_for_a_sign_of_life_counts_from_the_end_of_the_rest() {
+    async fn ping_timeout_starts_when_the_link_becomes_active() {
         let (links, member, seconds) = (IdleLinks::default(), Incarnation(2), Duration::from_secs);
         let mut silent = std::pin::pin!(links.wait_active_for(member, seconds(3)));
         for (idle, time, is_silent) in

@@ -288,7 +288,7 @@ mod tests {
     use super::ChunkBatch;
 
     #[test]
-    fn short_pieces_wait_for_a_full_batch_or_the_end() {
+    fn short_chunks_wait_for_a_full_batch_or_the_end() {
         let mut batch = ChunkBatch::default();
         let lengths = [10, 10, ChunkBatch::BYTES, 10, 0];
         let passed = lengths.map(|length| batch.push(vec![1; length]).map(|full| full.len()));

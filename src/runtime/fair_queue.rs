@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_place_that_is_given_to_a_cancelled_request_is_not_lost() {
+    async fn permit_of_a_cancelled_request_is_not_lost() {
         let (queue, taken) = with_one_taken(9).await;
         let (cancelled, mut next) = (enter(&queue, "a"), enter(&queue, "a"));
         drop(taken);

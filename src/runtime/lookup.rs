@@ -161,7 +161,7 @@ mod tests {
 
     #[tokio::test]
     #[expect(clippy::await_holding_lock, reason = "the lock stands for a silent name server")]
-    async fn a_silent_name_server_gets_one_question_and_delays_no_known_name() {
+    async fn silent_name_server_gets_one_query_and_delays_no_cached_name() {
         assert_eq!(Lookup::Recent.resolve("a:1", resolver).await, Ok(address(1)));
 
         let silence = SERVER.lock().unwrap();

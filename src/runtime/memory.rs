@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lowest_limit_on_the_way_to_the_root_counts() {
+    fn lowest_limit_of_all_ancestor_groups_counts() {
         let unit = "0::/system.slice/quorate.service\n";
         let own = "system.slice/quorate.service/memory.max";
         check(unit, &[(own, "max\n")], None);

@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_import_goes_on_beside_a_snapshot_that_hangs() {
+    async fn import_proceeds_if_a_snapshot_hangs() {
         let lock = ImportLock::new();
         let _hanging = lock.for_snapshot().unwrap();
 
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_snapshot_begins_beside_an_import_that_hangs() {
+    async fn snapshot_begins_if_an_import_hangs() {
         let lock = ImportLock::new();
         let _hanging = lock.for_import(|| NOW).await.unwrap();
 

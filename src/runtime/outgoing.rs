@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn the_families_take_turns() {
+    fn address_families_alternate() {
         let parse = |all: &str| Vec::from_iter(all.split(' ').map(|it| it.parse().unwrap()));
         assert_eq!(
             interleaved(parse("[::1]:1 [::2]:1 [::3]:1 192.0.2.1:1")),

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_without_room_waits_only_if_others_can_give_some_back() {
+    fn copy_without_space_waits_only_if_others_can_release_memory() {
         let all = ReadCopies::with_share(6 * MIB, |_| false, |_| false);
         let [first, second] = [all.begin(), all.begin()];
 
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn readers_take_turns_beside_one_that_has_paused() {
+    async fn paused_reader_does_not_block_the_others() {
         let all = ReadCopies::with_share(MIB, |_| false, |_| true);
         let [paused, second, third] = [all.begin(), all.begin(), all.begin()];
         paused.add(9 * MIB).unwrap();

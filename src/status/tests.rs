@@ -376,7 +376,7 @@ fn an_alarm_is_printed_with_its_detail_and_its_age() {
 }
 
 #[test]
-fn nothing_is_called_well_if_there_may_be_unseen_alarms() {
+fn status_is_not_healthy_if_there_may_be_unseen_alarms() {
     for (count, phase, status, part) in [
         ("", NodePhase::Ready, 4, "reports no alarms, because its version is older"),
         ("", NodePhase::Diverged, 5, "reports no alarms, because its version is older"),

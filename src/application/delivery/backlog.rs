@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revision_overtakes_waiting_votes_but_no_abort() {
+    fn a_revision_overtakes_waiting_validations_but_not_an_abort() {
         let mut backlog = backlog();
         let validation = |call| ChangeTask::ObsoleteValidation(CallId(call));
         for task in [
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn the_whole_content_overtakes_no_abort() {
+    fn a_full_sync_does_not_overtake_an_abort() {
         let mut backlog = backlog();
         backlog.push(ChangeTask::Abort(CallId(1)));
         let (revision, tree) = (Revision(1), Tree::default());
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_revisions_are_replaced_by_the_whole_content() {
+    fn too_many_revisions_are_replaced_by_a_full_sync() {
         let most = APPLICATION_BACKLOG_REVISIONS_MAX;
         check(&vec![1; most], &["commit 998", "commit 999", "commit 1000"]);
         check(&vec![1; most + 2], &["Committed(CallId(7))", "first 1001", "commit 1002"]);

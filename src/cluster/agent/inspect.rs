@@ -88,7 +88,7 @@ impl Agent {
             conf_state: self.ctx.node.conf_state(),
             has_head: self.ctx.head.state().is_some(),
             is_armed: self.ctx.pair.is_armed(&self.ctx.core),
-            validation_term: self.member.asked_in(),
+            validation_term: self.member.newest_validation_term(),
             pending: self.session.pending_ids().len(),
             connected: self.ctx.peers.connected(),
         }

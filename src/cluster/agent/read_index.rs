@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_serves_the_requests_before_its_question() {
+    fn answer_serves_the_requests_before_its_query() {
         check(&[Arrives('a'), Arrives('b')], &[1, 2], "");
         check(&[Arrives('a'), Arrives('b'), Answered(1)], &[1, 2], "a");
         check(&[Arrives('a'), Arrives('b'), Answered(2)], &[1, 2], "ab");
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_question_without_an_answer_is_asked_again_and_a_late_answer_counts() {
+    fn unanswered_query_is_retried_and_a_late_answer_counts() {
         const AGAIN: u64 = READ_INDEX_RETRY_MS;
         check(&[Arrives('a'), Wait(AGAIN - 1)], &[1], "");
         check(&[Arrives('a'), Wait(AGAIN)], &[1, 2], "");
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn no_question_is_due_while_there_is_no_leader() {
+    fn read_index_is_not_retried_without_a_leader() {
         let (mut index, now) = (ReadIndex::default(), Timestamp(1000));
         index.add_request('a');
         index.record_sent(now, 1);
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_unanswered_questions_is_limited() {
+    fn number_of_unanswered_queries_is_limited() {
         let events: Vec<Event> = "abcdefghijklmnop".chars().map(Arrives).collect();
         let sent: Vec<u64> = (1..=READ_INDEX_REQUESTS_MAX).collect();
         check(&events, &sent, "");
@@ -237,12 +237,12 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_to_an_unknown_question_serves_no_request() {
+    fn answer_to_an_unknown_query_serves_no_request() {
         check(&[Answered(5), Arrives('a')], &[1], "");
     }
 
     #[test]
-    fn requests_that_give_up_leave_the_others_in_their_order() {
+    fn removing_requests_keeps_the_order_of_the_others() {
         let mut index = ReadIndex::default();
         "abcd".chars().for_each(|request| index.add_request(request));
         assert_eq!(index.remove_if(|request| "ac".contains(*request)), ['a', 'c']);

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_known_for_ten_minutes_and_belongs_to_its_user() {
+    fn a_key_is_known_for_ten_minutes_and_belongs_to_its_user() {
         let mut keys = IdempotencyKeys::default();
         add(&mut keys, 1, 5_000);
         add(&mut keys, 2, 605_000);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_known_name_keeps_its_first_change() {
+    fn a_known_key_keeps_its_first_change() {
         let mut keys = IdempotencyKeys::default();
         add(&mut keys, 1, 0);
         let other = KeyedRequest { name: "1".into(), request: RequestDigest([9; 8]) };
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_changes_that_were_rolled_back_stay_known() {
+    fn keys_of_changes_that_were_rolled_back_stay_known() {
         let mut keys = IdempotencyKeys::default();
         (1..=3).for_each(|number| add(&mut keys, number, number));
         keys.undo_after(Revision(2));
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn names_older_than_the_window_may_be_forgotten() {
+    fn keys_older_than_the_window_may_be_forgotten() {
         let mut keys = IdempotencyKeys::default();
         let now = LogTime(700_000);
         assert!(keys.covers_age(now, KEYS_KEPT_S * 1000));

@@ -298,7 +298,7 @@ fn a_decision_takes_effect_only_on_the_state_on_which_it_was_evaluated() {
 }
 
 #[test]
-fn data_with_another_digest_than_stated_diverge_and_do_not_change() {
+fn data_with_an_unexpected_digest_diverge_and_do_not_change() {
     let mut log = Log::new();
     let mut decision = log.decision(None, "top=x", None);
     decision.base_digest = Digest([1; 32]);

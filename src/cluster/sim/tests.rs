@@ -46,7 +46,7 @@ fn three_nodes_keep_their_guarantees_in_more_runs() {
 
 #[test]
 #[ignore = "slow"]
-fn a_repeated_named_edit_takes_effect_once() {
+fn a_repeated_edit_with_an_idempotency_key_takes_effect_once() {
     let sum = check(3, 60..75);
     assert!(sum.repeated > 100, "{sum}");
 }
@@ -59,7 +59,7 @@ fn two_learners_become_voters_by_a_joint_change() {
 }
 
 #[test]
-fn applications_come_and_go_while_several_votes_are_open() {
+fn applications_come_and_go_while_several_validations_are_open() {
     let mut sum = Counts::default();
     for seed in [8, 38] {
         sum += check(3, seed..seed + 1);

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_noted_position_counts_until_the_power_fails() {
+    fn an_unsynced_position_counts_until_the_power_fails() {
         let disk = SimulatedDisk::new();
         write_commit_index(&disk, position(7)).unwrap();
         write_commit_index_unsynced(&disk, position(9)).unwrap();

@@ -130,7 +130,7 @@ fn a_long_record_and_a_flush_that_is_repeated_are_encrypted_once() {
 }
 
 #[test]
-fn a_record_is_only_read_whole_at_its_place_and_with_its_key() {
+fn a_record_decrypts_only_complete_at_its_location_and_with_its_key() {
     let own = cipher(Some(1), None);
     let location = RecordLocation::Log { sequence: 7 };
     for length in [0, 1, CIPHER_CHUNK_BYTES - 1, CIPHER_CHUNK_BYTES, 2 * CIPHER_CHUNK_BYTES + 1] {

@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_give_the_same_record_as_one_buffer() {
+    fn chunks_give_the_same_record_as_one_buffer() {
         for length in (0..9).chain(CHUNK_BYTES - 60..CHUNK_BYTES - 50).chain([3 * CHUNK_BYTES + 1])
         {
             assert_eq!(check(b"odd", &[varied(length), Vec::new(), varied(700)]), 0);
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sector_of_zeros_is_masked_wherever_a_piece_ends() {
+    fn a_sector_of_zeros_is_masked_wherever_a_chunk_ends() {
         for start in (CHUNK_BYTES - 1100..CHUNK_BYTES + 100).step_by(97) {
             let mut data = varied(2 * CHUNK_BYTES + 3);
             data[start..start + 1024].fill(0);

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_is_compared_but_not_stated() {
+    fn a_password_is_compared_but_not_disclosed() {
         let [one, other] = ["$6$x", "$6$y"]
             .map(|hash| from_text(&format!("users = [{{password-hash = '{hash}'}}]")));
 

@@ -70,7 +70,7 @@ mod tests {
     };
 
     #[test]
-    fn the_lines_that_one_place_writes_above_the_limit_are_reported_after_the_period() {
+    fn lines_of_one_callsite_above_the_limit_are_reported_after_the_period() {
         let (mut lines, start) = (RepeatedLines::new(), Timestamp(5));
         for _ in 1..REPEATED_LINES_MAX {
             assert_eq!(lines.count(start, "flood", b""), Repetition::Permitted);

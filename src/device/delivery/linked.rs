@@ -476,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn a_participant_that_lags_too_far_gets_the_whole_configuration() {
+    fn a_participant_that_lags_too_far_gets_a_full_sync() {
         check(&[], &[1]);
     }
 

@@ -265,7 +265,7 @@ async fn a_lost_client_ends_a_session_in_the_middle_of_a_write() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hello_in_pieces_does_not_extend_the_deadline() {
+async fn a_hello_in_chunks_does_not_extend_the_deadline() {
     let mut world = start(limits());
     world.open().await;
     for chunk in HELLO.as_bytes().chunks(16).take(4) {

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn connections_in_reserved_places_are_not_closed() {
+    fn connections_in_reserved_slots_are_not_closed() {
         check(&[('K', Silent), ('K', Silent), ('B', Speaking)], 'C', 2);
         check(&[('K', Silent), ('K', Silent), ('K', Silent)], 'C', 0);
         check(&[('K', Silent), ('K', Silent)], 'C', 2);

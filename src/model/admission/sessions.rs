@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_freed_place_can_be_used_again() {
+    fn a_freed_slot_can_be_used_again() {
         let mut sessions = SessionLimiter::new(1);
         for _ in 0..3 {
             sessions.begin("one", User).unwrap();

@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_setting_refuses_what_would_fit() {
+    fn only_a_configured_budget_refuses_requests_that_would_fit() {
         let mib = |shares: MemoryShares| {
             let limits = [
                 shares.configuration(),

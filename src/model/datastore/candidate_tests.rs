@@ -119,7 +119,7 @@ fn a_candidate_on_the_current_revision_is_committed_unchanged() {
 }
 
 #[test]
-fn an_untouched_candidate_commits_what_running_has() {
+fn an_untouched_candidate_commits_the_content_of_running() {
     let ours = candidate(&tree("c{x=1}"), &[]);
     assert!(!ours.is_modified());
     assert_eq!(rebased(&ours, &tree("c{x=2}")), "c{x=2}");

@@ -461,7 +461,7 @@ fn shape(mut elements: Vec<ModelElement>) -> Vec<ModelElement> {
 /// deleted later, or removed because another case was selected, are not stated any more.
 #[test]
 #[ignore = "slow"]
-fn every_node_that_edits_have_created_is_stated() {
+fn every_node_that_edits_have_created_is_explicit() {
     let model = MODEL
         .replace("container c {", "container c { when \"true()\";")
         .replace("container q {", "container q { when \"true()\";")

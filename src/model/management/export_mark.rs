@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_no_mark() {
+    fn export_marker_inside_a_value_is_ignored() {
         assert_eq!(marked_member(&format!("set motd '{}'", text_mark("n1"))), None);
         let json = serde_json::json!({ "m:motd": json_mark("n1") });
         assert_eq!(marked_member(&json.to_string()), None);

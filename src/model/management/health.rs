@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_need_a_leader_space_and_what_the_policy_demands() {
+    fn changes_need_a_leader_space_and_the_members_of_the_policy() {
         let synchronous = Policy::Synchronous;
         for (full, missing, policy, expected) in [
             (&[][..], &[][..], synchronous, None),

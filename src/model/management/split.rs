@@ -104,13 +104,13 @@ mod tests {
     }
 
     #[test]
-    fn exactly_one_of_two_leaders_gives_way() {
+    fn exactly_one_of_two_leaders_yields() {
         check(("a", Some(900)), ("a", Some(20)), [false, true]);
         check(("a", Some(0)), ("a", Some(0)), [true, false]);
     }
 
     #[test]
-    fn nobody_gives_way_to_a_member_that_would_not_hold_the_same_address() {
+    fn no_leader_yields_to_a_member_with_other_addresses() {
         check(("a", Some(0)), ("a", None), [false, true]);
         check(("a", None), ("a", None), [false, false]);
         check(("a", Some(900)), ("b", Some(20)), [false, false]);

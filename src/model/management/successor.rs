@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_fails_on_both_is_no_loss_however_it_is_listed() {
+    fn an_entry_that_fails_on_both_members_is_not_a_loss() {
         for (one, other) in
             [("/a", "/a"), ("/a", "/a/x"), ("/a/x", "/a"), ("...", "/a"), ("/a", "...")]
         {

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_of_the_undone_commit_returns_only_with_what_later_edits_have_written() {
+    fn an_entry_of_the_undone_commit_keeps_only_the_data_of_later_edits() {
         check("", "c{l[a]{v=1}}", "c{l[a]{in{a=1}}}", "c{l[a]{in{a=1}}}");
         check("", "c{l[a]{v=1 in{a=1}}}", "c{l[a]{v:delete}}", "");
         check("", "c{l[a]{v=1}}", "c{l[a] x=1}", "c{x=1}");

@@ -133,7 +133,7 @@ mod tests {
     use crate::datastore::testing::{edit, schema};
 
     #[test]
-    fn the_pieces_add_up_to_the_tree() {
+    fn the_chunks_add_up_to_the_tree() {
         let schema = schema();
         let text = "c{ x=1 ul=b ul=a ul=c u[b]{ v=1 } u[a] u[c]{ v=2 } }";
         let tree = tree_of(&schema, Seed(1), &edit(text)).unwrap();

@@ -57,7 +57,7 @@ async fn check(end: &LinkEnd) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_link_stays_open_while_one_end_rests_and_is_silent_when_both_do() {
+async fn link_stays_open_while_one_end_is_idle_and_is_silent_when_both_are() {
     let [idle, behind] = connected();
     idle.links.idle.set([PEER].into());
     assert_ne!(check(&behind).await, 0);
@@ -89,7 +89,7 @@ async fn refuses_next_process(end: &LinkEnd) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn late_frames_of_a_dead_process_do_not_make_its_successor_a_copy() {
+async fn late_frames_of_a_dead_process_do_not_make_its_successor_a_clone() {
     for delay in (0..1400).step_by(100).map(Duration::from_millis) {
         let [(prompt, mut far), (bulk, _far_bulk)] = [1024; 2].map(duplex);
         let end = start([prompt, bulk]);
@@ -106,7 +106,7 @@ async fn late_frames_of_a_dead_process_do_not_make_its_successor_a_copy() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn signs_of_life_make_another_process_a_copy() {
+async fn pings_of_the_member_make_another_process_a_clone() {
     let [end, _running] = connected();
     assert!(refuses_next_process(&end).await);
 }

@@ -132,7 +132,7 @@ async fn delivery(sender: &mut Member) -> SnapshotDelivery {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_frozen_transfer_makes_way_when_either_end_returns_at_another_address() {
+async fn frozen_transfer_is_aborted_when_either_end_returns_at_another_address() {
     for returning in [1, 2] {
         let authority = create("lab").unwrap();
         let mut first = Member::start(&authority, own(1)).await;

@@ -80,7 +80,7 @@ fn a_path_means_the_outermost_nodes_that_match() {
 }
 
 #[test]
-fn a_wrong_path_is_refused_with_its_fault() {
+fn a_wrong_path_is_refused_with_its_error() {
     for (text, code, reason) in [
         ("c/nope", Code::Unimplemented, "there is no node nope here"),
         ("*/nope", Code::Unimplemented, "the models have no such node"),

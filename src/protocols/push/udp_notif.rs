@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn segments_do_not_depend_on_the_pieces() {
+    fn segments_do_not_depend_on_the_chunks() {
         for chunk_bytes in 1..=10 {
             let expected: [&[u8]; 3] = [
                 b"\x22\x10\x00\x14\0\0\0\x07\0\0\x01\x02\x01\x04\0\x00abcd",

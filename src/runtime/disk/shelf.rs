@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_are_encrypted_and_come_back_from_files_without_a_name() {
+    fn records_are_encrypted_and_read_back_from_unlinked_files() {
         let directory = tempfile::tempdir().unwrap();
         let store = FileSpillStore::new(directory.path().to_owned(), 8 * 1_500);
         let records = Vec::from_iter((0..5).map(|byte| store.write(vec![byte; 1_000]).unwrap()));

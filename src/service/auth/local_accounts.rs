@@ -319,7 +319,7 @@ mod tests {
     use tokio::time::{Instant, sleep};
 
     #[tokio::test(start_paused = true)]
-    async fn a_slow_name_service_has_few_questions_and_few_clients_that_wait() {
+    async fn lookups_and_waiting_clients_are_limited_if_the_name_service_is_slow() {
         let (accounts, start) = (Arc::new(LocalAccounts::new()), Instant::now());
         let mut clients = tokio::task::JoinSet::new();
         for _ in 0..=ACCOUNT_LOOKUPS_WAITING_MAX {

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn two_restarts_a_quick_series_and_rare_crashes_are_no_loop() {
+    fn two_restarts_a_quick_series_or_rare_crashes_are_not_a_restart_loop() {
         assert_eq!(loop_of(2, 5, 20), None);
         assert_eq!(loop_of(5, 1, 1), None);
         assert_eq!(loop_of(6, 40, 5), None);

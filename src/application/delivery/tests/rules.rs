@@ -45,7 +45,7 @@ fn the_pauses_between_repairs_double_up_to_a_minute() {
 }
 
 #[test]
-fn a_repeated_change_does_not_shorten_the_rest_after_a_long_repair() {
+fn a_repeated_change_does_not_shorten_the_cooldown_after_a_long_repair() {
     let mut world = failing(json!({}), Driver::default());
     world.now = world.machine.due(world.now).unwrap();
     world.step();
@@ -59,7 +59,7 @@ fn a_repeated_change_does_not_shorten_the_rest_after_a_long_repair() {
 }
 
 #[test]
-fn the_first_success_after_a_failed_change_ends_the_rest() {
+fn the_first_success_after_a_failed_change_ends_the_cooldown() {
     let mut world = failing(json!({}), Driver::default());
     world.now = world.machine.due(world.now).unwrap();
     world.step();
@@ -126,7 +126,7 @@ fn the_outcome_of_an_older_revision_ends_no_alarm() {
 }
 
 #[test]
-fn a_repair_that_calls_no_hook_does_not_end_a_stated_failure() {
+fn a_repair_that_calls_no_hook_does_not_end_a_reported_failure() {
     let mut world = world(json!({}), Driver::new(true, true));
     world.handle(Event::OutcomeUpdated(Revision(0), Some("the card is gone".to_owned())));
     assert_eq!(world.machine.due(world.now), None);
@@ -210,7 +210,7 @@ fn a_required_application_is_stuck_after_half_a_minute_and_then_backs_off() {
 }
 
 #[test]
-fn an_application_that_hangs_in_a_vote_is_stuck_too() {
+fn an_application_that_hangs_in_a_validation_is_stuck_too() {
     let mut world = world(json!({}), Driver::default());
     let mut fitness_after =
         |ms| world.machine.fitness(world.now.plus_ms(ms), Revision(0), ApplicationPresence::Late);
@@ -220,7 +220,7 @@ fn an_application_that_hangs_in_a_vote_is_stuck_too() {
 }
 
 #[test]
-fn a_commit_that_may_hang_makes_no_successor_long_before_it_is_stuck() {
+fn a_slow_commit_makes_the_member_unfit_to_lead_before_it_is_stuck() {
     let mut world = world(json!({}), Driver::default());
     world.driver.hangs = true;
     world.commit(ports([1]));
@@ -311,7 +311,7 @@ fn repairs_come_under_a_stream_of_commits_and_leave_most_time_to_these() {
 }
 
 #[test]
-fn a_repair_holds_votes_back_only_for_a_moment() {
+fn a_repair_delays_validations_only_briefly() {
     for is_decided in [false, true] {
         let mut world = with_bad_port();
         world.prepare(ports([1, 2]));

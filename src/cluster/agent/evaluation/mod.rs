@@ -141,7 +141,7 @@ struct ValidatedChange {
 impl Evaluation {
     /// Returns whether this only gives a request the form for the leader.
     #[cfg(test)]
-    pub(super) fn makes_message(&self) -> bool {
+    pub(super) fn encodes_request(&self) -> bool {
         matches!(self.kind, EvaluationKind::EncodeRequest(..))
     }
 

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_seed_takes_the_place_of_a_voter_and_only_after_unbroken_silence() {
+    fn only_a_seed_replaces_a_voter_and_only_after_unbroken_silence() {
         let (mut silence, voter) = (SilentMembers::default(), Incarnation(2));
         let status = |silence: &SilentMembers, ms, name: &str, address: &str, is_seed| {
             let node = Invitee { name: name.to_owned(), address: address.to_owned(), is_seed };

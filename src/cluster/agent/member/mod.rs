@@ -150,7 +150,7 @@ impl MemberRole {
     /// Returns the term of the newest question that the participants of this member answer, or for
     /// which they have prepared a change.
     #[cfg(any(test, feature = "sim"))]
-    pub(super) fn asked_in(&self) -> Option<quorate_model::base::ids::Term> {
+    pub(super) fn newest_validation_term(&self) -> Option<quorate_model::base::ids::Term> {
         self.participants.validations.keys().next_back().map(|(term, _)| *term)
     }
 

@@ -134,7 +134,7 @@ impl Peers {
 
     /// Makes all deferred messages due.
     #[cfg(test)]
-    pub(in crate::agent) fn hurry_deferred_commits(&mut self, core: &mut Core) {
+    pub(in crate::agent) fn flush_deferred_commits(&mut self, core: &mut Core) {
         self.receipts.deferred.values_mut().for_each(|(due, _)| *due = Timestamp(0));
         self.send_deferred_commits(core);
     }

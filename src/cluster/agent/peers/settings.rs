@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_are_told_once_and_compared_as_far_as_both_have_them() {
+    fn settings_are_sent_once_and_only_shared_ones_are_compared() {
         let settings = |pairs: &[(&str, &str)]| {
             pairs.iter().map(|(name, it)| ((*name).to_owned(), (*it).to_owned())).collect()
         };

@@ -42,7 +42,7 @@ mod tests {
     use super::{Incarnation, Recipients};
 
     #[test]
-    fn all_members_are_told_once_and_then_one_after_the_other() {
+    fn sends_to_all_members_once_and_then_resends_in_rotation() {
         let (mut recipients, connected) =
             (Recipients::default(), [2, 3, 4].map(Incarnation).into());
         assert_eq!(recipients.take_unsent(&connected).len(), 3);

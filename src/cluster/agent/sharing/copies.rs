@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_asks_again_if_no_copy_comes() {
+    fn fetch_is_retried_if_no_copy_arrives() {
         let (mut fixture, mut store) = (Fixture::new(), CopyStore::default());
         for _ in 0..2 {
             store.on_holds(&mut fixture.ctx(), Incarnation(2), vec![(n2_copy(), serial(1))]);

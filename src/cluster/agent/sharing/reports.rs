@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_told_to_all_and_repeated_to_one_but_not_before_the_join_is_complete() {
+    fn change_is_sent_to_all_and_resent_to_one_but_only_after_the_join() {
         let (mut fixture, mut exchange) = (Fixture::new(), HealthReports::default());
         exchange.poll(&mut fixture.ctx(), Vec::new());
         exchange.set_alarms(&mut fixture.ctx(), report("a").alarms);

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_is_carried_out_once_as_soon_as_its_entry_is_applied() {
+    fn ordered_run_starts_once_as_soon_as_its_entry_is_applied() {
         let mut schedule = after_a_run_of_one_second();
         let now = Timestamp(1_001);
         let order = DryRunRequest { last: LogIndex(3), attempt: now, on_loss: OnLoss::Refuse };

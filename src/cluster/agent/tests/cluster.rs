@@ -233,7 +233,7 @@ impl Cluster {
         };
 
         if !self.defers_commits {
-            ctx.peers.hurry_deferred_commits(&mut ctx.core);
+            ctx.peers.flush_deferred_commits(&mut ctx.core);
         }
         !self.defers_commits
     }
@@ -282,7 +282,7 @@ impl Cluster {
             let was_evaluated = !effects.evaluations.is_empty() && self.evaluations.is_none();
             match &mut self.evaluations {
                 Some(waiting) => {
-                    let is_message = |one: &StartedEvaluation| one.evaluation.makes_message();
+                    let is_message = |one: &StartedEvaluation| one.evaluation.encodes_request();
                     let (messages, others): (Vec<_>, _) =
                         effects.evaluations.into_iter().partition(is_message);
                     waiting.extend(others.into_iter().map(|one| (id, one)));

@@ -87,7 +87,7 @@ fn a_costly_change_is_merged_with_changes_that_were_committed_meanwhile() {
 }
 
 #[test]
-fn of_two_changes_of_one_leaf_the_one_that_is_decided_last_stands() {
+fn the_last_decided_of_two_changes_of_one_leaf_wins() {
     check(("a", Some("costly")), &[("a", Some("quick"))], Ok("a=costly"));
     check(("a", None), &[("a", Some("quick"))], Ok(""));
 }

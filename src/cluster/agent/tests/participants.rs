@@ -137,7 +137,7 @@ fn the_end_of_a_session_aborts_its_open_change() {
 }
 
 #[test]
-fn participants_do_not_vote_on_a_rollback_but_are_told_of_it() {
+fn participants_do_not_validate_a_rollback_but_are_notified_of_it() {
     let mut world = World::with(vec![registration(1, 1)]);
     let session = world.open();
     world.stage(session, "a", "x");
@@ -219,7 +219,7 @@ fn participants_release_a_prepared_change_before_they_are_told_of_a_rollback() {
 }
 
 #[test]
-fn participants_are_asked_again_if_a_rollback_overtakes_the_vote() {
+fn participants_are_asked_again_if_a_rollback_overtakes_the_validation() {
     let mut world = one_participant();
     let owner = with_confirmed(&mut world, None);
     let other = world.open();
@@ -253,7 +253,7 @@ fn a_confirmation_that_is_decided_after_the_rollback_fails() {
 }
 
 #[test]
-fn requests_that_wait_for_an_open_vote_keep_their_order() {
+fn requests_that_wait_for_an_open_validation_keep_their_order() {
     let mut world = one_participant();
     let sessions: Vec<SessionKey> = (0..5).map(|_| world.open()).collect();
     world.stage(sessions[0], "a", "x");

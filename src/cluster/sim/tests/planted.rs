@@ -131,7 +131,7 @@ fn planted_bugs_of_members_are_detected() {
 
 #[test]
 #[ignore = "takes long: `tools/check --long` runs it"]
-fn planted_bugs_of_votes_of_applications_are_detected() {
+fn planted_bugs_of_application_validation_are_detected() {
     for (rule, seed) in [
         ("newcomers-wait", 28),
         ("dead-is-no", 48),
@@ -148,7 +148,7 @@ fn planted_bugs_of_votes_of_applications_are_detected() {
 
 #[test]
 #[ignore = "takes long: `tools/check --long` runs it"]
-fn a_starting_member_leaves_its_vote_to_a_stand_in() {
+fn a_starting_member_leaves_its_validation_to_a_stand_in() {
     notices("starters-abstain", 3, 118, &["V22"]);
     notices("stand-in-votes", 3, 118, &["S22"]);
 }

@@ -115,7 +115,7 @@ fn data_that_do_not_fit_into_a_log_entry_are_set_aside() {
 }
 
 #[test]
-fn pieces_give_the_same_result_as_the_whole_text() {
+fn chunks_give_the_same_result_as_the_full_text() {
     const NODES: &str = "leaf a { type string; } \
         list e { key k; ordered-by user; leaf k { type string; } leaf v { type string; } }";
     let model = |nodes: &str| {

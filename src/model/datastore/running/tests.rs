@@ -113,7 +113,7 @@ proptest! {
 }
 
 #[test]
-fn the_data_of_a_former_member_are_not_lost_silently() {
+fn the_data_of_a_removed_member_are_not_lost_silently() {
     let everything = [Some(true), None, None, None, None, None, None];
     let mut running = written(&everything, [[1; 4], [1; 4], [2; 4]]);
     let shared = running.with_layout(&SCHEMA, layout(&[None; 7]), &members()[..2].to_vec());

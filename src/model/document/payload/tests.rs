@@ -437,7 +437,7 @@ fn printed_data_is_parsed_into_the_same_tree() {
 }
 
 #[test]
-fn printing_in_pieces_of_any_size_returns_the_same_text() {
+fn printing_in_chunks_of_any_size_returns_the_same_text() {
     let schema = schema();
     let lines: String = (0..300).map(|i| format!("<line><name>{i}</name></line>")).collect();
     let words: String = (0..300).map(|i| format!("<word>{i}</word>")).collect();

@@ -303,7 +303,7 @@ fn the_situations_produce_all_alarms_and_only_details_contain_data() {
 }
 
 #[test]
-fn only_a_member_that_is_asked_says_that_a_required_application_blocks_changes() {
+fn only_a_validating_member_reports_that_a_required_application_blocks_changes() {
     for (state, says_refused) in [
         (state(three()), true),
         (changed(|it| it.members[0].disk_full = true), false),

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_is_no_number_of_json_keeps_its_quotes() {
+    fn a_text_that_is_not_a_json_number_keeps_its_quotes() {
         check("type int8;", "+03", r#""+03""#);
     }
 }

@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_string_is_decoded_and_is_no_array() {
+    fn a_string_is_decoded_and_is_not_an_array() {
         let cases = [(r#""a\u00e4\"""#, Some("aä\"")), ("\"\"", Some("")), (r#""\ud800""#, None)];
         check("string;", &cases);
         check("string;", &[("[null]", None), ("[]", None), ("{}", None), ("null", None)]);

@@ -4,7 +4,7 @@ use crate::yang::tree::{Seed, Tree};
 
 /// A reply is sent in pieces, so that a large one does not take much memory.
 #[test]
-fn long_lists_are_written_in_pieces_of_the_requested_length() {
+fn long_lists_are_written_in_chunks_of_the_requested_length() {
     const LENGTH: usize = 1000;
     let schema = compile_for_test(&[(
         "p",

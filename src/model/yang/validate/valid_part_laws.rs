@@ -133,7 +133,7 @@ fn check(schema: &Schema, whole: &Tree, initial: &Tree, part: u64) {
 
 /// A node that was put back may be what the configuration lacked.
 #[test]
-fn nothing_is_reported_as_lacking_that_was_put_back() {
+fn nothing_is_reported_as_missing_that_was_put_back() {
     let schema = compile_for_test(&[("v", MODEL)]);
     // A random test has found this case: a host, which was removed together with its neighbour.
     let stored = [190, 10, 60, 87, 2, 135, 3, 128, 60, 39];

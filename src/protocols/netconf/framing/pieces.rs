@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_is_removed_across_pieces() {
+    fn the_end_is_removed_across_blocks() {
         for length in [10, BLOCK_BYTES, BLOCK_BYTES + 3, 2 * BLOCK_BYTES + 6] {
             let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(length).collect();
             let mut buffer = BlockBuffer::default();

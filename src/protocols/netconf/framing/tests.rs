@@ -143,7 +143,7 @@ fn encode(framing: Framing, parts: &[&str]) -> String {
 }
 
 #[test]
-fn pieces_become_chunks() {
+fn appended_parts_become_chunks() {
     for (parts, wire) in [
         (&["<ok/>"][..], "\n#5\n<ok/>\n##\n"),
         (&["<a>", "", "</a>"], "\n#3\n<a>\n#4\n</a>\n##\n"),
@@ -175,7 +175,7 @@ fn no_line_of_a_payload_consists_of_two_hashes() {
 }
 
 #[test]
-fn write_and_piece_produce_the_same_bytes() {
+fn write_and_append_produce_the_same_bytes() {
     let usual = "x".repeat(10_000);
     let texts = [
         "x".repeat(9_999),
@@ -202,7 +202,7 @@ fn write_and_piece_produce_the_same_bytes() {
 }
 
 #[test]
-fn the_delimiter_in_data_is_escaped_wherever_pieces_end() {
+fn the_delimiter_in_data_is_escaped_wherever_parts_end() {
     let text = "<a>]]>]]>x]]]>]]]>]]>]]></a>";
     let escaped = "<a>]]>]]&gt;x]]]>]]]>]]&gt;]]></a>]]>]]>";
     for at in 0..=text.len() {

@@ -165,7 +165,7 @@ fn check_refused(ends: &[ValidationEnd], reason: &str) {
 }
 
 #[test]
-fn a_vote_ends_when_every_concerned_member_has_agreed() {
+fn validation_ends_when_every_affected_member_has_accepted() {
     let mut fixture = Fixture::new();
     assert!(fixture.open("both"));
     assert_eq!(fixture.sent(), ["n2 prepare 1", "n3 prepare 1"]);
@@ -188,7 +188,7 @@ fn one_refusal_releases_all_members_and_later_answers_are_ignored() {
 }
 
 #[test]
-fn changes_without_a_common_voter_do_not_wait_for_each_other() {
+fn changes_without_a_common_validator_do_not_wait_for_each_other() {
     let mut fixture = Fixture::new();
     fixture.open("second");
     assert!(fixture.open("third"));
@@ -196,7 +196,7 @@ fn changes_without_a_common_voter_do_not_wait_for_each_other() {
 }
 
 #[test]
-fn a_change_waits_for_a_busy_voter_and_is_not_overtaken() {
+fn change_waits_for_a_busy_validator_and_is_not_overtaken() {
     let mut fixture = Fixture::new();
     fixture.open("second");
     assert!(!fixture.open("both"));
@@ -205,7 +205,7 @@ fn a_change_waits_for_a_busy_voter_and_is_not_overtaken() {
 }
 
 #[test]
-fn a_stacked_vote_ends_after_the_change_below_it_is_proposed() {
+fn stacked_validation_ends_after_its_parent_is_proposed() {
     let mut fixture = Fixture::new();
     fixture.open("second");
     assert!(fixture.open("second"));
@@ -218,7 +218,7 @@ fn a_stacked_vote_ends_after_the_change_below_it_is_proposed() {
 }
 
 #[test]
-fn a_refusal_restarts_the_votes_on_top_of_it_newest_first() {
+fn refusal_restarts_the_stacked_slots_newest_first() {
     let mut fixture = Fixture::new();
     for _ in 0..3 {
         fixture.open("second");
@@ -234,7 +234,7 @@ fn a_refusal_restarts_the_votes_on_top_of_it_newest_first() {
 }
 
 #[test]
-fn a_withdrawn_agreement_restarts_the_vote() {
+fn withdrawn_verdict_restarts_the_validation() {
     let mut fixture = Fixture::new();
     fixture.open("both");
     fixture.answer(2, 1, Verdict::Accepted);
@@ -252,7 +252,7 @@ fn a_silent_minority_does_not_stop_a_change() {
 }
 
 #[test]
-fn silence_is_a_refusal_of_a_majority_or_under_the_strict_policy() {
+fn timeout_refuses_if_a_majority_is_silent_or_the_policy_is_strict() {
     let mut fixture = Fixture::new();
     fixture.open("both");
     check_refused(&fixture.wait(), "did not vote in time");
@@ -263,7 +263,7 @@ fn silence_is_a_refusal_of_a_majority_or_under_the_strict_policy() {
 }
 
 #[test]
-fn a_new_term_begins_without_votes_and_repeats_no_number() {
+fn new_term_has_no_open_slots_and_reuses_no_slot_number() {
     let mut fixture = Fixture::new();
     fixture.open("second");
     fixture.open("both");

@@ -212,7 +212,7 @@ fn the_app_tag_and_the_path_of_a_refusal_reach_the_client() {
 }
 
 #[test]
-fn an_optional_voter_that_is_away_is_skipped() {
+fn an_optional_validator_that_is_away_is_skipped() {
     let mut cluster = Cluster::for_applications(3);
     let validator = cluster.attach(cluster.follower(), "a");
     let reply = cluster.change("a", "x");
@@ -222,7 +222,7 @@ fn an_optional_voter_that_is_away_is_skipped() {
 }
 
 #[test]
-fn a_voter_that_comes_back_needs_no_log_entry_and_leaves_the_log_later() {
+fn a_validator_that_comes_back_needs_no_log_entry_and_leaves_the_log_later() {
     let mut cluster = Cluster::for_applications(1);
     let validator = cluster.attach(1, "a");
     let index = cluster.last_index();
@@ -321,7 +321,7 @@ fn the_search_for_defaults_of_a_required_application_ends_after_a_fixed_number_o
 }
 
 #[test]
-fn an_application_that_attaches_during_a_vote_waits_for_its_end() {
+fn an_application_that_attaches_during_a_validation_waits_for_its_end() {
     let mut cluster = Cluster::for_applications(1);
     let (slow, first) =
         (cluster.connect_validator(1, cluster.validator("s", &["a"])), cluster.attach(1, "a"));
@@ -337,7 +337,7 @@ fn an_application_that_attaches_during_a_vote_waits_for_its_end() {
 }
 
 #[test]
-fn a_participant_registered_during_a_vote_is_asked_too() {
+fn a_participant_registered_during_a_validation_is_asked_too() {
     let mut cluster = Cluster::for_applications(3);
     let first = cluster.attach(1, "a");
     let reply = cluster.change("a", "x");
@@ -350,7 +350,7 @@ fn a_participant_registered_during_a_vote_is_asked_too() {
 }
 
 #[test]
-fn a_repeated_vote_replaces_the_first_one_even_if_the_abort_is_lost() {
+fn a_repeated_validation_replaces_the_first_one_even_if_the_abort_is_lost() {
     let mut cluster = Cluster::for_applications(3);
     let id = cluster.follower();
     let (slow, old) = (cluster.attach(cluster.leader(), "a"), cluster.attach(id, "a"));
@@ -394,7 +394,7 @@ fn a_late_yes_is_aborted() {
 }
 
 #[test]
-fn a_vote_waits_a_moment_for_a_member_that_only_reconnects() {
+fn a_validation_waits_a_moment_for_a_member_that_only_reconnects() {
     let mut cluster = Cluster::for_applications(3);
     let (leader, member) = (cluster.leader(), cluster.follower());
     let validator = cluster.attach(member, "a");

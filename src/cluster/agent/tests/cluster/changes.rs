@@ -62,7 +62,7 @@ fn a_minority_neither_writes_nor_reads() {
 }
 
 #[test]
-fn participants_of_every_node_vote() {
+fn participants_of_every_node_validate() {
     let mut cluster = Cluster::with(3, |id| vec![registration(u32::try_from(id).unwrap(), 1)]);
     for verdict in [HookAnswer::No("no room".to_owned()), HookAnswer::Yes] {
         let at = {

@@ -142,7 +142,7 @@ fn a_diverged_member_waits_for_the_voters_that_have_not_reported() {
 }
 
 #[test]
-fn a_diverged_member_agrees_without_its_participants_and_the_log_shows_its_fault() {
+fn a_diverged_member_agrees_without_its_participants_and_the_log_shows_its_divergence() {
     let mut cluster = Cluster::with(3, |id| vec![registration(u32::try_from(id).unwrap(), 1)]);
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let at = cluster.open(leader);

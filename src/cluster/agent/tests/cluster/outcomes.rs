@@ -94,7 +94,7 @@ fn an_unknown_outcome_becomes_known_without_another_change() {
 }
 
 #[test]
-fn a_named_change_that_is_sent_again_to_another_node_takes_effect_once() {
+fn a_change_with_a_key_that_is_sent_again_to_another_node_takes_effect_once() {
     let mut cluster = Cluster::new(3);
     let (one, two) = (cluster.open(1), cluster.open(2));
     let add = |value: &str| set(&cluster.schema, Datastore::Running, "a", Some(value));
@@ -153,7 +153,7 @@ fn a_late_copy_of_a_refused_request_has_no_effect() {
 /// The reply may be lost, and another client may change the same leaf before the request is sent
 /// again.
 #[test]
-fn a_named_change_that_changed_nothing_has_no_effect_when_it_is_sent_again() {
+fn a_change_with_a_key_that_changed_nothing_has_no_effect_when_it_is_sent_again() {
     let mut cluster = Cluster::new(3);
     let (one, two) = (cluster.open(1), cluster.open(2));
     let add = |value: &str| set(&cluster.schema, Datastore::Running, "a", Some(value));
@@ -171,7 +171,7 @@ fn a_named_change_that_changed_nothing_has_no_effect_when_it_is_sent_again() {
 /// than the history keeps.
 #[test]
 #[ignore = "slow"]
-fn the_name_of_a_change_outlives_the_history_and_the_leader() {
+fn an_idempotency_key_outlives_the_history_and_the_leader() {
     let mut cluster = Cluster::new(3);
     let add = |value: &str| set(&cluster.schema, Datastore::Running, "a", Some(value));
     let (first, between) = (add("first"), [add("x"), add("between")]);
@@ -236,7 +236,7 @@ fn the_time_that_a_request_waits_for_the_agent_is_a_part_of_its_age() {
 /// The limit in bytes shortens the time for which names are kept. A change that is older than this
 /// time is refused. A younger one with an unknown name is new.
 #[test]
-fn many_names_shorten_the_time_for_which_names_are_kept() {
+fn many_idempotency_keys_shorten_the_time_for_which_they_are_kept() {
     let mut cluster = Cluster::new(3);
     let add = |value: &str| set(&cluster.schema, Datastore::Running, "a", Some(value));
     let (first, other) = (add("first"), add("other"));
@@ -266,7 +266,7 @@ fn many_names_shorten_the_time_for_which_names_are_kept() {
 /// A client loses its connection, and its confirmed commit is rolled back. Meanwhile, another client
 /// has put its own edit into the candidate.
 #[test]
-fn a_named_commit_that_was_rolled_back_is_not_made_again() {
+fn a_commit_with_a_key_that_was_rolled_back_is_not_made_again() {
     let mut cluster = Cluster::new(3);
     let (at, other) = (cluster.open(1), cluster.open(1));
     let edit = cluster.set(Datastore::Candidate, "a", Some("tried"));
@@ -284,7 +284,7 @@ fn a_named_commit_that_was_rolled_back_is_not_made_again() {
 }
 
 #[test]
-fn a_named_commit_that_is_sent_again_leaves_later_edits_in_the_candidate() {
+fn a_commit_with_a_key_that_is_sent_again_leaves_later_edits_in_the_candidate() {
     let mut cluster = Cluster::new(3);
     let (one, other) = (cluster.open(1), cluster.open(1));
     let edit = cluster.set(Datastore::Candidate, "a", Some("x"));
@@ -302,7 +302,7 @@ fn a_named_commit_that_is_sent_again_leaves_later_edits_in_the_candidate() {
 
 /// Every node refuses the request, and a later leader does so too.
 #[test]
-fn another_request_under_a_known_name_is_refused() {
+fn another_request_with_a_known_idempotency_key_is_refused() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.leader();
     let at = cluster.open(leader);
@@ -329,7 +329,7 @@ fn another_request_under_a_known_name_is_refused() {
 /// Neither of the two requests has an outcome when the other one arrives. The one that is decided
 /// first takes effect.
 #[test]
-fn of_two_requests_with_one_name_at_the_same_time_only_one_takes_effect() {
+fn only_one_of_two_concurrent_requests_with_the_same_key_takes_effect() {
     for is_same in [true, false] {
         let mut cluster = Cluster::new(3);
         let (leader, follower) = (cluster.leader(), cluster.follower());
@@ -399,7 +399,7 @@ fn a_new_change_succeeds_on_a_member_that_was_disconnected_for_a_long_time() {
 /// The client has sent the change through another member in the meantime, where it took effect. Its
 /// name has been forgotten since.
 #[test]
-fn a_named_change_that_was_delayed_for_a_long_time_has_no_effect() {
+fn a_change_with_a_key_that_was_delayed_for_a_long_time_has_no_effect() {
     let mut cluster = Cluster::new(3);
     assert_eq!(late_change(&mut cluster), "a=between b=1");
     // Only the rule about the age of names prevents the change. Without this rule, it takes effect.
@@ -440,7 +440,7 @@ fn late_change(cluster: &mut Cluster) -> String {
 
 /// Another session has locked the candidate in the meantime, and its edits conflict with running.
 #[test]
-fn a_named_commit_has_its_outcome_although_another_session_locks_the_candidate() {
+fn a_commit_with_a_key_has_its_outcome_although_another_session_locks_the_candidate() {
     for id in 1..=3 {
         let mut cluster = Cluster::new(3);
         let (one, other) = (cluster.open(id), cluster.open(id));

@@ -76,7 +76,7 @@ fn a_member_whose_participant_does_not_answer_holds_up_only_a_strict_cluster() {
 }
 
 #[test]
-fn a_member_repeats_its_vote_only_for_the_same_question() {
+fn a_member_repeats_its_verdict_only_for_the_same_request() {
     let mut cluster = Cluster::with(3, |_| vec![registration(0, 1)]);
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let at = cluster.open(leader);
@@ -123,7 +123,7 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
 
 #[test]
 #[ignore = "slow"]
-fn a_validation_proves_leadership_during_its_vote_but_not_before_it() {
+fn a_validate_proves_leadership_while_participants_check_it_but_not_before() {
     for is_cut_off_before in [false, true] {
         let mut cluster = Cluster::with(3, |_| vec![registration(0, 1)]);
         let leader = cluster.leader();

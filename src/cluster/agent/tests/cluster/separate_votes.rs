@@ -20,7 +20,7 @@ fn no() -> HookAnswer {
 }
 
 #[test]
-fn changes_without_a_common_voter_do_not_wait_for_each_other() {
+fn changes_without_a_common_validator_do_not_wait_for_each_other() {
     let (mut cluster, validators) = with_validators(3);
     let other = cluster.attach(2, "b");
     let slow = cluster.change("a", "x");
@@ -35,7 +35,7 @@ fn changes_without_a_common_voter_do_not_wait_for_each_other() {
 }
 
 #[test]
-fn a_change_that_others_have_made_invalid_during_its_vote_fails() {
+fn a_change_that_others_have_made_invalid_during_its_validation_fails() {
     let (mut cluster, validators) = with_validators(1);
     let at = cluster.open(1);
     let removal = cluster.begin(at, cluster.set(Datastore::Running, "a", None));
@@ -46,7 +46,7 @@ fn a_change_that_others_have_made_invalid_during_its_vote_fails() {
 }
 
 #[test]
-fn a_change_is_voted_on_again_if_others_have_altered_its_effect() {
+fn a_change_is_validated_again_if_others_have_altered_its_effect() {
     let mut cluster = Cluster::for_applications(1);
     assert_eq!(
         [cluster.write("a", "0"), cluster.write("bound", "y")],
@@ -64,7 +64,7 @@ fn a_change_is_voted_on_again_if_others_have_altered_its_effect() {
 }
 
 #[test]
-fn changes_with_the_same_voters_are_stacked_and_decided_in_order() {
+fn changes_with_the_same_validators_are_stacked_and_decided_in_order() {
     let (mut cluster, validators) = with_validators(3);
     let replies = ["1", "2"].map(|value| cluster.change("a", value));
     for validator in &validators {
@@ -78,7 +78,7 @@ fn changes_with_the_same_voters_are_stacked_and_decided_in_order() {
 }
 
 #[test]
-fn a_refusal_makes_the_votes_on_top_of_it_void_even_if_they_are_refusals() {
+fn a_refusal_makes_the_validations_on_top_of_it_void_even_if_they_are_refusals() {
     let (mut cluster, validators) = with_validators(3);
     let replies = ["1", "2"].map(|value| cluster.change("a", value));
     cluster.accepts(validators[0], "prepare a=0 > a=1, prepare a=1 > a=2");
@@ -106,7 +106,7 @@ fn the_refusal_of_a_stacked_change_is_final_when_the_one_below_is_decided() {
 }
 
 #[test]
-fn a_change_that_is_invalid_on_top_of_an_open_vote_waits_for_its_end() {
+fn a_change_that_is_invalid_on_top_of_an_open_validation_waits_for_its_end() {
     let mut cluster = Cluster::for_applications(1);
     assert_eq!(cluster.write("a", "0"), Some(Answer::Ok));
     let validator = cluster.connect_validator(1, cluster.validator("v", &["a", "needs"]));
@@ -132,7 +132,7 @@ fn the_deadline_of_a_call_runs_from_the_answer_to_the_call_before_it() {
 }
 
 #[test]
-fn calls_do_not_queue_up_for_a_slow_voter() {
+fn calls_do_not_queue_up_for_a_slow_validator() {
     let (mut cluster, validators) = with_validators(1);
     cluster.change("a", "1");
     cluster.wait(2 * VALIDATOR_QUICK_MS);
@@ -199,7 +199,7 @@ fn an_answer_to_a_later_call_does_not_stop_the_deadline_of_an_earlier_one() {
 }
 
 #[test]
-fn a_voter_that_turns_slow_under_a_stack_is_not_passed_over() {
+fn a_validator_that_turns_slow_under_a_stack_is_not_passed_over() {
     let mut cluster = Cluster::for_applications(3);
     let registration =
         ApplicationRegistration { validates: true, ..cluster.validator("a", &["a"]) };
@@ -240,7 +240,7 @@ fn a_prepared_change_is_kept_while_the_leader_waits_for_other_members() {
 
 #[test]
 #[ignore = "slow"]
-fn a_voter_on_a_member_with_a_full_disk_delays_nobody() {
+fn a_validator_on_a_member_with_a_full_disk_delays_nobody() {
     let mut cluster = Cluster::for_applications(3);
     let full = cluster.follower();
     cluster.attach(full, "a");
@@ -252,7 +252,7 @@ fn a_voter_on_a_member_with_a_full_disk_delays_nobody() {
 
 /// Otherwise its calls would pile up again after each timeout, and no change would ever be decided.
 #[test]
-fn answers_to_withdrawn_calls_do_not_make_a_slow_voter_quick() {
+fn answers_to_withdrawn_calls_do_not_make_a_slow_validator_quick() {
     let mut cluster = Cluster::for_applications(1);
     let registration =
         ApplicationRegistration { validates: true, ..cluster.validator("a", &["a"]) };

@@ -45,7 +45,7 @@ fn check(cluster: &mut Cluster, id: u64, input: Input, leaves: bool) {
 }
 
 #[test]
-fn an_election_is_no_change_that_a_member_keeps() {
+fn an_election_does_not_count_as_a_change_that_a_member_must_keep() {
     let (mut cluster, fork) = after_takeover();
     let leader = cluster.leader();
     check(&mut cluster, leader, takeover_input(fork), true);

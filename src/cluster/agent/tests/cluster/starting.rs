@@ -98,7 +98,7 @@ fn with_fully_synchronous_a_starting_participant_counts_as_a_refusal() {
 
 /// The participant finishes its start after the vote began, and before the vote ends.
 #[test]
-fn a_participant_that_starts_during_a_vote_is_asked_before_the_change_is_decided() {
+fn a_participant_that_starts_during_a_validation_is_asked_before_the_change_is_decided() {
     let (mut cluster, at) = Cluster::with_slow_participant(vec![registration(0, 1)]);
     let edit = cluster.set(Datastore::Running, "a", Some("x"));
     let reply = cluster.begin(at, edit);
@@ -117,7 +117,7 @@ fn a_participant_that_starts_during_a_vote_is_asked_before_the_change_is_decided
 
 /// The participant of the member agreed in an earlier boot.
 #[test]
-fn a_member_that_restarts_after_its_vote_is_asked_again() {
+fn a_member_that_restarts_after_its_verdict_is_asked_again() {
     let (mut cluster, at) = Cluster::with_slow_participant(vec![registration(0, 1)]);
     cluster.finish_start();
     let edit = cluster.set(Datastore::Running, "a", Some("x"));

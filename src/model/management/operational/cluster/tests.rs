@@ -315,7 +315,7 @@ fn the_yang_module_defines_every_phase_and_policy() {
 }
 
 #[test]
-fn only_wanted_containers_are_added() {
+fn only_requested_containers_are_added() {
     let schema = schema();
     let Lookup::Found(history) = schema.child_in_module(None, MODULE, HISTORY) else {
         panic!("not implemented");

@@ -31,7 +31,7 @@ fn a_transaction_id_has_1_to_64_characters() {
 }
 
 #[test]
-fn the_age_of_a_named_request_is_in_whole_seconds() {
+fn the_age_of_an_idempotency_key_is_in_whole_seconds() {
     let parse = |attributes: &str| {
         let message = format!(
             "<rpc message-id='1' xmlns='{BASE}' xmlns:q='urn:quorate:cluster' {attributes}>\

@@ -85,7 +85,7 @@ pub(crate) const STORAGE_RESERVE_BYTES_MAX: u64 = 64 << 20;
 /// Bytes of the reserve that are left for Raft votes and for log entries that end sessions. When
 /// only these are left, changes that only remove data are refused too.
 pub(crate) const STORAGE_LAST_BYTES: u64 = 256 << 10;
-/// The length up to which a member stores an entry although there may be no room for a snapshot
+/// The length up to which a member stores an entry although there may be no space for a snapshot
 /// after it. Such an entry can delete data, which frees space.
 pub(crate) const SHORT_ENTRY_BYTES: u64 = 64 << 10;
 /// Bytes of the reserve that are left for the member's own term and vote. When only these are left,
@@ -147,35 +147,35 @@ pub(crate) const TCP_WAITING_MAX: usize = 64;
 pub(crate) const TCP_HEADER_TIMEOUT_S: u64 = 10;
 /// The length of that line, which can list many groups.
 pub(crate) const TCP_HEADER_BYTES_MAX: u64 = 16 << 10;
-/// Seconds that such a connection waits for its turn, and for each answer of the name service.
+/// Seconds that such a connection waits in the queue, and for each answer of the name service.
 pub(crate) const ACCOUNT_LOOKUP_TIMEOUT_S: u64 = 10;
 /// Bytes of an answer of the name service. It lists all members of the groups of an account.
 pub(crate) const ACCOUNT_LOOKUP_BYTES_MAX: u64 = 16 << 20;
 /// Bytes of a file that the operator provides: configuration, keys, authorized keys.
 pub(crate) const OPERATOR_FILE_BYTES_MAX: u64 = 1 << 20;
-/// Milliseconds between two log lines of a kind that any stranger can cause. The lines in between
+/// Milliseconds between two log lines of a kind that any client can cause. The lines in between
 /// are counted.
 pub(crate) const LOG_RATE_WINDOW_MS: u64 = 60_000;
 /// Warnings or errors from one place in the code within `LOG_RATE_WINDOW_MS`.
 pub(crate) const REPEATED_LINES_MAX: u64 = 200;
-/// Characters of a name or version that another node states about itself, when it is logged.
+/// Characters of a name or version that another node reports about itself, when it is logged.
 pub(crate) const LOGGED_NAME_CHARS_MAX: usize = NODE_NAME_BYTES_MAX;
 /// Seconds that a node that wants to join waits for a member to accept its request, and then for
 /// the answer.
 pub(crate) const JOIN_TIMEOUT_S: u64 = 60;
 /// The default for the seconds after which a cluster with seeds removes a silent learner.
 pub(crate) const LEARNER_TIMEOUT_S: u64 = 300;
-/// The least length of the secret of a cluster. Whoever answers at the address of a seed can test guesses offline.
+/// The least length of the secret of a cluster. A host at the address of a seed can test guesses offline.
 pub(crate) const SEED_SECRET_BYTES_MIN: usize = 32;
 /// Waits of a read for a lease while there is a leader, which may be busy with a large change. Many
 /// clients wait 30 seconds for an answer.
 pub(crate) const READ_WAITS_FOR_LEADER: u32 = 20;
-/// The same during an election, which takes seconds if members are throttled. By default, a change
+/// Waits of a read during an election, which takes seconds if members are throttled. By default, a change
 /// of running waits just as long.
 pub(crate) const READ_WAITS_FOR_ELECTION: u32 = 5;
 /// Milliseconds that the agent may be busy with one step without a line in the log.
 pub(crate) const HANG_MS: u64 = 3_000;
-/// Milliseconds between two looks at the causes of alarms.
+/// Milliseconds between two checks of the causes of alarms.
 pub(crate) const ALARM_POLL_MS: u64 = 1_000;
 
 /// Seconds that a flip waits for the votes of a site, and then for its leader.
@@ -212,7 +212,7 @@ pub(crate) const LOG_READER_WAIT_MS: i32 = 50;
 pub(crate) const VIP_CLOSE_MARGIN_MS: u64 = 100;
 /// Milliseconds by which a follower delays the answer to a repeated report of `quorate attend`.
 pub(crate) const VIP_FOLLOWER_DELAY_MS: u64 = 200;
-/// The same for a leader. The delay shortens the permit.
+/// Milliseconds by which a leader delays that answer. The delay shortens the permit.
 pub(crate) const VIP_HOLDER_DELAY_MS: u64 = 40;
 /// Milliseconds of a permit whose proof is as new as usual.
 pub(crate) const VIP_FRESH_PERMIT_MS: u64 = 550;
@@ -268,7 +268,7 @@ pub(crate) const MEMORY_AFTER_MODELS: u64 = 8 << 20;
 /// Bytes of a control group that stay free for the pages of the program file, but at most a quarter of it.
 /// With fewer, the kernel reads a plain release build again and again.
 pub(crate) const MEMORY_OF_PAGES: u64 = 16 << 20;
-/// Waits for a page after which a child near the memory limit counts as starving. A start from the disk has a few hundred.
+/// Page faults after which a child near the memory limit counts as starving. A start from the disk has a few hundred.
 pub(crate) const STARVED_PAGE_FAULTS: u64 = 2_000;
 /// Bytes that a read may copy without being counted. They belong to the memory of its session.
 pub(crate) const READ_COPY_FREE_BYTES: usize = 64 << 10;
@@ -276,7 +276,7 @@ pub(crate) const READ_COPY_FREE_BYTES: usize = 64 << 10;
 pub(crate) const MEMORY_OF_CHANGE: usize = 400;
 /// The time after which the copy of a read no longer keeps other reads waiting, if there is memory for both.
 pub(crate) const READ_COPY_EXCLUSIVE_MS: u64 = 1000;
-/// Seconds for which a read waits until other reads have given their copies back.
+/// Seconds for which a read waits until other reads have released their copies.
 pub(crate) const READ_COPY_WAIT_S: u64 = 10;
 /// Bytes that a compilation of models takes in any case, for each byte of their texts, and for each node.
 pub(crate) const COMPILATION_BYTES_OF_PROCESS: u64 = 8 << 20;
@@ -288,7 +288,7 @@ pub(crate) const FREE_GROWTH_BYTES: u64 = 1 << 20;
 pub(crate) const SNAPSHOT_PAUSES_MS_MAX: u64 = 2000;
 /// The time for which a large import waits for a snapshot in a small budget, or a snapshot for such an import.
 pub(crate) const IMPORT_LOCK_WAIT_MS_MAX: u64 = 60_000;
-/// The least bytes that are divided, however large the models are.
+/// The least bytes that are divided into shares, however large the models are.
 pub(crate) const MEMORY_USABLE_MIN: u64 = 16 << 20;
 /// The largest budget in which the allocator saves memory instead of time.
 pub(crate) const FRUGAL_BUDGET_MAX: u64 = 256 << 20;
@@ -301,7 +301,7 @@ pub(crate) const TIGHT_STALL_MS: u64 = 2_000;
 pub(crate) const SPILL_FILE_BYTES_MAX: u64 = 4 << 20;
 /// Bytes of an earlier revision that is not worth a write to the disk.
 pub(crate) const SPILL_SHORT_BYTES: usize = 512;
-/// Limits the earlier revisions in a snapshot, and those on the shelf, to the size of the file
+/// Limits the earlier revisions in a snapshot, and those in spill files, to the size of the file
 /// system divided by this number.
 pub(crate) const HISTORY_DISK_DIVISOR: u64 = 32;
 
@@ -334,7 +334,7 @@ pub(crate) const FENCE_STDERR_BYTES_MAX: usize = 300;
 
 // Fallback, witnesses, takeover and backup
 
-/// The number of earlier lineages whose members a node still tells about its takeover.
+/// The number of earlier lineages whose members a node still notifies of its takeover.
 pub(crate) const PREVIOUS_LINEAGES_MAX: usize = 16;
 /// Seconds for which a command waits for a snapshot, or until the agent has started again.
 pub(crate) const COMMAND_WAIT_S: u64 = 120;
@@ -358,7 +358,7 @@ pub(crate) const FILE_TIME_STEP_MS: u64 = 2_000;
 
 // Reports, requests and state that members share outside the log
 
-/// Milliseconds between two looks of a member for changes of the alarms that it reports.
+/// Milliseconds between two checks of a member for changes of the alarms that it reports.
 pub(crate) const REPORT_POLL_MS: u64 = 500;
 /// Bytes of the replicated state of one application, encoded. Each push sends all of them.
 pub(crate) const COPY_BYTES_MAX: usize = 4 << 20;
@@ -369,7 +369,7 @@ pub(crate) const COPY_JOIN_WAIT_MS: u64 = 60_000;
 
 /// Milliseconds that the sessions have for their last replies when a node starts again by itself.
 pub(crate) const RESUME_FINISH_MS: u64 = 50;
-/// Seconds for which such a node waits until its former threads have released the data directory.
+/// Seconds for which such a node waits until its previous threads have released the data directory.
 pub(crate) const RESUME_WAIT_S: u64 = 30;
 /// Bytes of the log from which a snapshot makes this start faster.
 pub(crate) const RESUME_LOG_BYTES: u64 = 64 << 10;
@@ -394,7 +394,7 @@ pub(crate) const TRACES_MAX: usize = 4;
 /// The devices of one `quorate mock`.
 #[cfg(feature = "kit")]
 pub(crate) const MOCK_DEVICES_MAX: u16 = 500;
-/// The faults of one file that a mock names.
+/// The errors of one file that a mock names.
 #[cfg(feature = "kit")]
 pub(crate) const MOCK_ERRORS_LISTED_MAX: usize = 20;
 /// The invalid nodes that a mock leaves out one by one, before it gives up a configuration.

@@ -81,9 +81,9 @@ pub(crate) enum Leftovers {
     Try,
     /// It does not, so an alarm names them.
     Report,
-    /// The agent sends these deletions with the whole content.
+    /// The agent sends these deletions with a full sync.
     Send,
-    /// The application removes all that the whole content lacks.
+    /// The application removes all that a full sync does not contain.
     Sweep,
     /// The device is empty whenever the process starts.
     None,
@@ -104,7 +104,7 @@ pub(crate) enum ChangePhase {
 pub(crate) struct Subscription {
     /// The path as the application wrote it.
     pub(crate) text: String,
-    /// Its place in the application's list, if `without_later_paths` has shortened that list.
+    /// Its index in the application's list, if `without_later_paths` has shortened that list.
     pub(super) index: Option<usize>,
     /// The schema nodes from the top. There are none for the whole configuration.
     pub(crate) path: Vec<NodeId>,
@@ -346,7 +346,7 @@ impl Attach {
         self.phases.iter().any(|phase| *phase != ChangePhase::Commit)
     }
 
-    /// Returns the terms with which it stops changes while it is away, if it does.
+    /// Returns the options with which it blocks changes while it is away, if it does.
     pub(crate) fn validator_options(&self) -> Option<ValidatorOptions> {
         let served = self.trial.as_ref().map_or(&[][..], |trial| &trial.checked);
         if self.is_advisory || !self.is_validator() && served.is_empty() {

@@ -1,5 +1,4 @@
-//! The request `call` for the operations of the device, in both directions, and `notify`
-//! (APPLICATIONS P17).
+//! The request `call` for the operations of the device, in both directions, and `notify`.
 
 use super::message::{ApplicationError, invalid, parameters, printable};
 use super::offers::{is_own, operation_at};

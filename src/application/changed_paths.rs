@@ -58,7 +58,7 @@ pub(crate) struct Deletion {
     pub(crate) text: String,
 }
 
-/// A question for the paths of a change.
+/// A query for the paths of a change.
 #[derive(Debug)]
 pub(crate) enum PathQuery {
     /// All paths between two configurations.
@@ -69,14 +69,14 @@ pub(crate) enum PathQuery {
     Pending { versions: Vec<Tree>, after: Tree },
     /// The deleted nodes, with those inside entries.
     Missed { versions: Vec<Tree>, after: Tree },
-    /// The changed nodes inside all modified entries or only these, and the answer to another question.
+    /// The changed nodes inside all modified entries or only these, and the answer to another query.
     Nodes {
         versions: Vec<Tree>,
         after: Tree,
         only: Option<BTreeSet<String>>,
         other: Option<Box<Self>>,
     },
-    /// Those of these paths that a change concerns, and the answer to another question.
+    /// Those of these paths that a change concerns, and the answer to another query.
     Touched { before_after: [Tree; 2], listed: BTreeSet<String>, other: Option<Box<Self>> },
 }
 

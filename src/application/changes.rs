@@ -33,11 +33,11 @@ pub(crate) struct ChangeRequest<'a> {
     pub(crate) members: &'a str,
     pub(crate) before: &'a Tree,
     pub(crate) after: &'a Tree,
-    /// Set for the whole content. Before it, not even defaults exist.
+    /// Set for a full sync. Before it, not even defaults exist.
     pub(crate) full_sync: Option<&'a FullSyncExtras>,
 }
 
-/// The deletions and the marks that come with the whole content.
+/// The deletions and the loss marks that a full sync carries in addition to the configuration.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct FullSyncExtras {
     /// The nodes of these versions that are no longer configured.
@@ -62,7 +62,7 @@ struct ComparedVersion<'a> {
     difference: Diff,
 }
 
-/// Receives a piece of a long text. An error ends the work.
+/// Receives a chunk of a long text. An error ends the work.
 pub(crate) type ChunkSink<'a> = &'a mut dyn FnMut(Vec<u8>) -> Result<(), Stopped>;
 
 /// Collects the elements of `changes`, and divides them into parts.
@@ -125,8 +125,8 @@ impl ChangeRequest<'_> {
         Ok(parts.text)
     }
 
-    /// Compares the versions whose deletions come with the whole content. After a long absence, their whole
-    /// differences would take as much memory as running.
+    /// Compares the versions whose deletions come with a full sync. After a long absence, their
+    /// whole differences would take as much memory as running.
     fn missed_versions(&self, steps: &Steps<'_>) -> Result<Vec<ComparedVersion<'_>>, Stopped> {
         let Some(full_sync) = self.full_sync.filter(|it| !it.earlier_versions.is_empty()) else {
             return Ok(Vec::new());

@@ -32,7 +32,7 @@ pub(crate) fn without_later_paths(
             continue;
         };
         if name == "subscriptions" {
-            // The application knows each one by its place in the whole list.
+            // The application knows each one by its index in the full list.
             for (index, subscription) in
                 list.iter_mut().filter_map(Value::as_object_mut).enumerate()
             {

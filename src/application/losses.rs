@@ -9,7 +9,7 @@ use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::{NodeId, Schema};
 use serde::Deserialize;
 
-/// The parts of the configuration that the next whole content marks as lost.
+/// The parts of the configuration that the next full sync marks as lost.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Losses {
     paths: Vec<LostPath>,
@@ -19,7 +19,7 @@ pub(crate) struct Losses {
     is_partial: bool,
 }
 
-/// The size of the losses in a whole content.
+/// The size of the losses in a full sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LossExtent {
     None,
@@ -32,7 +32,7 @@ pub(super) enum LossExtent {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct LossReport {
     paths: Vec<String>,
-    /// The whole content repeats it, so that the application knows which reports it covers.
+    /// The full sync repeats it, so that the application knows which reports it covers.
     #[serde(default)]
     number: u64,
 }

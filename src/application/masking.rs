@@ -32,7 +32,7 @@ enum DataOwner {
 /// Masks the messages of the connections of one application.
 pub(crate) struct Masking<'a> {
     schema: &'a Schema,
-    /// The latest requests, with the place of the data in their responses.
+    /// The latest requests, with the node that owns the data in their responses.
     requests: VecDeque<(RequestId, DataOwner)>,
 }
 
@@ -44,7 +44,7 @@ impl<'a> Masking<'a> {
         Self { schema, requests: VecDeque::new() }
     }
 
-    /// Returns a line without its secrets, or `None` if it is no message.
+    /// Returns a line without its secrets, or `None` if it is not a message.
     pub(crate) fn message(&mut self, connection: u64, from: Sender, line: &[u8]) -> Option<Value> {
         let mut message = Value::Object(serde_json::from_slice(line).ok()?);
         let id = message.get("id").filter(|id| id.is_number() || id.is_string());

@@ -26,7 +26,7 @@ pub(crate) enum ReceivedMessage {
     Request(ApplicationRequest),
     /// A part of the response to the agent's request with this id, or its end.
     Response(u64, ResponseChunk),
-    /// A piece of text about the running `call` with this id.
+    /// Progress text of the running `call` with this id.
     Progress(u64, String),
     /// A notification that the agent does not know, or a response to no request of the agent.
     Ignored,
@@ -42,7 +42,7 @@ pub(crate) struct ApplicationRequest {
     pub(crate) params: String,
 }
 
-/// A piece of the response to a request of the agent. All but `Part` end the response.
+/// A chunk of the response to a request of the agent. All but `Part` end the response.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum ResponseChunk {
     /// The parameters of a `part`, as a JSON object.
@@ -323,7 +323,7 @@ pub(crate) fn unknown_method(id: &str) -> Vec<u8> {
     error_line(id, &json!({ "code": UNKNOWN_METHOD, "message": "the method is unknown" }))
 }
 
-/// Returns the last line before the agent closes a connection because of a fault of the application.
+/// Returns the last line before the agent closes a connection for a protocol error of the application.
 pub(crate) fn farewell(error: &ConnectionError) -> Vec<u8> {
     error_line("null", &json!({ "code": error.code, "message": error.reason }))
 }

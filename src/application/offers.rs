@@ -61,7 +61,7 @@ pub(crate) struct Offers {
     pub(crate) logins: Option<u64>,
 }
 
-/// A node whose state the application returns when it is asked (APPLICATIONS P13 and P14).
+/// A node whose state the application returns on request.
 #[derive(Debug, Clone)]
 pub(crate) struct ProviderOffer {
     pub(crate) path: KeyedPath,

@@ -1,4 +1,4 @@
-//! The parameters `after` and `limit` of a `read`, with which an ordered provider returns a piece
+//! The parameters `after` and `limit` of a `read`, with which an ordered provider returns a chunk
 //! of its list.
 
 use super::state::from_json;
@@ -25,7 +25,7 @@ pub(crate) struct ListChunk {
     pub(crate) limit: usize,
 }
 
-/// The place of an entry in the order of its provider.
+/// The position of an entry in the order of its provider.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EntryCursor {
     /// The object for `after`: the keys as the provider has written them, and its own cursor.
@@ -34,7 +34,7 @@ pub(crate) struct EntryCursor {
     pub(crate) is_plain: bool,
 }
 
-/// The entries that a provider has sent for a piece. Invalid ones count too, because they must
+/// The entries that a provider has sent for a chunk. Invalid ones count too, because they must
 /// neither end the list nor stop the reader.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ChunkExtent {
@@ -42,9 +42,9 @@ pub(crate) struct ChunkExtent {
     /// The rows with the keys of outer lists, and how many of them were for other instances.
     pub(crate) rows: usize,
     pub(crate) other_rows: usize,
-    /// The place of the last entry that has one.
+    /// The cursor of the last entry that has one.
     pub(crate) last: Option<EntryCursor>,
-    /// The places of the valid entries.
+    /// The cursors of the valid entries.
     pub(crate) cursors: BTreeMap<Key, EntryCursor>,
 }
 
@@ -56,7 +56,7 @@ impl ChunkExtent {
 }
 
 impl EntryCursor {
-    /// Returns the place of an entry for a provider that writes its keys in the canonical form.
+    /// Returns the cursor of an entry for a provider that writes its keys in the canonical form.
     pub(crate) fn from_keys(schema: &Schema, list: NodeId, values: &[Text]) -> Self {
         let keys = schema.keys(list).iter().zip(values);
         let members =
@@ -95,8 +95,8 @@ impl ListChunk {
         Ok(entries)
     }
 
-    /// Returns the place of an entry, unless its keys are not valid. It can omit those in the path of
-    /// the provider.
+    /// Returns the cursor of an entry, unless its keys are not valid. It can omit those in the path
+    /// of the provider.
     ///
     /// # Errors
     /// Its cursor is wrong, or is missing in a list without keys.

@@ -7,7 +7,7 @@ pub(super) enum Bug {
     SuccessEndsAlarm,
     /// Deletions come after the other changes.
     DeletionsLast,
-    /// A whole content counts as the proof of every deletion.
+    /// A full sync counts as the proof of every deletion.
     DeletionsForgotten,
     /// A commit without an answer raises no alarm.
     HangUnnoticed,
@@ -15,7 +15,7 @@ pub(super) enum Bug {
     StartEndsFailure,
     /// The reply to a change names the failure of another entry.
     FailureTaintsAll,
-    /// The whole content does not mark the entries that the hardware has lost.
+    /// The full sync does not mark the entries that the hardware has lost.
     LossUnmarked,
     /// A missed deletion is sent before its attempt is recorded.
     AttemptUnrecorded,

@@ -81,7 +81,7 @@ impl QuotedSecrets {
         Ok(self.certain.removed_from(reason))
     }
 
-    /// Does the same for an error, with the reasons of the paths that it names.
+    /// Returns an error without secrets in its reason, or in the reasons of the paths that it names.
     ///
     /// # Errors
     /// `steps` are used up.
@@ -111,7 +111,7 @@ impl QuotedSecrets {
     }
 }
 
-/// Returns the keys in the path of a deletion, and its former content.
+/// Returns the keys in the path of a deletion, and its previous content.
 fn deleted_data(schema: &Schema, deletion: &Deletion) -> Vec<Container> {
     let Some(path) = path_text::parse(schema, &deletion.path) else { return Vec::new() };
 

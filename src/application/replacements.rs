@@ -103,8 +103,8 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// An added node replaces a removed one with the same name or place. A removed node that has no
-    /// such successor may have become any added one of its type.
+    /// An added node replaces a removed one with the same name or ancestor. A removed node that has
+    /// no such successor may have become any added one of its type.
     fn replacements(self) -> Replacements {
         let Self { served, offered, removed, added, mut changed } = self;
         let new_names = BTreeSet::from_iter(added.iter().map(|it| it.name));

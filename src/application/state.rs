@@ -1,4 +1,4 @@
-//! The messages about state: `read` with its answer, and `state` (APPLICATIONS P13 to P16).
+//! The messages about state: `read` with its answer, and `state`.
 
 use super::edits::parse_edits;
 use super::message::{invalid, parameters, printable};
@@ -52,7 +52,7 @@ pub(crate) struct ProvidedState {
     pub(crate) report: DeviceReport,
     /// The reason why something is left out.
     pub(crate) loss: Option<String>,
-    /// Empty unless the provider was asked for a piece.
+    /// Empty unless the provider was asked for a chunk.
     pub(crate) extent: ChunkExtent,
 }
 
@@ -101,7 +101,7 @@ impl ProviderAnswer {
     /// Adds the parameters of a `part`, or the result.
     ///
     /// # Errors
-    /// The piece has the wrong form. Invalid data in it are only left out.
+    /// The chunk has the wrong form. Invalid data in it are only left out.
     pub(crate) fn add(&mut self, schema: &Schema, chunk: &str) -> Result<(), String> {
         self.parse(schema, chunk).map_err(|error| invalid_data(schema, &error))
     }
@@ -144,7 +144,7 @@ impl ProviderAnswer {
         Ok(())
     }
 
-    /// Adds entries one by one, to learn the place of each valid one.
+    /// Adds entries one by one, to learn the cursor of each valid one.
     fn add_to_chunk(
         &mut self,
         parsing: (&Schema, &JsonParser<'_>),
@@ -252,7 +252,7 @@ impl ProviderAnswer {
     /// Returns the state as a tree from the root.
     ///
     /// # Errors
-    /// An entry is repeated, or all data are invalid. A piece can be followed by valid ones.
+    /// An entry is repeated, or all data are invalid. A chunk can be followed by valid ones.
     pub(crate) fn finish(self, schema: &Schema) -> Result<ProvidedState, String> {
         let mut tree = StateTree::default();
         for (parent, data) in self.instances {

@@ -9,7 +9,7 @@ use quorate_model::yang::tree::Tree;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The place of such an application in the served models.
+/// How the subscriptions of such an application map to the served models.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Trial {
     /// Names the nodes of its code that replace served ones.

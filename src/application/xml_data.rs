@@ -35,7 +35,7 @@ pub(super) fn state_json<'v>(
     Ok(own.map_or(nothing.to_owned(), |value| value.to_string()).into())
 }
 
-/// Does the same for the value of an edit, whose path can name one entry of a list.
+/// Converts the XML value of an edit to JSON. Its path can name one entry of a list.
 ///
 /// # Errors
 /// As `state_json`.

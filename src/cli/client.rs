@@ -77,7 +77,7 @@ impl NetconfClient {
         Ok(self.request_with_text(operation)?.0)
     }
 
-    /// Does the same, and also returns the text of the reply. `operation` may begin with attributes of
+    /// Sends a request, and returns the reply with its text. `operation` may begin with attributes of
     /// the `<rpc>`.
     pub(super) fn request_with_text(
         &mut self,

@@ -92,7 +92,7 @@ impl GenerateArguments {
     }
 }
 
-/// Returns the way from one absolute path to another.
+/// Returns the relative path from one absolute path to another.
 fn relative(from: &Path, to: &Path) -> PathBuf {
     let common = from.components().zip(to.components()).take_while(|(a, b)| a == b).count();
     let up = from.components().skip(common).map(|_| Component::ParentDir);

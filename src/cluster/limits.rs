@@ -23,7 +23,7 @@ pub const LOG_ENTRY_BYTES_MAX: usize = if LOW_LIMITS { 1 << 20 } else { 256 << 2
 /// The minimum size of a preallocated log segment in bytes. A record that is longer than a segment
 /// gets its own segment.
 pub const LOG_SEGMENT_BYTES_MIN: u64 = 64 << 10;
-/// Milliseconds for which a member waits for room for the next log entry, before it requests a
+/// Milliseconds for which a member waits for disk space for the next log entry, before it requests a
 /// snapshot instead.
 pub(crate) const DISK_SHORTAGE_MS: u64 = 5_000;
 /// Evaluations that run at the same time on threads of their own. More have to wait.
@@ -31,24 +31,24 @@ pub const EVALUATIONS_MAX: usize = 2;
 /// The number of times that a change is evaluated on a thread of its own, if other changes modify
 /// running during the evaluation. During the last attempt, all other changes wait.
 pub(crate) const BACKGROUND_ATTEMPTS_MAX: u32 = 3;
-/// Changes that wait for an open vote or an evaluation.
+/// Changes that wait for an open validation or an evaluation.
 pub(crate) const TX_QUEUE_MAX: usize = 4096;
-/// Changes with the same voters that are voted on at the same time. More have to wait.
+/// Changes with the same validators that are validated at the same time. More have to wait.
 pub(crate) const VALIDATIONS_STACKED_MAX: usize = 256;
-/// The number of times that other changes can make the vote on a change void. During its next vote,
+/// The number of times that other changes can void the validation of a change. During the next one,
 /// all other changes wait.
 pub(crate) const VALIDATIONS_OVERTAKEN_MAX: u32 = 2;
-/// Milliseconds before the leader's timeout at which a member gives up a question that its
+/// Milliseconds before the leader's timeout at which a member gives up a request that its
 /// participants have not answered.
 pub(crate) const VALIDATION_MARGIN_MS: u64 = 2_000;
-/// Milliseconds that a vote waits for an application that applies an earlier change, in addition to
-/// twice its deadline. It must be late before its member gives up the question.
+/// Milliseconds that a validation waits for an application that applies an earlier change, in addition to
+/// twice its deadline. It must be late before its member gives up the request.
 pub(crate) const APPLYING_GRACE_MS: u64 = PREPARE_TIMEOUT_MS - VALIDATION_MARGIN_MS - 500;
 /// Milliseconds for which the log keeps the registration of an application that has disconnected.
 pub(crate) const VALIDATOR_AWAY_MS: u64 = 60_000;
 /// Milliseconds for which a released application must work to end its release, if it gets no change.
 pub(crate) const PROBATION_MS: u64 = 600_000;
-/// Milliseconds for which votes wait for a member with applications whose connection was lost.
+/// Milliseconds for which validations wait for a member with applications whose connection was lost.
 pub(crate) const VALIDATOR_RECONNECT_MS: u64 = 200;
 /// Milliseconds within which an application must have given its last answer to be asked about a
 /// change before the earlier ones are accepted.
@@ -122,8 +122,8 @@ pub(crate) const CLOSING_PAUSE_MS: u64 = 3_000;
 pub(crate) const NO_LEADER_WAIT_MS: u64 = 5_000;
 /// Milliseconds after which a request without an outcome is sent again.
 pub(crate) const RESEND_MS: u64 = 1_000;
-/// The same for a long request. It is only lost with the connection, and then it is sent again at
-/// once.
+/// Milliseconds after which a long request is sent again. It is only lost with the connection, and
+/// then it is sent again at once.
 pub(crate) const RESEND_LONG_MS: u64 = 5_000;
 /// The longest of these intervals. For requests that may be long, the interval doubles each time.
 pub(crate) const RESEND_MAX_MS: u64 = 60_000;
@@ -135,14 +135,14 @@ pub(crate) const ACK_TIMEOUT_MS: u64 = 2_000;
 /// Additional milliseconds that the origin waits for the leader to report which members are
 /// missing.
 pub(crate) const ACK_REPORT_MS: u64 = 500;
-/// Milliseconds that a member has to vote, in addition to the deadlines of its participants.
+/// Milliseconds that a member has for its verdict, in addition to the deadlines of its participants.
 pub(crate) const PREPARE_TIMEOUT_MS: u64 = 10_000;
 /// Milliseconds that a new leader leads before it may transfer leadership because it is slow
 /// itself.
 pub(crate) const LEAD_AT_LEAST_MS: u64 = 10_000;
-/// Milliseconds for which a voter with troubles of its own must lack less than a stuck leader until it takes over.
+/// Milliseconds for which a failing voter must have fewer unapplied changes to replace a stuck leader.
 pub(crate) const FEWER_UNAPPLIED_MS: u64 = 30_000;
-/// Milliseconds in which a leader would have got stuck, even by a hook that hangs or by crashes.
+/// Milliseconds after which a leader counts as healthy: a hung hook or repeated crashes would have shown.
 pub(crate) const LEADER_PROVEN_MS: u64 = 60_000;
 /// Milliseconds after which a prepared change without a decision is aborted.
 pub(crate) const PREPARE_LEASE_MS: u64 = 60_000;
@@ -187,7 +187,7 @@ pub(crate) const GATE_CLOSED_MS: u64 = 125;
 
 // Applications
 
-/// Milliseconds that a change of an application waits for the application's answer to an open vote.
+/// Milliseconds that a change of an application waits for the application's verdict in an open validation.
 pub const OWN_VERDICT_WAIT_MS: u64 = 250;
 /// List entries that are searched for data of a required application that is away, for one change. If
 /// there are more, the change is refused.
@@ -312,14 +312,14 @@ pub(crate) const TAKEOVER_WAIT_MS: u64 = 5_000;
 /// Bytes of entries that a member applies ahead, to compare its data with those of a survivor. With
 /// more, it keeps its data.
 pub(crate) const COMPARED_TAIL_BYTES_MAX: usize = 1 << 20;
-/// Milliseconds for which the word of a second cluster about its leader and its addresses counts.
+/// Milliseconds for which the report of a second cluster about its leader and its addresses is valid.
 pub(crate) const OTHER_CLUSTER_TTL_MS: u64 = 5_000;
 /// Milliseconds for which a member counts as empty after it has asked to join. It asks more often.
 pub(crate) const EMPTY_MEMBER_MS: u64 = 35_000;
 
 // Reports, requests and state that members share outside the log
 
-/// Milliseconds between two looks at the waits of commits, and between two repetitions of a report.
+/// Milliseconds between two polls of the waits of commits, and between two repetitions of a report.
 pub(crate) const SHARING_POLL_MS: u64 = 250;
 /// Open requests that a member has relayed to others, and those that it carries out for others.
 pub const RELAYS_MAX: usize = 32;
@@ -365,7 +365,7 @@ pub(crate) const SWITCH_PAUSE_MS: u64 = 3_000;
 pub(crate) const SWITCH_STEP_MS: u64 = 200;
 /// Milliseconds for which a member with new models keeps NETCONF closed, because the switch may follow at once.
 pub(crate) const SWITCH_OPENING_MS: u64 = 500;
-/// The same if all members offer these models, and none objects.
+/// Milliseconds for which NETCONF stays closed if all members offer these models, and none objects.
 pub(crate) const SWITCH_LIKELY_OPENING_MS: u64 = 3_000;
 /// The least and the most milliseconds between two dry runs that no leader has ordered.
 pub(crate) const DRY_RUN_PAUSE_MS: std::ops::RangeInclusive<u64> = 2_000..=60_000;

@@ -44,7 +44,7 @@ pub fn find_mismatches(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
     mismatches
 }
 
-/// Does the same for a file in XML or JSON.
+/// Returns the reasons why a file in XML or JSON does not fit `schema`.
 pub fn find_mismatches_in_text(
     schema: &Arc<Schema>,
     text: &str,
@@ -84,7 +84,7 @@ fn round_trip_differences(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
     if found.is_empty() { vec!["the order of a list has changed".to_owned()] } else { found }
 }
 
-/// Finds siblings in different cases of a choice, which may lie in different pieces. The recursion is
+/// Finds siblings in different cases of a choice, which may lie in different chunks. The recursion is
 /// as deep as the schema.
 pub fn find_case_conflict(schema: &Schema, data: ContainerRef<'_>) -> Option<String> {
     let mut chosen = BTreeMap::new();
@@ -107,7 +107,7 @@ pub fn find_case_conflict(schema: &Schema, data: ContainerRef<'_>) -> Option<Str
     })
 }
 
-/// Returns the message of a fault with its path.
+/// Returns the message of an error with its path.
 fn with_path(schema: &Schema, error: &DataError) -> String {
     let path = error.path.as_ref().map(|path| quorate_model::yang::path_text::print(schema, path));
     path.map_or_else(|| error.message.clone(), |path| format!("{path}: {}", error.message))
@@ -124,7 +124,7 @@ mod tests {
 
     const NODES: &str = "leaf a { type string; } leaf-list b { type uint32; }";
 
-    /// Returns the misfits of data in several pieces under a model with these nodes.
+    /// Returns the schema mismatches of data in several chunks under a model with these nodes.
     fn check(nodes: &str) -> String {
         let [from, to] = [NODES, nodes].map(|nodes| {
             let text =

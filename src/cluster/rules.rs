@@ -11,7 +11,7 @@ pub(crate) enum Rule {
     DurableBeforePersisted,
     /// A message that promises a write is sent only when the write is durable.
     DurableBeforeSends,
-    /// The same, for a write that another thread carries out.
+    /// A message also waits until a write on another thread is durable.
     LongWriteBeforeSends,
     /// A flush makes only those writes durable that were appended before it began.
     #[cfg(any(test, feature = "sim"))]
@@ -87,22 +87,22 @@ pub(crate) enum Rule {
     ValidatesOnBase,
     /// A member aborts what participants have prepared for an earlier leader (M1).
     PreparedEnds,
-    /// Participants that register while a vote is open are asked too, before the change is decided
+    /// Participants that register while a validation is open are asked too, before the change is decided
     /// (L6, F13).
     RegistrationsCompared,
-    /// An application does not join a vote that has begun without it, nor those on top of it (M7).
+    /// An application does not join a validation that has begun without it, nor those on top of it (M7).
     NewcomersWait,
     /// An application that disconnects while it is asked has refused the change (M7).
     DeadIsNo,
     /// A member refuses changes that need a required application while it is away (M7).
     RequiredBlocks,
-    /// A starting member leaves the vote of a required application to the other members (M8).
+    /// A starting member leaves the verdict of a required application to the other members (M8).
     StartersAbstain,
     /// The leader refuses such a change unless that application has accepted it on another member (M8).
     StandInVotes,
-    /// Changes that have a voter in common are voted on one on top of the other (L13).
+    /// Changes that have a validator in common are validated one on top of the other (L13).
     VotesInOrder,
-    /// A change that is merged with the head after its vote must look the same to its voters (L13).
+    /// A change that is merged with the head after its validation must look the same to its validators (L13).
     VotedIsCommitted,
     /// An application is not asked about its own edit, for which it may be waiting (M7).
     #[cfg(any(test, feature = "sim"))]
@@ -119,7 +119,7 @@ pub(crate) enum Rule {
     CommitIndexWritten,
     /// The age of a confirmed commit counts from its last extension (F28).
     AgeOfGeneration,
-    /// A named change is refused if its name may already have been forgotten (F4).
+    /// A change is refused if its idempotency key may already have been forgotten (F4).
     AgeOfNames,
     /// The feature level rises only when the program of every member supports the next one (M6).
     LevelOfAll,
@@ -206,7 +206,7 @@ pub(crate) enum Rule {
     BusyLeaderIsShown,
     /// The leader removes no voter because of its silence (G3).
     VotersStay,
-    /// A member tells its settings again, also on each new connection (G5).
+    /// A member sends its settings again, also on each new connection (G5).
     SettingsAgain,
     /// A member that takes over gives each connected one a token (T9).
     SurvivorsFollow,
@@ -241,9 +241,9 @@ pub(crate) enum Rule {
     ReportsAgain,
     /// A leader whose application is stuck hands over only to a voter that has applied the revision (L18).
     SuccessorHasApplied,
-    /// It also hands over to a voter that lacks less, although that one is not free of trouble (L18).
+    /// It also hands over to a voter with fewer unapplied changes, even if its application fails too (L18).
     LesserLackLeads,
-    /// A voter that was stuck as the leader is expected to meet the same trouble again (L18).
+    /// A voter that was stuck as the leader is expected to fail in the same way again (L18).
     UselessMovesEnd,
     /// A decision names the validators that no member could ask (L19).
     UncheckedNamed,
@@ -272,7 +272,7 @@ pub(crate) enum Rule {
     FenceResets,
     /// A card that goes on alone commits its whole log (P4).
     AloneKeepsLog,
-    /// Before a switch of models, the follower becomes patient (P7).
+    /// Before a switch of models, the follower extends its timeout (P7).
     SwitchIsAwaited,
     /// A card stays armed while it starts again with new models (P7).
     ArmedAcrossSwitch,

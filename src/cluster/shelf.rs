@@ -1,4 +1,4 @@
-//! The place for earlier revisions that do not fit into memory.
+//! The spill file: storage for earlier revisions that do not fit into memory.
 
 use std::borrow::Cow;
 use std::fmt::Debug;
@@ -6,30 +6,30 @@ use std::sync::Arc;
 
 /// Stores bytes outside of memory.
 pub trait SpillStore: Debug + Send + Sync {
-    /// Returns `None` if there is no room. The bytes are freed when the result is dropped.
+    /// Returns `None` if there is no space. The bytes are freed when the result is dropped.
     fn put(&self, bytes: Vec<u8>) -> Option<Arc<dyn SpilledBytes>>;
 }
 
-/// Bytes on a shelf.
+/// Bytes in a spill store.
 pub trait SpilledBytes: Debug + Send + Sync {
     /// Returns the bytes, or the reason why they cannot be read.
     fn read(&self) -> Result<Cow<'_, [u8]>, String>;
 
-    /// Does the same, without a copy of bytes that nobody else has.
+    /// Returns the bytes like `read`, but avoids the copy if this is their only owner.
     fn into_bytes(self: Arc<Self>) -> Result<Vec<u8>, String> {
         self.read().map(Cow::into_owned)
     }
 }
 
-/// A shelf, and the limits of this member. Members need not agree on them.
+/// A spill store, and the limits of this member. Members need not agree on them.
 #[derive(Debug)]
 pub struct SpillConfig {
     pub store: Box<dyn SpillStore>,
     /// Bytes of memory for earlier revisions.
     pub memory_max: usize,
-    /// Bytes on the shelf.
+    /// Bytes of earlier revisions in the store.
     pub bytes_max: u64,
-    /// Says whether the process can take so many more bytes.
+    /// Returns whether the process can allocate this many more bytes.
     pub has_room_for: fn(u64) -> bool,
 }
 
@@ -45,7 +45,7 @@ impl SpilledBytes for Vec<u8> {
 
 #[cfg(any(test, feature = "sim"))]
 impl SpillConfig {
-    /// Returns a shelf in memory, for revisions beyond `memory_max`.
+    /// Returns a spill store in memory, for revisions beyond `memory_max`.
     pub(crate) fn simulated(memory_max: usize) -> Arc<Self> {
         #[derive(Debug)]
         struct SimulatedStore;

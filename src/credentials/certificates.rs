@@ -62,7 +62,7 @@ pub(crate) enum CredentialError {
     InvalidRevocationList(asn1_rs::Err<X509Error>),
 }
 
-/// Transports collect the faults of their settings as texts, for alarms.
+/// Transports collect the errors of their settings as texts, for alarms.
 impl From<CredentialError> for String {
     fn from(error: CredentialError) -> Self {
         error.to_string()

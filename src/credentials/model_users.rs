@@ -136,7 +136,7 @@ pub(super) fn values<'a>(content: ContainerRef<'a>, path: &[NodeId]) -> Vec<&'a 
     }
 }
 
-/// Returns the public keys in a value, and the faults in it. It has lines of OpenSSH, or one key in
+/// Returns the public keys in a value, and the errors in it. It has lines of OpenSSH, or one key in
 /// base64 (RFC 4253, 6.6).
 pub(crate) fn public_keys(text: &str) -> (Vec<AuthorizedKey>, Vec<String>) {
     match PublicKey::from_bytes(&STANDARD.decode(text).unwrap_or_default()) {

@@ -27,7 +27,7 @@ const TOPS: [(&str, &str); 3] = [
 const KEY_LEAF: &str = "cleartext-private-key";
 const CERTIFICATE_LEAF: &str = "cert-data";
 
-/// The places of keys and certificates in the models. The default has none.
+/// The nodes with keys and certificates in the models. The default has none.
 #[derive(Debug, Default)]
 pub(crate) struct KeyLeafs {
     tops: Vec<NodeId>,

@@ -15,7 +15,7 @@ use russh::keys::{Algorithm, PublicKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The place of such a list in the models.
+/// The location of such a list in the models.
 pub(crate) struct UserList {
     schema: Arc<Schema>,
     model: UserModel,
@@ -68,7 +68,7 @@ impl UserList {
         let parent = self.parent_in(running)?;
         let user = self.entry(parent, name)?;
 
-        // `accounts` reports the faults, once for each change of the list.
+        // `accounts` reports the errors, once for each change of the list.
         self.read(parent, user, &|_, _| {})
     }
 

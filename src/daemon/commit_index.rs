@@ -65,7 +65,7 @@ impl CommitIndexWriter {
         Ok(Self { pending, thread, disk, handed_out, next_flush })
     }
 
-    /// Notes a position before its revision goes to the device. Otherwise a member that restarts alone
+    /// Records a position before its revision goes to the device. Otherwise a member that restarts alone
     /// would take the change out again (PROTOCOL U0). Only the first revision after a quiet time
     /// gets a flush of its own: in a series, each write to the log has the index of the one before.
     pub(super) fn hand_out(&mut self, committed: LogPosition) {
@@ -73,7 +73,7 @@ impl CommitIndexWriter {
             return;
         }
 
-        // If this fails, the durable write is still there, and reports the fault.
+        // If this fails, the durable write is still there, and reports the error.
         drop(write_commit_index_unsynced(&*self.disk, committed));
 
         let now = clock::now();

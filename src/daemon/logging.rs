@@ -27,7 +27,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, reload};
 
-/// The bytes that a pipe with any room takes without waiting.
+/// The bytes that a pipe with any space takes without waiting.
 const HELD_BYTES_MAX: usize = 4096;
 
 static OUTPUT: OnceLock<Mutex<LogOutput>> = OnceLock::new();
@@ -202,7 +202,7 @@ struct SharedOutput(&'static Mutex<LogOutput>);
 /// Writes one line.
 struct LineWriter<'a> {
     output: MutexGuard<'a, LogOutput>,
-    /// The place in the code, if the line is a warning or an error. Other lines may repeat without
+    /// The callsite, if the line is a warning or an error. Other lines may repeat without
     /// a limit, because an audit needs them.
     callsite: Option<Identifier>,
     /// False for traces and for details, which can contain configuration data.

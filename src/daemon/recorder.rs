@@ -1,4 +1,4 @@
-//! Records everything that the agent gets (`quorate run --record FILE`), so that a fault in the
+//! Records everything that the agent gets (`quorate run --record FILE`), so that a bug in the
 //! field can be repeated with `tools/simulate --replay FILE`.
 
 use crate::limits::RECORDING_BYTES_MAX;

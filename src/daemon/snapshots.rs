@@ -76,7 +76,7 @@ impl Schedule {
     }
 
     /// Returns whether a snapshot is due, for a log of this size that is applied up to this index.
-    /// While snapshots are sent to members, the number of entries alone is no reason for a new one:
+    /// While snapshots are sent to members, the number of entries alone does not justify a new one:
     /// after their snapshot, those members need the log entries that follow it.
     pub(super) fn is_due(
         &self,
@@ -89,7 +89,7 @@ impl Schedule {
         (self.is_requested || has_grown) && self.may_begin(now)
     }
 
-    /// Notes that there is a snapshot at `index` with `bytes` bytes, and that `log_bytes` bytes of
+    /// Records that there is a snapshot at `index` with `bytes` bytes, and that `log_bytes` bytes of
     /// the log are left.
     pub(super) fn snapshot_exists(&mut self, index: LogIndex, bytes: u64, log_bytes: u64) {
         let entries = SNAPSHOT_ENTRIES.max(bytes / SNAPSHOT_BYTES_PER_ENTRY);
@@ -97,7 +97,7 @@ impl Schedule {
         self.next_bytes = log_bytes.saturating_add(self.log_bytes);
     }
 
-    /// Notes that this node has written a snapshot. It may have begun before a backup asked for one.
+    /// Records that this node has written a snapshot. It may have begun before a backup asked for one.
     pub(super) fn written(&mut self, index: LogIndex) {
         // If a member needs an even newer snapshot, the agent requests it again.
         self.is_requested = index < self.promised;
@@ -116,21 +116,21 @@ impl Schedule {
         }
     }
 
-    /// Notes that the work on a snapshot has ended.
+    /// Records that the work on a snapshot has ended.
     pub(super) fn ended(&mut self, now: Timestamp) {
         self.pace.disable();
         let pause = now.ms_since(self.began).saturating_mul(URGENT_PAUSE);
         self.not_urgent_before = self.not_urgent_before.max(now.plus_ms(pause));
     }
 
-    /// Notes which snapshots are older than the newest one. Those that are being sent to members
+    /// Records which snapshots are older than the newest one. Those that are being sent to members
     /// are still needed.
     pub(super) fn older_exist(&mut self, mut older: Vec<LogIndex>, sent: &[LogIndex]) {
         older.retain(|index| !sent.contains(index));
         self.outdated = older;
     }
 
-    /// Notes that a snapshot arrived from another member. This node need not write the same one.
+    /// Records that a snapshot arrived from another member. This node need not write the same one.
     pub(super) fn received(&mut self, index: LogIndex, log_bytes: u64) {
         self.snapshot_exists(index, 0, log_bytes);
         self.received = Some(index);
@@ -156,7 +156,7 @@ impl Schedule {
         now >= self.not_before
     }
 
-    /// Notes that work on snapshots has failed, or that the system had no thread for it. A new
+    /// Records that work on snapshots has failed, or that the system had no thread for it. A new
     /// snapshot is tried later. When it exists, all older files are deleted.
     pub(super) fn failed(&mut self, now: Timestamp) {
         self.is_requested = true;

@@ -33,7 +33,7 @@ pub(crate) struct DiskBudget {
     pub(super) reserve_bytes: u64,
     /// The maximum size of the earlier revisions in a snapshot.
     pub(super) kept_bytes: u64,
-    /// If fewer bytes are free, the disk counts as full: there would be no room for the next
+    /// If fewer bytes are free, the disk counts as full: there would be no space for the next
     /// snapshot and the next segments.
     pub(super) needed_bytes: u64,
 }

@@ -26,7 +26,7 @@ use tokio::sync::OnceCell;
 /// Users filter log lines by this name, so it does not follow the path of the module.
 const LOG_TARGET: &str = "quorate::service::device::copies";
 
-/// The way to the copies. Clones share the decoded ones.
+/// A handle to the copies. Clones share the decoded ones.
 #[derive(Clone)]
 pub(super) struct ReplicatedState {
     agent: AgentHandle,
@@ -73,8 +73,8 @@ impl ReplicatedState {
         application: &str,
         bytes: Vec<u8>,
     ) -> Result<UnconfirmedPush, RequestError> {
-        // Applications push as soon as they are connected, and would not do it again. A node
-        // without members has no votes that this wait could delay. After it, the agent refuses.
+        // Applications push as soon as they are connected, and would not do it again. A node without members
+        // has no validations that this wait could delay. After it, the agent refuses.
         let wait = Duration::from_millis(COPY_JOIN_WAIT_MS);
         let has_members = |view: &View| view.is_open || !view.cluster.members.is_empty();
         self.agent.wait_for_view(wait, |view| has_members(view).then_some(())).await;
@@ -161,7 +161,7 @@ impl ReplicatedState {
         view.copies.values().flat_map(|copy| nodes_of_copy(schema, &copy.bytes)).collect()
     }
 
-    /// Does the same as `gather`, with the copies of a given view.
+    /// Returns the needed state from the copies of a given view.
     pub(super) async fn gather_of(
         &self,
         copies: &StateCopies,

@@ -62,8 +62,8 @@ impl Device {
         providers.iter().any(|provider| provider.link.name() == application && provider.has_keys())
     }
 
-    /// Does the same as `gather`, with only the providers that `is_queried` accepts. It is not
-    /// generic, because each caller would add a copy of all this code to the program.
+    /// Collects state from only the providers that `is_queried` accepts. It is not generic, because
+    /// each caller would add a copy of all this code to the program.
     pub(super) async fn gather_from(
         &self,
         user: &str,

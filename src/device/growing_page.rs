@@ -1,4 +1,4 @@
-//! Puts a page together from the pieces of an ordered provider.
+//! Puts a page together from the chunks of an ordered provider.
 
 use super::pages::PageRequest;
 use super::provider::ReadError;
@@ -19,23 +19,23 @@ use quorate_model::yang::tree::{Child, ChildRef, ContainerRef, Key, ListRef, Tre
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A page while its pieces arrive.
+/// A page while its chunks arrive.
 pub(super) struct PageBuilder {
     pub(super) request: PageRequest,
     rights: Option<Arc<Rights>>,
     pub(super) entries: Option<Child>,
     /// The number of `entries`.
     len: usize,
-    /// The entry behind which the page begins, while the pieces before it pass.
+    /// The entry behind which the page begins, while the chunks before it pass.
     pub(super) sought: Option<Key>,
-    /// The places of `entries`.
+    /// The cursors of `entries`.
     cursors: BTreeSet<EntryCursor>,
     pub(super) marks: DeviceMarks,
     pub(super) loss: Option<String>,
     bytes: usize,
     /// The number of readable entries so far, with those before the offset.
     pub(super) seen: usize,
-    /// The last of `entries`, with its place.
+    /// The last of `entries`, with its cursor.
     pub(super) last: Option<(Selector, EntryCursor)>,
     pub(super) has_more: bool,
 }
@@ -58,7 +58,7 @@ impl PageBuilder {
         }
     }
 
-    /// Returns the size of the next piece, after the provider has sent so many entries.
+    /// Returns the size of the next chunk, after the provider has sent so many entries.
     pub(super) fn next_limit(&self, received: usize) -> usize {
         // Some entries were hidden, invalid or too early, and many more may be.
         if received > self.seen || self.sought.is_some() {
@@ -126,7 +126,7 @@ impl PageBuilder {
         Ok(())
     }
 
-    /// Adds the fault of an answer, and the marks of those of its entries that are in the page.
+    /// Adds the error of an answer, and the marks of those of its entries that are in the page.
     pub(super) fn with_notes(mut self, chunk: &ListChunk, state: ProvidedState) -> Self {
         let Some(Child::List(entries)) = &self.entries else {
             self.loss = self.loss.or(state.loss);

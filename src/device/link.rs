@@ -1,4 +1,4 @@
-//! The way to one connected application: sends it requests, and hands out their responses.
+//! The link to one connected application: sends it requests, and hands out their responses.
 
 use super::delivery::record::ApplicationRecord;
 use super::output::QueuedMessage;
@@ -16,10 +16,10 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
-/// The pieces of one response that wait for their receiver. Then the connection is not read.
+/// The chunks of one response that wait for their receiver. Then the connection is not read.
 const CHUNKS_WAITING: usize = 2;
 
-/// The way to one connected application.
+/// A handle to one connected application.
 #[derive(Clone)]
 pub(crate) struct ApplicationLink(Arc<LinkState>);
 
@@ -39,7 +39,7 @@ struct Responses {
     last_id: u64,
     /// The receivers of the responses, by the id of their request.
     expected: BTreeMap<u64, mpsc::Sender<ResponseChunk>>,
-    /// The turns of cancelled requests that the application has not answered, by their id.
+    /// The permits of cancelled requests that the application has not answered, by their id.
     cancelled: BTreeMap<u64, Arc<QueuePermit>>,
     /// The calls whose clients may not have their reply yet. Each sender ends when it is written.
     replies: BTreeMap<u64, watch::Receiver<()>>,
@@ -117,7 +117,7 @@ impl ApplicationLink {
         );
     }
 
-    /// Notes the reply that a client will get for the call with this id.
+    /// Records the reply that a client will get for the call with this id.
     pub(crate) fn track_reply(&self, id: u64, reply: watch::Receiver<()>) {
         let replies = &mut lock(&self.0.responses).replies;
         replies.retain(|_, reply| reply.has_changed().is_ok());
@@ -150,7 +150,7 @@ impl ApplicationLink {
         self.0.record.count_missed_deadline();
     }
 
-    /// Notes the last error, for operators.
+    /// Records the last error, for operators.
     pub(crate) fn set_last_error(&self, text: &str) {
         self.0.record.set_last_error(text);
     }
@@ -184,7 +184,7 @@ impl ApplicationLink {
         drop(self.0.outbox.try_send(QueuedMessage::Line(message::notification(method, params))));
     }
 
-    /// Hands a piece of a response to its receiver. Without a receiver, it came too late.
+    /// Hands a chunk of a response to its receiver. Without a receiver, it came too late.
     pub(crate) async fn received(&self, id: u64, chunk: ResponseChunk) {
         if !matches!(chunk, ResponseChunk::Part(_)) {
             self.remove_open_change(id);
@@ -220,12 +220,12 @@ impl ApplicationLink {
         self.0.last_announced.send_replace(None);
     }
 
-    /// Notes a request with a change. It is open until its answer is received.
+    /// Records a request with a change. It is open until its answer is received.
     pub(crate) fn add_open_change(&self, change: OpenChange) {
         self.0.open_changes.send_modify(|open| open.push_back(change));
     }
 
-    /// Ends a question that is not sent after all.
+    /// Removes an open change whose request is not sent after all.
     pub(crate) fn remove_open_change(&self, id: u64) {
         self.0.open_changes.send_modify(|open| open.retain(|change| change.id != id));
     }
@@ -246,7 +246,7 @@ impl PendingRequest {
         self.id
     }
 
-    /// Keeps a turn until the application has answered, even if the request is cancelled. An
+    /// Keeps a permit until the application has answered, even if the request is cancelled. An
     /// application that hangs is still working on it.
     pub(crate) fn keep(&mut self, permit: Arc<QueuePermit>) {
         self.permit = Some(permit);
@@ -262,7 +262,7 @@ impl PendingRequest {
         self.unsent.is_none()
     }
 
-    /// Waits for the next piece of the response. Nothing is lost if the wait is cancelled.
+    /// Waits for the next chunk of the response. Nothing is lost if the wait is cancelled.
     pub(crate) async fn next(&mut self) -> ResponseChunk {
         if self.unsent.is_some() {
             let Ok(slot) = self.link.0.outbox.reserve().await else { return ResponseChunk::Gone };

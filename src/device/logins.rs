@@ -16,7 +16,7 @@ use tokio::time::timeout;
 pub(crate) struct LoginChecker {
     pub(crate) link: ApplicationLink,
     pub(crate) deadline_ms: u64,
-    /// The addresses of the clients take turns.
+    /// A fair queue, by the addresses of the clients.
     queue: Arc<FairQueue>,
 }
 

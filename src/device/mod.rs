@@ -78,7 +78,7 @@ struct DeviceTable {
     pushed: BTreeMap<String, PushedState>,
     /// The nodes at which each connected application may push state.
     announced: BTreeMap<String, Vec<NodeId>>,
-    /// The places for the open calls of each user.
+    /// The permits for the open calls of each user.
     calls: BTreeMap<String, Arc<Semaphore>>,
 }
 
@@ -205,7 +205,7 @@ impl Device {
         lock(&self.table).logins.clone()
     }
 
-    /// Returns a place for a call, so that one user cannot keep a handler from the others.
+    /// Returns a permit for a call, so that one user cannot keep a handler from the others.
     ///
     /// # Errors
     /// The user has too many open calls.

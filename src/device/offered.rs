@@ -64,7 +64,7 @@ impl Offered {
 
         let mut unconfirmed = None;
         if let Some(copy) = copy {
-            // The push cannot be taken back, so the room is checked before it, and not after it.
+            // A push cannot be undone, so the size limit is checked before it.
             self.check_size_limit(&lock(table), &new.local)?;
             unconfirmed = Some(copies.push(&self.name, copy).await?);
             let old = std::mem::replace(&mut *lock(&self.replicated), new.replicated);

@@ -23,14 +23,14 @@ const STEPS_PER_LOOK: u64 = 64 << 10;
 /// A message for an application.
 pub(crate) enum QueuedMessage {
     Line(Vec<u8>),
-    /// A line that is printed when it is its turn.
+    /// A line that is printed when it reaches the front of the queue.
     Unprinted(Box<dyn Print>),
     /// The end of the connection.
     End,
 }
 
-/// Prints a text: gives all its pieces but the last one to the sink, and returns the last one. It may
-/// be called a second time, with more steps.
+/// Prints a text: gives all its chunks but the last one to the sink, and returns the last one. It
+/// may be called a second time, with more steps.
 pub(crate) trait Print:
     Fn(&Steps<'_>, ChunkSink<'_>) -> Result<Vec<u8>, Stopped> + Send + 'static
 {
@@ -44,7 +44,7 @@ pub(crate) enum Printing {
     Long(mpsc::Receiver<Printed>),
 }
 
-/// A piece of a text.
+/// A chunk of a text.
 pub(crate) enum Printed {
     More(Vec<u8>),
     Last(Vec<u8>),
@@ -75,7 +75,7 @@ impl Printing {
         Self::Long(chunks)
     }
 
-    /// Returns the next piece. `None` before the last piece means that the printing has failed.
+    /// Returns the next chunk. `None` before the last chunk means that the printing has failed.
     pub(crate) async fn next(&mut self) -> Option<Printed> {
         match self {
             Self::Short(text) => text.take().map(Printed::Last),

@@ -1,4 +1,4 @@
-//! Reads a page of a list from an ordered provider, piece by piece.
+//! Reads a page of a list from an ordered provider, chunk by chunk.
 //!
 //! The order is that of the provider. The agent never compares keys, except for equality.
 
@@ -46,7 +46,7 @@ pub(crate) struct PageRequest {
 pub(crate) enum PageStart {
     /// Its canonical keys.
     Keys(Vec<Text>),
-    /// Its place in the words of the provider. That can tell of entries that the user may not read.
+    /// The provider's own cursor for it. That can reveal entries that the user may not read.
     Cursor(String),
 }
 
@@ -83,7 +83,7 @@ impl Device {
         providers.iter().any(|provider| provider.offer.path.node == list && provider.has_pages())
     }
 
-    /// Does the same as `gather`, but asks ordered providers only for the wanted pages.
+    /// Collects the state for a read, and asks ordered providers only for the requested pages.
     pub(crate) async fn gather_pages(
         &self,
         reader: PageReader<'_>,
@@ -98,7 +98,7 @@ impl Device {
         };
         let mut state = self.gather_from(reader.user, demand, &is_wanted, &is_other).await;
 
-        // Entries from another source have no place in the order of a provider.
+        // Entries from another source have no position in the order of a provider.
         let is_shared = |list: &PagedList| {
             let has_entries = |report: &DeviceReport| {
                 let root = report.root.as_ref();
@@ -252,7 +252,7 @@ impl PagedList {
         self.provider.has_own_cursors.load(Ordering::Relaxed)
     }
 
-    /// Asks for pieces until the page is full and a further readable entry is known, or the list ends.
+    /// Asks for chunks until the page is full and a further readable entry is known, or the list ends.
     async fn fill(
         &self,
         worker: &StateWorker,

@@ -26,7 +26,7 @@ struct ProgressText {
 }
 
 impl Progress {
-    /// Adds a piece of text, or a note if there is no room for it.
+    /// Adds a chunk of text, or a note if the buffer is full.
     pub(crate) fn add(&self, chunk: &str) {
         let mut text = lock(&self.text);
         if text.is_full || chunk.is_empty() {
@@ -59,7 +59,7 @@ impl Progress {
         std::mem::take(&mut text.waiting)
     }
 
-    /// Returns whether `whole` says the same as all pieces so far. Handlers repeat their text in
+    /// Returns whether `whole` says the same as all chunks so far. Handlers repeat their text in
     /// the output, for the clients that get only the reply.
     pub(crate) fn is_repeated_by(&self, whole: &str) -> bool {
         let mut digest = Sha256::new();

@@ -28,7 +28,7 @@ const LOG_TARGET: &str = "quorate::service::device::provider";
 /// The bytes of JSON that are parsed while one instance is put into a tree, roughly.
 const BYTES_PER_INSTANCE: usize = 128;
 
-/// The answer for all identical reads. The first of them that gets a turn asks the provider. If
+/// The answer for all identical reads. The first of them that gets a permit asks the provider. If
 /// that one gives up, the next one asks again.
 struct SharedAnswer {
     answer: SetOnce<Result<ProvidedState, ReadError>>,
@@ -42,10 +42,10 @@ pub(super) struct Provider {
     pub(super) offer: ProviderOffer,
     pub(super) link: ApplicationLink,
     worker: StateWorker,
-    /// The reads that the application may have open. The users take turns.
+    /// The permits for the reads that the application may have open, shared fairly among users.
     queue: FairQueue,
     is_gone: AtomicBool,
-    /// True once a piece has had entries.
+    /// True once a chunk has had entries.
     pub(super) has_sent_entries: AtomicBool,
     /// True once it has sent a cursor, or a key in another form than the canonical one.
     pub(super) has_own_cursors: AtomicBool,
@@ -70,7 +70,7 @@ pub(super) enum ListPart {
     Beginnings(usize),
 }
 
-/// The last answer of a provider with `cache-ms`. Pieces are not cached.
+/// The last answer of a provider with `cache-ms`. Chunks are not cached.
 struct CachedAnswer {
     keys: KeyValues,
     expires: Instant,
@@ -146,7 +146,7 @@ impl Provider {
     }
 
     /// Returns whether its list can be read in pages. A list of configuration cannot, because the
-    /// entries of running have no place in the order of the provider.
+    /// entries of running have no position in the order of the provider.
     pub(super) fn has_pages(&self) -> bool {
         self.offer.is_ordered && !self.worker.schema.node(self.offer.path.node).config
     }
@@ -209,7 +209,7 @@ impl Provider {
         error.for_provider(self.link.name(), &self.offer.path)
     }
 
-    /// Returns how to read less than the answer to `question`.
+    /// Returns advice on how to read less than the answer to `query`.
     fn advice(&self, query: &ProviderQuery) -> &'static str {
         let (schema, node) = (&self.worker.schema, self.offer.path.node);
         if matches!(query.part, ListPart::Chunk(_)) {
@@ -273,7 +273,7 @@ impl Provider {
         if covers && Instant::now() < cached.expires { Some(cached.state.clone()) } else { None }
     }
 
-    /// Sets the shared answer, when it is the user's turn and no identical read is asking.
+    /// Sets the shared answer, once the user has a permit and no identical read is under way.
     async fn answer_with_permit(
         &self,
         user: &Arc<str>,
@@ -294,7 +294,7 @@ impl Provider {
                 return;
             }
 
-            // An identical read is asking. Other reads can have the turn until that one ends.
+            // An identical read is under way. Other reads can have the permit until that one ends.
             drop(permit);
             drop(shared.asker.acquire().await);
         }
@@ -309,7 +309,7 @@ impl Provider {
         if !self.is_connected() {
             return Err(ReadError::NotConnected);
         }
-        // The read that had the turn before may cover this one.
+        // The read that had the permit before may cover this one.
         if let Some(tree) = self.cached(query) {
             return Ok(tree);
         }
@@ -342,7 +342,7 @@ impl Provider {
         };
         let params = read_parameters(&worker.schema, path, &query.keys, &paging, left_ms);
         let mut pending = self.link.request("read", params);
-        // A cancelled read keeps its turn until it is answered, so a provider that hangs gets no
+        // A cancelled read keeps its permit until it is answered, so a provider that hangs gets no
         // more of them.
         pending.keep(Arc::clone(permit));
 

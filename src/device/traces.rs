@@ -76,14 +76,14 @@ impl Tap {
         application.clone_into(&mut lock(&self.application));
     }
 
-    /// Notes a line of the application.
+    /// Records a line of the application.
     pub(crate) fn received(&self, line: &[u8]) {
         if self.traces.is_active.load(Ordering::Relaxed) {
             self.copy(Sender::Application, line);
         }
     }
 
-    /// Notes bytes of the agent, which need not be whole lines.
+    /// Records bytes of the agent, which need not be whole lines.
     pub(crate) fn sent(&self, bytes: &[u8]) {
         if !self.traces.is_active.load(Ordering::Relaxed) {
             return;

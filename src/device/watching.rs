@@ -72,7 +72,7 @@ impl Device {
             self.provider_reads(user, demand, &|provider| is_wanted(&provider.offer.path.node));
 
         // The tasks need no owner. Each ends at the deadline of its provider, and until then it
-        // keeps the question open for the next sample.
+        // keeps the query open for the next sample.
         let answers = reads.into_iter().map(|(path, read)| async move {
             match tokio::time::timeout(timeout, spawn(read)).await {
                 Ok(Ok(answer)) => (path, answer.ok()),

@@ -38,7 +38,7 @@ pub(crate) struct AttendService {
     memory: Arc<Mutex<AttendState>>,
 }
 
-/// The facts that outlast a connection.
+/// The state that outlasts a connection.
 struct AttendState {
     taken: TakenAddresses,
     /// The configured addresses of the last process that may have set them, and when they have expired.

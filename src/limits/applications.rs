@@ -14,7 +14,7 @@ pub(crate) const APPLICATION_ATTACH_TIMEOUT_S: u64 = 10;
 pub(crate) const APPLICATION_NAME_BYTES_MAX: usize = 64;
 /// Subscriptions, providers, operations and paths of pushed state of one application.
 pub(crate) const APPLICATION_PATHS_MAX: usize = 256;
-/// Milliseconds that an application can ask for to answer a vote.
+/// The longest deadline, in milliseconds, that an application can request for a validation.
 pub(crate) const APPLICATION_DEADLINE_MS_MAX: u64 = 60_000;
 /// Bytes of a line from an application.
 pub(crate) const APPLICATION_LINE_BYTES_MAX: usize = 4 << 20;
@@ -28,8 +28,8 @@ pub(crate) const APPLICATION_PART_BYTES: usize = 128 << 10;
 pub(crate) const APPLICATION_MERGE_MS_MAX: u64 = 10_000;
 /// Requests with changes that an application with `pipeline` gets at once.
 pub(crate) const APPLICATION_PIPELINE_MAX: usize = 16;
-/// Milliseconds in which it must have answered the last ones. Otherwise it gets one at a time, so that
-/// votes that become needless can still be withdrawn.
+/// Milliseconds in which it must have answered the last ones. Otherwise it gets one at a time, so
+/// that validation requests that become needless can still be withdrawn.
 pub(crate) const APPLICATION_PIPELINE_MS: u64 = 20;
 /// Revisions that wait for one application. If it is further behind, it gets the whole configuration.
 pub(crate) const APPLICATION_BACKLOG_REVISIONS_MAX: usize = 1000;
@@ -43,7 +43,7 @@ pub(crate) const PROVIDER_DEADLINE_MS: u64 = 5000;
 pub(crate) const PROVIDER_PARALLEL_MAX: u64 = 1024;
 /// Entries that an ordered provider is asked for at once.
 pub(crate) const PROVIDER_CHUNK_ENTRIES_MAX: usize = 1000;
-/// Pieces that an ordered provider is asked for, for one page or one table.
+/// Chunks that an ordered provider is asked for, for one page or one table.
 pub(crate) const PROVIDER_CHUNKS_MAX: usize = 10_000;
 /// Failures of one provider that are logged in a minute.
 pub(crate) const PROVIDER_FAILURES_LOGGED: u32 = 3;
@@ -79,40 +79,40 @@ pub(crate) const NAMED_REPLACEMENTS_MAX: usize = 8;
 pub(crate) const RESENT_BYTES_MAX: usize = 1 << 20;
 /// Versions of the configuration that an application may have applied without saying so.
 pub(crate) const DEVICE_VERSIONS_MAX: usize = 32;
-/// The periodic repairs of a hook for items that has not asked for them. Each one may reload a daemon.
+/// The periodic repairs of a hook for items that has not requested them. Each one may reload a daemon.
 pub(crate) const ITEM_REPAIRS_MAX: u32 = 6;
 /// The shortest and the longest pause before a repair, in milliseconds.
 pub(crate) const REPAIR_PAUSE_MS: std::ops::RangeInclusive<u64> = 1_000..=60_000;
-/// A repair delays votes, so the pause after it is this many times as long as the repair.
+/// A repair delays validations, so the pause after it is this many times as long as the repair.
 pub(crate) const REPAIR_COOLDOWN_FACTOR: u64 = 10;
 /// The longest such pause, in milliseconds, unless the repair has taken more than half as long.
 pub(crate) const REPAIR_COOLDOWN_MS_MAX: u64 = 100_000;
-/// Milliseconds for which a repair that is due lets revisions and votes go first.
+/// Milliseconds for which a repair that is due lets revisions and validations go first.
 pub(crate) const REPAIR_DEFER_MS: u64 = 1_000;
-/// Milliseconds for which it then holds new votes back, so that the prepared changes can end.
+/// Milliseconds for which it then holds new validations back, so that the prepared changes can end.
 pub(crate) const REPAIR_HOLD_MS: u64 = 100;
-/// Ranges of revisions for which the agent knows that no fault of an application concerns them.
+/// Ranges of revisions for which the agent knows that no failure of an application concerns them.
 pub(crate) const SPARED_RANGES_MAX: usize = 1024;
 /// Milliseconds after which a commit without an answer raises an alarm, unless the deadline is longer.
 pub(crate) const COMMIT_HANGS_MS: u64 = 30_000;
-/// Milliseconds after which the agent is told that a commit holds up the votes of its application.
+/// Milliseconds after which the agent learns that a commit delays the validations of its application.
 pub(crate) const COMMIT_SLOW_MS: u64 = 100;
 /// Milliseconds for which a required application must have failed until its member should not lead.
 pub(crate) const APPLICATION_STUCK_MS: u64 = 30_000;
 /// Milliseconds for which its commit hook may run until other members are better successors.
 pub(crate) const COMMIT_SUSPECT_MS: u64 = 5_000;
-/// The ends of an application that make a loop, if it has never run for that long in between.
+/// The restarts of an application that count as a crash loop, if it has never run for long in between.
 pub(crate) const CRASH_LOOP_RESTARTS: u32 = 3;
-/// Milliseconds without a further end, after which they no longer count.
+/// Milliseconds without a further restart, after which the earlier ones no longer count.
 pub(crate) const CRASH_LOOP_WINDOW_MS: u64 = 60_000;
 /// The shortest and the longest time for which the member avoids leading after that, in milliseconds.
 pub(crate) const STUCK_BACK_OFF_MS: std::ops::RangeInclusive<u64> = 5_000..=600_000;
 /// Milliseconds that another member has to report an outcome, in addition to the deadlines of its
 /// applications.
 pub(crate) const OUTCOME_REPORT_MS: u64 = 2_000;
-/// Such questions that are open at one member.
+/// Requests for an outcome that are open at one member.
 pub(crate) const OUTCOME_REQUESTS_MAX: usize = 6;
-/// Milliseconds for which a client waits for the answer to another client's question, before it asks itself.
+/// Milliseconds for which a client waits for the reply to another client's request, before it sends one.
 pub(crate) const OUTCOME_SHARED_WAIT_MS: u64 = 20;
 
 /// Milliseconds after which an ok that waits for another member begins to watch whether that one has ended.

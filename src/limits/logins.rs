@@ -28,7 +28,7 @@ pub(crate) const REMEMBERED_LOCAL_LOGIN_MS: u64 = 300_000;
 pub(crate) const REMEMBERED_APPLICATION_LOGIN_MS: u64 = 10_000;
 /// Milliseconds for which the cookie of the web page is valid.
 pub(crate) const TICKET_VALID_MS: u64 = 15 * 60_000;
-/// Checks in a row after which a session ends, if its member has no room for committed changes.
+/// Checks in a row after which a session ends, if its member has no space for committed changes.
 pub(crate) const INCONCLUSIVE_CHECKS_MAX: u32 = 3;
 
 /// The classes of users that are tried as the exporter of a partial export.

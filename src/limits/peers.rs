@@ -4,7 +4,7 @@ use quorate_cluster::limits::LOG_RECORD_BYTES_MAX;
 use quorate_model::base::limits::MEMBERS_MAX;
 
 /// Members whose last connection error is remembered, so that each error is logged only once. There
-/// is one more place for all nodes that are not members.
+/// is one more entry for all nodes that are not members.
 pub(crate) const PEER_LAST_ERRORS_MAX: usize = MEMBERS_MAX + 1;
 /// Bytes of a message between members on the prompt connection, which carries short urgent
 /// messages.
@@ -30,7 +30,7 @@ pub(crate) const PEER_PROMPT_EVENTS_MAX: usize = 4096;
 /// Messages from members on bulk connections that wait for the agent. Beyond this, the node stops
 /// reading from these connections.
 pub(crate) const PEER_BULK_EVENTS_MAX: usize = 64;
-/// Milliseconds between two signs of life on a connection to another member.
+/// Milliseconds between two pings on a connection to another member.
 pub(crate) const PEER_PING_MS: u64 = 500;
 /// Milliseconds without a message after which a member reports that its agent is busy with a long
 /// computation. An election timeout is several times as long.
@@ -58,9 +58,9 @@ pub(crate) const PEER_HANDSHAKE_MS: u64 = 3_000;
 /// Milliseconds that a new connection from a member waits for connections from others, which may
 /// know that this member was removed. The others try to connect more often than this.
 pub(crate) const PEER_CONFIRMATION_MS: u64 = 2 * PEER_RETRY_MS_MAX;
-/// Milliseconds for which a process on a copy of a member's disk stays refused after the member was
-/// last seen beside it. So it cannot take the place of the member while the member reconnects. If
-/// the two were seen together for longer than this, the process stays refused until it ends.
+/// Milliseconds for which a process on a clone of a member's disk stays refused after both were
+/// last seen together. So it cannot replace the member while the member reconnects. If the two were
+/// seen together for longer than this, the process stays refused until it ends.
 pub(crate) const PEER_CLONE_REFUSED_MS: u64 = 60_000;
 /// Milliseconds until the first new attempt to connect to a member, roughly. Each further delay is
 /// twice as long.
@@ -69,9 +69,9 @@ pub(crate) const PEER_RETRY_MS_MIN: u64 = 10;
 pub(crate) const PEER_RETRY_MS_MAX: u64 = 1_000;
 /// Milliseconds that the older of two members waits for the younger one to connect.
 pub(crate) const PEER_YIELD_MS: u64 = 100;
-/// Bytes of the header of a snapshot that is sent to a member, and of one piece of it.
+/// Bytes of the header of a snapshot that is sent to a member, and of one chunk of it.
 pub(crate) const PEER_SNAPSHOT_FRAME_BYTES_MAX: usize = 4 << 20;
-/// Batches of pieces of a snapshot that were received and wait to be written to disk.
+/// Batches of chunks of a snapshot that were received and wait to be written to disk.
 pub(crate) const PEER_SNAPSHOT_BATCHES_MAX: usize = 4;
 /// Seconds without any progress after which the transfer of a snapshot fails. The disk of the
 /// receiver may be slow.

@@ -4,7 +4,7 @@
 pub(crate) const USER_SUBSCRIPTIONS_MAX: usize = 12_000;
 /// Subscriptions on a node.
 pub(crate) const NODE_SUBSCRIPTIONS_MAX: usize = 16_000;
-/// Bytes of an update that a reader may hold whole.
+/// Bytes of an update that a reader may buffer completely.
 pub(crate) const BUFFERED_UPDATE_BYTES_MAX: usize = 64 << 10;
 /// Steps, which are mostly bytes, of an update that the task of a session encodes itself.
 pub(crate) const SHORT_UPDATE_STEPS: u64 = 16 << 10;

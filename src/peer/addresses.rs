@@ -1,4 +1,4 @@
-//! The IP addresses at which members with host names were last seen (PROTOCOL M9).
+//! Caches the IP addresses at which members with host names were last seen (PROTOCOL M9).
 //!
 //! They outlast a restart, because a node with a new address must call the others itself while DNS
 //! lags. They are only hints: a member must prove its key at any address.
@@ -20,7 +20,7 @@ const FILE: &str = "addresses";
 /// Each `host:port` that a member advertises, with its IP address. The newest is the last.
 type CachedAddresses = Vec<(String, SocketAddr)>;
 
-/// The addresses that connections of members have had.
+/// The last seen IP address of each member that advertises a host name.
 pub(super) struct AddressCache(watch::Sender<CachedAddresses>);
 
 impl AddressCache {

@@ -112,7 +112,7 @@ pub(crate) fn sign(
     sign_for_lineages(authority, name, &[], public_key)
 }
 
-/// Does the same as `sign`. The certificate is also valid for the member in its `previous` lineages.
+/// Signs a certificate that is valid for the member's current and `previous` lineages.
 fn sign_for_lineages(
     authority: &Authority,
     name: &MemberName,
@@ -267,7 +267,7 @@ impl Credentials {
     }
 
     /// Returns credentials with the same key for the new lineage of `name`. The certificate keeps the
-    /// earlier names, so that the members of those lineages can verify who tells them of the takeover.
+    /// earlier names, so that members of those lineages can verify the node that announces the takeover.
     ///
     /// # Errors
     /// If one of the keys is not valid.

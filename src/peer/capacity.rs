@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The bytes that a node has for running.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MemoryCapacity {
-    /// Keeps the place of `bytes` in a request.
+    /// Unused. Keeps the position of `bytes` in the encoded request.
     reserved: Option<u64>,
     bytes: Option<u64>,
 }

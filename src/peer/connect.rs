@@ -34,12 +34,12 @@ use tokio_rustls::{TlsConnector, TlsStream};
 /// The time limit for each step of opening a connection.
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(PEER_HANDSHAKE_MS);
 /// The time until TCP checks whether the other side still exists, and the interval of these checks.
-/// Members send signs of life, but not on a connection that carries a snapshot and waits for a slow
+/// Members send pings, but not on a connection that carries a snapshot and waits for a slow
 /// disk.
 const KEEPALIVE: Duration = Duration::from_secs(10);
-/// The time that the name of a member has alone, before its last IP address is tried too.
+/// The head start of a member's host name, before its cached IP address is tried too.
 const NAME_HEAD_START: Duration = Duration::from_millis(100);
-/// The way to members and seeds. Both must prove who they are, so an outdated address does no harm.
+/// The dialer for members and seeds. Both must authenticate, so an outdated address does no harm.
 pub(super) const DIALER: Dialer<'_> =
     Dialer { lookup: Lookup::Recent, connect_timeout: HANDSHAKE_TIMEOUT, device: None };
 
@@ -176,7 +176,7 @@ pub(super) async fn keep_connected(
     }
 }
 
-/// Waits for `future`. Returns `None` if `stop` is requested before.
+/// Waits for `future`. Returns `None` if `stop` is requested first.
 async fn unless_stopped<T>(stop: &mut Shutdown, future: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         () = stop.requested() => None,
@@ -214,7 +214,7 @@ async fn reconnect_loop(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mu
         }
         let attempt = Box::pin(connect_with_fallback(shared, peer, &mut contacts)).await;
         if stop.is_requested() {
-            // The member was removed or has another address, so an error says nothing.
+            // The member was removed or has another address, so an error is irrelevant.
             return;
         }
         match attempt {
@@ -250,7 +250,7 @@ async fn reconnect_loop(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mu
     }
 }
 
-/// Does what the refusal of a member asks for.
+/// Reacts to a member's refusal: reports a takeover or a removal, or fetches its models.
 async fn handle_refusal(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError) {
     let member = peer.incarnation;
     // A node that was removed must not be able to stop the members.
@@ -277,7 +277,7 @@ async fn handle_refusal(shared: &Arc<PeerContext>, peer: &PeerAddress, error: Di
     }
 }
 
-/// Returns whether this node must believe after an error that it was removed.
+/// Returns whether a dial error proves that this node was removed.
 async fn proves_removal(shared: &PeerContext, peer: &PeerAddress, error: &DialError) -> bool {
     if let DialError::Removed(_) = error {
         // With seeds, a removed node only waits for its admission, and serves nobody meanwhile.
@@ -305,7 +305,7 @@ async fn connect_with_fallback(
         return known;
     }
     let Some(address) = contacts.next() else { return known };
-    // The lookup goes on, and its answer serves a later attempt.
+    // The lookup continues in the background, and a later attempt uses its result.
     if timeout(2 * NAME_HEAD_START, DIALER.lookup.addresses(address)).await.is_err() {
         return known;
     }

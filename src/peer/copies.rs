@@ -1,4 +1,4 @@
-//! Processes that run on a copy of a member's disk.
+//! Detects processes that run on a clone of a member's disk.
 
 use crate::limits::PEER_CLONE_REFUSED_MS;
 use quorate_model::base::ids::{Boot, Incarnation};
@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// For each member, the last process that ran on a copy of its disk.
+/// For each member, the last process that ran on a clone of its disk.
 #[derive(Debug, Default)]
 pub(super) struct DiskClones(Mutex<BTreeMap<Incarnation, ClonedProcess>>);
 
@@ -30,11 +30,11 @@ impl DiskClones {
         known.insert(member, ClonedProcess { boot, first, last });
     }
 
-    /// Returns whether this process must not take the place of the member, although that is not
-    /// connected now. For a while after both were seen together, the member may only be
-    /// reconnecting. If they were seen together for that long, the process is certainly a copy, and
-    /// stays refused until it ends. A shorter overlap may come from a restart, because the last
-    /// messages of a process can arrive after the start of the next one.
+    /// Returns whether this process must be refused, although the member is not connected now. For
+    /// a while after both were seen together, the member may only be reconnecting. If they were
+    /// seen together for that long, the process is certainly a clone, and stays refused until it
+    /// ends. A shorter overlap may come from a restart, because the last messages of a process can
+    /// arrive after the start of the next one.
     pub(super) fn is_refused(&self, member: Incarnation, boot: Boot) -> bool {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&member).copied();
         let refused = Duration::from_millis(PEER_CLONE_REFUSED_MS);

@@ -26,13 +26,13 @@ const CONFIRMATION_TIMEOUT: Duration = Duration::from_millis(PEER_CONFIRMATION_M
 pub(super) struct Tally {
     agree: usize,
     contradict: usize,
-    /// Members whose opinion is not known.
+    /// Members that have neither agreed nor disagreed.
     unknown: usize,
 }
 
 impl Tally {
     fn new(list: &MemberList, agree: usize, contradict: usize) -> Self {
-        // The opinion of a node about itself does not count.
+        // The node in question does not count.
         let others = list.members.len().saturating_sub(1);
         Self { agree, contradict, unknown: others.saturating_sub(agree + contradict) }
     }
@@ -79,7 +79,7 @@ impl Tally {
         let mut counted = reporters.to_vec();
         let mut contradict = 0;
         for (greeter, list) in greetings {
-            // Learners that were away together would keep each other from believing the voters.
+            // Otherwise, learners that were disconnected together could outvote the voters.
             let is_stale_learner = log.learners.contains(greeter) && list.at <= log.at;
             if !is_stale_learner {
                 contradict += 1;
@@ -90,16 +90,16 @@ impl Tally {
         Self::new(log, reporters.len(), contradict).without_learners(log, &counted)
     }
 
-    /// Leaves out the learners whose opinion was not `counted`, because they have no part in a removal.
+    /// Leaves out the learners that were not `counted`, because they have no part in a removal.
     /// Otherwise, a majority of the voters might never be enough.
     fn without_learners(self, log: &MemberList, counted: &[Incarnation]) -> Self {
         let silent = log.learners.iter().filter(|it| !counted.contains(it)).count();
         Self { unknown: self.unknown.saturating_sub(silent), ..self }
     }
 
-    /// Returns whether the statement is accepted. It is accepted immediately if the unknown
-    /// opinions cannot change the result. After the waiting time, it is also accepted if the
-    /// opposite could not have been committed without one of the members that agree.
+    /// Returns whether the statement is accepted. It is accepted immediately if the unknown members
+    /// cannot change the result. After the waiting time, it is also accepted if the opposite could
+    /// not have been committed without one of the members that agree.
     fn is_accepted(self, waited: Duration) -> bool {
         let Self { agree, contradict, unknown } = self;
         let is_possible = agree > contradict && 2 * agree >= agree + contradict + unknown;
@@ -199,7 +199,7 @@ pub(super) async fn is_removal_proved(shared: &PeerContext, address: &str) -> bo
     !shared.links.is_removal_disputed() && query_removal(shared, address).await == Some(true)
 }
 
-/// Returns whether the node at this address says that this one was removed, and can be admitted again.
+/// Asks the node at this address whether this one was removed, and can be admitted again.
 /// Returns `None` without seeds, or without an answer.
 pub(super) async fn query_removal(shared: &PeerContext, address: &str) -> Option<bool> {
     let MemberName { lineage, incarnation, .. } = shared.own.name;

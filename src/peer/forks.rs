@@ -1,4 +1,4 @@
-//! The file `forks`, with what this node has taken along in each of its takeovers (PROTOCOL T8).
+//! The file `forks`, with the log position at which each takeover of this node forked (PROTOCOL T8).
 
 use crate::limits::{OPERATOR_FILE_BYTES_MAX, PREVIOUS_LINEAGES_MAX};
 use quorate_cluster::agent::effects::PeerAddress;

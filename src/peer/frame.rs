@@ -1,5 +1,5 @@
 //! Frames between members. A frame consists of a length of 31 bits, in big-endian order, and that
-//! number of bytes. An empty frame is a sign of life.
+//! number of bytes. An empty frame is a ping, which shows that the sender is alive.
 //!
 //! If the highest bit of the length is set, the frame is not a message, but an attachment of the
 //! next message.
@@ -52,7 +52,7 @@ pub(super) enum FrameHeader {
 /// The bit of the length that marks an attachment.
 const ATTACHMENT: u32 = 1 << 31;
 
-/// Reads the next frame, of at most `limit` bytes. Each part of it must arrive within `silence`.
+/// Reads the next frame, of at most `limit` bytes. Each chunk of it must arrive within `silence`.
 pub(super) async fn read<R: AsyncRead + Unpin>(
     reader: &mut R,
     limit: usize,
@@ -88,8 +88,8 @@ pub(super) async fn read_body<R: AsyncRead + Unpin>(
     if length > limit {
         return Err(FrameError::TooLong { bytes: length, limit });
     }
-    // The system provides the memory only as the bytes arrive. A buffer that grows would be copied,
-    // and while it copies a hundred megabytes, this thread does not tell the others that it is alive.
+    // The system provides the memory only as the bytes arrive. A growing buffer would be copied,
+    // and while this thread copies a hundred megabytes, it sends no pings.
     let mut frame = Vec::with_capacity(length);
     fill(reader, &mut frame, length, silence).await?;
     Ok(frame)

@@ -1,4 +1,4 @@
-//! The first frame in each direction: the greeting. It names the sender and the wanted receiver,
+//! The first frame in each direction: the greeting. It names the sender and the intended receiver,
 //! and shows whether the two can work together.
 
 use super::authority::MemberName;
@@ -24,16 +24,16 @@ pub(super) enum OpeningFrame {
     /// According to the log of the other member, this member was removed. The text says the same in
     /// one line.
     Removed(String),
-    /// Keeps the numbers of the later ones.
+    /// Unused. Keeps the numbers of the later variants.
     Reserved,
     /// The other member serves these models, and refuses the connection for the reason in the text.
     OtherModels(ServedModels, String),
-    /// Both send this after the refusal `TAKEN_OVER`, the survivor last and with its fork. A survivor
-    /// also begins its visit to a lost member with it.
+    /// Describes the sender's side of a split cluster. Both send it after the refusal `TAKEN_OVER`, the
+    /// survivor last and with its fork. A survivor also opens its probe of a lost member with it.
     CompareSides(ClusterSummary, Option<Fork>),
 }
 
-/// The refusal of a survivor. Programs recognise it by this text.
+/// The refusal of a survivor, which is a node that has taken over. Programs recognise it by this text.
 pub(super) const TAKEN_OVER: &str =
     "it has taken over the cluster without this node (see `man quorate-lost-majority`)";
 
@@ -62,8 +62,8 @@ pub(super) struct Greeting {
 /// The purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum ConnectionPurpose {
-    /// The prompt or the bulk connection of a link. Both have the same number `link_id`, which the
-    /// dialling member has chosen.
+    /// The prompt or the bulk connection of a link. Both have the same `link_id`, which the dialing
+    /// member has chosen.
     Lane { lane: Lane, link_id: u64 },
     /// The transfer of one snapshot from the dialling member.
     Snapshot,
@@ -248,7 +248,7 @@ pub(super) fn sanitize_line(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(500).collect()
 }
 
-/// Works like `sanitize_line`, but with a lower limit, for a name or a version.
+/// Sanitizes a name or a version from another node for the log, with a lower limit than for a line.
 pub(super) fn sanitize_name(text: &str) -> String {
     sanitize_line(text).chars().take(LOGGED_NAME_CHARS_MAX).collect()
 }

@@ -124,8 +124,8 @@ pub(crate) enum JoinError {
     Random(#[from] io::Error),
 }
 
-/// The request of a node that wants to join, encoded with postcard. The byte `ACCEPTS_PROBE` follows if the
-/// node answers at its address. Its `[datastores]` and its `MemoryCapacity` follow that byte.
+/// The request of a node that wants to join, encoded with postcard. The byte `ACCEPTS_PROBE` follows if
+/// the node listens at its address. Its `[datastores]` and its `MemoryCapacity` follow that byte.
 #[derive(Serialize, Deserialize)]
 struct JoinRequestFrame {
     masked_secret: Secret,
@@ -137,7 +137,7 @@ struct JoinRequestFrame {
     newest_level: FeatureLevel,
 }
 
-/// The learners among the members follow a grant.
+/// The reply to a join request. On the wire, the list of learners follows a grant.
 #[derive(Serialize, Deserialize)]
 enum JoinReply {
     Granted(Box<JoinGrant>),
@@ -163,7 +163,7 @@ type Secret = [u8; SECRET_BYTES];
 
 /// The byte after a join request if the node answers at its address.
 const ACCEPTS_PROBE: u8 = 1;
-/// The byte that a member sends to the address of the node. No TLS connection begins with it.
+/// The byte with which a member probes the address of the node. No TLS connection begins with it.
 const ADDRESS_PROBE: u8 = b'?';
 
 /// A secret that only the two sides of one connection know (RFC 5705).
@@ -208,7 +208,7 @@ impl ExportedSecret {
         secrets.find(|(token, secret)| secret_digest(secret) == *token).map(|(_, secret)| secret)
     }
 
-    /// Returns the answer of the node at its address.
+    /// Returns the proof with which the node answers the probe of its address.
     fn address_proof(&self, secret: &Secret) -> Digest {
         self.digest(b"address", secret)
     }
@@ -227,7 +227,7 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
     let member = || applicant.member.clone();
     let key = MemberKey::generate()?;
     let mut stream = connect_with_retry(applicant).await?;
-    // Not earlier: another node that wants to join through this one must keep trying.
+    // Do not listen earlier: another node that wants to join through this one must keep trying.
     let listener = match applicant.listen {
         Some(listen) => {
             let listener = TcpListener::bind(listen).await;
@@ -291,7 +291,7 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
     }
 }
 
-/// Answers the question of `check_address` at the address of this node. Closes all other
+/// Answers the probe of `check_address` at the address of this node. Closes all other
 /// connections: members may connect already.
 async fn answer_address_probes(listener: Option<TcpListener>, address_proof: Digest) -> ! {
     let Some(listener) = listener else { std::future::pending::<!>().await };
@@ -311,7 +311,7 @@ async fn answer_address_probes(listener: Option<TcpListener>, address_proof: Dig
     }
 }
 
-/// Checks that the node answers at the address that it has stated.
+/// Checks that the node answers at the address that it advertises.
 async fn check_address(address: &str, address_proof: Digest) -> Result<(), String> {
     let read = |mut stream: TcpStream| async move {
         let mut found = Digest::default();
@@ -404,7 +404,7 @@ pub(super) async fn connect(
     DIALER.open(member, handshake).await
 }
 
-/// The conditions under which a member admits nodes.
+/// The settings that a member checks before it admits a node.
 #[derive(Default)]
 pub(crate) struct JoinOptions {
     /// See `JoinSettings::datastores`.

@@ -62,7 +62,7 @@ pub(super) struct LinkIdentity {
     pub(super) boot: Boot,
     /// The member that opened the link.
     pub(super) dialer: Incarnation,
-    /// A random number that the member `dialer` has chosen.
+    /// A random number that the dialing member has chosen.
     pub(super) link_id: u64,
 }
 
@@ -210,7 +210,7 @@ impl Links {
         self.new_links.subscribe()
     }
 
-    /// Waits until another process of a member has connected than the present one, if there is any.
+    /// Waits until a member connects with another boot than that of its current link, if it has one.
     pub(super) async fn wait_for_restart(&self, peer: Incarnation) {
         let mut new_links = self.new_links();
         let boot = || self.current(peer).map(|link| link.identity.boot);
@@ -300,7 +300,7 @@ impl Links {
     }
 
     /// Returns whether another process is connected as this member, and still runs. Then one of the
-    /// two uses a copy of the other's disk. After a restart, this returns false, because the link
+    /// two uses a clone of the other's disk. After a restart, this returns false, because the link
     /// of the earlier process is closed or silent.
     pub(super) async fn is_clone(&self, identity: &LinkIdentity) -> bool {
         let is_other = |link: &Arc<Link>| {
@@ -449,7 +449,7 @@ impl Links {
         }
     }
 
-    /// Sends the messages in the queue, or a sign of life if there are none.
+    /// Sends the messages in the queue, or a ping if there are none.
     async fn transmit(&self, link: &Link, lane: Lane) -> LaneError {
         let stall = Duration::from_millis(match lane {
             Lane::Urgent => PEER_WRITE_STALL_MS,
@@ -481,12 +481,12 @@ impl Links {
             return tokio::select! {
                 () = queue.ready() => None,
                 () = self.idle.wait_until_active(peer) => Some(EncodedMessage::default()),
-                // An empty frame would be answered in turn, and the link would never rest again.
+                // A ping would be answered by another ping, and the link would never become idle.
                 () = link.pings.wait_for_ping(lane) => PeerMessage::Working.encode().ok().map(EncodedMessage::from),
             };
         }
 
-        // A learner waits only for its leader. On a busy machine, all would otherwise wake all.
+        // A learner waits only for its leader. On a busy machine, all members would wake each other.
         let is_awaited = self.activity.is_leading() || !self.roster.is_learner(peer);
         let working = async {
             if lane == Lane::Urgent && is_awaited {

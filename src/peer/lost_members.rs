@@ -1,5 +1,5 @@
-//! A survivor without seeds looks for the members that it has left (PROTOCOL T11). They no longer
-//! connect to it once they have removed it, or have taken over themselves.
+//! After a takeover, a survivor without seeds probes the members that it has left behind (PROTOCOL
+//! T11). They no longer connect to it once they have removed it, or have taken over themselves.
 
 use super::connect::{HANDSHAKE_TIMEOUT, authenticate, peer_key, read_opening, write_opening};
 use super::frame::FrameError;
@@ -20,7 +20,7 @@ use tokio_rustls::TlsStream;
 
 const PROBE_INTERVAL_MS: u64 = 2_000;
 
-/// Visits the members from before the last takeover of this node, until the shutdown signal.
+/// Probes the members from before the last takeover of this node, until the shutdown signal.
 pub(super) async fn watch_lost_members(shared: &Arc<PeerContext>, mut shutdown: Shutdown) {
     let Some(last) = shared.forks.first() else { return };
     let own = shared.own.name;
@@ -69,7 +69,7 @@ async fn compare_sides(
     Some(own.compare_with(&other))
 }
 
-/// Answers such a visit, unless this member still connects to the survivor itself (T8).
+/// Answers the probe of a survivor, unless this member still connects to the survivor itself (T8).
 pub(super) async fn answer_survivor(
     shared: &PeerContext,
     stream: &mut TlsStream<TcpStream>,
@@ -81,7 +81,7 @@ pub(super) async fn answer_survivor(
         return Ok(());
     }
 
-    // A node that was removed must not be able to take the addresses away.
+    // A node that was removed must not be able to take over the virtual IP addresses.
     let mut own = own_side(shared);
     let has_left_too = fork.lineage != shared.own.name.lineage
         && shared.forks.iter().any(|stored| stored.fork.lineage == fork.lineage);

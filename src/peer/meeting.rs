@@ -1,5 +1,5 @@
-//! The contact with a second cluster: one with the same secret (PROTOCOL G6), or the other side of a
-//! takeover (T8).
+//! Detects a foreign cluster, and compares the two sides. It is either a cluster with the same
+//! secret (PROTOCOL G6), or the other side of a takeover (T8).
 
 use super::PeerEvent;
 use super::connect::{peer_key, read_opening, write_opening};
@@ -19,19 +19,19 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_rustls::TlsStream;
 
-/// The time between two visits to a seed that is not connected.
+/// The time between two probes of a seed that is not connected.
 const PROBE_INTERVAL_MS: u64 = 1_000;
-/// The same after it has answered as a member of this cluster. It may advertise another address.
+/// The probe interval for a seed that has answered as our member. It may advertise another address.
 const MEMBER_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The word of a survivor.
+/// The information that a survivor sends about its takeover.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct TakeoverInfo {
     pub(super) fork: Option<Fork>,
     pub(super) side: Option<OtherCluster>,
 }
 
-/// Compares the lineage with each seed that is no connected member, until the shutdown signal.
+/// Compares the lineage with each seed that is not a connected member, until the shutdown signal.
 pub(super) async fn watch_seeds(
     shared: &Arc<PeerContext>,
     seeds: Vec<String>,
@@ -79,7 +79,7 @@ async fn probe_loop(shared: Arc<PeerContext>, seed: String) {
     }
 }
 
-/// Tells the agent of a member of another cluster. If its queue is full, the next visit does.
+/// Reports a member of another cluster to the agent. If its queue is full, the next probe reports it.
 pub(super) fn report_foreign(shared: &PeerContext, address: &str, side: Option<OtherCluster>) {
     shared.events.prompt.try_send(PeerEvent::ForeignMember(sanitize_line(address), side)).ok();
 }
@@ -91,7 +91,7 @@ pub(super) async fn has_other_lineage(shared: &PeerContext, address: &str) -> bo
     lineage.is_some_and(|lineage| lineage != shared.own.name.lineage)
 }
 
-/// Returns what this member tells a second cluster.
+/// Returns the description of this side for a comparison with a foreign cluster.
 pub(super) fn own_side(shared: &PeerContext) -> ClusterSummary {
     ClusterSummary::from_state(
         &shared.agent.view().cluster,
@@ -100,7 +100,7 @@ pub(super) fn own_side(shared: &PeerContext) -> ClusterSummary {
     )
 }
 
-/// Returns the side of this seed for a visitor that has proved the secret.
+/// Returns the side of this seed for a requester that has proved the secret.
 pub(super) fn answer_comparison(
     shared: &PeerContext,
     requester: &ClusterSummary,
@@ -113,7 +113,7 @@ pub(super) fn answer_comparison(
     own
 }
 
-/// Asks a member that has refused this one with `TAKEN_OVER` what it has taken along.
+/// Requests the fork and the side of a member that has refused this one with `TAKEN_OVER`.
 pub(super) async fn query_survivor(
     shared: &PeerContext,
     stream: &mut TlsStream<TcpStream>,
@@ -127,7 +127,7 @@ pub(super) async fn query_survivor(
     Ok(TakeoverInfo { fork, side: Some(own.compare_with(&survivor)) })
 }
 
-/// Refuses a member of a lineage that this node has left, and answers its question.
+/// Refuses a member of a lineage that this node has left, and sends it the fork and this side.
 pub(super) async fn announce_takeover(
     shared: &PeerContext,
     stream: &mut TlsStream<TcpStream>,
@@ -143,14 +143,14 @@ pub(super) async fn announce_takeover(
         return Ok(());
     };
 
-    // Without seeds, another leader of this side meets nobody, so it cannot be the one to give way.
+    // Without seeds, our leader has no contact with the other side, so this side must not yield.
     let mut own = own_side(shared);
     let follows = own.has_leader && shared.agent.view().cluster.role != "leader";
     if follows && shared.join_options.secret.is_none() {
         own.held_ms = Some(u64::MAX);
     }
 
-    // A member that hears of the takeover for the first time usually leaves its lineage.
+    // A member that learns of the takeover for the first time usually leaves its lineage.
     if other.is_split {
         report_foreign(shared, &other.address, Some(own.compare_with(&other)));
     }

@@ -197,7 +197,7 @@ impl PeerHandle {
         self.roster.update_from_log(members);
     }
 
-    /// Sets the members whose links carry no signs of life.
+    /// Sets the members whose links are idle, and so carry no pings.
     pub(crate) fn set_idle(&self, members: BTreeSet<Incarnation>) {
         self.links.idle.set(members);
     }

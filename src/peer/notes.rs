@@ -1,19 +1,19 @@
-//! Remembers the last problem with each member, so that it is logged once and not at each attempt.
+//! Remembers the last errors of each member, so that each is logged once and not at each attempt.
 
 use crate::limits::PEER_LAST_ERRORS_MAX;
 use quorate_model::base::ids::Incarnation;
 use std::collections::BTreeMap;
 
-/// The last two problems with each member. Both sides dial, so a lasting refusal has two texts.
+/// The last two errors of each member. Both sides dial, so a persistent refusal has two texts.
 ///
-/// Invariant: there are at most `PEER_LAST_ERRORS_MAX` notes.
+/// Invariant: there are at most `PEER_LAST_ERRORS_MAX` entries.
 #[derive(Debug, Default)]
 pub(super) struct LastErrors(BTreeMap<Incarnation, [String; 2]>);
 
 impl LastErrors {
-    /// Remembers a problem with a member. Returns whether it differs from the last two. If
-    /// there are too many notes, removes those about nodes that are not members, and then that
-    /// about the oldest member. In the worst case, its problem is logged once more.
+    /// Records an error of a member. Returns whether it differs from the last two. If the table is
+    /// full, removes the nodes that are not members, and then the oldest member. In the worst case,
+    /// its error is logged once more.
     pub(super) fn insert(
         &mut self,
         member: Incarnation,
@@ -34,7 +34,7 @@ impl LastErrors {
         true
     }
 
-    /// Removes the note about a member, because the problem is solved.
+    /// Removes the errors of a member, because the problem is solved.
     pub(super) fn forget(&mut self, member: Incarnation) {
         self.0.remove(&member);
     }
@@ -46,7 +46,7 @@ mod tests {
     use crate::limits::PEER_LAST_ERRORS_MAX;
     use quorate_model::base::ids::Incarnation;
 
-    /// Members join and leave for years. The notes about current members are kept.
+    /// Members join and leave for years. The errors of current members are kept.
     #[test]
     fn error_is_logged_once_and_the_table_is_limited() {
         let mut errors = LastErrors::default();

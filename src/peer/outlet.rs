@@ -25,7 +25,7 @@ pub(super) struct LaneSender {
 /// The sending half of any connection.
 pub(super) type BoxedWriter = Box<dyn AsyncWrite + Send + Unpin>;
 
-/// The place to which messages are written while the connection is open.
+/// Holds the writer of a connection while the connection is open.
 #[derive(Default)]
 pub(super) struct WriterSlot(Mutex<Option<OpenWriter>>);
 

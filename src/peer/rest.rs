@@ -1,4 +1,4 @@
-//! Links without signs of life (PROTOCOL G4). They cost no timers and no messages while they are idle.
+//! Idle links, which carry no pings (PROTOCOL G4). They cost no timers and no messages.
 
 use quorate_cluster::replication::message::Lane;
 use quorate_model::base::ids::Incarnation;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
-/// The members whose links rest.
+/// The members whose links are idle.
 #[derive(Debug, Default)]
 pub(super) struct IdleLinks(watch::Sender<BTreeSet<Incarnation>>);
 
@@ -20,13 +20,13 @@ impl IdleLinks {
         self.0.borrow().contains(&member)
     }
 
-    /// Waits until the link to the member does not rest.
+    /// Waits until the link to the member is not idle.
     pub(super) async fn wait_until_active(&self, member: Incarnation) {
         // The wait cannot fail, because `self` contains the sender.
         drop(self.0.subscribe().wait_for(|it| !it.contains(&member)).await);
     }
 
-    /// Waits until the link to the member has not rested for this time.
+    /// Waits until the link to the member has been active for this time without interruption.
     pub(super) async fn wait_active_for(&self, member: Incarnation, time: Duration) {
         let mut idle = self.0.subscribe();
         while timeout(time, idle.wait_for(|it| it.contains(&member))).await.is_ok() {
@@ -35,8 +35,8 @@ impl IdleLinks {
     }
 }
 
-/// The signs of life that arrive on a link. Each end decides alone whether the link rests, and one that
-/// is behind decides otherwise. It still expects signs of life, so the resting end answers.
+/// The pings that arrive on a link. Each end decides alone whether the link is idle, and one that
+/// lags may disagree. That end still expects pings, so the idle end answers each one.
 #[derive(Debug, Default)]
 pub(super) struct Pings {
     prompt: Notify,
@@ -44,13 +44,13 @@ pub(super) struct Pings {
 }
 
 impl Pings {
-    /// Asks for an answer on both connections, because a busy one carries no signs of life.
+    /// Requests an answer on both connections, because a busy one carries no pings.
     pub(super) fn record_ping(&self) {
         self.prompt.notify_one();
         self.bulk.notify_one();
     }
 
-    /// Waits until this connection owes an answer.
+    /// Waits until this connection must answer a ping.
     pub(super) async fn wait_for_ping(&self, lane: Lane) {
         match lane {
             Lane::Urgent => self.prompt.notified().await,

@@ -28,7 +28,7 @@ pub(super) struct KnownMembers {
     /// Members that the log does not contain yet, grouped by the member whose greeting named them.
     /// The newest list is the last.
     reported: Vec<(Incarnation, Vec<PeerAddress>)>,
-    /// The addresses that members have stated for themselves. A new address gets into the log only
+    /// The addresses that members advertise in their greetings. A new address gets into the log only
     /// when a majority works, but the member may need a snapshot at this address before that.
     advertised: BTreeMap<Incarnation, String>,
 }
@@ -107,7 +107,7 @@ impl Roster {
             let has_changed = list.at >= known.log.at && list != known.log;
             if has_changed {
                 // If the log changes the record of a member, the address in it is newer than the
-                // stated one.
+                // advertised one.
                 let KnownMembers { log, advertised, .. } = known;
                 let has_moved = |member: &&PeerAddress| !log.members.contains(member);
                 for member in list.members.iter().filter(has_moved) {
@@ -255,7 +255,7 @@ mod tests {
         assert!(knows(&roster, 3, 3) && knows(&roster, many, 3));
     }
 
-    /// The member cannot tell the log its new address before it has received a snapshot there.
+    /// The member cannot get its new address into the log before it has received a snapshot there.
     #[test]
     fn the_address_that_a_member_states_counts_until_the_log_has_a_newer_one() {
         let roster = Roster::new(list(5, &[(1, 1), (2, 2)]));

@@ -1,4 +1,4 @@
-//! The search of a node for its cluster: it asks all seeds again and again, and answers the questions of others.
+//! A new node's search for its cluster. It polls all seeds, and answers the requests of other nodes.
 
 use super::authority::{MemberKey, MemberName, create};
 use super::join::STEP_TIMEOUT;
@@ -25,10 +25,10 @@ use tokio_rustls::{LazyConfigAcceptor, TlsStream};
 
 const PAUSE_MIN: Duration = Duration::from_millis(PEER_RETRY_MS_MIN);
 const PAUSE_MAX: Duration = Duration::from_millis(PEER_RETRY_MS_MAX / 2);
-/// The time that learners have to tell a new node of their cluster, before it may found one.
+/// The time that learners have to announce their cluster to a new node, before it may found one.
 const REMINDER_WAIT: Duration = REMINDER_PAUSE.saturating_mul(4);
-/// The time that a node has to prove the secret after it has called as a member. It is granted once,
-/// so that a stranger cannot prevent the founding.
+/// The time that a node has to prove the secret after it has connected as a member. It is granted
+/// once, so that an unauthenticated node cannot prevent the founding.
 const PROOF_WAIT: Duration = Duration::from_secs(10);
 const BACKLOG: u32 = 128;
 
@@ -36,7 +36,7 @@ const BACKLOG: u32 = 128;
 pub(crate) const NO_OWN_SEED: &str =
     "a pair takes no third member, and neither of the seeds leads to this node";
 
-/// A node that belongs to no cluster.
+/// The search of a node that belongs to no cluster.
 pub(crate) struct ClusterSearch<'a> {
     pub(crate) seeds: &'a [String],
     pub(crate) secret: ClusterSecret,
@@ -45,21 +45,21 @@ pub(crate) struct ClusterSearch<'a> {
     pub(crate) address: &'a str,
     /// True if it was removed from a cluster. Then that cluster exists, and nobody may found another one.
     pub(crate) was_member: bool,
-    /// The last learner that has told this node of its cluster. It stays known, because a takeover restarts it.
+    /// The last learner that has announced its cluster. It stays known, because a takeover restarts it.
     pub(crate) learner: watch::Sender<Option<String>>,
-    /// The time at which a node has first taken this one for a member of its cluster.
+    /// The time at which another node first connected to this one as if it were a member.
     pub(crate) first_contact: Arc<OnceLock<Instant>>,
 }
 
-/// The end of a search.
+/// The result of a search.
 pub(crate) struct SearchResult {
-    /// The seed that this node is.
+    /// The seed address that leads to this node.
     pub(crate) own: Option<String>,
-    /// The seeds that are members, and a learner that has called. If there are none, this node must found the cluster.
+    /// The seeds that are members, and a learner that has connected. If empty, this node founds the cluster.
     pub(crate) members: Vec<String>,
 }
 
-/// The result of one question to each seed.
+/// The result of one request to each seed.
 struct PollRound {
     states: Vec<SeedState>,
     /// The reasons why states are unknown.
@@ -85,7 +85,7 @@ impl ClusterSearch<'_> {
                 return Ok(found);
             }
 
-            // One of the open calls may be that of a slow learner.
+            // One of the open connections may be that of a slow learner.
             while answers.join_next().await.is_some() {}
             if !self.knows_cluster() {
                 return Ok(found);
@@ -261,13 +261,13 @@ impl ClusterSearch<'_> {
             let call = async move {
                 answer_request(accept(stream, tls, &first_contact).await?, secret, reply).await
             };
-            // The node that asks reports a failure.
+            // The requester reports a failure.
             answers.spawn(boxed(async move { drop(timeout(2 * STEP_TIMEOUT, call).await) }));
         }
     }
 }
 
-/// Closes the connection of a member without a word. It would take any answer for that of the member that was here before.
+/// Accepts only the seed protocol. A member gets no reply, which it would attribute to our predecessor.
 async fn accept(
     stream: TcpStream,
     tls: Arc<ServerConfig>,

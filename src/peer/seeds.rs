@@ -1,5 +1,5 @@
-//! One question to a seed, and its answer. Both begin with a proof of the secret that holds only on their TLS
-//! connection, so a node between the two cannot pass it on. A seed proves nothing to a node without the secret.
+//! Requests to a seed, and their replies. Both begin with a proof of the secret that is valid only on their
+//! TLS connection, so a man in the middle cannot reuse it. A node without the secret gets no proof.
 
 use super::capacity::MemoryCapacity;
 use super::greeting::{sanitize_line, sanitize_name};
@@ -39,7 +39,7 @@ const MEMBER_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy)]
 pub(crate) struct ClusterSecret(pub(crate) Digest);
 
-/// A request for a token. It has all that could fail the join, because it may cost another member its place.
+/// A request for a token. It has all that could fail the join, because granting it may remove a member.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct TokenRequest {
     pub(crate) node: Invitee,
@@ -54,7 +54,7 @@ pub(crate) struct TokenRequest {
 pub(super) enum SeedRequest {
     State,
     Token(TokenRequest),
-    /// The same as `State`, from a member that listens at this address.
+    /// Requests the state, and announces that a member listens at this address.
     Reminder(String),
     /// Asks a member for its lineage.
     Lineage(Option<Requester>),
@@ -76,7 +76,7 @@ pub(super) enum SeedReply {
     /// The node looks for its cluster too. `search_id` identifies this search.
     Searching {
         search_id: u64,
-        /// True if it was a member, or if a member has called it.
+        /// True if it was a member, or if a member has connected to it.
         knows_cluster: bool,
         seeds: Vec<String>,
     },
@@ -89,7 +89,7 @@ pub(super) enum SeedReply {
 }
 
 impl ClusterSecret {
-    /// Returns the proofs for the question and for the answer.
+    /// Returns the proofs for the request and for the reply.
     fn proofs(self, stream: &TlsStream<TcpStream>) -> anyhow::Result<[[u8; 32]; 2]> {
         let session = ExportedSecret::from_stream(stream)?;
         Ok(["question", "answer"].map(|purpose| session.digest(purpose.as_bytes(), &self.0.0).0))
@@ -150,8 +150,8 @@ impl ClusterSecret {
     }
 }
 
-/// Tells the seeds of this learner where it is while no seed may be left, so that they found no second cluster
-/// (PROTOCOL G1). It never completes.
+/// Announces the address of this learner to the seeds while no seed may be a member, so that they
+/// do not found a second cluster (PROTOCOL G1). It never completes.
 pub(crate) async fn remind_seeds(
     seeds: Vec<String>,
     secret: ClusterSecret,
@@ -201,8 +201,8 @@ async fn remind(
     }
 }
 
-/// Returns the seeds. After a flip, they may be switched off, so a voter that has lost its disk must be
-/// called, too (PROTOCOL G7).
+/// Returns the nodes to remind. After a flip, the seeds may be switched off, so a voter that has
+/// lost its disk must be reminded, too (PROTOCOL G7).
 fn nodes_to_call(state: &ClusterState, seeds: &[String]) -> Vec<String> {
     let voters = state.members.iter().filter(|member| member.voter && state.voting_site.is_some());
     let others = voters.map(|member| &member.address).filter(|address| !seeds.contains(address));
@@ -216,7 +216,7 @@ fn address_for_seeds(state: &ClusterState, seeds: &[String]) -> Option<String> {
     (!follows && !seeds.contains(&own.address)).then(|| own.address.clone())
 }
 
-/// Reads one question, and answers it if it proves the secret.
+/// Reads one request, and answers it if it proves the secret.
 pub(super) async fn answer_request<F: Future<Output = SeedReply>>(
     mut stream: TlsStream<TcpStream>,
     secret: Option<ClusterSecret>,
@@ -239,7 +239,7 @@ pub(super) async fn answer_request<F: Future<Output = SeedReply>>(
     .await?)
 }
 
-/// Answers one question as a member.
+/// Answers one request as a member.
 pub(super) async fn serve(
     stream: TlsStream<TcpStream>,
     context: JoinContext<'_>,
@@ -253,7 +253,7 @@ pub(super) async fn serve(
             SeedRequest::Removal(lineage, member) => {
                 let is_removed = lineage == shared.own.name.lineage
                     && shared.roster.status(member) == MemberStatus::Removed;
-                // The asker would give up serving its data, which may be the last copy.
+                // The requester would stop serving its data, which may be the last copy.
                 let can_admit = shared.agent.view().cluster.leader.is_some();
                 return if is_removed && can_admit {
                     SeedReply::Removed

@@ -292,7 +292,7 @@ impl PeerContext {
         self.tasks.spawn(async move { links.run(&link, lane, stream, memory).await });
     }
 
-    /// Logs a problem with a member, unless it is the same as the last one.
+    /// Logs an error of a member. A repeated one is logged only at debug.
     pub(super) fn log_error(&self, member: Incarnation, text: String, is_expected: bool) {
         let is_member = |member| matches!(self.roster.status(member), MemberStatus::Member(_));
         if !lock(&self.last_errors).insert(member, &text, is_member) {
@@ -333,7 +333,7 @@ impl PeerContext {
         self.events.prompt.try_send(PeerEvent::Refused { peer, why }).ok();
     }
 
-    /// Forgets the problem with a member, because it is solved.
+    /// Forgets the errors of a member, because the problem is solved.
     pub(super) fn clear_error(&self, member: Incarnation) {
         lock(&self.last_errors).forget(member);
     }

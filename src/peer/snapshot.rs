@@ -1,7 +1,7 @@
 //! Transfers snapshots between members. Each snapshot has a connection of its own and is sent in
-//! pieces, so that neither side holds more than a few pieces in memory.
+//! chunks, so that neither side holds more than a few chunks in memory.
 //!
-//! The sender sends a header, the pieces of the state, and an empty frame. The receiver answers
+//! The sender sends a header, the chunks of the state, and an empty frame. The receiver answers
 //! with one frame when the snapshot is durable, or with the reason why it failed.
 
 use super::frame::{self, FrameError};
@@ -80,8 +80,8 @@ pub(super) enum SnapshotTransferError {
     AgentGone,
 }
 
-/// Pieces that pass between two threads together. Each earlier revision has short pieces of its own,
-/// and on a busy machine each change of the thread waits for the scheduler.
+/// Chunks that pass between two threads together. Each earlier revision has short chunks of its
+/// own, and on a busy machine each handoff between threads waits for the scheduler.
 #[derive(Default)]
 struct ChunkBatch {
     chunks: Vec<Vec<u8>>,
@@ -91,7 +91,7 @@ struct ChunkBatch {
 impl ChunkBatch {
     const BYTES: usize = 64 << 10;
 
-    /// Adds a piece, and returns the batch if it is complete. An empty piece ends the snapshot.
+    /// Adds a chunk, and returns the batch if it is complete. An empty chunk ends the snapshot.
     fn push(&mut self, chunk: Vec<u8>) -> Option<Vec<Vec<u8>>> {
         let is_last = chunk.is_empty();
         self.bytes += chunk.len();
@@ -109,7 +109,7 @@ pub(super) async fn send<S: AsyncRead + AsyncWrite + Unpin>(
     frame: Vec<u8>,
 ) -> Result<(), SnapshotTransferError> {
     let (sender, mut batches) = mpsc::channel(PEER_SNAPSHOT_BATCHES_MAX);
-    // The task ends after the last piece, or when the connection is lost.
+    // The task ends after the last chunk, or when the connection is lost.
     let reading = spawn_blocking(move || read_chunks(disk, index, frame, &sender));
     let mut sent_bytes = 0;
     while let Some(batch) = batches.recv().await {
@@ -139,7 +139,7 @@ fn receiver_timeout(sent_bytes: usize) -> Duration {
     (DECODING_PER_MIB * mib).clamp(STALL_TIMEOUT, Duration::from_millis(COMPUTING_MS_MAX))
 }
 
-/// Reads the snapshot from the disk, and passes the header, the pieces and the end to `sender`.
+/// Reads the snapshot from the disk, and passes the header, the chunks and the end to `sender`.
 fn read_chunks(
     disk: Arc<dyn Disk>,
     index: LogIndex,
@@ -213,7 +213,7 @@ async fn receive_all<S: AsyncRead + AsyncWrite + Unpin>(
         if let Some(full) = batch.push(chunk)
             && (sender.send(full).await.is_err() || done)
         {
-            // If the pieces are no longer written, the result contains the reason.
+            // If the chunks are no longer written, the result contains the reason.
             break;
         }
         if arrived.saturating_sub(reported) >= PROGRESS_BYTES {
@@ -236,7 +236,7 @@ async fn receive_all<S: AsyncRead + AsyncWrite + Unpin>(
     Ok((meta, state, frame))
 }
 
-/// Decodes the pieces, and writes a snapshot without the earlier revisions. The sender may have a
+/// Decodes the chunks, and writes a snapshot without the earlier revisions. The sender may have a
 /// larger disk, and keep more of them than this disk has space for.
 fn write_without_revisions(
     disk: &Arc<dyn Disk>,
@@ -260,7 +260,7 @@ fn write_without_revisions(
     Err(UNFINISHED.to_owned())
 }
 
-/// Writes and decodes the pieces. An empty one marks the end of the snapshot.
+/// Writes and decodes the chunks. An empty one marks the end of the snapshot.
 fn write_chunks(
     disk: Arc<dyn Disk>,
     meta: SnapshotMeta,

@@ -109,7 +109,7 @@ pub(super) fn join_client(authority: Digest) -> Result<ClientConfig, TlsError> {
     client_without_key(Some(authority), JOIN_PROTOCOL)
 }
 
-/// Returns the TLS settings for questions to seeds. They accept any certificate, because the secret is the proof.
+/// Returns the TLS settings for requests to seeds. Any certificate is accepted: the secret is the proof.
 pub(super) fn seed_client() -> Result<ClientConfig, TlsError> {
     client_without_key(None, SEED_PROTOCOL)
 }

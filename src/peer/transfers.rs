@@ -26,7 +26,7 @@ use tokio_rustls::TlsStream;
 /// Allows one incoming snapshot at a time.
 pub(super) struct ReceiveSlot {
     permit: Semaphore,
-    /// The last member that had to wait.
+    /// The last member that was refused because the slot was in use.
     refused: watch::Sender<Incarnation>,
 }
 

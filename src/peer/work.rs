@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-/// The times until which the agent counts as alive, in milliseconds of the clock.
+/// The activity of the agent, with the deadlines until which it counts as alive, in clock milliseconds.
 #[derive(Debug, Default)]
 pub(crate) struct AgentActivity {
     /// 0 means that the agent's thread waits for no write.
@@ -28,9 +28,9 @@ pub(crate) struct AgentActivity {
     /// 0 means that there is no long write on another thread. During one, the agent sends no
     /// messages of Raft.
     long_write_deadline: AtomicU64,
-    /// Until this time, the agent may begin a long computation.
+    /// The agent was active recently. Until this time, it may begin a long computation.
     active_until: AtomicU64,
-    /// Notified when that time begins.
+    /// Notified when the agent becomes active.
     activated: Notify,
     is_leading: AtomicBool,
 }
@@ -73,7 +73,7 @@ impl AgentActivity {
         self.long_write_deadline.store(0, Ordering::Relaxed);
     }
 
-    /// Records that the agent is not idle. Only then is it watched, which takes a timer.
+    /// Records that the agent is not idle. Only an active agent is watched, because that needs a timer.
     pub(crate) fn mark_active(&self) {
         let was_idle = !self.is_active();
         set_deadline(&self.active_until, PEER_ACTIVE_MS);

@@ -21,7 +21,7 @@ pub(crate) const GET_CHANGES: &str = "get-changes";
 /// The operation that needs no grant, because every client can lose a reply.
 const GET_OUTCOME: &str = "get-outcome";
 
-/// The facts from which the grants of one user follow.
+/// The inputs from which the grants of one user follow.
 pub(crate) struct Grants {
     pub(crate) schema: Arc<Schema>,
     pub(crate) running: Tree,

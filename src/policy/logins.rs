@@ -9,7 +9,7 @@ pub(crate) enum LoginState {
     Ended,
 }
 
-/// The facts that can delay the end of a session.
+/// The open work that can delay the end of a session.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct OpenWork {
     /// True if the client may still wait for the reply to a change.

@@ -1,6 +1,6 @@
 //! The decisions about what a client may do.
 //!
-//! Each function gets facts and returns a verdict. `service` gathers the facts, waits and acts.
+//! Each function gets its inputs and returns a verdict. `service` gathers the inputs, waits and acts.
 
 pub(crate) mod grants;
 pub(crate) mod incoming;

@@ -28,7 +28,7 @@ use quorate_model::yang::tree::{KeyPath, Tree};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The facts about one replacement.
+/// The inputs for the decision about one replacement.
 pub(crate) struct Restore {
     pub(crate) schema: Arc<Schema>,
     pub(crate) user: Arc<str>,

@@ -27,7 +27,7 @@ pub(crate) enum StartupEffect {
     BlocksSaves,
 }
 
-/// The facts about a request on its way to the agent.
+/// The properties of a request that decide whether it is saved.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SaveContext {
     pub(crate) startup: StartupKind,
@@ -122,7 +122,7 @@ impl SaveContext {
             // The confirmation of such a commit would be refused.
             StartupEffect::BlocksSaves => self.changes_running,
             // The locks that a member without a leader knows may have ended, and must not prevent
-            // its repair. A save to a file checks the lock when it has its turn.
+            // its repair. A save to a file checks the lock when it has the file's mutex.
             StartupEffect::Saves => self.startup == StartupKind::Mirror && self.has_leader,
         }
     }

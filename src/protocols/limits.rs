@@ -81,7 +81,7 @@ pub const RELAYED_REPLY_BYTES_MAX: usize = 8 << 20;
 pub const SESSION_SUBSCRIPTIONS_MAX: usize = 1_000;
 /// Bytes of one update, and of the reply to a Get.
 pub const PUSH_UPDATE_BYTES_MAX: u64 = 64 << 20;
-/// Bytes after which an update continues in another piece, or in another notification of gNMI.
+/// Bytes after which an update continues in another chunk, or in another notification of gNMI.
 pub const UPDATE_CHUNK_BYTES: usize = 32 << 10;
 /// Milliseconds of the shortest period.
 pub const PUSH_PERIOD_MS_MIN: u64 = 100;

@@ -27,7 +27,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// The time that a listener waits for the end of connections that are being closed. After that, it
 /// refuses new ones.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);
-/// The time after which a connection that waits for logins asks again.
+/// The interval at which a listener that waits for pending logins checks again.
 const LOGIN_PAUSE: Duration = Duration::from_millis(2);
 
 /// The admission control of one node. All listeners share it.
@@ -60,8 +60,8 @@ struct OpenConnection {
     close: ShutdownSender,
 }
 
-/// The place of a connection. It is free again when this value is dropped. Drop it only after the
-/// connection is closed.
+/// The permit for one open connection. It is released when this value is dropped. Drop it only
+/// after the connection is closed.
 #[derive(Debug)]
 pub(crate) struct ConnectionPermit {
     admission: AdmissionControl,
@@ -69,8 +69,7 @@ pub(crate) struct ConnectionPermit {
     close: Shutdown,
 }
 
-/// A session of an SSH connection. Connections with a session are never closed to make room for
-/// others.
+/// Marks a connection as having a session. Such a connection is never closed in favor of a new one.
 #[derive(Debug)]
 pub(crate) struct SessionGuard(Arc<ConnectionPermit>);
 
@@ -102,7 +101,7 @@ pub(crate) struct LimitedService<S> {
     idle_timeout: Option<Duration>,
 }
 
-/// The place of a session. It is free again when this value is dropped.
+/// The permit for one session. It is released when this value is dropped.
 pub(crate) struct SessionPermit {
     admission: AdmissionControl,
     user: smol_str::SmolStr,
@@ -171,7 +170,7 @@ impl AdmissionControl {
         (!is_refused).then_some(permit)
     }
 
-    /// Reserves places for connections from this address, because a member uses it.
+    /// Reserves permits for connections from this address, because a member uses it.
     pub(crate) fn reserve_for_member(&self, member: IpAddr) {
         self.lock().connections.remember(source_of(member));
     }
@@ -203,7 +202,7 @@ impl AdmissionControl {
         }
     }
 
-    /// Reserves a place for a session of this client.
+    /// Acquires a permit for a session of this client.
     pub(crate) fn begin_session(
         &self,
         peer: &AuthenticatedClient,
@@ -358,7 +357,7 @@ impl ConnectionPermit {
         account
     }
 
-    /// Waits until this connection must be closed to make room for others.
+    /// Waits until this connection must be closed in favor of others.
     pub(crate) async fn closed(&self) {
         self.close.clone().requested().await;
     }
@@ -373,8 +372,8 @@ impl ConnectionPermit {
         self.admission.lock().connections.advance(self.id, HandshakeProgress::Encrypted);
     }
 
-    /// Records that a member has authenticated. From now on, its connection is never closed to make
-    /// room for others.
+    /// Records that a member has authenticated. From now on, its connection is never closed in
+    /// favor of others.
     pub(crate) fn member_authenticated(&self) {
         self.admission.lock().connections.member_authenticated(self.id);
     }

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 /// New blocks come from mimalloc.
 const FAST: u8 = 0;
-/// The same, but the next call makes mimalloc return its unused memory to the kernel.
+/// New blocks come from mimalloc, and the next call makes it return unused memory to the kernel.
 const COLLECTING: u8 = 1;
 /// New blocks come from the C library. This mode never ends.
 const FRUGAL: u8 = 2;
@@ -25,7 +25,7 @@ const LARGE_BYTES: usize = 1 << 20;
 /// Every mapping has this alignment.
 const PAGE_BYTES_MIN: usize = 4 << 10;
 
-/// `Allocator` follows it. Nothing else names mimalloc, so a program with another one does not link it.
+/// The mode of `Allocator`. Only that names mimalloc, so a program with another allocator does not link it.
 static MODE: AtomicU8 = AtomicU8::new(UNUSED);
 
 /// The allocator of the program `quorate`.
@@ -68,8 +68,8 @@ pub(crate) fn release_unused() {
     };
 }
 
-/// Runs work whose memory `release_unused` must reach later. mimalloc keeps a part of each thread's memory
-/// until that thread allocates again or ends, and the main thread does neither.
+/// Runs work on a temporary thread, so that `release_unused` can free its memory later. mimalloc keeps a
+/// part of each thread's memory until that thread allocates again or ends. The main thread does neither.
 pub(crate) fn on_temporary_thread<T: Send>(work: impl FnOnce() -> T + Send) -> std::io::Result<T> {
     // libyang recurses, and has this much on the main thread.
     let builder = std::thread::Builder::new().stack_size(8 << 20);
@@ -144,8 +144,8 @@ fn block_at(mapping: *mut c_void) -> *mut u8 {
     if mapping == nix::libc::MAP_FAILED { null_mut() } else { mapping.cast() }
 }
 
-/// Returns whether the C library has allocated a block that is not mapped. Whoever has such a block also
-/// sees the mode in which it was allocated.
+/// Returns whether the C library has allocated a block that is not mapped. A thread that has such a
+/// block also sees the mode in which it was allocated.
 #[inline]
 fn is_system_block(block: *mut u8) -> bool {
     // SAFETY: It only looks the address up in a table.

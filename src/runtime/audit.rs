@@ -14,9 +14,9 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{LazyLock, Mutex};
 
-/// Lines that standard error has not taken.
+/// Lines that could not be written to standard error.
 pub(crate) static LOST_BY_STDERR: LostLines = LostLines(AtomicU64::new(0));
-/// Audit lines that syslog receivers have not taken. Each receiver counts.
+/// Audit lines that could not be sent to syslog receivers. Each receiver counts.
 pub(crate) static LOST_BY_SYSLOG: LostLines = LostLines(AtomicU64::new(0));
 /// Failed logins and denials above their limits.
 pub(crate) static LOST_BY_LIMIT: LostLines = LostLines(AtomicU64::new(0));

@@ -35,7 +35,7 @@ pub(crate) fn wall() -> WallTime {
     WallTime(event_time().0 / 1000)
 }
 
-/// Does the same in microseconds.
+/// Returns the date and time in microseconds.
 #[expect(clippy::disallowed_methods, reason = "only this file reads the clocks")]
 pub(crate) fn event_time() -> EventTime {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

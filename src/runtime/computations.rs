@@ -104,14 +104,14 @@ pub(crate) fn memory_shortage() -> RequestError {
     error.tagged("quorate:memory-full")
 }
 
-/// The threads for computations, at the usual priority and at the low one. Each thread starts when
+/// The threads for computations, at the normal priority and at the low one. Each thread starts when
 /// it is needed.
 pub(crate) struct ComputationThreads {
     normal: Runtime,
     low: Runtime,
 }
 
-/// The means to run tasks on these threads.
+/// The handles that run tasks on the threads for computations.
 #[derive(Clone)]
 pub(crate) struct ThreadHandles {
     normal: Handle,
@@ -195,7 +195,7 @@ impl Computations {
         self.work(user, parse).await
     }
 
-    /// Runs a task for a user, when it is the user's turn.
+    /// Runs a task for a user, after waiting in the fair queue for messages.
     pub(crate) async fn work<T: Send + 'static>(
         &self,
         user: &Arc<str>,
@@ -204,7 +204,7 @@ impl Computations {
         self.run_queued(&self.messages, user, task).await
     }
 
-    /// Does the same for a task that computes the rights of a user, or the data that the user may read.
+    /// Runs a task that computes the rights of a user, or the data that the user may read.
     pub(crate) async fn prepare_access<T: Send + 'static>(
         &self,
         user: &Arc<str>,
@@ -213,7 +213,7 @@ impl Computations {
         self.run_queued(&self.access, user, task).await
     }
 
-    /// Does the same for a task that makes a large copy for a reply.
+    /// Runs a task that makes a large copy for a reply.
     pub(crate) async fn copy<T: Send + 'static>(
         &self,
         user: &Arc<str>,
@@ -275,7 +275,7 @@ impl Computations {
                 }
                 Err(_stopped) => Err((!growth::is_refused()).then_some(evaluate)),
             };
-            // After a timeout, the thread keeps its place until it gets processor time again and
+            // After a timeout, the thread keeps its permit until it gets processor time again and
             // can stop.
             match timeout(self.filter_clock_limit, self.run(permit, time, attempt)).await {
                 Ok(Ok(answer)) => return Ok(answer),
@@ -327,7 +327,7 @@ impl Computations {
     }
 }
 
-/// Marks a result as awaited until this value is dropped.
+/// Cancels a computation when it is dropped.
 struct CancelOnDrop(Arc<AtomicBool>);
 
 impl Drop for CancelOnDrop {

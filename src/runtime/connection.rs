@@ -56,7 +56,7 @@ pub(crate) struct Connection {
     pub(crate) stopped_reading: Pin<Box<dyn Future<Output = ()> + Send>>,
     /// Set if the client wants the command line instead of NETCONF.
     pub(crate) shell: Option<ShellRequest>,
-    /// The `idle-timeout` of its endpoint. It applies beside that of the settings.
+    /// The `idle-timeout` of its endpoint. It applies in addition to that of the settings.
     pub(crate) idle_timeout: Option<Duration>,
 }
 
@@ -86,14 +86,14 @@ impl Connection {
     }
 }
 
-/// The wishes of a client of the command line.
+/// The options that a client of the command line requests.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ShellRequest {
     /// `None` if it has no terminal.
     pub(crate) screen: Option<ScreenSize>,
     /// The commands to carry out, instead of those in the input.
     pub(crate) command: Option<String>,
-    /// Gets the end of the session. Without it, the end follows the output.
+    /// Receives the exit status of the session. Without it, the status follows the output as a trailer.
     #[serde(skip)]
     pub(crate) end: Option<oneshot::Sender<ShellEnd>>,
 }
@@ -106,7 +106,7 @@ pub(crate) struct ShellEnd {
 }
 
 impl ShellEnd {
-    /// Returns the form in which it follows the output, which never has a zero byte.
+    /// Returns the encoding that follows the output. It begins with a zero byte, which no output has.
     pub(crate) fn trailer(&self) -> String {
         format!("\0{}\n", serde_json::to_string(self).unwrap_or_default())
     }
@@ -141,7 +141,7 @@ pub(crate) fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     bind_socket(socket, address)
 }
 
-/// Does the same with a socket that has further options.
+/// Reserves an address with a socket on which the caller has set further options.
 pub(crate) fn bind_socket(socket: TcpSocket, address: SocketAddr) -> io::Result<TcpSocket> {
     // Old connections of an earlier process must not block the address.
     socket.set_reuseaddr(true)?;

@@ -25,9 +25,9 @@ const LOCK: &str = "lock";
 const FILE_MODE: u32 = 0o600;
 const DIRECTORY_MODE: u32 = 0o700;
 const ZEROS_BYTES: usize = 64 << 10;
-/// Files go to the disk in pieces of this size, because a sync of the log waits for all writes before it.
+/// Files are flushed in chunks of this size, because a sync of the log waits for all earlier writes.
 const CHUNK_BYTES: u64 = 256 << 10;
-/// The pieces of a large new file are larger, because each costs a sync.
+/// The chunks of a large new file are larger, because each costs a sync.
 const CHUNKS_MAX: u64 = 32;
 
 /// The reason why a directory cannot be used.
@@ -192,8 +192,8 @@ impl RealDisk {
     }
 }
 
-/// Starts the way to the disk of the pieces that a write has completed. It does not wait, and leaves errors to
-/// the next sync. Linux does this for the advice that they are not needed (`mm/fadvise.c`).
+/// Starts the writeback of the chunks that a write has completed. It does not wait, and leaves
+/// errors to the next sync. Linux starts it on `POSIX_FADV_DONTNEED` (`mm/fadvise.c`).
 fn begin_writeback(file: &File, offset: u64, length: usize) {
     let end = offset.saturating_add(u64::try_from(length).unwrap_or(u64::MAX));
     let [from, to] = [offset, end].map(|at| at - at % CHUNK_BYTES);

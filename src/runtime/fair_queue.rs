@@ -1,11 +1,11 @@
-//! A queue for a limited number of places. Users take turns, so that a user with many requests does
-//! not delay the others. The requests of one user are served in the order in which they arrived.
+//! A semaphore that serves users round-robin, so that a user with many requests does not delay the
+//! others. The requests of one user are served in the order in which they arrived.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 
-/// The places, and the requests that wait for one.
+/// The permits, and the requests that wait for one.
 #[derive(Debug, Clone)]
 pub(crate) struct FairQueue(Arc<FairQueueInner>);
 
@@ -18,13 +18,13 @@ struct FairQueueInner {
 
 #[derive(Debug)]
 struct QueueState {
-    /// Invariant: no request waits while a place is free.
+    /// Invariant: no request waits while a permit is free.
     free: usize,
     /// The users with waiting requests, and these requests. The first user is served next.
     users: VecDeque<(Arc<str>, VecDeque<oneshot::Sender<QueuePermit>>)>,
 }
 
-/// A place that is in use. When it is dropped, the next request gets the place.
+/// A permit that is in use. When it is dropped, the next request gets the permit.
 #[derive(Debug)]
 pub(crate) struct QueuePermit(Arc<FairQueueInner>);
 
@@ -33,13 +33,13 @@ pub(crate) struct QueuePermit(Arc<FairQueueInner>);
 pub(crate) struct QueueFull;
 
 impl FairQueue {
-    /// Creates a queue for `permits` places. At most `waiting_max` requests of each user can wait.
+    /// Creates a queue for `permits` permits. At most `waiting_max` requests of each user can wait.
     pub(crate) fn new(permits: usize, waiting_max: usize) -> Self {
         let state = Mutex::new(QueueState { free: permits, users: VecDeque::new() });
         Self(Arc::new(FairQueueInner { waiting_max, state }))
     }
 
-    /// Waits for a place. If the future is dropped, the request no longer waits.
+    /// Waits for a permit. If the future is dropped, the request no longer waits.
     ///
     /// # Errors
     /// If too many requests of this user are waiting.
@@ -54,7 +54,7 @@ impl FairQueue {
             state.add(user, sender, self.0.waiting_max)?;
             permit
         };
-        // This does not fail, because the sender is only dropped after it has sent a place.
+        // This does not fail, because the sender is only dropped after it has sent a permit.
         permit.await.map_err(|_gone| QueueFull)
     }
 }
@@ -84,8 +84,7 @@ impl QueueState {
         Ok(())
     }
 
-    /// Removes and returns the next request that still waits. After it, it is the turn of the next
-    /// user.
+    /// Removes and returns the next request that still waits, and moves its user to the back.
     fn next(&mut self) -> Option<oneshot::Sender<QueuePermit>> {
         while let Some((user, mut requests)) = self.users.pop_front() {
             while let Some(request) = requests.pop_front() {
@@ -113,7 +112,7 @@ impl Drop for QueuePermit {
             next
         };
         if let Some(request) = next {
-            // If the request was cancelled a moment ago, `send` returns the place. It is then
+            // If the request was cancelled a moment ago, `send` returns the permit. It is then
             // dropped, and the next request gets it.
             drop(request.send(Self(Arc::clone(&self.0))));
         }
@@ -130,7 +129,7 @@ mod tests {
 
     type Entering = Pin<Box<dyn Future<Output = Result<QueuePermit, QueueFull>>>>;
 
-    /// Returns a request that waits for its place.
+    /// Returns a request that waits for its permit.
     fn enter(queue: &FairQueue, user: &str) -> Entering {
         let (queue, user) = (queue.clone(), Arc::<str>::from(user));
         let mut request: Entering = Box::pin(async move { queue.acquire(&user).await });
@@ -175,7 +174,7 @@ mod tests {
         let mut waiting = [enter(&queue, "a"), enter(&queue, "a")];
         assert_eq!(queue.acquire(&"a".into()).await.err(), Some(QueueFull));
         let other = enter(&queue, "b");
-        // A cancelled request makes room for another one.
+        // A cancelled request makes space for another one.
         let [_, last] = &mut waiting;
         *last = other;
         let mut again = enter(&queue, "a");

@@ -53,8 +53,8 @@ pub(crate) struct AgentHandle {
     step_timer: Arc<StepTimer>,
 }
 
-/// The time since when the thread of the agent has been busy with one step, so that a supervisor can
-/// restart a node that hangs.
+/// Measures for how long the thread of the agent has been busy with one step, so that a supervisor
+/// can restart a node that hangs.
 #[derive(Debug, Default)]
 pub(crate) struct StepTimer {
     /// Milliseconds of the clock. 0 means that the thread waits for events.
@@ -122,7 +122,7 @@ impl AgentHandle {
         self.changes.clone()
     }
 
-    /// Returns the pulse, so that the engine can record it.
+    /// Returns the step timer, so that the engine can update it.
     pub(crate) fn step_timer(&self) -> Arc<StepTimer> {
         Arc::clone(&self.step_timer)
     }
@@ -138,7 +138,7 @@ impl AgentHandle {
         })
     }
 
-    /// Does the same for the time without progress. A restart would not shorten a long computation.
+    /// Returns the milliseconds without progress in this step. A restart would not shorten a computation.
     pub(crate) fn stalled_ms(&self) -> Option<u64> {
         let now = clock::now();
         let began = Timestamp(now.0.saturating_sub(self.busy_ms()?));
@@ -151,8 +151,8 @@ impl AgentHandle {
         self.request_with_reservation(event, None).await
     }
 
-    /// Works like `request`, but keeps the memory of the request reserved until the agent has answered,
-    /// even if the session ends earlier.
+    /// Sends a request and waits for the answer. Keeps the memory of the request reserved until the
+    /// agent has answered, even if the session ends earlier.
     pub(crate) async fn request_with_reservation(
         &self,
         event: SessionEvent,
@@ -175,7 +175,7 @@ impl AgentHandle {
         }
     }
 
-    /// Makes the agent publish a new view. If it is busy for longer, the last one must do.
+    /// Makes the agent publish a new view. Gives up after `within`, so the view may stay the old one.
     pub(crate) async fn renew_view(&self, within: Duration) {
         drop(timeout(within, self.request(SessionEvent::Read { wait_ms: 0 })).await);
     }
@@ -349,7 +349,7 @@ impl ReadLease {
         self.renewed.notify_waiters();
     }
 
-    /// Records a read of a client of which the agent knows nothing.
+    /// Records a read of a client without a session, which the agent would not notice otherwise.
     pub(crate) fn record_sessionless_read(&self) {
         self.has_sessionless_read.store(true, Ordering::Relaxed);
     }

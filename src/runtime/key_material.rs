@@ -15,7 +15,7 @@ pub(super) fn storage_secret(bytes: Vec<u8>) -> Vec<u8> {
     }
 }
 
-/// Returns the secret in a `secret-file`, unless that is no text.
+/// Returns the secret in a `secret-file`, or `None` if the file is not text.
 pub(crate) fn seed_secret(bytes: &[u8]) -> Option<String> {
     Some(decode_text(bytes)?.split_whitespace().collect())
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 /// A login. The default one never ends, as that of root on the local socket.
 #[derive(Clone, Default)]
 pub(crate) struct Login {
-    /// Tells the logins of one user on one connection apart.
+    /// Distinguishes the logins of one user on one connection.
     id: u128,
     check: Option<Arc<dyn LoginCheck>>,
 }
@@ -18,7 +18,7 @@ pub(crate) type LoginChecking<'a> = Pin<Box<dyn Future<Output = LoginState> + Se
 
 /// One kind of login.
 pub(crate) trait LoginCheck: Send + Sync {
-    /// Checks the login. `own_hash` is that of a new password which the asking session has set.
+    /// Checks the login. `own_hash` is the hash of a new password that the calling session has set.
     fn state<'a>(&'a self, own_hash: Option<&'a str>) -> LoginChecking<'a>;
 
     /// Returns whether the settings file defines the user, so that no commit can delete it.
@@ -57,7 +57,7 @@ impl Login {
         self.check.as_ref().is_some_and(|check| check.is_from_settings_file())
     }
 
-    /// Does what `LoginCheck::state` does.
+    /// Checks whether the login is still valid. See `LoginCheck::state`.
     pub(crate) async fn state(&self, own_hash: Option<&str>) -> LoginState {
         match &self.check {
             Some(check) => check.state(own_hash).await,

@@ -4,9 +4,9 @@ use quorate_cluster::storage::{Disk, DiskError, read_file, replace_file};
 use std::io;
 use std::path::Path;
 
-/// Has the milliseconds of the wait. The agent needs them before `quorate attend` has connected.
+/// Contains the wait in milliseconds. The agent needs it before `quorate attend` has connected.
 const WAIT_FILE: &str = "partner-wait";
-/// Has the name of the partner, while the alarm `lone-start` lasts.
+/// Contains the name of the partner, while the alarm `lone-start` lasts.
 const ALARM_FILE: &str = "lone-start";
 const NAME_BYTES_MAX: u64 = 4096;
 

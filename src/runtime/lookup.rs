@@ -1,7 +1,7 @@
-//! Finds the addresses of `HOST:PORT`.
+//! Resolves `HOST:PORT`, and caches the last answer for each name.
 //!
 //! Nothing can interrupt the resolver of the system. So each lookup has a thread that nobody joins,
-//! and all who ask for the same name meanwhile share its answer.
+//! and all concurrent callers for the same name share its answer.
 
 use super::lock;
 use crate::limits::{LOOKUP_HEAD_START_MS, LOOKUP_S, NAMES_MAX};
@@ -14,13 +14,13 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// The answer that a caller accepts.
+/// Says whether a caller accepts a cached answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lookup {
-    /// That of the name server.
+    /// Wait for the name server.
     Fresh,
-    /// While the name server is slow, its last answer. This suits callers that try again, and that
-    /// notice a wrong machine.
+    /// Use the cached answer while the name server is slow. This suits callers that try again, and
+    /// that notice a wrong machine.
     Recent,
 }
 
@@ -94,7 +94,7 @@ pub(crate) fn with_zone_advice(error: io::Error, address: SocketAddr) -> io::Err
     error
 }
 
-/// Starts a lookup, unless one is under way. The receiver notices its end.
+/// Starts a lookup, unless one is pending. The receiver is notified of its end.
 fn begin(name: &str, resolver: Resolver) -> io::Result<watch::Receiver<Option<Answer>>> {
     let mut names = lock(&NAMES);
     let known = names.iter().position(|known| known.name == name);

@@ -14,12 +14,12 @@ use std::sync::Mutex;
 pub(crate) struct MemberClocks {
     /// The offset of each connected member, and the time of that sample.
     samples: Mutex<BTreeMap<Incarnation, (i64, Timestamp)>>,
-    /// The milliseconds that the clock of this node lacks, if most members contradict it.
+    /// The milliseconds to add to the clock of this node, if most members contradict it.
     correction_ms: AtomicI64,
 }
 
 impl MemberClocks {
-    /// Notes the time at which a member has sent a message that has just arrived.
+    /// Records the time at which a member has sent a message that has just arrived.
     pub(crate) fn record_sample(&self, member: Incarnation, sent: WallTime) {
         let offset = sent.0.cast_signed().saturating_sub(clock::wall().0.cast_signed());
         let now = clock::now();

@@ -36,7 +36,7 @@ struct ProcessBudget {
     fixed: u64,
     /// Memory is short beyond this size.
     short_threshold: AtomicU64,
-    /// The same, if the pages of the program needed no room.
+    /// The threshold for a shortage without the reserve for the pages of the program file.
     full_threshold: u64,
     /// Memory is tight from this many bytes before it is short.
     margin: u64,
@@ -61,7 +61,7 @@ impl ProcessBudget {
         (self.short_threshold() + self.margin) / 8 * 5
     }
 
-    /// Gives up room for the pages, as far as models of this size would leave none for requests.
+    /// Shrinks the reserve for program pages, as far as models of this size would leave requests no memory.
     fn leave_space_for_requests(&self, model_bytes: u64) {
         let least = (model_bytes + MEMORY_AFTER_MODELS).min(self.full_threshold);
         self.short_threshold.fetch_max(least, Ordering::Relaxed);
@@ -118,7 +118,7 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
     };
     let margin = ceiling / if setting_mib.is_some() { 8 } else { 16 };
     let full_threshold = ceiling - margin;
-    // The shares of a setting keep the heap small. Only its peaks, which are promised, crowd the pages.
+    // The shares of a setting keep the heap small. Only its permitted peaks displace program pages.
     let unshared_group = group.filter(|_| setting_mib.is_none());
     let limit_without_pages =
         unshared_group.map_or(u64::MAX, |it| it - MEMORY_OF_PAGES.min(it / 4));
@@ -141,7 +141,7 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
     Ok(())
 }
 
-/// Notes that a second set of models takes so many bytes. The shares stay as they are.
+/// Records that a second set of models takes so many bytes. The shares stay as they are.
 pub(crate) fn add_models(bytes: u64) {
     if let Some(budget) = BUDGET.get() {
         budget.leave_space_for_requests(budget.fixed + bytes);
@@ -180,7 +180,7 @@ pub(crate) fn shares() -> MemoryShares {
     BUDGET.get().map(|budget| budget.shares).unwrap_or_default()
 }
 
-/// Returns whether so much memory is in use that slow clients must give theirs back.
+/// Returns whether so much memory is in use that slow clients must release theirs.
 pub(crate) fn is_tight() -> bool {
     is_short_after(1)
 }
@@ -191,7 +191,7 @@ pub(crate) fn is_short() -> bool {
 }
 
 /// Returns whether work that began at this size must end, although it matters more than a request. While
-/// memory is short, it may still grow a little, until half of the room for the program's pages is gone.
+/// memory is short, it may still grow a little, until half of the reserve for program pages is used.
 pub(crate) fn is_exhausted_since(size_at_start: u64) -> bool {
     let Some(budget) = BUDGET.get() else { return false };
     let last_resort = budget.full_threshold.min(budget.short_threshold() + MEMORY_OF_PAGES / 2);
@@ -245,8 +245,8 @@ pub(super) fn trim_for_large_block() {
     }
 }
 
-/// Lets the thread of a snapshot wait for large requests to end. It holds the whole difference of each
-/// earlier revision in turn, which may not fit beside them. The largest one has so many bytes.
+/// Lets the thread of a snapshot wait for large requests to end. It holds the diff of one earlier
+/// revision at a time, which may not fit together with them. The largest diff has `bytes` bytes.
 pub(crate) fn yield_to_requests(bytes: usize) {
     if is_frugal() {
         WAIT_BUDGET_MS.set(SNAPSHOT_PAUSES_MS_MAX);
@@ -254,10 +254,10 @@ pub(crate) fn yield_to_requests(bytes: usize) {
     }
 }
 
-/// Waits until so many more bytes do not make memory short. Only a thread that yields does this.
+/// Waits until so many more bytes do not make memory short. Only `yield_to_requests` enables the wait.
 ///
 /// A waiting snapshot keeps its revision, which further changes turn into a copy of running. So it
-/// does not wait for little.
+/// does not wait for small amounts.
 pub(super) fn wait_for_space(bytes: u64) {
     const PAUSE_MS: u64 = 20;
 
@@ -276,8 +276,8 @@ pub(crate) fn with_growth_limit<T>(work: impl FnOnce() -> T) -> T {
     with_size_limit(ProcessBudget::short_threshold, work)
 }
 
-/// Does the same for a start or an undo. Stored data may take the room of the program's pages, because
-/// getting them back slowly is better than not at all.
+/// Does the work for a start or an undo with a higher limit. Stored data may use the reserve for
+/// program pages, because loading them slowly is better than not at all.
 pub(crate) fn with_stored_data_limit<T>(work: impl FnOnce() -> T) -> T {
     with_size_limit(|budget| budget.full_threshold, work)
 }

@@ -1,4 +1,4 @@
-//! Lets a snapshot and a large import take turns, because a small budget has no room for both.
+//! Keeps a snapshot and a large import from running at once, because a small budget cannot hold both.
 
 use crate::limits::IMPORT_LOCK_WAIT_MS_MAX;
 use portable_atomic::{AtomicU64, Ordering};
@@ -10,7 +10,7 @@ use tokio::time::timeout;
 /// All nodes of a process share its memory.
 pub(crate) static IMPORT_LOCK: ImportLock = ImportLock::new();
 
-/// The turns of snapshots and imports. Neither waits for the other longer than `IMPORT_LOCK_WAIT_MS_MAX`.
+/// The lock between snapshots and imports. Neither waits longer than `IMPORT_LOCK_WAIT_MS_MAX`.
 pub(crate) struct ImportLock {
     /// Snapshots share it. An import that waits for it comes before further snapshots.
     lock: RwLock<()>,
@@ -29,17 +29,17 @@ impl ImportLock {
         Self { lock: RwLock::const_new(()), overdue_from: AtomicU64::new(0) }
     }
 
-    /// Returns the turn of a snapshot, unless an import has its turn or waits for it.
+    /// Returns the permit for a snapshot, unless an import holds the lock or waits for it.
     pub(crate) fn for_snapshot(&self) -> Option<SnapshotPermit<'_>> {
         self.lock.try_read().ok()
     }
 
-    /// Returns whether an import takes so long that a snapshot must begin without a turn.
+    /// Returns whether an import takes so long that a snapshot must begin without a permit.
     pub(crate) fn is_overdue(&self, now: Timestamp) -> bool {
         now.0 >= self.overdue_from.load(Ordering::Relaxed)
     }
 
-    /// Waits for the turn of an import. With `None`, the import tries without one.
+    /// Waits for the permit for an import. With `None`, the import tries without one.
     pub(crate) async fn for_import(
         &self,
         clock: impl Fn() -> Timestamp,

@@ -1,4 +1,4 @@
-//! Clocks, random numbers, files, tasks, and the way to the thread of the agent.
+//! Clocks, random numbers, files, memory, connections, tasks, and the handle to the agent's thread.
 
 pub(crate) mod admission;
 pub(crate) mod allocator;

@@ -1,5 +1,5 @@
-//! Ends the connections to a virtual address before it moves to another machine (PROTOCOL VA6). Afterwards, their
-//! clients could not be told, and their locks would stay until TCP gives up.
+//! Closes the connections to a virtual IP address before it moves to another machine (PROTOCOL VA6).
+//! Afterwards, their clients could not be notified, and their locks would stay until TCP gives up.
 
 use crate::limits::VIP_DRAIN_MS;
 use std::collections::BTreeMap;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 
-/// The way to connect.
+/// The options for an outgoing connection.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Dialer<'a> {
     pub(crate) lookup: Lookup,
@@ -38,7 +38,7 @@ impl Dialer<'_> {
         self.open(name, |stream| std::future::ready(Ok(stream))).await
     }
 
-    /// Does the same, but an address only counts if `handshake` succeeds there. It must limit its
+    /// Connects to the first address on which `handshake` succeeds. The handshake must limit its
     /// own time. Its error is returned rather than that of another address.
     pub(crate) async fn open<T, E, F>(
         self,
@@ -92,7 +92,7 @@ pub(crate) fn socket(address: SocketAddr, device: Option<&str>) -> io::Result<Tc
     Ok(socket)
 }
 
-/// Lets the two families take turns, so that a filtered one costs a single delay.
+/// Alternates between IPv4 and IPv6, so that a filtered family costs a single delay.
 fn interleaved(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     let prefers_ipv4 = addresses.first().is_some_and(SocketAddr::is_ipv4);
     let (preferred, others): (Vec<_>, Vec<_>) =

@@ -1,4 +1,4 @@
-//! Slows down the work for a backup, so that clients do not notice it. A low priority is not enough:
+//! Throttles the work for a backup, so that clients do not notice it. A low priority is not enough:
 //! two busy threads slow each other down through the caches and the disk.
 
 use super::clock;
@@ -7,24 +7,24 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// The processor time after which a slowed thread rests.
+/// The processor time after which a throttled thread pauses.
 const WORK_SLICE: Duration = Duration::from_micros(500);
 
-/// The length of a rest, as a multiple of the work before it.
+/// The length of a pause, as a multiple of the work before it.
 const PAUSE_FACTOR: u32 = 7;
 
-/// The longest rest. Nobody waits longer for a thread that was told to hurry.
+/// The longest pause. So disabling the throttle takes effect within this time.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// The processor time after which a thread goes on at full speed, so that a large backup ends in time.
 const SLOW_WORK_MAX: Duration = Duration::from_secs(5);
 
 thread_local! {
-    /// The pace of this thread, and its processor time at its last rest.
+    /// The throttle of this thread, and its processor time at its last pause.
     static THROTTLE: RefCell<Option<(Throttle, Duration)>> = const { RefCell::new(None) };
 }
 
-/// A switch for the speed of a thread. At first, it does not slow anything down.
+/// A switch that slows down a thread. It is disabled at first.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Throttle(Arc<AtomicBool>);
 
@@ -41,13 +41,13 @@ impl Throttle {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// Lets this switch control the calling thread.
+    /// Applies this throttle to the calling thread.
     pub(crate) fn attach_to_thread(self) {
         THROTTLE.set(Some((self, clock::thread_cpu_time())));
     }
 }
 
-/// Rests if this thread is slowed down and has worked for a while.
+/// Pauses if this thread is throttled and has worked for a while.
 pub(super) fn pause_if_due() {
     THROTTLE.with_borrow_mut(|throttle| {
         let Some((_, last_pause)) = throttle.as_mut().filter(|(throttle, _)| throttle.is_enabled())

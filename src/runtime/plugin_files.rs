@@ -7,7 +7,7 @@
 /// A directory that exists, and never has a plugin.
 const THREADS: &str = "/proc/self/task";
 
-/// Lets libyang look where it finds nothing. This has an effect only before a second thread starts.
+/// Points libyang to a directory without plugins. This works only before a second thread starts.
 pub(crate) fn ignore_plugin_files() {
     let has_fixed_directory =
         option_env!("CMAKE").is_some_and(|it| it.ends_with("tools/build/cmake"));

@@ -1,6 +1,6 @@
-//! Decides which long computations run at the usual priority.
+//! Decides which long computations run at normal priority.
 //!
-//! The kernel compares a low priority with all processes of the machine, so beside busy programs
+//! The kernel compares a low priority with all processes of the machine, so next to busy programs
 //! such a thread hardly runs. Therefore only the computations beyond one for each processor get it.
 //! They would otherwise take the time of the agent and its sessions.
 
@@ -12,12 +12,12 @@ const NICENESS: i32 = 10;
 static NORMAL_PERMITS: LazyLock<Semaphore> =
     LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from)));
 
-/// Returns the right to compute at the usual priority, if a processor has no computation.
+/// Returns a permit to compute at normal priority, if a processor has no computation.
 pub(crate) fn try_normal_permit() -> Option<SemaphorePermit<'static>> {
     NORMAL_PERMITS.try_acquire().ok()
 }
 
-/// Gives the calling thread the low priority. It cannot get the usual one again.
+/// Gives the calling thread the low priority. It cannot return to normal priority.
 pub(crate) fn lower() {
     if let Err(error) = rustix::process::nice(NICENESS) {
         tracing::debug!(%error, "could not lower the priority of a computation");

@@ -1,4 +1,4 @@
-//! Tells a thread that computes on a slow processor from one that hangs.
+//! Distinguishes a thread that computes on a slow processor from one that hangs.
 
 use super::lock;
 use crate::limits::COMPUTING_MS_MAX;
@@ -9,12 +9,12 @@ use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock};
 
-/// A shorter step is not worth a question to the kernel.
+/// A shorter step is not worth a read of `/proc`.
 const SHORT_STEP_MS: u64 = 1_000;
 /// The unit of the times in `/proc`, on all architectures that Linux has except Alpha.
 const TICK_MS: u64 = 10;
 
-/// The signs of life of one thread. Without `/proc`, it has none.
+/// The progress of one thread, according to `/proc`. Without `/proc`, no progress is seen.
 #[derive(Debug, Default)]
 pub(crate) struct ThreadProgress {
     stat: OnceLock<File>,
@@ -22,7 +22,7 @@ pub(crate) struct ThreadProgress {
     last: Mutex<ThreadSample>,
 }
 
-/// The result of the last look at the thread.
+/// The last sample of the thread's state.
 #[derive(Debug, Default)]
 struct ThreadSample {
     at: Timestamp,

@@ -1,11 +1,11 @@
-//! Limits how often log lines are written that any stranger can cause.
+//! Limits the rate of log lines that an unauthenticated client or node can cause.
 
 use crate::limits::LOG_RATE_WINDOW_MS;
 use quorate_model::base::time::Timestamp;
 use std::sync::{Mutex, PoisonError};
 
-/// One kind of log line. Counts the suppressed lines. The next line that is written states their
-/// number in the field `suppressed`.
+/// The rate limit for one kind of log line. It counts the suppressed lines. The next line that is
+/// written has their number in the field `suppressed`.
 #[derive(Debug)]
 pub(crate) struct LogRateLimit {
     /// The number of lines within `LOG_RATE_WINDOW_MS`.

@@ -19,9 +19,9 @@ const EXCLUSIVE_PERIOD: Duration = Duration::from_millis(READ_COPY_EXCLUSIVE_MS)
 /// The copies of all readers of a node.
 pub(crate) struct ReadCopies {
     share: usize,
-    /// Says whether so many bytes would leave most of the memory free. Then the share does not matter.
+    /// Returns whether so many bytes leave most of the memory free. Then the share does not matter.
     has_plenty_for: fn(u64) -> bool,
-    /// Says whether so many more bytes leave room for writers.
+    /// Returns whether so many more bytes leave enough memory for writers.
     has_margin_for: fn(u64) -> bool,
     readers: Mutex<Readers>,
     released: Notify,
@@ -37,7 +37,7 @@ struct Readers {
 struct HeldCopies {
     id: u64,
     bytes: usize,
-    /// When it has got the last one.
+    /// The time of its last copy.
     since: Instant,
 }
 
@@ -47,13 +47,13 @@ pub(crate) struct CountedCopies {
     id: u64,
 }
 
-/// The answer to a reader that asks for memory.
+/// The result of a reader's request for memory.
 #[derive(Debug, PartialEq, Eq)]
 enum Reservation {
     Granted,
-    /// Other readers must give theirs back first.
+    /// Other readers must release their memory first.
     MustWait,
-    /// No other reader has any to give back.
+    /// No other reader has memory to release.
     Refused,
 }
 
@@ -73,7 +73,7 @@ impl ReadCopies {
         Arc::new(Self { share, has_plenty_for, has_margin_for, readers, released })
     }
 
-    /// Returns whether so many more bytes fit beside those that readers hold.
+    /// Returns whether so many more bytes fit in addition to those that readers hold.
     fn fits(&self, bytes: usize, holding: &[HeldCopies]) -> bool {
         let wide = |bytes: usize| u64::try_from(bytes).unwrap_or(u64::MAX);
         let add = |sum: usize, held: &HeldCopies| sum.saturating_add(held.bytes);
@@ -121,7 +121,7 @@ impl CountedCopies {
                 Reservation::Granted => return Ok(()),
                 Reservation::Refused => return Err(NoMemory),
                 Reservation::MustWait if Instant::now() >= deadline => return Err(NoMemory),
-                // The turn of another reader also ends without a release.
+                // The exclusive period of another reader also ends without a notification.
                 Reservation::MustWait => {
                     timeout(EXCLUSIVE_PERIOD / 2, released).await.unwrap_or_default()
                 }

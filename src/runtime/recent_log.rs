@@ -8,7 +8,7 @@ use std::sync::Mutex;
 
 static RECENT: Mutex<RecentLog> = Mutex::new(RecentLog::new());
 
-/// Warnings and errors have room of their own, so that the lines about commits do not push them out.
+/// Warnings and errors have their own buffer, so that the lines about commits do not push them out.
 struct RecentLog {
     problems: KeptLines,
     others: KeptLines,

@@ -37,7 +37,7 @@ pub(crate) fn wait_with_output(child: Child) -> io::Result<Output> {
     })
 }
 
-/// Returns `None` if `/proc` does not say it.
+/// Returns whether the child thrashes near the memory limit, or `None` if `/proc` cannot be read.
 fn is_starving(child: Pid) -> Option<bool> {
     let directory = format!("/proc/{}", child.as_raw_nonzero());
     let errors = major_faults(&fs::read_to_string(format!("{directory}/stat")).ok()?)?;

@@ -40,8 +40,8 @@ pub(crate) fn boxed(
     Box::pin(future)
 }
 
-/// Does what `tokio::spawn` does, but with one type of task for all callers. The task also runs if the
-/// result is dropped.
+/// Spawns a task like `tokio::spawn`, but with one type of task for all callers. The task also runs
+/// if the result is dropped.
 pub(crate) fn spawn<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     work: F,
 ) -> impl Future<Output = Result<T, JoinError>> + use<T, F> {
@@ -53,7 +53,7 @@ pub(crate) fn spawn<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     output_of(tokio::spawn(work))
 }
 
-/// Does what `tokio::task::spawn_blocking` does, but with one type of task for all callers.
+/// Runs blocking work on tokio's pool, with one type of task for all callers.
 pub(crate) fn spawn_blocking<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
     work: F,
 ) -> impl Future<Output = Result<T, JoinError>> + use<T, F> {

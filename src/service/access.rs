@@ -114,8 +114,8 @@ impl ClientSession {
         Ok(access)
     }
 
-    /// Checks that an application has the open question `id`, and returns running before and after
-    /// its change. An application that votes may read all of it.
+    /// Checks that an application has the open request `id`, and returns running before and after
+    /// its change. A validator may read all of it.
     pub(super) fn authorize_open_change(
         link: &ApplicationLink,
         id: u64,

@@ -43,7 +43,7 @@ impl AlarmState {
         lock(&self.transports).insert(source, state);
     }
 
-    /// Replaces the faults of the configured subscriptions.
+    /// Replaces the errors of the configured subscriptions.
     pub(super) fn set_subscriptions(&self, errors: SubscriptionErrors) {
         *lock(&self.subscriptions) = errors;
     }

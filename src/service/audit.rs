@@ -196,7 +196,7 @@ impl ClientSession {
         record.fail(errors);
     }
 
-    /// Notes that a login has begun this session. The transports log logins over the network.
+    /// Records that a login has begun this session. The transports log logins over the network.
     pub(crate) fn log_login(&self) {
         self.ends_with_logout.store(true, Ordering::Relaxed);
         if self.client.transport.is_local() {

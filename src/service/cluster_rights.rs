@@ -25,7 +25,7 @@ impl ClientSession {
         self.authorize_cluster_operation(request.name()).await
     }
 
-    /// Does the same for the operation with this name.
+    /// Checks that the user may use the cluster operation with this name.
     pub(super) async fn authorize_cluster_operation(
         &self,
         name: &'static str,

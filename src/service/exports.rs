@@ -1,4 +1,4 @@
-//! Gathers the facts for the marks of an export, and for the check of incoming configuration.
+//! Gathers the inputs for the marks of an export, and for the check of incoming configuration.
 
 use super::ClientSession;
 use crate::policy::incoming::{Admitted, Destination, Incoming};

@@ -1,4 +1,4 @@
-//! The managers that applications want this node to call. They are no configuration, and are not stored.
+//! The managers that applications want this node to call. They are not configuration, and not stored.
 
 pub(crate) use crate::application::home_target::{HomeTarget, HomeTransport};
 

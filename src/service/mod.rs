@@ -126,7 +126,7 @@ impl SessionLimits {
     }
 }
 
-/// The facts about the files of the node that operators can read.
+/// Information about the files of the node that operators can read.
 #[derive(Default)]
 pub(crate) struct NodeFiles {
     pub(crate) data_dir: PathBuf,
@@ -312,7 +312,7 @@ impl SessionService {
         }
     }
 
-    /// Starts the tasks that run beside the sessions until the shutdown signal.
+    /// Starts the background tasks, which run until the shutdown signal.
     pub(crate) fn spawn_chores(&self, runtime: &Runtime) -> Vec<JoinHandle<()>> {
         vec![
             runtime.spawn(boxed(publisher::run(self.clone()))),
@@ -351,7 +351,7 @@ impl SessionService {
         &self.applications
     }
 
-    /// Returns the place where applications offer state and operations.
+    /// Returns the table in which applications offer state and operations.
     pub(crate) fn device(&self) -> &Device {
         &self.device
     }

@@ -73,7 +73,7 @@ impl ClientSession {
         *lock(&self.progress) = Arc::downgrade(progress);
     }
 
-    /// Returns the place for the text of an operation, if the client shows such text.
+    /// Returns the buffer for the progress text of an operation, if the client shows such text.
     pub(crate) fn progress(&self) -> Option<Arc<Progress>> {
         lock(&self.progress).upgrade()
     }

@@ -106,7 +106,7 @@ impl ClientSession {
             }
         }
 
-        // Each password takes a turn of its own, so that other users wait for one of them at most.
+        // Each password takes a permit of its own, so that other users wait for one of them at most.
         let mut hashes = Vec::new();
         for password in clear {
             if let Some(stored) = self.stored_hash_of(&password).await {

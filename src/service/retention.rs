@@ -24,7 +24,7 @@ pub(crate) struct Retained<T> {
     retention: Arc<Retention>,
 }
 
-/// The facts about a retained value.
+/// The properties of a retained value.
 #[derive(Clone)]
 pub(crate) struct Holding {
     pub(crate) holder: Holder,
@@ -160,7 +160,7 @@ impl Retention {
         slots.into_iter().filter_map(|slot| Some((slot.holding()?, slot))).collect()
     }
 
-    /// Releases the values whose old data do not fit into `bytes_max` beside those of newer ones.
+    /// Releases the values whose old data do not fit into `bytes_max` with those of newer ones.
     fn release_beyond(&self, view: &View, bytes_max: usize) {
         let mut all = self.holdings();
         all.sort_by_key(|(holding, _)| {
@@ -168,7 +168,7 @@ impl Retention {
         });
 
         let mut count = OldDataCount { view, bytes_max, bytes: 0, oldest: u64::MAX, last: None };
-        // A subscription loses nothing for good, so it must not take the room for the next request.
+        // A subscription loses nothing for good, so it must not take the memory for the next request.
         let is_tight = memory::is_tight();
         for (holding, slot) in all {
             if is_tight && holding.holder == Holder::Subscription || !count.add(&holding) {
@@ -249,7 +249,7 @@ async fn count_when_due(service: &SessionService) {
         return std::future::pending().await;
     }
 
-    // A large request must not delay this, so it takes no turn at the threads for computations.
+    // A large request must not delay this, so it bypasses the queue for computations.
     let view = service.agent.view();
     lock(&retention.slots).counted_at = view.replaced_bytes;
     let count = tokio::task::spawn_blocking(move || retention.release_beyond(&view, bytes_max));

@@ -66,7 +66,7 @@ pub(crate) struct ClientSession {
     pub(super) stale_reads: AtomicU32,
     /// The guard of the replies that are not written yet.
     pub(super) unwritten: Mutex<Weak<watch::Sender<()>>>,
-    /// The place for the text of the running operation, while the front end shows it.
+    /// The buffer for the progress text of the running operation, while the front end shows it.
     pub(super) progress: Mutex<Weak<Progress>>,
     /// The copies that the open request holds for its reply.
     pub(super) copies: Mutex<Option<Arc<CountedCopies>>>,
@@ -160,7 +160,7 @@ impl ClientSession {
         matches!(*self.stage.borrow(), Stage::Open(own) if own == key)
     }
 
-    /// Runs a long task on another thread, when it is this user's turn.
+    /// Runs a long task on another thread, in a queue that is fair among users.
     pub(crate) async fn work<T: Send + 'static>(
         &self,
         task: impl FnOnce() -> T + Send + 'static,

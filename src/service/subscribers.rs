@@ -1,4 +1,4 @@
-//! The subscriptions to events, as applications see them: who has one, and the way to one session.
+//! The subscriptions to events, as applications see them: who has one, and how to reach one session.
 
 use super::events::reader::SharedRecord;
 use super::{ClientSession, SessionService};
@@ -29,7 +29,7 @@ pub(super) struct Subscribers {
 
 type SubscriberTable = BTreeMap<u64, (Arc<Subscriber>, mpsc::Sender<Arc<SharedRecord>>)>;
 
-/// The facts that decide which events a subscription can get.
+/// The properties that decide which events a subscription can get.
 pub(super) struct Subscriber {
     pub(super) session: SessionId,
     pub(super) client: AuthenticatedClient,
@@ -55,7 +55,7 @@ pub(crate) struct SubscriberParameters {
     user: String,
     groups: Vec<String>,
     stream: String,
-    /// The indexes into the application's `subscribers` for which this is news.
+    /// The indexes into the application's `subscribers` for which this is new.
     matches: Vec<usize>,
 }
 
@@ -117,7 +117,7 @@ impl Subscribers {
 }
 
 impl Listing {
-    /// Replaces the facts, after a change of the filter.
+    /// Replaces the properties, after a change of the filter.
     pub(super) fn update(&self, subscriber: Subscriber) {
         self.table.send_modify(|table| {
             table.entry(self.number).and_modify(|entry| entry.0 = Arc::new(subscriber));

@@ -178,7 +178,7 @@ impl ClientSession {
         })
     }
 
-    /// Returns the place after all events so far, for `subscribe_at`.
+    /// Returns the position after all events so far, for `subscribe_at`.
     ///
     /// # Errors
     /// Access is denied, or the event log is busy.

@@ -46,7 +46,7 @@ impl Line {
         Self { remedy: Some(remedy.into()), ..self }
     }
 
-    /// Adds the facts that follow the text in brackets.
+    /// Adds the details that follow the text in brackets.
     pub(super) fn label(self, label: String) -> Self {
         Self { label: Some(label), ..self }
     }

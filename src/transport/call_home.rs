@@ -33,7 +33,7 @@ pub(crate) struct HomeCaller {
     pub(crate) targets: HomeTargets,
 }
 
-/// The way to one manager.
+/// The plan for the calls to one manager.
 pub(super) struct CallPlan {
     /// Each `host:port` of the manager, with its protocol. There is at least one.
     pub(super) endpoints: Vec<(String, Arc<dyn Protocol>)>,
@@ -63,7 +63,7 @@ impl CallRules {
         *lock(&self.progress) = CallProgress { status, ..CallProgress::default() };
     }
 
-    /// Notes a call without a login, and returns the pause after it.
+    /// Records a call without a login, and returns the pause after it.
     fn record_failure(&self, ended: &io::Result<()>, last_pause: Duration) -> Duration {
         let mut progress = lock(&self.progress);
         progress.failures = progress.failures.saturating_add(1);
@@ -112,7 +112,7 @@ impl CallPlan {
         Some(Duration::from_millis(ms.try_into().ok()?))
     }
 
-    /// Returns the place of the endpoint to begin with, after a connection to that at `last`.
+    /// Returns the index of the endpoint to begin with, after a connection to that at `last`.
     fn start(&self, last: usize) -> usize {
         match self.start_with {
             StartWith::First => 0,
@@ -284,7 +284,7 @@ async fn becomes_caller(is_caller: &IsCaller, wanted: bool) {
     }
 }
 
-/// Logs the end of a call, with its duration. `pause` is the time to the next one, if that is news.
+/// Logs the end of a call, with its duration. `pause` is the time to the next one, if that has changed.
 fn log_end(manager: &str, ended: io::Result<Duration>, pause: Option<Duration>) {
     match (ended, pause.map(|it| it.as_secs())) {
         (_, Some(u64::MAX)) => tracing::warn!(manager, "could not call home, giving up"),

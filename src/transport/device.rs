@@ -35,7 +35,7 @@ impl NetworkDevice {
         outgoing::socket(address, self.0.as_deref())
     }
 
-    /// Connects to `host:port` through this device. Each address has the time `connect_timeout`.
+    /// Connects to `host:port` through this device. Each address has `connect_timeout`.
     pub(super) async fn connect(
         &self,
         name: &str,

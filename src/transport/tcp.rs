@@ -144,7 +144,7 @@ fn owner_of(client: SocketAddr, server: SocketAddr) -> io::Result<u32> {
     owners.next().ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
 }
 
-/// Does the same for a table in the format of /proc/net/tcp.
+/// Returns the owner of a socket, from a table in the format of /proc/net/tcp.
 fn owner_in(table: &str, client: SocketAddr, server: SocketAddr) -> Option<u32> {
     let is = |field: &str, wanted: SocketAddr| {
         address_in(field) == Some((wanted.ip().to_canonical(), wanted.port()))

@@ -23,7 +23,7 @@ pub(super) struct Backlog {
     merges: bool,
 }
 
-/// The place where hooks run.
+/// Where hooks run.
 #[derive(Clone)]
 pub(crate) enum HookKind {
     /// In an application with this registration.
@@ -43,7 +43,7 @@ pub(super) enum ChangeTask {
         call: CallId,
         change: Box<ProposedChange>,
     },
-    /// A vote whose result the agent no longer needs. It still expects an answer.
+    /// A validation whose verdict the agent no longer needs. It still expects an answer.
     ObsoleteValidation(CallId),
     /// The change that was prepared in this call is aborted.
     Abort(CallId),
@@ -52,7 +52,7 @@ pub(super) enum ChangeTask {
     Admit,
 }
 
-/// The whole configuration at a revision.
+/// The full configuration at a revision.
 #[derive(Debug, Clone)]
 pub(crate) struct FullConfig {
     pub(crate) revision: Revision,
@@ -128,8 +128,8 @@ impl Backlog {
         Self { tasks: VecDeque::new(), revisions: 0, bytes: 0, bytes_max, is_linked, merges }
     }
 
-    /// Adds a task. Returns false if the hooks are too far behind, so that they get the whole
-    /// configuration in place of their revisions.
+    /// Adds a task. Returns false if the hooks are too far behind, so that a full sync replaces
+    /// their revisions.
     pub(super) fn push(&mut self, task: ChangeTask) -> bool {
         match task {
             ChangeTask::Commit(new) => return self.push_revision(new),
@@ -163,7 +163,7 @@ impl Backlog {
             is_stale: false,
         });
 
-        // For an application, a revision comes before the votes that wait. They are about later changes.
+        // For an application, a revision overtakes waiting validations, which are about later changes.
         let waiting = self.tasks.iter().rev();
         let overtaken =
             waiting.take_while(|it| !self.is_linked && it.validation_call().is_some()).count();
@@ -181,9 +181,9 @@ impl Backlog {
         }
     }
 
-    /// Replaces all revisions by the whole configuration. Votes that wait are about changes of the
-    /// left-out revisions, or of this one, so they come after it. An abort comes before it, because
-    /// the application would otherwise release what it has just applied.
+    /// Replaces all revisions by a full sync. Waiting validations are about changes of the left-out
+    /// revisions, or of this one, so they come after it. An abort comes before it, because the
+    /// application would otherwise release what it has just applied.
     fn collapse_to_full_sync(&mut self, content: FullConfig) {
         let (mut ends, mut rest, mut start) = (VecDeque::new(), Vec::new(), None);
         for task in std::mem::take(&mut self.tasks) {
@@ -228,17 +228,17 @@ impl Backlog {
         Some(task)
     }
 
-    /// Returns whether the whole configuration waits.
+    /// Returns whether a full sync is queued.
     pub(super) fn has_full_sync(&self) -> bool {
         self.tasks.iter().any(|task| matches!(task, ChangeTask::FullSync(..)))
     }
 
-    /// Returns whether a task waits that is no vote.
+    /// Returns whether a task other than a validation is queued.
     pub(super) fn has_non_validation(&self) -> bool {
         self.tasks.iter().any(|task| task.validation_call().is_none())
     }
 
-    /// Lets the first such task overtake the votes before it.
+    /// Moves the first task that is not a validation to the front.
     pub(super) fn defer_validations(&mut self) {
         let at = self.tasks.iter().position(|task| task.validation_call().is_none());
         if let Some(task) = at.and_then(|at| self.tasks.remove(at)) {
@@ -246,21 +246,21 @@ impl Backlog {
         }
     }
 
-    /// Takes the next task if it is a revision or a vote. These need no answer to the ones before.
+    /// Takes the next task if it is a revision or a validation. These can be pipelined.
     pub(super) fn pop_change(&mut self) -> Option<ChangeTask> {
         let is_change =
             matches!(self.tasks.front()?, ChangeTask::Commit(_) | ChangeTask::Validation { .. });
         if is_change { self.pop() } else { None }
     }
 
-    /// Removes all votes, and returns their calls. The caller must answer them.
+    /// Removes all validations, and returns their calls. The caller must answer them.
     pub(super) fn take_validations(&mut self) -> Vec<CallId> {
         let calls = self.tasks.iter().filter_map(ChangeTask::validation_call).collect();
         self.tasks.retain(|task| task.validation_call().is_none());
         calls
     }
 
-    /// Spares the hooks a vote that they have not been asked for yet. Returns whether there was one.
+    /// Withdraws a validation that has not been sent to the hooks yet. Returns whether there was one.
     pub(super) fn withdraw(&mut self, withdrawn: CallId) -> bool {
         let is_it = |it: &ChangeTask| matches!(it, ChangeTask::Validation { call, .. } if *call == withdrawn);
         let Some(at) = self.tasks.iter().rposition(is_it) else { return false };

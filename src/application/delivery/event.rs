@@ -17,7 +17,7 @@ use quorate_model::yang::tree::Tree;
 
 /// Something that has happened to the configuration, the application or its hooks.
 pub(crate) enum Event {
-    /// The node hands out the whole configuration. A linked participant answers the call.
+    /// The node hands out the full configuration. A linked participant answers the call.
     FullConfig {
         content: FullConfig,
         call: Option<CallId>,
@@ -57,10 +57,10 @@ pub(crate) enum Event {
     Aborted(CallId),
     /// This call has missed its deadline.
     ValidationLate(CallId),
-    /// The application takes part in votes from now on.
+    /// The application validates changes from now on.
     Admitted,
 
-    /// The application is absent, and has had these terms.
+    /// The application is absent, and last connected with these options.
     Expected(DeliveryOptions),
     /// The stored revisions belong to another history.
     HistoryLost,
@@ -81,7 +81,7 @@ pub(crate) enum Event {
 
     /// The oldest open request is a commit, and has this answer.
     CommitAnswered(CommitAnswer),
-    /// It is a vote. `reservation` is set if the hook holds something until the change ends.
+    /// The oldest open request is a validation. `reservation` is set if the hook holds something for it.
     Verdict {
         answer: HookAnswer,
         reservation: Option<Reservation>,
@@ -102,7 +102,7 @@ pub(crate) enum Event {
     /// The request `discarded`, with its text.
     Discarded(String),
 
-    /// The results of the inquiries.
+    /// The results of the background queries.
     HistoryLoaded(LoadedVersions),
     OutlineComputed(Outline),
     PendingFound(PendingMark, ChangedPaths),
@@ -111,9 +111,9 @@ pub(crate) enum Event {
 /// A consequence of an event that operators should see.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DeliveryWarning {
-    /// The hooks get the whole configuration in place of their revisions.
+    /// A full sync replaces the queued revisions.
     TooFarBehind,
-    /// The late vote was still waiting behind an earlier request.
+    /// The late validation was still waiting behind an earlier request.
     NotSentYet,
     /// The application has not answered the revision. Otherwise only its repair takes long.
     Overdue,
@@ -135,9 +135,9 @@ pub(crate) enum Action {
     Release(Reservation),
     /// Answer a call of the agent.
     Reply(CallId, HookAnswer),
-    /// Tell the agent that the application has processed the whole configuration.
+    /// Tell the agent that the application has processed the full configuration.
     Announce,
-    /// Tell the application that it takes part in votes.
+    /// Tell the application that it validates changes from now on.
     Admit,
     /// Drop the open requests, wait until the last hook has returned, and tell the agent.
     Retire,
@@ -157,7 +157,7 @@ pub(crate) enum HookRequest {
     },
 }
 
-/// The whole configuration for the hooks.
+/// A request that sends the full configuration to the hooks.
 pub(crate) struct FullSyncRequest {
     pub(crate) content: FullConfig,
     pub(crate) is_repair: bool,
@@ -178,7 +178,7 @@ pub(crate) struct PrintedChange {
     pub(crate) changes: Vec<u8>,
 }
 
-/// The answer to a commit, or to the whole configuration.
+/// The answer to a commit, or to a full sync.
 #[derive(Debug)]
 pub(crate) enum CommitAnswer {
     Applied,
@@ -190,7 +190,7 @@ pub(crate) enum CommitAnswer {
     },
 }
 
-/// A question whose answer takes long, and for which no hook waits.
+/// A slow query that runs in the background. No hook waits for it.
 pub(crate) enum BackgroundQuery {
     /// Answer with `Event::HistoryLoaded`.
     LoadHistory(HistoryQuery),
@@ -200,7 +200,7 @@ pub(crate) enum BackgroundQuery {
     Pending(PendingMark, PathQuery),
 }
 
-/// The question for the revisions in the history that a device may hold.
+/// A query of the history for the revisions that a device may hold.
 pub(crate) struct HistoryQuery {
     pub(crate) span: RevisionSpan,
     /// The outline of the only one of them, if it was noted before a switch of models.

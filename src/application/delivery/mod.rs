@@ -154,7 +154,7 @@ impl Delivery {
         self.role.tenure()
     }
 
-    /// Returns the next question whose answer completes the status. Ask regularly.
+    /// Returns the next query whose result completes the status. Call this regularly.
     pub(crate) fn next_background_query(
         &self,
         now: Timestamp,
@@ -174,7 +174,7 @@ impl Delivery {
         device.pending_needed(now).map(|(mark, query)| BackgroundQuery::Pending(mark, query))
     }
 
-    /// Removes the votes that the hooks have not been asked for. The caller must answer these calls.
+    /// Removes the validations that have not been sent. The caller must answer these calls.
     pub(crate) fn take_validations(&mut self) -> Vec<CallId> {
         self.sequence.as_mut().map(|sequence| sequence.take_validations()).unwrap_or_default()
     }
@@ -195,7 +195,7 @@ impl Delivery {
         self.sequence.as_ref().is_some_and(|sequence| sequence.unsettled.is_some())
     }
 
-    /// Lets new hooks begin with the whole content.
+    /// Lets new hooks begin with a full sync.
     fn begin_sequence(&mut self, sequence: Box<Sequence>, running: Option<FullConfig>) {
         self.role.forget_orders();
         self.sequence = Some(sequence);

@@ -38,11 +38,11 @@ pub(crate) struct Sequence {
     /// The call in which the hooks have prepared the revision that comes next.
     decided: Option<CallId>,
     batch: Batch,
-    /// The entries that the hardware has lost since the last whole content.
+    /// The entries that the hardware has lost since the last full sync.
     lost: Losses,
-    /// They wait for as long as the last whole content has taken, so a flapping port leaves time for changes.
+    /// They wait for as long as the last full sync has taken, so a flapping port leaves time for changes.
     lost_due: Timestamp,
-    /// The end of the time in which new votes wait for a repair.
+    /// The end of the time in which new validations wait for a repair.
     hold_end: Timestamp,
     /// The end of the pause in which revisions are merged.
     pause_end: Option<Timestamp>,
@@ -105,7 +105,7 @@ impl Sequence {
         self.is_announced = false;
     }
 
-    /// Lets the next whole content mark every entry as lost.
+    /// Lets the next full sync mark every entry as lost.
     pub(super) fn lose_everything(&mut self) {
         self.lost.add(Losses::everything());
     }
@@ -127,7 +127,7 @@ impl Sequence {
         self.backlog.push(task)
     }
 
-    /// Does the same for a revision that concerns the hooks.
+    /// Queues a revision that concerns the hooks. Returns false if they are too far behind.
     pub(super) fn commit(&mut self, revision: NewRevision) -> bool {
         let prepared = self.decided.take();
         self.push(ChangeTask::Commit(NewRevision { prepared, ..revision }))
@@ -208,8 +208,8 @@ impl Sequence {
         now < self.hold_end && !self.prepared.is_empty() && !self.is_closed
     }
 
-    /// Holds new votes back for a moment, if a repair has waited too long for the prepared changes. Under
-    /// concurrent writes, there would always be one. A slow member can delay their end, so this gives up soon.
+    /// Holds new validations back if a repair has waited too long for the prepared changes, of which
+    /// concurrent writes always leave one. A slow member can delay their end, so this gives up soon.
     fn hold_validations(&mut self, now: Timestamp, device: &Convergence) {
         let urgent = device.overdue_repair().into_iter().chain(self.loss_due()).min();
         let is_urgent = urgent.is_some_and(|due| due <= now) && !self.prepared.is_empty();
@@ -269,7 +269,7 @@ impl Sequence {
         device: &mut Convergence,
         running: Option<&FullConfig>,
     ) -> Action {
-        // If an ok waits for the application, its `commit` must not queue up behind many votes.
+        // If an ok waits for the application, its `commit` must not queue up behind many validations.
         let is_awaited = self.kind.attach().is_some_and(|attach| attach.is_awaited);
         let is_behind_validation =
             is_awaited && matches!(self.open.back(), Some(OpenRequest::Validation(..)));
@@ -283,7 +283,7 @@ impl Sequence {
         action.unwrap_or(Action::AwaitAnswer)
     }
 
-    /// Begins a repair, if one is due. The whole content would end what is prepared, so it waits for that.
+    /// Begins a repair, if one is due. A full sync would end the prepared changes, so it waits for them.
     fn repair(
         &mut self,
         now: Timestamp,
@@ -321,7 +321,7 @@ impl Sequence {
             _ => false,
         };
 
-        // Something is left in a linked pipeline only if the whole content has replaced revisions.
+        // Something is left in a linked pipeline only if the full sync has replaced revisions.
         let is_pipeline = matches!(self.kind, HookKind::Linked { has_pipeline: true });
         let left = (is_pipeline && needs_empty_pipeline).then(|| self.prepared.pop_back())?;
         left.map(|(_, reservation)| Action::Abort(reservation))
@@ -449,7 +449,7 @@ impl Sequence {
         }
     }
 
-    /// While a commit waits for its turn in `after`, the answers to earlier requests would not be handled.
+    /// While a commit waits for the applications in `after`, earlier answers would not be handled.
     fn update_batching(&mut self, now: Timestamp) {
         let has_pipeline =
             self.kind.attach().is_some_and(|it| it.has_pipeline && it.after.is_empty());

@@ -53,7 +53,7 @@ impl Address {
     }
 }
 
-/// Adds the configured and leased addresses that are missing, and deletes our other ones. Returns the faults.
+/// Adds the configured and leased addresses that are missing, and deletes our other ones. Returns the errors.
 pub(crate) fn synchronize(
     kernel: &mut Netlink,
     links: &Links,

@@ -54,7 +54,7 @@ impl Job for Checker {
     }
 }
 
-/// Returns the first fault that a change adds to the settings of the system.
+/// Returns the first error that a change adds to the settings of the system.
 fn system_refusal(daemons: Daemons, entry: Entry<System>) -> Option<Failure> {
     let known = daemons.obstacles(&entry.before.unwrap_or_default());
     let obstacles = daemons.obstacles(&entry.after?);
@@ -64,14 +64,14 @@ fn system_refusal(daemons: Daemons, entry: Entry<System>) -> Option<Failure> {
     Some(Failure::new(message).with_tag("operation-not-supported").with_path(path))
 }
 
-/// Returns the first fault that a change adds to an interface.
+/// Returns the first error that a change adds to an interface.
 fn refusal_of(kernel: &mut Netlink, entry: Entry<Interface>) -> Result<Option<Failure>> {
     let Some(after) = entry.after else { return Ok(None) };
     // A link of ours is created again if it gets another type.
     let mut link =
         Link::named(kernel, &after.name)?.filter(|link| !link.is_own || link.kind() == after.kind);
 
-    // A fault that came with other hardware must not block other changes.
+    // An error that came with other hardware must not block other changes.
     let mut known = Vec::new();
     if let Some(before) = &entry.before {
         known = errors(before, link.as_ref());

@@ -12,7 +12,7 @@ pub(crate) const INTERFACE: &str = "/ietf-interfaces:interfaces/interface";
 pub(crate) const HOSTNAME: &str = "/ietf-system:system/hostname";
 /// The path of the static routes for IPv4.
 pub(crate) const IPV4_ROUTE: &str = "/ietf-routing:routing/control-plane-protocols/control-plane-protocol/static-routes/ietf-ipv4-unicast-routing:ipv4/route";
-/// The same for IPv6.
+/// The path of the static routes for IPv6.
 pub(crate) const IPV6_ROUTE: &str = "/ietf-routing:routing/control-plane-protocols/control-plane-protocol/static-routes/ietf-ipv6-unicast-routing:ipv6/route";
 
 /// The interfaces by their names.

@@ -26,7 +26,7 @@ const LEASE_FILE: &str = "QUORATE_LINUX_LEASE";
 /// The time before a client that has ended is started again.
 const RESTART_PAUSE: Duration = Duration::from_secs(5);
 
-/// The clients, and the place of their leases.
+/// The clients, and the location of their leases.
 pub(crate) struct DhcpClients {
     directory: PathBuf,
     /// By the index of the link.
@@ -55,12 +55,12 @@ impl DhcpClients {
         }
     }
 
-    /// Returns the pipes that become readable when there are news.
+    /// Returns the pipes that become readable when a lease or a client changes.
     pub(crate) fn outputs(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
         self.running.values().map(|client| client.output.as_fd())
     }
 
-    /// Returns the uptime at which there will be news in any case.
+    /// Returns the uptime at which something changes in any case.
     pub(crate) fn due(&self) -> Option<Duration> {
         self.due
     }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// The number of faults that a message names.
+/// The number of errors that a message names.
 pub(crate) const LISTED_ERRORS_MAX: usize = 5;
 
 /// The work on one connection.
@@ -109,7 +109,7 @@ impl Outcome {
         Ok(agent.writer().answer(id, &answer)?)
     }
 
-    /// Tells the agent if the faults have changed without a commit.
+    /// Tells the agent if the errors have changed without a commit.
     pub(crate) fn restate(&mut self, agent: &mut Connection, errors: &[String]) -> Result<()> {
         let failure = summary(errors);
         let Some(revision) = self.revision.filter(|_| failure != self.failure) else {

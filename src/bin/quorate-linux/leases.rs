@@ -113,7 +113,7 @@ fn classless_routes(text: &str) -> Vec<(Prefix, Option<IpAddr>)> {
     routes
 }
 
-/// Sets the routes of these leases, and deletes those of earlier ones. Returns the faults.
+/// Sets the routes of these leases, and deletes those of earlier ones. Returns the errors.
 pub(crate) fn synchronize_routes(kernel: &mut Netlink, leases: &Leases) -> io::Result<Vec<String>> {
     let mut missing: Vec<Route> =
         leases.iter().flat_map(|(link, lease)| lease.routes(*link)).collect();

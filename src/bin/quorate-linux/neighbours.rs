@@ -56,7 +56,7 @@ impl Neighbour {
     }
 }
 
-/// Sets the configured neighbours, and deletes our other ones. Returns the faults.
+/// Sets the configured neighbours, and deletes our other ones. Returns the errors.
 pub(crate) fn synchronize(
     kernel: &mut Netlink,
     configured: &[(&Link, &Interface)],

@@ -12,7 +12,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_PAUSE: Duration = Duration::from_millis(5);
 const COMPLAINT_BYTES_MAX: u64 = 4096;
 
-/// Returns the place of a program. The `PATH` of a user often lacks the programs for root.
+/// Returns the path of a program. The `PATH` of a user often lacks the programs for root.
 pub(crate) fn find(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let directories = std::env::split_paths(&path).chain(["/usr/sbin", "/sbin"].map(PathBuf::from));

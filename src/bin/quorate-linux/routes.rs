@@ -40,7 +40,7 @@ pub(crate) struct Hop {
     pub(crate) link: u32,
 }
 
-/// Returns the default metric of our route to a prefix. With a metric of its own, it stands beside those of others, and
+/// Returns the default metric of our route to a prefix. It coexists with those of others, and ranks
 /// behind that of a connected subnet, which has 256 in IPv6.
 pub(crate) fn default_metric(prefix: Prefix) -> u32 {
     if prefix.ip.is_ipv4() { 50 } else { 500 }
@@ -140,7 +140,7 @@ impl Route {
             && self.hops.iter().all(has)
     }
 
-    /// Does the same for the route of another program, which may have chosen any link for a gateway.
+    /// Returns whether the route of another program equals this one. It may use any link for a gateway.
     pub(crate) fn is_like(&self, other: &Self) -> bool {
         let mut link_to = |ip| Some(other.hops.iter().find(|hop| hop.gateway == Some(ip))?.link);
         self.is(other, &mut link_to)

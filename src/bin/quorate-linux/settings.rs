@@ -79,7 +79,7 @@ impl Settings {
         })
     }
 
-    /// Sets the wanted values, and restores the others unless somebody has changed them since. Returns the faults.
+    /// Sets the desired values, and restores the others unless somebody has changed them. Returns the errors.
     pub(crate) fn synchronize(
         &mut self,
         kernel: &mut Netlink,

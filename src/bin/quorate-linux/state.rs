@@ -28,7 +28,7 @@ const PART_BYTES: usize = 24 << 10;
 /// The job.
 pub(crate) struct StateJob(pub(crate) Arc<Mutex<Intended>>);
 
-/// The facts about the configuration that tell which parts of it are not applied.
+/// The information about the configuration that shows which parts of it are not applied.
 #[derive(Clone, Default)]
 pub(crate) struct Intended {
     pub(crate) interfaces: Arc<Interfaces>,

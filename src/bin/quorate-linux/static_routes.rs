@@ -40,7 +40,7 @@ struct ConfiguredRoute {
 }
 
 impl StaticRoutes {
-    /// Notes the entries of a commit. Returns true if they can change which gateways are in reach.
+    /// Records the entries of a commit. Returns true if they can change which gateways are in reach.
     pub(crate) fn configure(&mut self, mut entries: Vec<Entry<StaticRoute>>) -> bool {
         let has_on_link =
             entries.iter().flat_map(|it| [&it.before, &it.after]).flatten().any(|it| {
@@ -126,7 +126,7 @@ impl StaticRoutes {
         Ok(())
     }
 
-    /// Changes the kernel, and returns the faults. A route whose next hop is out of reach is none: it waits.
+    /// Changes the kernel, and returns the errors. An unreachable next hop is not an error: its route waits.
     pub(crate) fn apply(&mut self, kernel: &mut Netlink) -> io::Result<Vec<String>> {
         let (mut additions, mut unwanted) = (Vec::new(), Vec::new());
         for (prefix, earlier) in std::mem::take(&mut self.changed) {
@@ -197,7 +197,7 @@ impl StaticRoutes {
         Ok(rivals)
     }
 
-    /// Notes a route that names a link which does not exist. The kernel never hears of that next hop.
+    /// Records a route that names a link which does not exist. The kernel never hears of that next hop.
     fn record_missing_links(&mut self, prefix: Prefix) {
         let Some(route) = self.configured.get(&prefix) else { return };
         if route.next_hop.all().iter().any(|next| !Hop::has_link(next, &self.links)) {
@@ -225,7 +225,7 @@ impl StaticRoutes {
     }
 }
 
-/// Deletes our routes with these prefixes and metrics, and returns the faults.
+/// Deletes our routes with these prefixes and metrics, and returns the errors.
 fn delete(
     kernel: &mut Netlink,
     routes: impl Iterator<Item = (Prefix, u32)>,

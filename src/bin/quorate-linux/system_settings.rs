@@ -145,7 +145,7 @@ impl Daemons {
         }
     }
 
-    /// Applies all parts, and returns the faults. `leased` are the name servers from DHCP.
+    /// Applies all parts, and returns the errors. `leased` are the name servers from DHCP.
     pub(crate) fn apply(self, system: &System, leased: &[IpAddr], state_dir: &Path) -> Vec<String> {
         let mut errors = Vec::new();
         for part in [SystemPart::Dns, SystemPart::Ntp, SystemPart::TimeZone] {

@@ -14,7 +14,7 @@ const DETECTION_MAX: Duration = Duration::from_millis(3500);
 
 const DETECTION_LOOK: Duration = Duration::from_millis(50);
 
-/// Returns a fault for each such address that is configured.
+/// Returns an error for each such address that is configured.
 pub(crate) fn errors(kernel: &mut Netlink, interfaces: &Interfaces) -> io::Result<Vec<String>> {
     let links = Link::all(kernel)?;
     let mut errors = Vec::new();

@@ -109,7 +109,7 @@ impl LinkOptions {
     }
 }
 
-/// Creates the configured links, and deletes our other ones. Returns all links, and the faults.
+/// Creates the configured links, and deletes our other ones. Returns all links, and the errors.
 pub(crate) fn synchronize(
     kernel: &mut Netlink,
     interfaces: &Interfaces,
@@ -185,7 +185,7 @@ fn delete(kernel: &mut Netlink, links: &Links, stale: &[&Link]) -> Result<Vec<St
     Ok(failed.iter().map(|(name, error)| format!("{name}: {error}")).collect())
 }
 
-/// Says why an interface has no link. Returns `None` if its creation has failed, which is a fault.
+/// Says why an interface has no link. Returns `None` if its creation has failed, which is an error.
 pub(crate) fn why_absent(interface: &Interface, links: &Links) -> Option<String> {
     let name = &interface.name;
     match &interface.vlan {

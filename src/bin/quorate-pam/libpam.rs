@@ -193,7 +193,7 @@ unsafe fn function<F>(library: *mut c_void, name: &CStr) -> Result<F> {
     }
 }
 
-/// Answers hidden prompts with the password. Any other question fails, because the user cannot be asked.
+/// Answers hidden prompts with the password. Any other prompt fails, because the user cannot be asked.
 ///
 /// # Safety
 /// The arguments must be those of pam_conv(3), with a C string as the data of the application.

@@ -67,7 +67,7 @@ fn exchange(stream: &UnixStream, login: &PamLogin) -> io::Result<WorkerAnswer> {
     receive(stream)
 }
 
-/// Answers the question of `check_in_child`, in the new process.
+/// Answers the request of `check_in_child`, in the new process.
 pub(crate) fn serve(config: &Path) -> Result<()> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
     let stream = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);

@@ -99,7 +99,7 @@ fn check_successor(
         other = state::status_of_member(client, name)?;
     }
 
-    // Only the update of this node can end a trial.
+    // Only the update of this node can clear this alarm.
     other.alarms.retain(|alarm| alarm.id != APPLICATION_ON_TRIAL);
     other.member_alarms.retain(|alarm| alarm.id != APPLICATION_ON_TRIAL);
     if let Some(why) = why_not_serving(&other) {

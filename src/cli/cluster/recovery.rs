@@ -13,7 +13,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
-/// The time between two questions to the agent.
+/// The time between two requests to the agent.
 const POLL: Duration = Duration::from_millis(20);
 
 /// The message for a request without an answer, which the next start of the agent may carry out.

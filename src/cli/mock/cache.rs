@@ -22,7 +22,7 @@ pub(super) struct PreparedModels {
     /// The modules that the mock has added.
     pub(super) companions: Vec<String>,
     pub(super) selection: Option<ModuleSelection>,
-    /// The faults to report, by their kind.
+    /// The errors to report, by their kind.
     pub(super) problems: Vec<(String, Vec<String>)>,
 }
 

@@ -114,7 +114,7 @@ impl<'a> WatchedFiles<'a> {
         Ok(Rc::clone(self.schema.insert(schema)))
     }
 
-    /// Reads the files that have changed, and returns their faults. It waits for a second look, because
+    /// Reads the files that have changed, and returns their errors. It waits for a second look, because
     /// an editor saves in steps.
     pub(super) fn refresh(&mut self) -> anyhow::Result<Vec<String>> {
         let mut errors = Vec::new();

@@ -16,7 +16,7 @@ pub(super) const LOG_FILE: &str = "agent.log";
 const USER: &str = "admin";
 const MEMBERS: u16 = 3;
 
-/// The way to reach a device. `--json` prints it.
+/// The information that a client needs to reach a device. `--json` prints it.
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct DeviceInfo {

@@ -74,7 +74,7 @@ impl MockModels {
             processes.start_compiler(first, &agents_file).map(|()| info)
         };
 
-        // It runs beside the repair, in the hope that none is needed.
+        // It runs in parallel with the repair, in the hope that none is needed.
         let mut info = start_compiler(self)?;
         let output = processes.directory().join("repaired-models");
         let Repaired { models, is_changed } =
@@ -102,7 +102,7 @@ impl MockModels {
         Ok((schema, info))
     }
 
-    /// Takes the result of a repair: reports its faults, and writes the repaired modules.
+    /// Takes the result of a repair: reports its errors, and writes the repaired modules.
     fn adopt(&mut self, prepared: PreparedModels, report: &StartReport) -> std::io::Result<()> {
         let companion = |name: &String| ModuleChoice { name: name.clone(), revision: None };
         self.settings.modules.extend(prepared.companions.iter().map(companion));

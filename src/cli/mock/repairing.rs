@@ -98,7 +98,7 @@ fn repair_folder(folder: &Path) -> anyhow::Result<Repaired> {
     Ok(Repaired { models, is_changed })
 }
 
-/// Returns the faults to report, by their kind.
+/// Returns the errors to report, by their kind.
 ///
 /// # Errors
 /// No module of the folder is left.
@@ -111,7 +111,7 @@ fn problems_by_kind(repaired: &RepairedModels) -> anyhow::Result<[(String, Vec<S
         bail!("{error}");
     }
 
-    // The summary begins with the first fault of each file.
+    // The summary begins with the first error of each file.
     let mut seen = BTreeSet::new();
     let (first, further): (Vec<_>, Vec<_>) = repairs.iter().partition(|it| seen.insert(&it.file));
 

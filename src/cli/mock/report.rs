@@ -1,4 +1,4 @@
-//! The output of a starting mock: its progress, and a summary of the faults in the folder.
+//! The output of a starting mock: its progress, and a summary of the errors in the folder.
 
 use super::warn;
 use crate::runtime::lock;
@@ -9,7 +9,7 @@ use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// The faults of one kind that are printed. A file has all.
+/// The errors of one kind that are printed. A file has all.
 const SHOWN_MAX: usize = 5;
 const PROGRESS_PAUSE: Duration = Duration::from_secs(10);
 
@@ -37,7 +37,7 @@ impl StartReport {
         step.clone_into(&mut lock(&self.step));
     }
 
-    /// Reports the faults of one kind.
+    /// Reports the errors of one kind.
     pub(super) fn list(&self, kind: &str, errors: impl IntoIterator<Item = String>) {
         let errors = Vec::from_iter(errors);
         let file = OpenOptions::new().create(true).append(true).open(&self.details);

@@ -29,7 +29,7 @@ const ACCESS_MODULES: [&str; 6] = [
     "openconfig-system",
 ];
 
-/// Returns whether a top-level node has such data, or the users of `logins.users`.
+/// Returns whether a top-level node has data of `ACCESS_MODULES`, or the users of `logins.users`.
 pub(super) fn is_access_data(schema: &Schema, top: NodeId) -> bool {
     ACCESS_MODULES.contains(&&*schema.module_of(top).name)
         || schema.secrets.of_logins.iter().any(|leaf| schema.ancestors(*leaf).last() == Some(top))
@@ -59,8 +59,8 @@ impl Requester {
     }
 }
 
-/// The rights of the users who have changed something lately. The agent does not share them with the
-/// sessions, because then the steps of an evaluation would depend on other threads.
+/// Caches the rights of the users who have made changes recently. The agent does not share them
+/// with the sessions, because then the steps of an evaluation would depend on other threads.
 #[derive(Debug, Default)]
 pub(super) struct RightsCache(VecDeque<(Identity, Arc<Rights>)>);
 
@@ -76,7 +76,7 @@ impl RightsCache {
         })
     }
 
-    /// Keeps the rights that an evaluation has used.
+    /// Caches the rights that an evaluation has used.
     pub(super) fn insert(
         &mut self,
         identity: &Identity,

@@ -86,7 +86,7 @@ impl Agent {
     /// Replaces the state with a snapshot. If the snapshot shows that requests of this node are
     /// committed, answers them.
     pub(super) fn install_snapshot(&mut self, meta: &SnapshotMeta) {
-        // The entries that it replaces may have taken the vote of this card for a while.
+        // The entries that the snapshot replaces may have made this card a learner for a while.
         self.ctx.pair.disarm();
 
         let was_diverged = self.ctx.is_diverged;
@@ -351,7 +351,7 @@ fn start_confirm_timer(ctx: &mut AgentContext) {
     }
 }
 
-/// Returns whether an entry that makes a revision does so without a vote.
+/// Returns whether an entry that creates a revision does so without asking the validators.
 fn skips_validation(body: &Body) -> bool {
     let Body::Decision(decision) = body else { return true };
     matches!(

@@ -153,7 +153,7 @@ pub enum RequestedChange {
     Edit(Arc<Edit>),
     /// An initial configuration. It takes effect only if running is still empty.
     Initial(Arc<Edit>),
-    /// Replaces running with this content. The second part is the data that the request contains.
+    /// Replaces running with this content. The second part is the explicit data of the request.
     Replace(Tree, ExplicitData),
     /// A commit of the candidate as it was at the time of the request.
     Candidate {
@@ -258,7 +258,7 @@ impl LeaderRequest {
     }
 
     /// Returns whether the request must be refused while this member has no disk space for its
-    /// result. A named change may have been committed before, so the leader has to answer it.
+    /// result. A change with an idempotency key may be committed already, so the leader answers it.
     pub(super) fn needs_disk_space(&self) -> bool {
         let is_needed = match &self.content {
             RequestContent::Change(change) => {
@@ -311,8 +311,8 @@ impl LeaderRequest {
         }
     }
 
-    /// Returns the request as a message. `forwarding` says for whom it is, and `local` is running on this
-    /// node.
+    /// Returns the request as a message. `forwarding` names the receiver, and `local` is running on
+    /// this node.
     ///
     /// # Errors
     /// `steps` are used up.
@@ -406,7 +406,7 @@ impl LeaderRequest {
     }
 }
 
-/// A request on its way to the leader.
+/// The parameters with which a request is forwarded to the leader.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Forwarding {
     pub(super) to: Incarnation,
@@ -433,7 +433,7 @@ pub(super) struct ForwardedRequest {
     pub(super) has_conflicts: bool,
 }
 
-/// A request in the form for the leader.
+/// A request, converted to a message for the leader.
 #[derive(Debug)]
 pub enum WireRequest {
     Request(Box<TxRequest>),

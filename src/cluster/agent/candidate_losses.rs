@@ -15,9 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct CandidateLosses {
     /// The edits that the candidate of this node has lost. They also count after it has gone out of use.
     pub(super) own_edits: LostEdits,
-    /// The same for the logged candidate, below the feature level `ONE_CANDIDATE`.
+    /// The edits that the logged candidate has lost, below the feature level `ONE_CANDIDATE`.
     pub(super) logged_edits: LostEdits,
-    /// The same for each open session that has made them. Requests of others do not end that.
+    /// The lost edits of each open session. Requests of other sessions do not clear them.
     pub(super) by_session: BTreeMap<SessionKey, LostEdits>,
     /// The open sessions whose lock has ended with its candidate, until their `<unlock>`.
     pub(super) ended_locks: BTreeSet<SessionKey>,

@@ -9,17 +9,17 @@ use quorate_model::datastore::candidate::Candidate;
 
 /// The old data in the base of a candidate may take this part of the memory for running.
 const OLD_BASE_DIVISOR: usize = 4;
-/// The same for edits on top of a pending confirmed commit. Its rollback cannot be refused, and lists
-/// their changes to make them again, which takes several times their memory.
+/// The divisor for edits on top of a pending confirmed commit. Its rollback cannot be refused, and
+/// lists their changes to make them again, which takes several times their memory.
 const UNCONFIRMED_BASE_DIVISOR: usize = 8;
 
-/// Watches the data that only the base of a candidate still has. It measures them only when the changes
-/// of running since the last measurement could have reached the limit.
+/// Monitors the data that only the base of a candidate still has. It measures them only when the
+/// changes of running since the last measurement could have reached the limit.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct OldBaseMonitor {
-    /// The revision of the watched base, and that of running at the last look.
+    /// The revision of the watched base, and that of running at the last check.
     revisions: Option<(Revision, Revision)>,
-    /// At least the bytes at that time.
+    /// An upper bound of the bytes at that time.
     bytes: usize,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct MonitoredCandidate<'a> {
 }
 
 impl OldBaseMonitor {
-    /// Returns whether the candidate keeps too much that running in `state` no longer has.
+    /// Returns whether the candidate retains too much data that running in `state` no longer has.
     pub(super) fn is_exceeded(
         &mut self,
         ctx: &AgentContext,

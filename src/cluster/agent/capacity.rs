@@ -14,11 +14,11 @@ use quorate_model::management::error::RequestError;
 /// The least memory for one byte of encoded data: as a message, as a request, and in a tree.
 const DECODED_PER_BYTE: usize = 3;
 
-/// Notices when running leaves no room for its copies. A count walks through running, so it is
-/// repeated only after many changes.
+/// Detects when running leaves too little memory for its copies. A measurement walks through
+/// running, so it is repeated only after many changes.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Headroom {
-    /// The bytes that may change before the next count.
+    /// The bytes that may change before the next measurement.
     slack_bytes: u64,
     /// See `ClusterState::exceeded_safe_memory`.
     pub(super) exceeded: Option<usize>,

@@ -58,7 +58,7 @@ pub(super) struct Core {
     pub(super) free_space: FreeSpace,
     pub(super) head: Head,
     pub(super) previews: Previews,
-    /// The events of roles that are not passed on yet.
+    /// The events of roles that are not routed yet.
     ///
     /// Invariant: empty between two inputs of the agent.
     pub(super) role_events: Vec<RoleEvent>,
@@ -66,9 +66,9 @@ pub(super) struct Core {
     pub(super) indexes: Indexes,
     pub(super) evaluations: Evaluations,
     pub(super) origin: Origin,
-    /// The answers of the participants of this leader that are not counted yet.
+    /// The verdicts of this leader's own participants that are not counted yet.
     pub(super) own_verdicts: VecDeque<(ValidationId, Verdict)>,
-    /// The same for the news of its validators.
+    /// The status reports of this leader's own validators that are not handled yet.
     pub(super) own_validator_statuses: Vec<ValidatorStatus>,
     /// The log index of the last commit that started or extended the pending confirmed commit, and
     /// the time at which this node applied it.
@@ -84,7 +84,7 @@ pub(super) struct Core {
     pub(super) effects: Effects,
 }
 
-/// How far a node has come between its start and its end.
+/// The phase of a node, from its start to its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
     /// The node applies its log, until its `NodeUp` is applied.
@@ -109,7 +109,7 @@ impl Core {
         self.shares_candidate_in(&self.state)
     }
 
-    /// Returns whether they would in this state.
+    /// Returns whether the clients would use the candidate of the cluster in this state.
     pub(super) fn shares_candidate_in(&self, state: &State) -> bool {
         if state.level < ONE_CANDIDATE || !self.rules.hold(Rule::OneCandidate) {
             return self.parameters.has_cluster_scope;

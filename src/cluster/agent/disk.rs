@@ -74,7 +74,7 @@ impl Agent {
         self.member.take_unwritten_commit_index(&self.ctx)
     }
 
-    /// Notes that all writes up to `number` are durable.
+    /// Records that all writes up to `number` are durable.
     pub(crate) fn persisted(&mut self, number: ReadyNumber) {
         self.member.on_persisted(&mut self.ctx, number);
     }

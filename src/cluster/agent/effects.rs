@@ -147,7 +147,7 @@ pub struct Effects {
     pub(crate) backup_wanted: bool,
     /// The members with their addresses and keys, if they have changed.
     pub(crate) peers: Option<MemberList>,
-    /// The members whose links need no signs of life, if they have changed (PROTOCOL G4).
+    /// The members whose links need no heartbeats, if they have changed (PROTOCOL G4).
     pub(crate) idle_peers: Option<BTreeSet<Incarnation>>,
     /// The authority of the cluster, when this node learns it. It signs the certificate of this
     /// node, if the node has none.
@@ -226,7 +226,7 @@ pub struct Rejoin {
     pub members: Vec<String>,
 }
 
-/// Data whose digest is not the one that a log entry states.
+/// Data whose digest differs from the one in a log entry.
 #[derive(Debug)]
 pub struct DivergedData {
     pub index: LogIndex,
@@ -255,7 +255,7 @@ pub enum Lease {
 pub(crate) enum Flush {
     /// Before all other effects except `early_sends`, because these can depend on the writes.
     First(ReadyNumber),
-    /// While the agent goes on.
+    /// In the background, while the agent continues.
     Background(ReadyNumber),
 }
 
@@ -273,8 +273,8 @@ pub struct Persist {
 /// The environment that carries out the effects: the daemon, or a node of the simulator.
 ///
 /// Invariant: when a method returns, its effect has taken place, so that the next one can follow.
-/// If an implementation cannot wait inside a method, it waits between two calls of `EffectRunner::step`.
-/// The simulator does this, because its disk takes virtual time.
+/// If an implementation cannot wait inside a method, it waits between two calls of
+/// `EffectRunner::step`. The simulator does this, because its disk takes virtual time.
 pub trait Environment {
     /// The reason why the node ends. The remaining effects are not carried out.
     type End;
@@ -285,12 +285,12 @@ pub trait Environment {
     fn append(&mut self, writes: &[Persist]) -> Result<(), Self::End>;
     /// Makes all appended writes durable, also those of `flush_in_background`.
     fn flush(&mut self) -> Result<(), Self::End>;
-    /// Does the same, but may return earlier. Later, or at once, `Agent::persisted` gets `last`, or
-    /// the number of a later write that is durable too.
+    /// Starts a flush, and may return before it ends. Later, or at once, `Agent::persisted` gets
+    /// `last`, or the number of a later write that is durable too.
     fn flush_in_background(&mut self, last: ReadyNumber) -> Result<(), Self::End>;
     /// Calls `Agent::persisted`. More effects can follow from this.
     fn persisted(&mut self, last: ReadyNumber) -> Result<(), Self::End>;
-    /// Begins a long write on a thread of its own. `Agent::persisted` gets its number when it is
+    /// Starts a long write on a background thread. `Agent::persisted` gets its number when it is
     /// durable.
     fn write_in_background(&mut self, write: Persist) -> Result<(), Self::End>;
     /// Writes the position of a committed entry beside the log, in the background.
@@ -323,7 +323,7 @@ pub trait Environment {
     fn set_authority(&mut self, authority: Authority) -> Result<(), Self::End>;
     /// Connects to these members and closes all other connections.
     fn set_peers(&mut self, members: MemberList) -> Result<(), Self::End>;
-    /// Neither sends nor expects signs of life on the links to these members.
+    /// Neither sends nor expects heartbeats on the links to these members.
     fn set_idle_peers(&mut self, members: BTreeSet<Incarnation>);
     /// Sends a snapshot in the background. `Agent::on_snapshot_sent` gets the result.
     fn send_snapshot(&mut self, snapshot: SendSnapshot) -> Result<(), Self::End>;
@@ -342,7 +342,7 @@ pub trait Environment {
     fn open_netconf(&mut self) -> Result<(), Self::End>;
 }
 
-/// A kind of effect. `ORDER` gives each kind its place.
+/// A kind of effect. `ORDER` gives each kind its position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum EffectKind {
     EarlyMessages,
@@ -425,7 +425,7 @@ fn move_before(order: &mut [EffectKind], moved: EffectKind, next: EffectKind) {
     }
 }
 
-/// Effects that are being carried out, one kind after the other.
+/// Executes effects, one kind after the other.
 pub(crate) struct EffectRunner {
     effects: Effects,
     long_write: Option<Persist>,
@@ -437,8 +437,8 @@ impl Effects {
     /// Carries out the effects in their order. Returns whether more effects can follow, because
     /// something was written.
     pub fn execute<W: Environment>(mut self, env: &mut W) -> Result<bool, W::End> {
-        // A killed session must have the news before its killer can get the ok, on any member. Its
-        // task acts on the news later, so the simulator has it at its place in `ORDER`.
+        // A killed session must be told before its killer can get the ok, on any member. Its task
+        // reacts later, so the simulator ends it at its position in `ORDER`.
         run_each(&mut self.session_ends, |end| env.end_session(end))?;
 
         let mut runner = self.into_runner(Rules::default());
@@ -448,7 +448,7 @@ impl Effects {
         Ok(runner.wrote())
     }
 
-    /// Returns a `EffectRunner` that carries out the effects one kind at a time.
+    /// Returns an `EffectRunner` that carries out the effects one kind at a time.
     pub(crate) fn into_runner(mut self, rules: Rules) -> EffectRunner {
         let long_write = self.persist.pop_if(|last| last.is_long);
         let wrote = !self.persist.is_empty() || self.flush.is_some();
@@ -504,7 +504,7 @@ impl EffectRunner {
                 run_optional(&mut effects.diverged, |data| env.save_diverged(data))
             }
             EffectKind::Hooks => {
-                // Like participants, subscribers hear of a change only when readers see it.
+                // Like participants, subscribers learn of a change only when readers see it.
                 if !effects.feed.is_empty() {
                     env.feed(std::mem::take(&mut effects.feed))?;
                 }

@@ -172,7 +172,7 @@ pub enum SessionEvent {
         session: SessionKey,
         message_id: String,
         request: Request,
-        /// The name that the client gave to the request.
+        /// The idempotency key of the request.
         transaction: Option<IdempotencyKey>,
         scope: ViewScope,
         /// The conditions that must hold, or else nothing changes.
@@ -183,7 +183,7 @@ pub enum SessionEvent {
         session: SessionKey,
         message_id: String,
         request: ClusterRequest,
-        /// The name that the client gave to the request.
+        /// The idempotency key of the request.
         transaction: Option<IdempotencyKey>,
         scope: ViewScope,
         /// New random bytes and keys for this operation.
@@ -208,7 +208,7 @@ pub enum SessionEvent {
     Ended(SessionKey),
     /// A report of `quorate attend`, or `None` if its connection is lost.
     VipReport(Option<HelperReport>),
-    /// A question for an earlier content of running. The answer is `EarlierRevision` or `Errors`.
+    /// A request for an earlier revision of running. The answer is `EarlierRevision` or `Errors`.
     EarlierRevision(RevisionName),
     /// A node at this site has proved the secret of the cluster. The answer is `Output` with a token of these random bytes,
     /// `Refused` or `Errors`.
@@ -222,7 +222,7 @@ pub enum SessionEvent {
         name: String,
         value: String,
     },
-    /// An application of this node has attached, or is withdrawn. Without terms, it is no known validator.
+    /// An application of this node has attached, or is withdrawn. Without options, it is not a validator.
     Validator(String, Option<ValidatorOptions>),
 }
 

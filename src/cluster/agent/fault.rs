@@ -83,7 +83,7 @@ pub(super) fn candidate_discarded(cause: LossCause) -> RequestError {
     operation_failed(message).tagged(AppTag::CandidateDiscarded)
 }
 
-/// Does the same for a session whose lock has ended with those edits (PROTOCOL Q8).
+/// Returns `candidate_discarded` for a session whose lock has ended with its edits (PROTOCOL Q8).
 pub(super) fn candidate_discarded_with_lock(cause: LossCause) -> RequestError {
     let message = format!("{}: send <unlock>, and begin again", cause.explanation());
     RequestError { message, ..candidate_discarded(cause) }
@@ -157,7 +157,7 @@ pub(super) fn outcome_unknown(txid: TxId) -> RequestError {
         .with(ErrorInfo::Quorate { element: "transaction".into(), text: txid.to_string() })
 }
 
-/// Returns the error for a name that the same user has already given to another request.
+/// Returns the error for an idempotency key that the same user has used for another request.
 pub(super) fn idempotency_key_reused(name: &str) -> RequestError {
     let message = format!(
         "the transaction-id {name:?} was already used for another request. This request was not \
@@ -179,7 +179,7 @@ pub(super) fn rolled_back(name: &str) -> RequestError {
     operation_failed(message).tagged("quorate:rolled-back")
 }
 
-/// Returns the error for a change that is so old that the cluster may have forgotten its name. The
+/// Returns the error for a change that is so old that the cluster may have forgotten its key. The
 /// change may already have been committed.
 pub(super) fn outcome_forgotten(window_s: u64) -> RequestError {
     let message = format!(

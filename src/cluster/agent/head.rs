@@ -47,7 +47,7 @@ impl Head {
         state
     }
 
-    /// Returns the milliseconds that all participants of a member together may take for one vote.
+    /// Returns the milliseconds that all participants of a member together may take for one validation.
     pub(super) fn validation_timeout_ms(&self, member: Incarnation) -> u64 {
         let member = self.state().and_then(|head| head.member(member));
         let participants = member.map(|member| &*member.participants).unwrap_or_default();
@@ -123,7 +123,7 @@ impl Head {
         self.elected_at
     }
 
-    /// Moves the head on to the result of a proposed entry.
+    /// Advances the head to the result of a proposed entry.
     pub(super) fn push(&mut self, proposed: InFlight) {
         self.state = Some(proposed.state.clone());
         self.in_flight.push_back(proposed);

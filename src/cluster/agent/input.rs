@@ -1,5 +1,5 @@
-//! The inputs of the agent as plain data. The daemon and the simulator both use them, and
-//! `recording.rs` can store them.
+//! The inputs of the agent as plain data. The daemon and the simulator both use them, and the
+//! module `recording` can store them.
 
 use crate::agent::effects::ModelSwitchRecord;
 use crate::agent::event::{ReplyTo, SessionEvent};

@@ -24,8 +24,8 @@ pub(crate) struct Inspection<'a> {
     pub(crate) has_head: bool,
     /// True if this card of a pair may fence its partner.
     pub(crate) is_armed: bool,
-    /// The term of the question that the participants of this node answer, or for which they have
-    /// prepared a change.
+    /// The term of the validation request that the participants of this node answer, or for which
+    /// they have prepared a change.
     pub(crate) validation_term: Option<Term>,
     /// The number of requests without an outcome.
     pub(crate) pending: usize,

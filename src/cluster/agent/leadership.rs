@@ -122,7 +122,7 @@ impl Agent {
             && !self.ctx.pair.must_yield_before_stop(&self.ctx.core, &self.ctx.peers)
     }
 
-    /// Returns whether the next leader waits for the news that a hook has returned here (PROTOCOL AO3).
+    /// Returns whether the next leader waits to be told that a hook has returned here (PROTOCOL AO3).
     pub fn owes_release(&self) -> bool {
         !self.ctx.peers.connected().is_empty() && self.member.is_releasing()
     }

@@ -331,7 +331,7 @@ impl Agent {
 }
 
 impl Core {
-    /// Notes how many bytes of a snapshot have arrived, for the status.
+    /// Records how many bytes of a snapshot have arrived, for the status.
     pub(super) fn set_snapshot_progress(&mut self, received_bytes: u64, total_bytes: u64) {
         self.info.join_progress = Some(JoinProgress { received_bytes, size_bytes: total_bytes });
         self.view_is_stale = true;

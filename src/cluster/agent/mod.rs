@@ -81,8 +81,8 @@ use quorate_model::base::time::{Now, Timestamp};
 use std::sync::Arc;
 pub use validators::OwnValidators;
 
-/// The agent. It passes each input to the roles that it concerns, in a fixed order. After a step of a
-/// role that can leave a notice, it calls `route_events`.
+/// The agent. It passes each input to the roles that it concerns, in a fixed order. After a step of
+/// a role that can queue a `RoleEvent`, it calls `route_events`.
 pub struct Agent {
     ctx: AgentContext,
     session: SessionRole,
@@ -275,8 +275,8 @@ impl Agent {
         self.member.take_finished_effects(&mut self.ctx)
     }
 
-    /// Does the work that waits for the end of an event. A vote can free the candidate, and a commit
-    /// of the candidate can begin a vote.
+    /// Does the work that waits for the end of an input. The end of a validation can free the
+    /// candidate, and a commit of the candidate can begin a validation.
     fn run_deferred_work(&mut self) {
         loop {
             self.session.discard_stale_candidate(&mut self.ctx);
@@ -294,8 +294,8 @@ impl Agent {
                 self.route_events();
             }
 
-            // The answers of this member have waited until now, so that the end of one vote never runs
-            // in the middle of the beginning of another.
+            // The verdicts of this member have waited until now, so that one validation never ends
+            // while another one is being started.
             while let Some((request_id, verdict)) = self.ctx.own_verdicts.pop_front() {
                 let own = self.ctx.parameters.incarnation;
                 self.leader.on_verdict(&mut self.ctx, own, request_id, verdict);
@@ -332,7 +332,7 @@ impl Agent {
         self.route_events();
     }
 
-    /// Carries out the duties that nobody requests (PROTOCOL N2, L8). It is called after each event,
+    /// Does the housekeeping that nobody requests (PROTOCOL N2, L8). It is called after each event,
     /// so it must be fast when there is nothing to do.
     fn run_housekeeping(&mut self) {
         if !self.ctx.is_operating() {

@@ -1,7 +1,7 @@
 //! Events in one role that concern another.
 //!
-//! A role calls no other role. It leaves a notice and finishes its step. Then the agent passes the
-//! notice on. So no role is entered again while it is in the middle of a change.
+//! A role calls no other role. It queues a `RoleEvent` and finishes its step. Then the agent routes
+//! the event. So no role is entered again while it is in the middle of a change.
 
 use crate::agent::asked::{Conclusion, PendingAck};
 use crate::agent::evaluation::purpose::EvaluationPurpose;
@@ -49,9 +49,9 @@ pub(super) enum RoleEvent {
     Concluded { txid: TxId, term: Term, conclusion: Conclusion },
     /// The wait of `AwaitAck` is over. `missing` have not applied the commit.
     Acknowledged { txid: TxId, missing: Vec<Incarnation> },
-    /// A vote needs the participants of this node.
+    /// The participants of this node must validate a change.
     ValidationRequested(Box<ReceivedValidation>),
-    /// A vote in which this node was asked has ended without a decision.
+    /// A validation in which this node took part has ended without a decision.
     SlotAborted { term: Term, slot: u64 },
     /// A node joins again, and the member as which it has joined before has never started.
     JoinRepeated(Incarnation),
@@ -67,7 +67,7 @@ pub(super) enum RoleEvent {
     Diverged(LogIndex),
     /// The disk of this member is an older copy, for this reason.
     DiskRestored(String),
-    /// The same, or that of another member is. This one may have changes that the others lack.
+    /// This disk or that of another member is an older copy. This one may have changes that the others lack.
     LogConflict(String),
 
     /// Too many evaluations wait, so this one does not run.

@@ -10,7 +10,7 @@ use quorate_model::base::time::{Now, WallTime};
 use smol_str::SmolStr;
 use std::collections::BTreeMap;
 
-/// The facts about the requests and sessions of this boot that all roles need.
+/// The state of the requests and sessions of this boot that all roles need.
 pub(super) struct Origin {
     next_seq: u64,
     /// The number of the oldest request of the session role that has no outcome (PROTOCOL F2).
@@ -44,7 +44,7 @@ impl Origin {
 }
 
 impl Core {
-    /// Returns the head for the next request of this boot.
+    /// Returns the header for the next request of this boot.
     pub(super) fn next_request_header(
         &mut self,
         author: Author,

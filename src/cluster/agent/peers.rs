@@ -51,7 +51,7 @@ pub(in crate::agent) struct Peers {
     pub(in crate::agent) log_ends: BTreeMap<Incarnation, LogPosition>,
     /// The other members that have reported diverged data.
     pub(in crate::agent) divergence_reports: BTreeMap<Incarnation, ReceivedDivergence>,
-    /// Only a leader uses it.
+    /// The changes that their origins may not have audited yet. Only a leader uses it.
     pub(in crate::agent) unaudited: UnloggedChanges,
     /// True if a member whose key is not known here has tried to connect since the last connection
     /// to a known member.
@@ -71,34 +71,34 @@ pub(in crate::agent) struct Peers {
     /// The members whose removal was applied here lately, with the time. They may still hold a read
     /// lease.
     removed: BTreeMap<Incarnation, Timestamp>,
-    /// A present or former leader, and the time since which it has sent nothing but `Working`.
+    /// The current or a previous leader, and the time since which it has sent nothing but `Working`.
     busy_leader: Option<(Incarnation, Timestamp)>,
     /// The last lease that was published to readers.
     published_lease: Option<Lease>,
-    /// The last list of members that the transport got, without its index.
+    /// The last list of members that was published to the transport, without its index.
     published_members: MemberList,
-    /// True if the transport has got the certificate authority.
+    /// True if the certificate authority was published to the transport.
     has_published_authority: bool,
     /// The last entry that this member has reported to the leader, as applied or with a receipt.
     reported_applied: LogIndex,
     receipts: receipts::Receipts,
     /// The members whose disks are full, as the leader reported last.
     disks_full: Vec<Incarnation>,
-    /// The time since when full disks prevent that a majority stores anything.
+    /// Since when full disks have prevented a majority from storing entries.
     pub(in crate::agent) stuck_since: Option<Timestamp>,
-    /// A committed entry for which the disk of this member had no room, until it is applied.
+    /// A committed entry for which this member's disk had no space, until it is applied.
     missed_commit: Option<LogIndex>,
-    /// A copy of the applications that `Sharing` knows.
+    /// A copy of the application reports that `Sharing` has collected.
     pub(in crate::agent) applications: ApplicationReports,
     pub(in crate::agent) leader_failures: trials::LeaderFailures,
     pub(in crate::agent) tenures: tenure::Tenures,
     pub(in crate::agent) remote_hooks: turns::RemoteHooks,
 }
 
-/// The present ability of this member to write, to lead and to answer reads.
+/// The current ability of this member to write, to lead and to answer reads.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct MemberCondition {
-    /// True while a long write is not durable. Raft rests meanwhile.
+    /// True while a long write is not durable. Raft is paused meanwhile.
     pub(super) has_long_write: bool,
     /// True if this member should not lead.
     pub(super) is_overloaded: bool,
@@ -109,7 +109,7 @@ pub(super) struct MemberCondition {
     pub(super) is_application_missing: bool,
 }
 
-/// The state of a member, as the leader knows it.
+/// The state of a follower, as the leader knows it.
 #[derive(Debug, Clone, Copy, Default)]
 struct FollowerState {
     /// The time of its last keepalive; at first the time of the election.
@@ -122,22 +122,22 @@ struct FollowerState {
     applied: LogIndex,
     /// The last entry for which it has given a receipt.
     receipt_index: LogIndex,
-    /// True if its last word about new entries was a receipt.
+    /// True if it last confirmed new entries with a receipt.
     gives_receipts: bool,
-    /// The last entry that it was told to be on the disk of this leader.
+    /// The last entry that this leader has announced to it as durable.
     announced_index: LogIndex,
     confirmed_age: Option<(LogIndex, u64)>,
     /// True if the member should not lead, for example because its disk or thread is too slow.
     is_overloaded: bool,
     free_space: FreeSpace,
-    /// The latest end of its last lease.
+    /// The latest time at which its last lease can end.
     lease_end: Timestamp,
-    /// The times of sending and of arrival of a keepalive whose answer waits for the next heartbeat.
+    /// When a keepalive was sent and when it arrived, if its answer waits for the next heartbeat.
     deferred_keepalive: Option<(Timestamp, Timestamp)>,
 }
 
 impl Peers {
-    /// Returns the state before the log is read. The virtual addresses up to the term `vacated` are gone.
+    /// Returns the state before the log is read. The virtual addresses up to term `vacated` are released.
     pub(in crate::agent) fn new(vacated: Option<Term>) -> Self {
         Self {
             is_alone: true,
@@ -194,12 +194,12 @@ impl Peers {
         self.connected.contains(&member) && self.followers.get(&member).is_some_and(fit)
     }
 
-    /// Returns the latest time that was received of the clock of the leader of `term`.
+    /// Returns the latest clock reading that was received from the leader of `term`.
     pub(in crate::agent) fn leader_clock_in(&self, term: Term) -> Option<Timestamp> {
         self.leader_clock.filter(|(in_term, _)| *in_term == term).map(|(_, at)| at)
     }
 
-    /// Returns whether the cluster has committed entries for which this member had no room (M5).
+    /// Returns whether the cluster has committed entries for which this member had no space (M5).
     pub(in crate::agent) fn misses_commits(&self) -> bool {
         self.missed_commit.is_some()
     }
@@ -234,7 +234,7 @@ impl Peers {
         self.long_busy_leader(core).into_iter().chain(last_seen).collect()
     }
 
-    /// Notes whether the leader only computes. It keeps its office meanwhile, but no change succeeds.
+    /// Tracks whether the leader is busy computing. It remains the leader meanwhile, but no change succeeds.
     pub(super) fn track_busy_leader(
         &mut self,
         core: &mut Core,
@@ -251,7 +251,7 @@ impl Peers {
         self.busy_leader = is_busy.then(|| earlier.unwrap_or((from, core.now.monotonic)));
     }
 
-    /// Returns the leader with the milliseconds for which it has only computed, if that is long.
+    /// Returns the leader and for how many milliseconds it has been busy, if that is too long.
     fn long_busy_leader(&self, core: &Core) -> Option<(Incarnation, u64)> {
         let (member, since) = self.busy_leader?;
         let busy_ms = core.now.monotonic.ms_since(since);
@@ -460,7 +460,7 @@ impl Peers {
         }
     }
 
-    /// Clears what belongs to the earlier leader, because there is another leader or none.
+    /// Clears the state that belongs to the previous leader, because there is a new leader or none.
     pub(super) fn reset_for_new_leader(&mut self, core: &Core) {
         self.followers.clear();
         self.log_ends.clear();

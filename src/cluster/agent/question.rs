@@ -1,5 +1,5 @@
-//! The question of a leader to a member about a change, and the participants that the change
-//! concerns.
+//! The validation request that a leader sends to a member, and the participants that a change
+//! affects.
 
 use crate::limits::{REQUIRED_SEARCH_ENTRIES_MAX, REQUIRED_SEARCH_STEPS_MAX};
 use crate::replication::message::{Prepare, PrepareKind, ValidationScope};
@@ -16,7 +16,7 @@ use quorate_model::yang::tree::{
 use quorate_model::yang::xpath::{Baseline, DefaultSearch, Influences};
 use smol_str::SmolStr;
 
-/// The question of a leader to a member about a change.
+/// The request of a leader that the participants of a member validate a change.
 #[derive(Debug, Clone)]
 pub(super) struct ValidationRequest {
     pub(super) term: Term,
@@ -34,7 +34,7 @@ pub(super) struct ValidationRequest {
     pub(super) deadline: Timestamp,
 }
 
-/// A question as the leader has sent it.
+/// A validation request as the leader has sent it.
 #[derive(Debug)]
 pub(super) struct ReceivedValidation {
     pub(super) leader: Incarnation,
@@ -47,7 +47,7 @@ pub(super) struct ReceivedValidation {
     pub(super) member: SmolStr,
 }
 
-/// Identifies the question that a vote answers.
+/// Identifies the validation request that a verdict answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ValidationId {
     pub(super) term: Term,
@@ -67,7 +67,7 @@ impl ValidationRequest {
 }
 
 impl ReceivedValidation {
-    /// Returns a question that arrives now.
+    /// Returns a validation request that arrives now.
     pub(super) fn new(
         now: Now,
         leader: Incarnation,
@@ -82,7 +82,7 @@ impl ReceivedValidation {
         ValidationId { term: self.prepare.term, slot: self.prepare.slot, kind: self.prepare.kind }
     }
 
-    /// Returns the question with a diff that changes the view of this member.
+    /// Returns the request with a diff that changes the view of this member.
     pub(super) fn in_view_of(self, member: SmolStr) -> Self {
         Self { member, ..self }
     }
@@ -129,8 +129,8 @@ impl RequiredData {
         Self { watched: registered_paths(paths.iter().chain(outside)), own }
     }
 
-    /// Returns whether a change may alter these data, or their defaults. Unlike `paths_overlap`, this
-    /// leaves out nodes above them that appear or disappear with other data only.
+    /// Returns whether a change may alter these data, or their defaults. Unlike `paths_overlap`,
+    /// this leaves out nodes above them that appear or disappear with other data only.
     ///
     /// This runs on the agent's thread. So if `REQUIRED_SEARCH_ENTRIES_MAX` entries or
     /// `REQUIRED_SEARCH_STEPS_MAX` steps are not enough to know, the answer is yes.

@@ -1,9 +1,9 @@
 //! The read index (Raft thesis, 6.4): requests wait until the leader has proven that it was still
 //! the leader after their arrival.
 //!
-//! The answer to a question serves all requests that arrived before the question was asked. The
-//! answer to any later question serves them too. This module decides when to ask, and which
-//! requests an answer serves. It knows neither the requests nor the members.
+//! The answer to a query serves all requests that arrived before the query was sent. The answer to
+//! any later query serves them too. This module decides when to send a query, and which requests an
+//! answer serves. It knows neither the requests nor the members.
 
 use crate::agent::context::Core;
 use crate::limits::{READ_INDEX_REQUESTS_MAX, READ_INDEX_RETRY_MS};
@@ -13,15 +13,15 @@ use std::collections::VecDeque;
 /// Requests that wait for a read index, in their order.
 #[derive(Debug)]
 pub(super) struct ReadIndex<T> {
-    /// Each request, with the number of the first question that serves it.
+    /// Each request, with the number of the first query that serves it.
     waiting: VecDeque<(u64, T)>,
-    /// The number of the last question that was asked.
+    /// The number of the last query that was sent.
     last_sent: u64,
-    /// The time of the last question. `None` if the current leader does not know it.
+    /// The time of the last query. `None` if the current leader does not know it.
     last_sent_at: Option<Timestamp>,
-    /// The number of the last question that was answered.
+    /// The number of the last query that was answered.
     last_answered: u64,
-    /// The number of the last question that `reserve_query` has promised.
+    /// The number of the last query that `reserve_query` has reserved.
     last_reserved: u64,
 }
 
@@ -38,25 +38,25 @@ impl<T> Default for ReadIndex<T> {
 }
 
 impl<T> ReadIndex<T> {
-    /// Adds a request. The next question serves it.
+    /// Adds a request. The next query serves it.
     pub(super) fn add_request(&mut self, request: T) {
         self.waiting.push_back((self.last_sent.saturating_add(1), request));
     }
 
-    /// Makes a question due for a request that has arrived, but is added later. Returns its number.
+    /// Makes a query due for a request that has arrived, but is added later. Returns its number.
     pub(super) fn reserve_query(&mut self) -> u64 {
         self.last_reserved = self.last_sent.saturating_add(1);
         self.last_reserved
     }
 
-    /// Adds a request with its question from `reserve_query`. It overtakes no other request.
+    /// Adds a request with its query from `reserve_query`. It overtakes no other request.
     pub(super) fn add_reserved(&mut self, query: u64, request: T) {
         let last_query = self.waiting.back().map_or(0, |(query, _)| *query);
         self.waiting.push_back((query.max(last_query), request));
     }
 
-    /// Returns the number of the question to ask now, if one is due: for new requests, or because
-    /// no answer came to the last one.
+    /// Returns the number of the query to send now, if one is due: for new requests, or because the
+    /// last one got no answer.
     pub(super) fn due_query(&self, now: Timestamp) -> Option<u64> {
         let reserved = (self.last_reserved > self.last_sent).then_some(self.last_reserved);
         let last = reserved.or(self.waiting.back().map(|(query, _)| *query))?;
@@ -66,18 +66,18 @@ impl<T> ReadIndex<T> {
         (is_new || is_late).then_some(self.last_sent.saturating_add(1))
     }
 
-    /// Records that this question was asked.
+    /// Records that this query was sent.
     pub(super) fn record_sent(&mut self, now: Timestamp, query: u64) {
         (self.last_sent, self.last_sent_at) = (query, Some(now));
     }
 
-    /// Records that the current leader, if any, does not know the earlier questions. They are asked
+    /// Records that the current leader, if any, does not know the earlier queries. They are sent
     /// again as soon as there is a leader.
     pub(super) fn leader_changed(&mut self) {
         self.last_sent_at = None;
     }
 
-    /// Handles the answer to a question. Answers may arrive late, twice or never.
+    /// Handles the answer to a query. Answers may arrive late, twice or never.
     pub(super) fn record_answer(&mut self, query: u64) {
         self.last_answered = self.last_answered.max(query.min(self.last_sent));
     }
@@ -114,7 +114,7 @@ impl<T> ReadIndex<T> {
         self.waiting.iter().map(|(_, request)| request)
     }
 
-    /// Returns when the question must be asked again. Returns `None` while there is no leader.
+    /// Returns when the query must be sent again. Returns `None` while there is no leader.
     pub(super) fn retry_deadline(&self) -> Option<Timestamp> {
         let waits = !self.waiting.is_empty() && self.last_sent > self.last_answered;
         self.retry_at().filter(|_| waits)
@@ -125,8 +125,8 @@ impl<T> ReadIndex<T> {
     }
 }
 
-/// The kind of requests that need a read index. It is a part of the question, so that the answers
-/// are not mixed up.
+/// The kind of requests that need a read index. It is a part of the query, so that the answers are
+/// not mixed up.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum ReadIndexPurpose {
     Reads,
@@ -141,7 +141,7 @@ impl Core {
         self.node.read_index(query_context).is_ok()
     }
 
-    /// Returns the number of the question with this context, if it was asked for this purpose.
+    /// Returns the number of the query with this Raft context, if it was sent for this purpose.
     pub(super) fn query_number(
         &self,
         purpose: ReadIndexPurpose,
@@ -153,7 +153,7 @@ impl Core {
     }
 }
 
-/// Returns a context for the question that is unique in the cluster.
+/// Returns a Raft context for the query that is unique in the cluster.
 fn encode_query_context(core: &Core, purpose: ReadIndexPurpose, query: u64) -> Vec<u8> {
     let (purpose, term) = match purpose {
         ReadIndexPurpose::Reads => (0, 0),
@@ -177,7 +177,7 @@ mod tests {
     }
     use Event::{Answered, Arrives, LeaderChanged, Wait};
 
-    /// Checks which questions are asked, and in which order the requests are served.
+    /// Checks which queries are sent, and in which order the requests are served.
     #[track_caller]
     fn check(events: &[Event], sent: &[u64], served: &str) {
         let (mut index, mut now) = (ReadIndex::default(), Timestamp(1000));

@@ -1,5 +1,5 @@
 //! Recordings of an agent: the data with which it started, and then each of its inputs. An agent is
-//! deterministic, so `replay.rs` can repeat what it did.
+//! deterministic, so `crate::replay` can repeat what it did.
 //!
 //! Only the version of the program that wrote a recording can read it.
 
@@ -43,7 +43,7 @@ pub enum Record<'a> {
     Input {
         now: Now,
         input: Cow<'a, Input>,
-        /// The long entries that arrived beside the message of a member.
+        /// The long entries that arrived with the message of a member, outside its encoding.
         large_entries: Vec<EntryPayload>,
         /// The candidate of a `Transaction`.
         candidate: Option<Box<CandidateRecord>>,
@@ -80,7 +80,7 @@ pub struct StartRecord {
     conversion: Option<ConversionRecord>,
 }
 
-/// A candidate with its encoded trees: the base, the content, and the stated nodes if there are any.
+/// A candidate with its encoded trees: the base, the content, and the explicit nodes if there are any.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct CandidateRecord {
     base_revision: Revision,
@@ -119,7 +119,7 @@ struct ConversionRecord {
     data: Option<(Vec<u8>, LocalDifference, String)>,
 }
 
-/// The amounts of the most important effects. If two agents get the same inputs, but their outlines
+/// A summary of the most important effects. If two agents get the same inputs, but their summaries
 /// differ, they have not made the same decisions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct EffectsSummary {
@@ -220,7 +220,7 @@ impl Record<'_> {
     }
 }
 
-/// Returns the beginning of the recording of an agent.
+/// Encodes the first bytes and the start record of a recording.
 pub fn encode_start(start: &AgentStart) -> Result<Vec<u8>, RecordingError> {
     let start = Record::Start(Box::new(StartRecord::from_start(start)?)).encode()?;
     Ok([MAGIC, &start].concat())

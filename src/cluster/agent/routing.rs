@@ -1,4 +1,4 @@
-//! Passes the notices of one role to another.
+//! Routes the events of one role to another.
 
 use crate::agent::Agent;
 use crate::agent::evaluation::Outcome;
@@ -8,11 +8,11 @@ use crate::agent::event::{Answer, RequestSender};
 use crate::agent::notice::RoleEvent;
 
 impl Agent {
-    /// Handles the notices of the last step of a role, in their order. Everything that follows from
-    /// one notice comes before the next one.
+    /// Handles the events of the last step of a role, in their order. Everything that follows from
+    /// one event comes before the next one.
     ///
-    /// Invariant: no notice of the leader makes the session role send its requests again. The leader
-    /// has forgotten a request whose `Concluded` still waits here, and would decide it a second time.
+    /// Invariant: no event of the leader makes the session role send its requests again. The leader has
+    /// forgotten a request whose `Concluded` still waits here, and would decide it a second time.
     pub(super) fn route_events(&mut self) {
         for event in std::mem::take(&mut self.ctx.role_events) {
             self.route_event(event);
@@ -24,7 +24,7 @@ impl Agent {
         let ctx = &mut self.ctx;
         match event {
             RoleEvent::RequestForLeader(txid) => {
-                // An earlier notice may have ended the request.
+                // An earlier event may have ended the request.
                 if let Some(request) = self.session.open_request(txid) {
                     self.leader.handle_request(ctx, request);
                 }

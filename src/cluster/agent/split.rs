@@ -1,5 +1,5 @@
-//! A member that meets another lineage (PROTOCOL T8 to T11). It gives up its data by itself only if
-//! the other side has all its changes. Otherwise, it goes on until an operator chooses.
+//! Handles contact with a second cluster after a split brain (PROTOCOL T8 to T11). It gives up its data by
+//! itself only if the other side has all its changes. Otherwise, it goes on until an operator chooses.
 
 use crate::agent::context::{Core, Phase};
 use crate::agent::effects::{NextStart, Rejoin, RejoinRequest};
@@ -20,14 +20,14 @@ use quorate_model::management::split::OtherCluster;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 
-/// The members of other clusters that this one has met lately, by their addresses.
+/// The members of other clusters that this one has seen recently, by their addresses.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ForeignMembers(BTreeMap<String, ForeignMember>);
 
 #[derive(Debug, Clone, Default)]
 struct ForeignMember {
     last_seen: Timestamp,
-    /// Its last word, with the time.
+    /// The last report on its cluster, with the time.
     side: Option<(OtherCluster, Timestamp)>,
 }
 
@@ -56,19 +56,19 @@ impl ForeignMembers {
         recent.map(|(address, _)| address.clone()).collect()
     }
 
-    /// Returns whether one of them has been met lately.
+    /// Returns whether a foreign member was seen recently.
     pub(super) fn has_recent(&self, now: Timestamp) -> bool {
         self.0.values().any(|member| now.ms_since(member.last_seen) <= FOREIGN_MEMBER_MS)
     }
 
-    /// Returns whether this member must leave the virtual addresses to one of them.
+    /// Returns whether this member must leave the virtual addresses to a foreign member.
     pub(super) fn holds_addresses(&self, now: Timestamp) -> bool {
         let mut other_sides = self.0.values().filter_map(|member| member.side);
         other_sides
             .any(|(side, at)| side.keeps_addresses && now.ms_since(at) <= OTHER_CLUSTER_TTL_MS)
     }
 
-    /// Returns the address of one that can admit this node.
+    /// Returns the address of a foreign member that can admit this node.
     fn address_with_leader(&self, now: Timestamp) -> Option<String> {
         let admits = |member: &ForeignMember| {
             now.ms_since(member.last_seen) <= OTHER_CLUSTER_TTL_MS
@@ -83,7 +83,7 @@ impl Agent {
     pub(super) fn on_foreign_member(&mut self, address: String, side: Option<OtherCluster>) {
         let ctx = &mut self.ctx;
 
-        // The news can be older than its join.
+        // The report can be older than the join of that node.
         let mut connected = ctx.peers.connected().iter().filter_map(|id| ctx.state.member(*id));
         if connected.any(|member| member.address == address) {
             return;
@@ -110,7 +110,7 @@ impl Agent {
         }
     }
 
-    /// Handles the news that the member `by` has taken over without this one (T8). There is no
+    /// Handles the report that the member `by` has taken over without this one (T8). There is no
     /// `fork` if the survivor has no record of that takeover.
     pub(super) fn on_taken_over(
         &mut self,

@@ -87,7 +87,7 @@ impl Agent {
             .state
             .member(self.ctx.parameters.incarnation)
             .map(|member| &*member.participants);
-        // Requests do not wait for applications, which vote only when the log lists them.
+        // Requests do not wait for applications, which validate only when the log lists them.
         let is_linked = |participant: &&RegisteredParticipant| participant.is_linked();
         let is_known = logged
             .is_some_and(|listed| listed.iter().filter(is_linked).eq(own.iter().filter(is_linked)));

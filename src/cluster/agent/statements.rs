@@ -7,7 +7,7 @@ use quorate_model::management::member_facts::MemberInfo;
 /// The prefix of the settings whose difference raises no alarm.
 pub const NO_ALARM_PREFIX: &str = "noted ";
 
-/// The prefix of the statements that are not compared.
+/// The prefix of the entries that are not compared.
 pub(crate) const INFO_PREFIX: &str = "fact ";
 
 /// The virtual addresses, in brackets.
@@ -29,7 +29,7 @@ const GIVEN_ADDRESSES: &str = "fact given addresses";
 const CAN_HOLD: &str = "fact can hold addresses";
 const MISSES_ADDRESSES: &str = "fact misses addresses";
 
-/// Returns the name for a setting whose difference is only noted.
+/// Returns the name for a setting whose difference raises no alarm.
 pub fn no_alarm_name(setting: &str) -> String {
     format!("{NO_ALARM_PREFIX}{setting}")
 }
@@ -39,7 +39,7 @@ pub fn compared_datastores(text: &str, level: FeatureLevel) -> String {
     if level >= ONE_CANDIDATE { text.replace(CLUSTER_SCOPE, "") } else { text.to_owned() }
 }
 
-/// Returns the facts that are set, except `addresses`, which is a compared setting.
+/// Encodes the fields that are set, except `addresses`, which is a compared setting.
 pub fn encode_member_info(info: MemberInfo) -> impl Iterator<Item = (String, String)> {
     let all = [
         (SITE, info.site),

@@ -26,7 +26,7 @@ use quorate_model::yang::tree::Tree;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Counters and other facts for operators.
+/// Counters and other status information for operators.
 #[derive(Debug, Clone, Default)]
 pub(super) struct StatusInfo {
     pub(super) committed: u64,
@@ -34,9 +34,9 @@ pub(super) struct StatusInfo {
     pub(super) ack_degraded: AckDegraded,
     pub(super) leadership_changes: u64,
     pub(super) last_leadership_change: Option<WallTime>,
-    /// The leader that was known last, with its term.
+    /// The last known leader, with its term.
     pub(super) last_leader: Option<(Term, Incarnation)>,
-    /// The one before it.
+    /// The leader before it, with its term.
     pub(super) previous_leader: Option<(Term, Incarnation)>,
     pub(super) snapshot_index: LogIndex,
     pub(super) join_progress: Option<JoinProgress>,
@@ -46,18 +46,18 @@ pub(super) struct StatusInfo {
     pub(super) headroom: Headroom,
     /// See `View::replaced_bytes`.
     pub(super) replaced_bytes: u64,
-    /// The members that run, but do not work with this one, with the reason and the time at which
+    /// The members that run, but whose connection is refused, with the reason and the time at which
     /// it was last reported.
     pub(super) refused: BTreeMap<Incarnation, (String, Timestamp)>,
     /// The versions of the programs of the connected members.
     pub(super) versions: imbl::OrdMap<Incarnation, String>,
     pub(super) foreign_members: ForeignMembers,
-    /// The members in whose place a new node has asked to join while there was no leader, with the time.
+    /// The members that a new node has asked to replace while there was no leader, with the time.
     pub(super) empty_members: BTreeMap<Incarnation, Timestamp>,
 }
 
 impl StatusInfo {
-    /// Returns why the member does not work with this node, if this was reported lately.
+    /// Returns why the connection with the member is refused, if this was reported lately.
     pub(super) fn refusal_reason(&self, member: Incarnation, now: Timestamp) -> Option<String> {
         let (why, at) = self.refused.get(&member)?;
         (now.ms_since(*at) <= REFUSAL_TTL_MS).then(|| why.clone())
@@ -182,7 +182,7 @@ impl Core {
         if !is_measured && self.state.memory_bound > self.memory_for_running() {
             self.state.memory_bound = self.state.measure_memory();
             self.info.measured_bytes = self.state.memory_bound;
-            // They still have the estimate.
+            // The previews still have the estimate.
             self.previews.clear();
         }
     }

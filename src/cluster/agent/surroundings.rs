@@ -1,4 +1,4 @@
-//! Everything that the roles of the agent have in common.
+//! The context that all roles of the agent share.
 
 use crate::agent::context::Core;
 use crate::agent::input::AgentStart;
@@ -9,7 +9,7 @@ use std::ops::{Deref, DerefMut};
 
 /// The parts of the agent that a role borrows for one step. No role can be reached from here.
 ///
-/// It dereferences to the context, which nearly every step uses. A step that borrows two parts at
+/// It dereferences to the `Core`, which nearly every step uses. A step that borrows two parts at
 /// once names the field `core`. New behaviour belongs to the part that owns its state.
 pub(super) struct AgentContext {
     pub(super) core: Core,

@@ -29,7 +29,7 @@ use quorate_model::base::models::{
 use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// The part of one member in a switch.
+/// The state of one member during a switch of models.
 pub(super) struct Switchover {
     own: Incarnation,
     /// The served models, with the rank that they had at the start.
@@ -105,7 +105,7 @@ impl Switchover {
         members.filter_map(|member| Some((member, self.offer_of(member)?.clone()))).collect()
     }
 
-    /// Returns the first member that counts and does not offer the models of this one.
+    /// Returns the first member that `counts` selects and that offers other models than this one.
     fn member_with_other_offer<'a>(
         &self,
         state: &'a State,
@@ -150,7 +150,7 @@ impl Switchover {
         self.plan.holds_requests() || self.is_ordered()
     }
 
-    /// Returns whether the leader has ordered this member to do so.
+    /// Returns whether the leader has ordered this member to switch.
     pub(super) fn is_ordered(&self) -> bool {
         self.received_order.is_some()
     }
@@ -193,7 +193,7 @@ impl Switchover {
         self.should_lead_again
     }
 
-    /// Returns when a member without others must look at its switch again.
+    /// Returns when a single node must poll its switch again.
     pub(super) fn next_deadline(&self, now: Timestamp) -> Option<Timestamp> {
         self.offer.as_ref().map(|_| now.plus_ms(TICK_MS))
     }
@@ -243,7 +243,7 @@ impl Agent {
         self.serve_other_models(ModelSwitchRecord { models, vacated, was_leader, on_loss });
     }
 
-    /// Ends this agent for a start with the models of the note, if they are later than the served ones (PROTOCOL K4).
+    /// Ends this agent for a start with the recorded models, if they are newer (PROTOCOL K4).
     pub(super) fn serve_other_models(&mut self, record: ModelSwitchRecord) {
         self.ctx.switchover.received_order = None;
         let is_usable = self.ctx.switchover.unusable != Some(record.models.schema_id);

@@ -259,7 +259,7 @@ fn is_usable_voter(ctx: &AgentContext, member: Incarnation) -> bool {
     ctx.peers.reaches(ctx, member) && ctx.info.refusal_reason(member, ctx.now.monotonic).is_none()
 }
 
-/// Checks that this member has sound data, and has heard neither a leader nor a majority for a while (T2).
+/// Checks that this member has valid data, and has seen neither a leader nor a majority for a while (T2).
 fn check_takeover_allowed(ctx: &AgentContext) -> Result<(), RequestError> {
     let has_majority = ctx.node.conf_state().is_majority(|voter| is_usable_voter(ctx, voter));
     let message = if ctx.state.member(ctx.parameters.incarnation).is_none() {

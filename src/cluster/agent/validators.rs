@@ -26,7 +26,7 @@ pub struct OwnValidators {
     pub retired: BTreeSet<String>,
 }
 
-/// A known validator on one member.
+/// The instance of a known validator on one member.
 pub(super) struct ValidatorInstance<'a> {
     pub(super) member: &'a Member,
     pub(super) name: &'a str,
@@ -86,7 +86,7 @@ impl AgentContext {
         state.level >= KNOWN_VALIDATORS || self.peers.is_alone
     }
 
-    /// Adds a validator of this node, or withdraws one without terms.
+    /// Adds a validator of this node, or withdraws it if there are no options.
     pub(super) fn set_validator(&mut self, name: String, options: Option<ValidatorOptions>) {
         let known = &mut Arc::make_mut(&mut self.parameters.validators).known;
         match options {
@@ -166,14 +166,14 @@ impl AgentContext {
         Ok(())
     }
 
-    /// Returns whether the log has the terms of an application of this node, as far as it can.
+    /// Returns whether the log has the options of an application of this node, as far as it can.
     pub(super) fn is_logged_validator(&self, name: &str) -> bool {
         let logged = &self.state.validators.on_member(self.parameters.incarnation).known;
         let options = self.parameters.validators.known.get(name);
         self.state.level < KNOWN_VALIDATORS || options.is_none() || options == logged.get(name)
     }
 
-    /// Tells the leader that a validator of this node can vote again, or has missed a deadline.
+    /// Tells the leader that a validator of this node is back, or has missed a deadline.
     pub(super) fn report_validator(&mut self, name: &str, is_back: bool) {
         if !self.parameters.validators.known.contains_key(name) {
             return;

@@ -38,7 +38,7 @@ pub(super) struct Indexes {
     pub(super) others: BTreeMap<SmolStr, Index>,
 }
 
-/// A change of the view of one member, as it affects the others.
+/// The effect of a change in one member's view on the views of all members.
 pub(super) struct EffectOnViews {
     pub(super) result: Running,
     pub(super) paths: ChangedPaths,
@@ -73,7 +73,7 @@ impl ChangeView {
         self.running.is_valid_for(&self.member, record.map(|(_, incarnation)| *incarnation))
     }
 
-    /// Returns whether a result on these views holds for a state with the same revision. Members can
+    /// Returns whether a result on this view is still correct for a state with the same revision. Members can
     /// join without a revision, and before the first revision, the layout can change without one.
     pub(super) fn is_current_for(&self, state: &State) -> bool {
         self.running.has_layout_of(&state.running)
@@ -115,8 +115,8 @@ impl Indexes {
 }
 
 impl OtherViews<'_> {
-    /// Returns the effect of a change that leads to the view `after`, and touches `paths` in it. The other
-    /// views are validated unless this one has `violations`.
+    /// Returns the effect of a change that leads to the view `after`, and touches `paths` in it.
+    /// The other views are validated unless this one has `violations`.
     pub(super) fn apply_to_views(
         &self,
         after: &Tree,

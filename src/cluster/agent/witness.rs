@@ -23,7 +23,7 @@ impl Core {
 }
 
 impl AgentContext {
-    /// Lets this member take its part in elections.
+    /// Tells Raft which members are witnesses. If this one is a witness and leads, hands over.
     pub(super) fn poll_witness_role(&mut self) {
         let members = self.state.members.iter().filter(|member| member.role.is_witness);
         let witnesses: Vec<Incarnation> = members

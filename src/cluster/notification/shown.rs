@@ -135,7 +135,7 @@ impl ParsedEvent {
         let (instance, node) = notification_at(schema, &event.path)?;
         let parser = JsonParser::new(schema, Seed::default(), ParsedContent::Output);
         let content = parser.object(Some(node), &event.content).ok().or_else(|| {
-            // The change is still told if its targets have left the YANG modules.
+            // The change is still reported if its targets have left the YANG modules.
             let mut content: Map<String, Value> = serde_json::from_str(&event.content).ok()?;
             content.remove("edit").filter(|_| event.path == CONFIG_CHANGE)?;
             parser.object(Some(node), &Value::Object(content).to_string()).ok()

@@ -1,4 +1,4 @@
-//! Saves messages of the `raft` crate. It creates one message for each proposed entry, and answers
+//! Reduces the number of messages. The `raft` crate creates one message for each proposed entry, and answers
 //! each new commit index.
 //!
 //! The option `batch_append` of the crate is not usable: it also adds entries to a waiting message

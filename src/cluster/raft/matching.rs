@@ -4,8 +4,8 @@
 //! whose disk is an older copy may have forgotten its vote, and then a term can have two leaders.
 //! Without this check, the members would have different data from then on, and not notice it.
 //!
-//! Each message with entries states the mark of the entry before them, and each vote that of the last
-//! entry that the voter has committed. A mark cannot be computed if the entry is known only from a
+//! Each message with entries states the checksum of the entry before them, and each vote that of the last
+//! entry that the voter has committed. A checksum cannot be computed if the entry is known only from a
 //! snapshot. Then nothing is compared.
 
 use crate::raft::LogPosition;
@@ -13,15 +13,15 @@ use crate::raft::{EntryPayload, RaftNode, StepError, large};
 use quorate_model::base::ids::{LogIndex, Term};
 use raft::eraftpb::{Message, MessageType};
 
-/// The part of an entry that its mark depends on. It contains the request and, for a change of
+/// The part of an entry that its checksum depends on. It contains the request and, for a change of
 /// running, the digests of the data.
 const CHECKSUMMED_BYTES: usize = 8192;
 
-/// A checksum that differs for different entries with the same index and term.
+/// A CRC-32 that differs for different entries with the same index and term.
 pub(super) type Checksum = u32;
 
-/// Returns the mark of an entry. The first entry of each leader is empty, so its mark depends on the
-/// entry before it, which has the mark `before`.
+/// Returns the checksum of an entry. The first entry of each leader is empty, so its checksum depends on the
+/// entry before it, which has the checksum `before`.
 pub(super) fn checksum(term: Term, data: &[u8], before: Option<Checksum>) -> Option<Checksum> {
     if !data.is_empty() {
         return Some(crc32fast::hash(data.get(..CHECKSUMMED_BYTES).unwrap_or(data)));
@@ -31,7 +31,7 @@ pub(super) fn checksum(term: Term, data: &[u8], before: Option<Checksum>) -> Opt
     Some(hasher.finalize())
 }
 
-/// Returns the mark of an entry in the log of this member, if it is known.
+/// Returns the checksum of an entry in the log of this member, if it is known.
 pub(super) type OwnChecksum<'a> = &'a dyn Fn(LogPosition) -> Option<Checksum>;
 
 /// Returns whether this member has the entry at `message.index`, or cannot know it.
@@ -67,13 +67,13 @@ fn matches(index: u64, term: u64, claimed: Option<Checksum>, own: OwnChecksum<'_
     known.is_none() || known == claimed
 }
 
-/// Returns the mark in a message. There is none if the sender does not know it.
+/// Returns the checksum in a message. There is none if the sender does not know it.
 fn claimed_checksum(message: &Message) -> Option<Checksum> {
     message.context.as_slice().try_into().ok().map(Checksum::from_le_bytes)
 }
 
 impl RaftNode {
-    /// Returns the mark of an entry as messages state it. It is empty if the mark is not known.
+    /// Returns the checksum of an entry as messages state it. It is empty if the checksum is not known.
     pub(super) fn encoded_checksum(&self, index: u64, term: u64) -> Vec<u8> {
         let checksum =
             self.raw.store().checksum(LogPosition { index: LogIndex(index), term: Term(term) });

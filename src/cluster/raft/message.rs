@@ -57,7 +57,7 @@ pub(crate) enum StepError {
     Malformed {
         /// The sender.
         from: Incarnation,
-        /// The fault in the frame.
+        /// The error in the frame.
         reason: &'static str,
     },
     /// This kind of message is never sent between members (PROTOCOL F7: proposals are not
@@ -88,7 +88,7 @@ pub(crate) enum StepError {
         from: Incarnation,
         /// The index of the entry.
         index: LogIndex,
-        /// The fault in the entry.
+        /// The error in the entry.
         reason: String,
     },
     /// The leader knows that this member had more entries, so its disk was wiped or restored. It

@@ -192,7 +192,7 @@ impl RaftNode {
         entries.into_iter().map(with_payload).collect()
     }
 
-    /// Converts a message, and adds the data of its large entries, and the mark of the entry before
+    /// Converts a message, and adds the data of its large entries, and the checksum of the entry before
     /// its entries. Returns `None` if one of them has been replaced in the log.
     fn outgoing(&self, mut message: Message) -> Option<Outgoing> {
         let entries = message.entries.iter().filter(|entry| large::length(entry).is_some());

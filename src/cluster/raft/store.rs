@@ -29,7 +29,7 @@ pub(super) struct RaftStorage {
     conf_state: CrateConfState,
     hard_state: HardState,
     base: LogPosition,
-    /// The mark of the entry at `base`, if it is known.
+    /// The checksum of the entry at `base`, if it is known.
     base_checksum: Option<Checksum>,
     entries: VecDeque<LogEntry>,
     /// The newest durable snapshot. It is sent to members that lag too far behind.
@@ -86,12 +86,12 @@ impl RaftStorage {
         (entry.term == term).then(|| entry.data.clone())
     }
 
-    /// Returns the mark of an entry, if it is known.
+    /// Returns the checksum of an entry, if it is known.
     pub(super) fn checksum(&self, LogPosition { index, term }: LogPosition) -> Option<Checksum> {
         if self.term_at(index.0) != Some(term) {
             return None;
         }
-        // The marks of empty entries depend on the entries before them.
+        // The checksums of empty entries depend on the entries before them.
         let count = self.offset(index.0 + 1);
         let up_to = || self.entries.iter().take(count);
         let from = up_to().rposition(|entry| !entry.data.is_empty()).unwrap_or(0);

@@ -1,4 +1,4 @@
-//! Lets a follower commit without the word of its leader (PROTOCOL ST).
+//! Lets a follower commit before its leader sends the commit index (PROTOCOL ST).
 //!
 //! Of two or three voters, the leader and any other one are a majority. So an entry of the present term is
 //! committed as soon as both have it on their disks. The follower can learn that half a round trip before
@@ -22,7 +22,7 @@ pub(super) struct Announcements {
     is_own: bool,
     /// The highest commit index that any leader has stated, this node included.
     leader_commit: u64,
-    /// The context of each question for a read index, with the last announcement before it. They are kept
+    /// The context of each request for a read index, with the last announcement before it. They are kept
     /// until that is committed.
     read_requests: Vec<(Vec<u8>, u64)>,
     own_answers: Vec<ReadState>,
@@ -50,7 +50,7 @@ impl RaftNode {
         (is_settled && has_own_term && members.voters.len() <= VOTERS_MAX).then_some(durable)
     }
 
-    /// Notes that another voter may commit up to here from now on.
+    /// Records that another voter may commit up to here from now on.
     pub(crate) fn announce(&mut self, durable: LogPosition) {
         self.announcements.last = durable;
         self.announcements.is_own = true;
@@ -84,7 +84,7 @@ impl RaftNode {
         }
     }
 
-    /// Looks at a message before the crate does. `leader_commit` is its commit index, if it comes from the leader.
+    /// Inspects a message before the crate does. `leader_commit` is set if it comes from the leader.
     pub(super) fn observe_message(&mut self, message: &Message, leader_commit: Option<u64>) {
         if message.get_msg_type() == MessageType::MsgReadIndex {
             message.entries.iter().for_each(|context| self.record_read_request(&context.data));
@@ -98,7 +98,7 @@ impl RaftNode {
         self.announcements.leader_commit = self.announcements.leader_commit.max(commit);
     }
 
-    /// Notes a question for a read index that has reached this node.
+    /// Records a request for a read index that has reached this node.
     pub(super) fn record_read_request(&mut self, context: &[u8]) {
         let announced = self.announced();
         let is_ahead = self.is_leader() && announced > self.committed().0;
@@ -107,7 +107,7 @@ impl RaftNode {
         }
     }
 
-    /// Keeps the answers to questions for a read index until they cover all that a follower can have shown.
+    /// Keeps the answers to requests for a read index until they cover all that a follower can have shown.
     /// Just a higher index would be wrong, because the receiver commits up to it.
     pub(super) fn hold_read_indexes(&mut self) {
         let committed = self.committed();
@@ -120,7 +120,7 @@ impl RaftNode {
         let Announcements { read_requests, own_answers, answers, rules, .. } =
             &mut self.announcements;
         if !is_valid || !rules.hold(Rule::ReadCoversStored) {
-            // The next leader gets the questions again.
+            // The next leader gets the requests again.
             read_requests.clear();
             own_answers.clear();
             answers.clear();

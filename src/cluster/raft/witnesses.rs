@@ -11,7 +11,7 @@ use raft::eraftpb::{Message, MessageType};
 /// The part that witnesses take in the elections of this node.
 #[derive(Debug, Default)]
 pub(super) struct Witnesses {
-    /// The voters that this node would rather be elected than.
+    /// The witnesses, over which this node takes precedence in elections.
     others: Vec<Incarnation>,
     /// True if this node does not stand for election.
     pub(super) abstains: bool,

@@ -349,7 +349,7 @@ pub(super) fn origin_name(state: &State, request: &RequestHeader) -> SmolStr {
     origin.map(|member| member.name.clone()).unwrap_or_default()
 }
 
-/// Does the same as `note`, with the name of the origin.
+/// Adds a line without a revision to the commit history, with the given name as its origin.
 pub(super) fn add_history_note_from(
     state: &mut State,
     request: &RequestHeader,
@@ -433,7 +433,7 @@ fn apply_decision(
         return Applied::Void;
     }
     // The proposer led in the term of this entry and had applied the same entries. So if the data
-    // differ here, this is a fault, not a conflict.
+    // differ here, this is an error, not a conflict.
     let found = state.running.digest(schema);
     if found != decision.base_digest && rules.hold(Rule::BaseDigest) {
         if ctx.majority_digest == Some(found) {

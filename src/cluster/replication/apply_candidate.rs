@@ -105,7 +105,7 @@ pub(super) fn follow_level_raise(state: &mut State, decided: CandidateAtRaise) {
 }
 
 /// Takes a commit that has just been undone out of the candidate (Q4).
-/// `tried` is running with that commit.
+/// `tried` is the content of running before the rollback.
 pub(super) fn follow_rollback(
     state: &mut State,
     undone: &ConfirmedCommit,

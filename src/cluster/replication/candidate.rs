@@ -78,7 +78,7 @@ impl SharedCandidate {
         has_tried || layout.has_local_data_in(schema, self.visible_to(session).footprint())
     }
 
-    /// Describes the changes for those whom they hinder.
+    /// Describes the changes for the sessions that they block.
     pub(crate) fn changes_at(
         &self,
         schema: &Schema,
@@ -130,7 +130,7 @@ pub enum CandidateRequest {
 /// A log entry about the candidate of the cluster. From the feature level `ONE_CANDIDATE` on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CandidateUpdate {
-    /// An edit in the view of this member. Its stated data are a difference.
+    /// An edit in the view of this member. Its explicit nodes are a difference.
     Edit { member: SmolStr, step: Box<CandidateStep> },
     /// The leader has emptied the candidate to free memory (Q7).
     Evict,
@@ -143,6 +143,6 @@ pub enum CandidateUpdate {
 pub struct CandidateAtRaise {
     /// True if the leader uses the logged candidate both before and afterwards.
     pub(crate) is_kept: bool,
-    /// The edits that it has lost before. Until then, members need not agree on them.
+    /// The edits that the candidate has lost before. Until then, members need not agree on them.
     pub(crate) lost_edits: LostEdits,
 }

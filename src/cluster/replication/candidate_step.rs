@@ -21,7 +21,7 @@ pub struct CandidateStep {
     #[serde(with = "serde_bytes")]
     diff: Vec<u8>,
     touched: NamedFootprint,
-    /// The stated nodes, in the `ExplicitForm` that the entry implies. `None` stands for everything.
+    /// The explicit nodes, in the `ExplicitForm` that the entry implies. `None` stands for everything.
     #[serde(with = "serde_bytes")]
     explicit: Option<Vec<u8>>,
 }
@@ -35,10 +35,10 @@ struct CandidateStart {
     diff_to_base: Vec<u8>,
 }
 
-/// The encoding of the stated nodes in a step.
+/// The encoding of the explicit nodes in a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ExplicitForm {
-    /// Those of all edits, as in a snapshot and in `Body::Candidate`.
+    /// The nodes of all edits, as in a snapshot and in `Body::Candidate`.
     Tree,
     /// The difference from those of the earlier edits, as in `CandidateUpdate::Edit`.
     Difference,
@@ -100,7 +100,7 @@ impl CandidateStep {
     }
 
     /// Returns the bytes that count against the limit for one entry. Each member builds the changed data
-    /// and the stated nodes anew, which can take far more memory than their encoding.
+    /// and the explicit nodes anew, which can take far more memory than their encoding.
     pub(crate) fn weight(&self, base: StepBase<'_>, later: &SharedCandidate) -> usize {
         let later = &later.candidate;
         let earlier = base.earlier.map(|shared| &shared.candidate);
@@ -164,7 +164,7 @@ impl CandidateStep {
     }
 }
 
-/// Returns the stated nodes that a candidate lists.
+/// Returns the explicit nodes that a candidate lists.
 fn explicit_nodes(candidate: &Candidate) -> Tree {
     match candidate.explicit() {
         ExplicitData::Everything => Tree::empty(candidate.tree().seed),
@@ -172,7 +172,7 @@ fn explicit_nodes(candidate: &Candidate) -> Tree {
     }
 }
 
-/// The footing of the candidate in a snapshot.
+/// The rollback state of the candidate in a snapshot.
 #[derive(Serialize, Deserialize, Default)]
 pub(super) enum StoredRollbackState {
     #[default]

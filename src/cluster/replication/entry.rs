@@ -120,7 +120,7 @@ pub enum Body {
     Level {
         request: RequestHeader,
         level: FeatureLevel,
-        /// Follows the head of the entry, so that an earlier program can still read the new level.
+        /// Follows the header of the entry, so that an earlier program can still read the new level.
         #[serde(skip)]
         candidate: CandidateAtRaise,
     },
@@ -180,7 +180,7 @@ pub enum Body {
     },
 }
 
-/// Something that is switched on or off.
+/// A setting that is turned on or off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Toggle {
     /// The cluster refuses the changes of clients.
@@ -208,7 +208,7 @@ pub struct ConvertedData {
     /// The tree, encoded by `yang::tree`.
     #[serde(with = "serde_bytes")]
     pub(crate) tree: Vec<u8>,
-    /// The node-local data. They follow the head of the entry, if there are any.
+    /// The node-local data. They follow the header of the entry, if there are any.
     #[serde(skip)]
     pub(crate) local: LocalDifference,
 }
@@ -248,7 +248,7 @@ impl Body {
         matches!(decision.confirmed, Some(ConfirmedStep::Confirm { .. }))
     }
 
-    /// Returns the head of the request that led to the entry, if the entry contains one.
+    /// Returns the header of the request that led to the entry, if the entry contains one.
     pub(crate) fn request(&self) -> Option<&RequestHeader> {
         match self {
             Self::Decision(decision) => Some(&decision.request),
@@ -349,8 +349,8 @@ impl RequestHeader {
     }
 }
 
-/// The name that a client gives to a change, and the digest of the request that it makes under this
-/// name.
+/// The idempotency key of a change (`transaction-id`), and the digest of the request that the
+/// client sends with it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyedRequest {
     pub name: SmolStr,
@@ -380,7 +380,7 @@ pub struct Decision {
     /// restores the tree that the state holds.
     #[serde(skip)]
     pub diff: Bytes,
-    /// The member whose view the diff changes, if that is not the origin. It follows the head of the entry.
+    /// The member whose view the diff changes, if that is not the origin. It follows the header of the entry.
     #[serde(skip)]
     pub view: Option<SmolStr>,
     /// True if it commits the candidate of the cluster. This follows `view`, which is an empty text then if there is none.
@@ -408,7 +408,7 @@ impl Decision {
         running.changed(self.member(), &self.diff, schema, rules.local_owner())
     }
 
-    /// Returns whether it takes a confirmed commit back.
+    /// Returns whether it cancels or rolls back a confirmed commit.
     pub(crate) fn is_rollback(&self) -> bool {
         matches!(
             self.confirmed,
@@ -422,9 +422,9 @@ impl Decision {
     }
 }
 
-/// Bytes for the length of the head.
+/// Bytes for the length of the header.
 const LENGTH_BYTES: usize = 4;
-/// Bytes that are allocated for a head. Most heads are not longer.
+/// Bytes that are allocated for a header. Most headers are not longer.
 const HEADER_BYTES_USUAL: usize = 256;
 /// The longest diff that `take_encoded` leaves in its entry.
 const COPIED_BYTES_MAX: usize = 64 << 10;
@@ -435,7 +435,7 @@ const COPIED_BYTES_MAX: usize = 64 << 10;
 pub struct EntryError(String);
 
 impl Entry {
-    /// Returns the entry in the format of the log: the length of the head, the head, the diff.
+    /// Returns the entry in the format of the log: the length of the header, the header, the diff.
     pub fn encode(&self) -> Result<Vec<u8>, EntryError> {
         let diff = if let Body::Decision(decision) = &self.body { &*decision.diff } else { &[] };
         let mut bytes = self.encode_header(diff.len())?;
@@ -454,7 +454,7 @@ impl Entry {
         Ok(bytes)
     }
 
-    /// Returns the bytes before the diff, with room for `more`.
+    /// Returns the bytes before the diff, with capacity for `more`.
     fn encode_header(&self, more: usize) -> Result<Vec<u8>, EntryError> {
         let failed = |error: &dyn std::fmt::Display| EntryError(error.to_string());
         let mut start = Vec::with_capacity(LENGTH_BYTES + HEADER_BYTES_USUAL + more);

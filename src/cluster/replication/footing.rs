@@ -1,7 +1,7 @@
 //! The effect of a rollback on a shared candidate that was edited on top of the undone commit (PROTOCOL Q4).
 //!
-//! The session that made the commit goes on with all that the candidate has shown. The commit may have
-//! cut the device off, so it leaves the candidate for all other sessions.
+//! The session that made the commit keeps the candidate as it has seen it. The commit may have
+//! cut the device off, so it is removed from the candidate of all other sessions.
 
 use super::confirmed::ConfirmedCommit;
 use quorate_model::base::ids::{Revision, SessionKey};
@@ -26,7 +26,7 @@ pub(crate) enum RollbackState {
     },
 }
 
-/// The facts about a confirmed commit that matter to a candidate.
+/// Identifies a pending confirmed commit and its owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PendingCommitId {
     /// The revision before the first commit of the sequence, which identifies it.
@@ -34,7 +34,7 @@ pub(crate) struct PendingCommitId {
     pub(crate) owner: SessionKey,
 }
 
-/// The end of a confirmed commit without a confirmation.
+/// A confirmed commit that was cancelled or rolled back.
 #[derive(Debug, Clone)]
 pub(crate) struct UndoneCommit {
     pub(crate) commit: PendingCommitId,
@@ -102,7 +102,7 @@ impl RollbackState {
         }
     }
 
-    /// Notes that `session` has edited the candidate that it was shown. The result is `edited`.
+    /// Records that `session` has edited the candidate that it sees. The result is `edited`.
     pub(crate) fn record_edit(
         &mut self,
         schema: &Schema,

@@ -7,7 +7,7 @@ use quorate_model::yang::schema::Schema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-/// The part of a lineage that a survivor has taken along.
+/// The part of a lineage that a survivor has carried into the new one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fork {
     pub lineage: Lineage,

@@ -2,7 +2,7 @@
 
 use crate::rules::{Rule, Rules};
 
-/// The result of one question to a seed.
+/// The result of one query to a seed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SeedState {
     /// The seed is the node that asks.
@@ -15,7 +15,7 @@ pub enum SeedState {
     Unknown,
 }
 
-/// The answers of the seeds in the last round of questions.
+/// The answers of the seeds in the last round of queries.
 #[derive(Debug, Default)]
 pub struct Founding {
     last: Vec<SeedState>,

@@ -1,5 +1,5 @@
-//! Marks the steps of a confirmed commit in the history, and the validators that have not checked a
-//! change. A mark is stored at the end of the comment, so that all versions read the snapshot, and is taken off before anybody sees the comment.
+//! Marks in the history: the steps of a confirmed commit, and the validators that have not checked a change.
+//! A mark ends the stored comment, so all versions can read it. Users see the comment without it.
 
 use crate::replication::confirmed::ConfirmedStep;
 use crate::replication::state::State;

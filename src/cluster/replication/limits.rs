@@ -8,22 +8,22 @@ use quorate_model::base::web_logins::SignOutLimits;
 pub(crate) const HISTORY_MAX: usize = 1000;
 /// At a takeover, the revision rises by a random multiple of this number, up to its square.
 pub const REVISION_JUMP: u64 = 1_000_000;
-/// Seconds for which the cluster remembers the names that clients give to their changes
+/// Seconds for which the cluster remembers the idempotency keys of changes
 /// (`transaction-id`).
 pub(crate) const KEYS_KEPT_S: u64 = 600;
-/// Additional seconds for which names are kept, because clocks differ.
+/// Additional seconds for which keys are kept, because clocks differ.
 pub(crate) const KEYS_SPARE_S: u64 = 30;
-/// Bytes of memory for these names. Beyond this, the oldest names are forgotten. In a snapshot, the
-/// names need less than half of this size. The limit is low in tests, so that they can reach it.
+/// Bytes of memory for these keys. Beyond this, the oldest keys are forgotten. In a snapshot, the
+/// keys need less than half of this size. The limit is low in tests, so that they can reach it.
 pub(crate) const KEYS_BYTES_MAX: usize = if LOW_LIMITS { 32 } else { 16_384 } * KEY_BYTES;
-/// The maximum memory for one name in bytes, in the index by name and in the list by age. The
-/// highest measured value is 88, while names were added and removed.
+/// The maximum memory for one key in bytes, in the index by key and in the list by age. The
+/// highest measured value is 88, while keys were added and removed.
 pub(crate) const KEY_BYTES: usize = 96;
 /// Seconds for which the other survivors can follow the one that has taken over.
 pub(crate) const FOLLOWER_TOKEN_S: u64 = 86_400;
 /// Unused join tokens. Beyond this, the oldest one is deleted.
 pub(crate) const TOKENS_MAX: usize = 64;
-/// Removed voters whose places the voting site remembers.
+/// Removed voters that the voting site remembers as vacancies.
 pub(crate) const VACANCIES_MAX: usize = 16;
 /// Sessions that are known as editors of a candidate. The earliest ones stay.
 pub(crate) const EDITORS_MAX: usize = 64;

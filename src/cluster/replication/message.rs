@@ -41,8 +41,8 @@ use smol_str::SmolStr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// One message to another member. Its position is its number, so a retired one keeps its place. The
-/// decoder ignores the content of that, which a member may send while it catches up.
+/// One message to another member. Its position is its number, so a retired one keeps its position.
+/// The decoder ignores its content, which a member may send while it catches up.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum PeerMessage {
     /// A Raft frame, on the connection that `lane` names.
@@ -86,12 +86,12 @@ pub enum PeerMessage {
     Removed,
     /// `ScopedPrepare` has replaced it.
     RetiredPrepare,
-    /// To the leader: the answer of the participants.
+    /// To the leader: the verdict of the participants.
     Verdict { term: Term, slot: u64, kind: PrepareKind, verdict: Verdict },
-    /// To a member whose participants were asked to vote on a change: the vote has ended, and the
+    /// To a member whose participants were asked to validate a change: the validation has ended, and the
     /// change was not committed. The participants release what they have prepared.
     SlotAbort { term: Term, slot: u64 },
-    /// To the member that serves the session: a question whether it is open.
+    /// To the member that serves the session: a query whether it is open.
     SessionQuery { session: SessionKey },
     /// The answer to `SessionQuery`.
     SessionReply { session: SessionKey, open: bool },
@@ -113,7 +113,7 @@ pub enum PeerMessage {
     Quarantined { token: Digest },
     /// To all members: the members that the sender reaches, including itself (PROTOCOL L12).
     Reachable(BTreeSet<Incarnation>),
-    /// To a member with participants: let them vote on a change (PROTOCOL L13).
+    /// To a member with participants: let them validate a change (PROTOCOL L13).
     ScopedPrepare(Box<Prepare>, Box<ValidationScope>),
     /// A `Request` for the view of the member with this name.
     RequestForView(SmolStr, Box<TxRequest>),
@@ -145,7 +145,7 @@ pub enum PeerMessage {
     /// A `KeepaliveOk` that supports only virtual addresses behind a gate (PROTOCOL VA9).
     /// `is_cleared` says that those of earlier terms are gone.
     GatedKeepaliveOk { ok: KeepaliveOk, is_cleared: bool },
-    /// From the leader of `term`: a question when the virtual addresses of earlier terms expire
+    /// From the leader of `term`: a query when the virtual addresses of earlier terms expire
     /// (PROTOCOL VA9).
     ExpiryQuery { term: Term },
     /// The answer to `ExpiryQuery`.
@@ -163,7 +163,7 @@ pub enum PeerMessage {
     Validator(ValidatorStatus),
 }
 
-/// A known validator can vote again, or has just missed a deadline (PROTOCOL L19).
+/// A known validator is available again, or has just missed a deadline (PROTOCOL L19).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidatorStatus {
     pub(crate) name: String,
@@ -189,11 +189,11 @@ pub type CommonSettings = BTreeMap<String, String>;
 pub enum Lane {
     /// Heartbeats, elections and read leases, which are small and urgent.
     Urgent,
-    /// Log entries, requests and votes of participants.
+    /// Log entries, requests and verdicts of participants.
     Bulk,
 }
 
-/// The regular sign of life of a member, with which it asks for a read lease.
+/// The periodic message of a member, with which it asks for a read lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keepalive {
     /// The time of the sender's clock. The answer contains it again.
@@ -249,7 +249,7 @@ pub struct TxRequest {
 pub(crate) struct RequestAge {
     /// The age as far as the client and the origin know it.
     pub(crate) ms: u64,
-    /// Additional milliseconds that the request may have been on its way.
+    /// Additional milliseconds that the request may have been in transit.
     pub(crate) in_transit_ms: u64,
     pub(crate) at: Timestamp,
 }
@@ -259,7 +259,7 @@ pub(crate) struct RequestAge {
 pub(crate) enum RequestBody {
     /// Operations on running. The leader evaluates them on its head.
     Edit(Arc<Edit>),
-    /// The same, but only if running is still empty.
+    /// Operations on running that apply only if it is still empty.
     Initial(Arc<Edit>),
     /// The whole new running, encoded by `yang::tree`.
     Replace(#[serde(with = "serde_bytes")] Vec<u8>, ExplicitNodes),
@@ -382,7 +382,7 @@ impl Control {
 pub struct Invitee {
     pub name: String,
     pub address: String,
-    /// After a flip, this holds only at the voting site (PROTOCOL G7).
+    /// After a flip, this counts only at the voting site (PROTOCOL G7).
     pub is_seed: bool,
 }
 
@@ -424,7 +424,7 @@ pub(crate) enum ExplicitNodes {
     Nodes(#[serde(with = "serde_bytes")] Vec<u8>),
 }
 
-/// A change on which participants vote.
+/// A request to the participants of a member to validate a change.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Prepare {
     pub(crate) term: Term,
@@ -440,7 +440,7 @@ pub struct Prepare {
     pub(crate) kind: PrepareKind,
 }
 
-/// The place of a vote among the other open votes.
+/// The position of a validation among the other open ones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidationScope {
     /// Identifies the log entry of the change, whose result can contain other changes too.
@@ -456,7 +456,7 @@ pub struct ValidationScope {
     pub(crate) policy: Policy,
 }
 
-/// The question to the participants.
+/// The kind of a request to the participants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PrepareKind {
     /// To one participant: which amendments does the change need?
@@ -482,9 +482,9 @@ pub enum Verdict {
     },
     /// A refusal with details for the client.
     RefusedWithDetails(Box<DetailedRefusal>),
-    /// The same with an `error-tag`.
+    /// A refusal with details and an `error-tag`.
     RefusedWithTag(Box<DetailedRefusal>, String),
-    /// A yes of a member with required applications.
+    /// An acceptance by a member with required applications.
     AcceptedWith(super::turnout::RequiredValidators),
 }
 

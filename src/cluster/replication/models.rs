@@ -31,7 +31,7 @@ pub fn renumbered(tree: &Tree, from: &Schema, to: &Schema) -> Result<Tree, Strin
     read.and_then(|()| decoder.finish()).map_err(|error| error.to_string())
 }
 
-/// Does the same for the configuration of all members.
+/// Returns the configuration of all members with the numbers of other YANG modules.
 pub fn all_renumbered(running: &Running, from: &Schema, to: &Schema) -> Result<Running, String> {
     LocalDifference::from_running(running, from)
         .join_with_shared(renumbered(&running.shared, from, to)?, to)

@@ -1,5 +1,5 @@
-//! The names that clients give to their changes (`transaction-id`). A change that is sent again
-//! under its name takes effect only once. The names are independent of the history.
+//! The idempotency keys that clients give to their changes (`transaction-id`). A change that is sent again
+//! with its key takes effect only once. The keys are independent of the history.
 
 use super::entry::KeyedRequest;
 use crate::replication::limits::{KEY_BYTES, KEYS_BYTES_MAX, KEYS_KEPT_S, KEYS_SPARE_S};
@@ -8,19 +8,19 @@ use quorate_model::base::time::LogTime;
 use serde::{Deserialize, Serialize};
 use sha2::Digest as _;
 
-/// The first 128 bits of the SHA-256 of a user and a name, so that each name takes the same space.
+/// The first 128 bits of the SHA-256 of a user and a key, so that each key takes the same space.
 pub(crate) type KeyDigest = [u8; 16];
 
-/// The change that was committed under a name.
+/// The change that was committed under a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyedChange {
     /// `None` if the change was part of a confirmed commit that was rolled back.
     pub(crate) revision: Option<Revision>,
-    /// The digest of the request. Another request under the same name is refused.
+    /// The digest of the request. Another request under the same key is refused.
     pub(crate) request: RequestDigest,
 }
 
-/// A name with its change, as in a snapshot.
+/// A key with its change, as in a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredKey {
     digest: KeyDigest,
@@ -28,27 +28,27 @@ pub(crate) struct StoredKey {
     change: KeyedChange,
 }
 
-/// The names of the last `KEYS_KEPT_S` seconds, or of a shorter time if there are too many.
+/// The keys of the last `KEYS_KEPT_S` seconds, or of a shorter time if there are too many.
 ///
-/// Invariant: `changes` has exactly the names of `order`, and `order` is ascending by time and
+/// Invariant: `changes` has exactly the keys of `order`, and `order` is ascending by time and
 /// revision.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct IdempotencyKeys {
     changes: imbl::OrdMap<KeyDigest, KeyedChange>,
     order: imbl::Vector<(KeyDigest, LogTime)>,
-    /// The time of the newest forgotten name. Every later name is known.
+    /// The time of the newest forgotten key. Every later key is known.
     forgotten: Option<LogTime>,
 }
 
 impl IdempotencyKeys {
-    /// Returns the names from the content of a snapshot.
+    /// Returns the keys from the content of a snapshot.
     pub(crate) fn from_parts(keys: Vec<StoredKey>, forgotten: Option<LogTime>) -> Self {
         let changes = keys.iter().map(|named| (named.digest, named.change)).collect();
         let order = keys.iter().map(|named| (named.digest, named.at)).collect();
         Self { changes, order, forgotten }
     }
 
-    /// Returns the content for a snapshot: the names, oldest first, and the time of the newest
+    /// Returns the content for a snapshot: the keys, oldest first, and the time of the newest
     /// forgotten one.
     pub(crate) fn to_parts(&self) -> (Vec<StoredKey>, Option<LogTime>) {
         let named = |&(digest, at): &(KeyDigest, LogTime)| {
@@ -57,19 +57,19 @@ impl IdempotencyKeys {
         (self.order.iter().filter_map(named).collect(), self.forgotten)
     }
 
-    /// Returns the number of known names.
+    /// Returns the number of known keys.
     #[cfg(any(test, feature = "sim"))]
     pub(crate) fn len(&self) -> usize {
         self.order.len()
     }
 
-    /// Returns the change that was committed under this name.
+    /// Returns the change that was committed under this key.
     pub(crate) fn find(&self, user: &str, name: &str) -> Option<KeyedChange> {
         self.changes.get(&digest(user, name)).copied()
     }
 
-    /// Remembers a committed change. Forgets names that are too old, and the oldest ones if there
-    /// are too many. If the name is known already, its first change stays.
+    /// Remembers a committed change. Forgets keys that are too old, and the oldest ones if there
+    /// are too many. If the key is known already, its first change stays.
     pub fn insert(&mut self, user: &str, named: &KeyedRequest, revision: Revision, at: LogTime) {
         let digest = digest(user, &named.name);
         if !self.changes.contains_key(&digest) {
@@ -90,7 +90,7 @@ impl IdempotencyKeys {
         }
     }
 
-    /// Notes that the changes after `revision` were rolled back. The names that clients gave to them
+    /// Notes that the changes after `revision` were rolled back. The keys that clients gave to them
     /// stay known, so that a repeated request is refused: a `<commit>` does not contain what it
     /// commits, so the second one could change something else.
     pub(crate) fn undo_after(&mut self, revision: Revision) {
@@ -103,12 +103,12 @@ impl IdempotencyKeys {
         }
     }
 
-    /// Returns the number of seconds before `now` for which all names are known.
+    /// Returns the number of seconds before `now` for which all keys are known.
     pub(crate) fn window_s(&self, now: LogTime) -> u64 {
         self.forgotten.map_or(KEYS_KEPT_S, |last| KEYS_KEPT_S.min(now.ms_since(last) / 1000))
     }
 
-    /// Returns true if a change under an unknown name is certainly new. The change was first sent
+    /// Returns true if a change under an unknown key is certainly new. The change was first sent
     /// `age_ms` before `now`.
     pub(crate) fn covers_age(&self, now: LogTime, age_ms: u64) -> bool {
         // The stated age can be two seconds too high, because a client counts whole seconds and the
@@ -191,7 +191,7 @@ mod tests {
         let now = LogTime(700_000);
         assert!(keys.covers_age(now, KEYS_KEPT_S * 1000));
         assert!(!keys.covers_age(now, (KEYS_KEPT_S + 2) * 1000), "older than the longest window");
-        // One name more than the limit: the first one is forgotten, and the window is shorter.
+        // One key more than the limit: the first one is forgotten, and the window is shorter.
         for (number, _) in (0..).zip(0..=MOST) {
             add(&mut keys, number, number);
         }

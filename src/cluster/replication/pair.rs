@@ -16,14 +16,14 @@ pub struct PairReport {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CardState {
     pub(crate) is_armed: bool,
-    /// True if the card has sound data and room for the next log entry, and has stored its `NodeUp`.
+    /// True if the card has valid data and space for the next log entry, and has stored its `NodeUp`.
     pub(crate) is_healthy: bool,
     pub(crate) fence: FenceHealth,
     /// True if a required application of the card is away.
     pub(crate) lacks_application: bool,
     /// True if the card cannot set the virtual addresses.
     pub(crate) lacks_interface: bool,
-    /// Exists if the card wants to give up its vote.
+    /// Set if the card wants to give up its vote.
     pub(crate) yield_reason: Option<YieldReason>,
     /// True if the card leads as the only voter.
     pub(crate) decides_alone: bool,

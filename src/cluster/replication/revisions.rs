@@ -1,7 +1,7 @@
 //! The earlier revisions of running. `apply` does not need them, so members may keep different ones.
 //!
 //! The recent ones are trees. If those take too much memory, the oldest becomes the difference from
-//! the next newer one, and goes to a shelf.
+//! the next newer one, and is spilled to the disk.
 
 use super::limits::{HISTORY_MAX, KEPT_BYTES_MAX};
 use super::window::Window;
@@ -49,7 +49,7 @@ struct RevisionSums {
     local_bytes: usize,
 }
 
-/// The facts about a revision that hold wherever it is kept.
+/// The properties of a revision, whether it is in memory or spilled.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RevisionInfo {
     pub(crate) revision: Revision,
@@ -79,11 +79,11 @@ struct SpilledRevision {
 pub struct ReverseDiff {
     shared: Arc<dyn SpilledBytes>,
     shared_bytes: u64,
-    /// It stays in memory, because the head of a snapshot needs all of them at once.
+    /// It stays in memory, because the header of a snapshot needs all of them at once.
     pub(crate) local: Arc<LocalDifference>,
 }
 
-/// An earlier revision that may have to be computed.
+/// A handle that loads an earlier revision, from memory or from spilled differences.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RevisionHandle {
     newer: Running,
@@ -93,16 +93,16 @@ pub struct RevisionHandle {
 
 /// Collects earlier revisions, beginning with the newest.
 pub struct RevisionsBuilder {
-    /// The revision that was added last. After an unread one, it has only the node-local data.
+    /// The revision that was added last. After an unapplied one, it has only the node-local data.
     newer: Running,
     recent: Vec<PastRevision>,
     recent_memory: usize,
     spilled: Vec<SpilledRevision>,
     spill: Option<Arc<SpillConfig>>,
-    /// The memory of running, which the revisions on the shelf can add up to. It is measured when the
+    /// The memory of running, which the spilled revisions can add up to. It is measured when the
     /// first of them comes.
     copy_bytes: Option<u64>,
-    /// True if a revision has found no room, so that the older ones are of no use.
+    /// True if a revision could not be spilled, so that the older ones are of no use.
     has_gap: bool,
     /// True if a revision was too large to be computed, so that the older ones cannot be either.
     has_unapplied: bool,
@@ -125,18 +125,18 @@ impl RevisionInfo {
 }
 
 impl EarlierRevisions {
-    /// Sets the shelf for the revisions that do not fit into memory from now on.
+    /// Sets the spill store for the revisions that do not fit into memory from now on.
     pub fn set_spill(&mut self, spill: Option<Arc<SpillConfig>>) {
         self.spill = spill;
     }
 
-    /// Returns the facts of all revisions, oldest first.
+    /// Returns the properties of all revisions, oldest first.
     pub(crate) fn info(&self) -> impl DoubleEndedIterator<Item = RevisionInfo> {
         let spilled = self.spilled.iter().map(|spilled| spilled.info);
         spilled.chain(self.recent.iter().map(|past| past.info))
     }
 
-    /// Returns the facts of the revision before running.
+    /// Returns the properties of the revision before running.
     pub(crate) fn newest(&self) -> Option<RevisionInfo> {
         let spilled = || self.spilled.back().map(|spilled| spilled.info);
         self.recent.back().map(|past| past.info).or_else(spilled)
@@ -177,7 +177,7 @@ impl EarlierRevisions {
         (past.info.revision == revision).then_some(&past.running)
     }
 
-    /// Returns the way to a revision before `running`, if it is kept.
+    /// Returns a handle that loads a revision before `running`, if it is kept.
     pub(crate) fn handle(&self, revision: Revision, running: &Running) -> Option<RevisionHandle> {
         if let Some(past) = self.in_memory(revision) {
             return Some(RevisionHandle::from_running(past.clone()));
@@ -261,7 +261,7 @@ impl EarlierRevisions {
         }
     }
 
-    /// Moves revisions to the shelf until the others fit into memory. The newest one stays.
+    /// Spills revisions until the others fit into memory. The newest one stays.
     pub(crate) fn spill_oldest(&mut self, schema: &Schema) {
         let is_due = |spill: &&Arc<SpillConfig>| self.sums.recent_memory > spill.memory_max;
         let Some(spill) = self.spill.as_ref().filter(is_due).cloned() else { return };
@@ -287,7 +287,7 @@ impl EarlierRevisions {
         }
     }
 
-    /// Moves the newest revision to the shelf, too, if another change of its size would not fit beside it.
+    /// Spills the newest revision, too, if another change of its size would not fit beside it.
     /// Such a change can come from the log, where nobody can refuse it. Call `spill_oldest` first.
     pub(crate) fn spill_newest(&mut self, running: &Running, schema: &Schema) {
         let Some((spill, newest)) = self.spill.as_ref().zip(self.recent.back()) else {
@@ -319,7 +319,7 @@ impl EarlierRevisions {
         self.spilled.detach();
     }
 
-    /// Begins the revisions before `running` anew, with the same shelf.
+    /// Begins the revisions before `running` anew, with the same spill store.
     pub fn rebuild(&self, running: Running) -> RevisionsBuilder {
         RevisionsBuilder::new(running, self.spill.clone())
     }
@@ -370,7 +370,7 @@ impl EarlierRevisions {
 }
 
 impl SpilledRevision {
-    /// Puts the revision before `newer` on the shelf, if that has room.
+    /// Spills the revision before `newer`, if the store has space.
     fn spill(
         past: &PastRevision,
         newer: &Running,
@@ -416,7 +416,7 @@ impl ReverseDiff {
         newer.with_difference(shared, &self.local, schema)
     }
 
-    /// Does the same for a request, which must end before its result exhausts the memory.
+    /// Applies the difference within `steps`, so that a request ends before it exhausts the memory.
     fn apply_within(
         &self,
         newer: &Running,
@@ -435,7 +435,7 @@ impl ReverseDiff {
     }
 }
 
-/// Compares the places, because the bytes may be on a disk.
+/// Compares the pointers, because the bytes may be on a disk.
 impl PartialEq for ReverseDiff {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.shared, &other.shared) && Arc::ptr_eq(&self.local, &other.local)
@@ -453,8 +453,8 @@ impl RevisionHandle {
         self.reverse_diffs.is_empty().then_some(&self.newer)
     }
 
-    /// Returns the same way from a later revision on, whose own way has led to `running`. The result then
-    /// shares its memory with that one.
+    /// Returns a handle that starts from `running`, which `later` has loaded. Both revisions then
+    /// share their memory.
     pub fn shortened_by(&self, later: &Self, running: &Running) -> Self {
         let is_common = |reverse_diff| Some(reverse_diff) == later.reverse_diffs.last();
         let Some(position) = self.reverse_diffs.iter().position(is_common) else {
@@ -465,7 +465,7 @@ impl RevisionHandle {
         Self { newer: running.clone(), reverse_diffs }
     }
 
-    /// Returns the revision, or the reason why the shelf cannot be read.
+    /// Returns the revision, or the reason why the spill store cannot be read.
     ///
     /// # Errors
     /// If the steps are used up.
@@ -547,7 +547,7 @@ impl RevisionsBuilder {
         !(spill.has_room_for)(estimate.max(copy.saturating_mul(FORMS_OF_A_CHANGE)))
     }
 
-    /// Does the same as `add`, unless the memory would not suffice. Then the difference goes to the shelf
+    /// Adds the next older revision. If the memory would not suffice, the difference is spilled
     /// without being applied. Many small revisions also end up as a further copy of running.
     pub(crate) fn add_or_spill(
         &mut self,

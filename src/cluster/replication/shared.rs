@@ -7,7 +7,7 @@ use quorate_model::base::unapplied::ApplicationReport;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-/// A message about something that members share outside the log. A retired one keeps its place.
+/// A message about something that members share outside the log. A retired one keeps its position.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SharedMessage {
     /// `HealthReport` has replaced it.

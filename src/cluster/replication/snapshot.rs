@@ -1,10 +1,10 @@
 //! The format of the replicated state in a snapshot.
 //!
-//! The parts are: `"QRS1"`, the length of the head, the head (everything except trees), running,
+//! The parts are: `"QRS1"`, the length of the header, the header (everything except trees), running,
 //! the difference from running to the tree that a pending confirmed commit restores, and the
 //! earlier revisions, newest first, each as the difference from the next newer one. In the trees,
 //! data nodes have names instead of schema numbers, so that a snapshot can be read when the numbers
-//! have changed. These trees are the shared data. The head has the node-local data for each of them.
+//! have changed. These trees are the shared data. The header has the node-local data for each of them.
 
 mod head;
 
@@ -39,11 +39,11 @@ use quorate_model::yang::tree::{Tree, TreeDecoder, apply_encoded, encode_differe
 use std::sync::Arc;
 
 const MAGIC: &[u8; 4] = b"QRS1";
-/// The largest size of a piece of a tree.
+/// The largest size of a chunk of a tree.
 const CHUNK_BYTES_MAX: usize = 1 << 20;
-/// Bytes of the magic number and of the length of the head.
+/// Bytes of the magic number and of the length of the header.
 const START_BYTES: usize = 12;
-/// Bytes for the length of a piece.
+/// Bytes for the length of a chunk.
 const LENGTH_BYTES: usize = 4;
 
 /// The reason why bytes are not a valid snapshot.
@@ -60,7 +60,7 @@ fn error(reason: impl ToString) -> SnapshotError {
     SnapshotError::Unreadable(reason.to_string())
 }
 
-/// Writes the snapshot of `state` in pieces of limited length.
+/// Writes the snapshot of `state` in chunks of limited length.
 pub fn encode(
     state: &State,
     schema: &Schema,
@@ -140,7 +140,7 @@ fn write_chunks(bytes: &[u8], write: &mut dyn FnMut(&[u8])) {
     }
 }
 
-/// Writes a tree in pieces with their lengths. An empty piece marks its end.
+/// Writes a tree in chunks with their lengths. An empty chunk marks its end.
 fn write_tree(tree: &Tree, schema: &Schema, write: &mut dyn FnMut(&[u8])) {
     encode_tree(tree, schema, &mut |chunk| write_chunks(chunk, write));
     write(&0_u32.to_le_bytes());
@@ -170,7 +170,7 @@ pub(crate) fn decode(bytes: &[u8], schema: &Schema) -> Result<State, SnapshotErr
     decoder.finish()
 }
 
-/// Decodes a snapshot from portions of any length. Apart from the result, at most one piece of a
+/// Decodes a snapshot from portions of any length. Apart from the result, at most one chunk of a
 /// tree or one difference is in memory.
 pub struct SnapshotDecoder<'a> {
     schema: &'a Schema,
@@ -185,7 +185,7 @@ pub struct SnapshotDecoder<'a> {
     holders: HoldersPart,
     local: LocalPart,
     device: DevicePart,
-    /// The part of the head that the feature level `PARTIAL_LOCKS` has added.
+    /// The part of the header that the feature level `PARTIAL_LOCKS` has added.
     partial: Option<(NamedLocks, NamedEtagRevisions)>,
     web_logins: WebLogins,
     event_time: EventTime,
@@ -203,7 +203,7 @@ pub struct SnapshotDecoder<'a> {
     kept_revisions: Option<RevisionsBuilder>,
 }
 
-/// The part to which the next pieces belong.
+/// The part to which the next chunks belong.
 enum Part<'a> {
     Nothing,
     Tree(TreeDecoder<'a>),
@@ -215,10 +215,10 @@ enum Part<'a> {
 /// The kind of the next bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Expected {
-    /// The magic number and the length of the head.
+    /// The magic number and the length of the header.
     Start,
     Header(usize),
-    /// The length of a piece of a tree.
+    /// The length of a chunk of a tree.
     Length,
     Chunk(usize),
     End,
@@ -256,7 +256,7 @@ impl<'a> SnapshotDecoder<'a> {
         }
     }
 
-    /// Lets the state keep earlier revisions on this shelf.
+    /// Lets the state spill earlier revisions to this store.
     pub fn with_spill(self, spill: Option<Arc<SpillConfig>>) -> Self {
         Self { spill, ..self }
     }

@@ -114,14 +114,14 @@ pub struct Member {
     pub session_ids: Range<u32>,
     /// The blocks of the newest boot in which sessions may be open, each by its first id.
     pub id_blocks: Arc<Vec<u32>>,
-    /// The participants on this member, which vote on changes.
+    /// The participants on this member, which validate changes.
     pub participants: Arc<[RegisteredParticipant]>,
-    /// A snapshot has it in a later part of its head.
+    /// A snapshot has it in a later part of its header.
     #[serde(skip)]
     pub role: ElectionRole,
 }
 
-/// The limits on the part that a member takes in elections (PROTOCOL W1).
+/// The restrictions on a member in elections (PROTOCOL W1).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ElectionRole {
     /// True if an operator has made it a learner. Then it gets no vote.
@@ -133,7 +133,7 @@ pub struct ElectionRole {
 /// The lowest number of an application in the log. Linked participants without a pipeline have lower numbers.
 pub(crate) const FIRST_APPLICATION: u32 = 1 << 16;
 
-/// The lowest number of a linked participant with a pipeline. Leaders stack its votes like those of an application.
+/// The lowest number of a linked participant with a pipeline. Its validations are stacked (PROTOCOL L13).
 pub(crate) const FIRST_PIPELINED: u32 = 0xFFFF_0000;
 
 /// A participant as all members know it (PROTOCOL F13).
@@ -183,7 +183,7 @@ pub struct Token {
     /// The member that the node with this token replaces: a quarantined member, or the member that
     /// the node became when it joined with this token, but did not start.
     pub(crate) replaces: Option<Incarnation>,
-    /// True if it admits a learner. The log says so by the kind of entry, and a snapshot in a later part of its head.
+    /// True if it admits a learner. The log has this in the kind of entry, a snapshot in its header.
     #[serde(skip)]
     pub(crate) is_learner: bool,
 }
@@ -237,18 +237,18 @@ pub struct State {
     pub members: Vec<Member>,
     pub locks: Vec<Lock>,
     pub partial_locks: PartialLocks,
-    /// The transaction ids. Below the feature level `PARTIAL_LOCKS`, all of them are `revision`.
+    /// The revisions of the etags. Below the feature level `PARTIAL_LOCKS`, all of them are `revision`.
     pub etag_revisions: EtagRevisions,
     pub confirmed: Option<ConfirmedCommit>,
     pub outcomes: Outcomes,
     /// The ids of requests that took effect and are not closed by the floor of their origin yet.
     pub applied_requests: imbl::OrdSet<TxId>,
     pub kept_revisions: EarlierRevisions,
-    /// At least about the bytes of memory that running takes. Members need not agree on it.
+    /// An approximate upper bound for the bytes of memory that running takes. Members need not agree on it.
     pub memory_bound: usize,
     /// The newest `HISTORY_MAX` commits, oldest first.
     pub history: Window<Arc<HistoryRecord>>,
-    /// The changes that clients gave a name.
+    /// The idempotency keys of committed changes.
     pub idempotency_keys: IdempotencyKeys,
     /// The time of the last decision.
     pub time: LogTime,
@@ -439,7 +439,7 @@ impl State {
         }
     }
 
-    /// Returns the way to running at a revision, if this revision is kept.
+    /// Returns a handle that loads a revision, if this revision is kept.
     pub(crate) fn revision_handle(&self, revision: Revision) -> Option<RevisionHandle> {
         if revision == self.revision {
             return Some(RevisionHandle::from_running(self.running.clone()));
@@ -533,8 +533,8 @@ impl State {
         self.partial_locks.release_all(has_ended);
     }
 
-    /// Ends the pending confirmed commit, because running becomes again what it was before. The
-    /// names of its changes stay known, so that a repeated request is not carried out again.
+    /// Ends the pending confirmed commit, because running becomes again what it was before. The idempotency
+    /// keys of its changes stay known, so that a repeated request is not carried out again.
     pub(super) fn undo_confirmed(&mut self) -> Option<ConfirmedCommit> {
         let undone = self.confirmed.take()?;
         self.idempotency_keys.undo_after(undone.base_revision);

@@ -1,4 +1,4 @@
-//! Decides whether a required application votes in place of that of a starting member (PROTOCOL M8).
+//! Decides whether a required application validates for its copy on a starting member (PROTOCOL M8).
 
 use super::state::{Member, State};
 use quorate_model::base::ids::Incarnation;
@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The names of the applications of one member that a change concerns.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequiredValidators {
-    /// These have taken part in the vote.
+    /// These have taken part in the validation.
     pub(crate) consulted: BTreeSet<String>,
     /// These are required, and have not attached since the start of the member. Each needs a stand-in.
     pub(crate) starting: BTreeSet<String>,
 }
 
-/// Returns a starting application, with its member, in whose place nobody has voted.
+/// Returns a starting application, with its member, for which no other copy has given a verdict.
 pub(crate) fn find_without_stand_in<'a>(
     required_by_member: &'a BTreeMap<Incarnation, RequiredValidators>,
     state: &State,

@@ -34,7 +34,7 @@ pub enum ValidatorChange {
 /// The difference between the validators of a member and its record in the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidatorUpdate {
-    /// A validator without terms is withdrawn.
+    /// A validator without options is withdrawn.
     pub(crate) known: Vec<(String, Option<ValidatorOptions>)>,
     /// The releases that the member has had before the log could hold them.
     pub(crate) released: Vec<String>,
@@ -101,7 +101,7 @@ pub(super) fn change_validators(
     Applied::Done(Effect::default())
 }
 
-/// Forgets the validators of former members.
+/// Forgets the validators of removed members.
 pub(super) fn forget_removed_members_validators(state: &mut State) {
     let is_member =
         |member: &Incarnation| state.members.iter().any(|other| other.incarnation == *member);

@@ -6,7 +6,7 @@ use super::state::Member;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-/// The site of the last flip, and the places of its voters.
+/// The site of the last flip, and its vacancies for voters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VotingSite {
     pub name: SmolStr,

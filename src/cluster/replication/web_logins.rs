@@ -25,7 +25,7 @@ pub enum WebLoginChange {
 }
 
 impl WebLoginChange {
-    /// Returns whether there is room for this change, if it is requested at this time.
+    /// Returns whether the table has space for this change, if it is requested at this time.
     pub(crate) fn fits(&self, logins: &WebLogins, at: WallTime) -> bool {
         let Self::EndAllOf(user) = self else { return true };
         logins.epochs.len() < LOGIN_EPOCHS_MAX
@@ -74,7 +74,7 @@ fn raise_epoch(logins: &mut WebLogins, user: &str, at: WallTime) {
     let last = epochs.values().map(|epoch| epoch.number).max().unwrap_or_default();
     epochs.insert(user.to_owned(), LoginEpoch { number: last.saturating_add(1), at });
 
-    // A clock can be wrong, so records go only when their room is needed.
+    // A clock can be wrong, so records are deleted only when their space is needed.
     if epochs.len() > LOGIN_EPOCHS_MAX {
         epochs.retain(|_, epoch| !has_expired(epoch, at));
     }

@@ -7,10 +7,10 @@ const CHUNK_ITEMS: usize = 64;
 
 type Chunk<T> = [OnceLock<T>; CHUNK_ITEMS];
 
-/// The newest items of a sequence. `apply` copies the state for each entry, and a persistent vector would then copy
-/// a chunk at each end. Here, the first version that appends to a chunk takes its free place.
+/// The newest items of a sequence. `apply` copies the state for each entry, and a persistent vector would
+/// then copy a chunk at each end. Here, the first version that appends to a chunk takes its free slot.
 ///
-/// Invariant: the places from `start` to `start + len` are set, and `start` lies in the first chunk.
+/// Invariant: the slots from `start` to `start + len` are set, and `start` lies in the first chunk.
 #[derive(Clone)]
 pub struct Window<T> {
     chunks: Arc<Vec<Arc<Chunk<T>>>>,
@@ -73,7 +73,7 @@ impl<T: Clone> Window<T> {
         Some(item)
     }
 
-    /// Lets go of the removed items, and keeps later ones from the other versions.
+    /// Frees the removed items, and stops sharing later items with the other versions.
     pub(crate) fn detach(&mut self) {
         let (own, last) = (self.start..self.start + self.len, self.chunks.len().saturating_sub(1));
         let chunks = Arc::make_mut(&mut self.chunks).iter_mut().enumerate();

@@ -38,7 +38,7 @@ impl Life {
 }
 
 impl Node {
-    /// Notes the time at which the node has applied its latest entries.
+    /// Records the time at which the node has applied its latest entries.
     fn record_applied(&mut self, time: u64) {
         let Some(life) = &self.life else { return };
         let applied = life.agent.inspect().applied.index;

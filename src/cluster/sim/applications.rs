@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The time that an application has to answer, in milliseconds.
 const DEADLINE_MS: u64 = 200;
-/// The data of each application. Two of them overlap, and one leaf has no voter.
+/// The data of each application. Two of them overlap, and one leaf has no validator.
 pub(super) const SUBSCRIPTIONS: [&[Spot]; 3] = [
     &[Spot::Entry(0), Spot::Entry(1), Spot::Entry(2), Spot::Entry(3)],
     &[Spot::Leaf(0), Spot::Leaf(1)],
@@ -40,7 +40,7 @@ pub(super) enum ApplicationMix {
     Required,
 }
 
-/// The applications beside one process of a node.
+/// The applications connected to one process of a node.
 #[derive(Default)]
 pub(super) struct SimApplications {
     /// The latest configuration that they have received.
@@ -81,16 +81,16 @@ pub(super) enum ApplicationEvent {
     Waits(ParticipantId),
 }
 
-/// The votes of the applications of all nodes.
+/// The verdicts of the applications of all nodes.
 #[derive(Default)]
 pub(super) struct Verdicts {
     /// The changes that each application of each member has accepted.
     accepted: BTreeSet<(Incarnation, usize, SeenValues, SeenValues)>,
     /// The nodes on which the required application does not start yet.
     pub(super) held_back: BTreeSet<usize>,
-    /// The time of the first question of each term to each member.
+    /// The time of the first validation request of each term to each member.
     pub(super) first_requested: BTreeMap<(Term, Incarnation), u64>,
-    /// For each revision that needed a vote: its term, and the members that the leader could ask.
+    /// For each revision that needed a validation: its term, and the members that the leader could ask.
     pub(super) revisions: BTreeMap<Revision, (Term, BTreeSet<Incarnation>)>,
 }
 
@@ -263,7 +263,7 @@ impl World {
             all.restarted = Some(time);
             return;
         }
-        // Only some nodes have the last application, so that the voters on a leaf differ.
+        // Only some nodes have the last application, so that the validators of a leaf differ.
         let has_last =
             if self.profile.applications_edit { n == LONE_NODE } else { n.is_multiple_of(2) };
         for application in 0..SUBSCRIPTIONS.len() - usize::from(!has_last) {
@@ -341,7 +341,7 @@ impl World {
         let follows = known.is_some_and(|(last, tree)| is_next(last) && tree == change.before);
         ensure("S15", follows, || format!("{n}: revision {revision} follows other data"))?;
         if is_apart {
-            // Nobody votes on a fallback.
+            // Nobody validates a fallback.
             self.applications(n).connections.values_mut().for_each(|it| it.decided = None);
             return Ok(());
         }
@@ -395,7 +395,7 @@ impl World {
     }
 
     /// Returns whether a revision could not be decided without this node. The leader may go on
-    /// without a member that is silent or has a full disk, and a snapshot ends the votes of a member.
+    /// without a member that is silent or has a full disk, and a snapshot ends the validations of a member.
     fn had_to_validate(&self, n: usize, revision: Revision) -> bool {
         let (node, verdicts) = (&self.nodes[n], &self.oracle.history.verdicts);
         let Some((term, members)) = verdicts.revisions.get(&revision) else { return false };

@@ -459,7 +459,7 @@ impl World {
                 client.seen = client.seen.max(revision);
             }
             // The client has sent this change before. It does not matter which copy was committed: the
-            // reply to either of them means that the change took place.
+            // reply to either of them means that the change took effect.
             Action::Again(sent) => {
                 let of = OkReply { value: &sent.value, fence: None, waited_us };
                 self.oracle.acknowledged(n, &self.nodes, of)?;

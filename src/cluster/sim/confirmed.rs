@@ -33,7 +33,7 @@ pub(super) struct Transition<'a> {
 
 impl ConfirmedCommits {
     /// Checks that a confirmed commit ends once, by an entry that names it, and that a rollback
-    /// restores the former data, but not too early (S11).
+    /// restores the previous data, but not too early (S11).
     pub(super) fn entry_applied(
         &mut self,
         time: u64,
@@ -106,7 +106,7 @@ impl ConfirmedCommits {
 }
 
 impl Watched {
-    /// Checks that the entry at `index`, which ends this commit, has restored the former data.
+    /// Checks that the entry at `index`, which ends this commit, has restored the previous data.
     fn is_restored(&self, index: LogIndex, after: &State) -> Result<(), Violation> {
         ensure("S11", after.running == self.before, || {
             format!("{index} did not restore the former data")

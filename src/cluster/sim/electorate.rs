@@ -4,16 +4,16 @@ use quorate_model::base::ids::Incarnation;
 use std::collections::BTreeSet;
 
 /// The voters of a configuration. To commit an entry, the leader needs a majority of them and, in a
-/// joint configuration, also of the former voters.
+/// joint configuration, also of the previous voters.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Electorate {
     pub(super) voters: BTreeSet<Incarnation>,
-    /// The former voters, if the configuration is joint.
+    /// The previous voters, if the configuration is joint.
     pub(super) before: BTreeSet<Incarnation>,
 }
 
 impl Electorate {
-    /// Returns whether the members for which `holds` is true form a majority, also of the former
+    /// Returns whether the members for which `holds` is true form a majority, also of the previous
     /// voters.
     pub(super) fn decides(&self, holds: impl Fn(Incarnation) -> bool) -> bool {
         let sets = [&self.voters, &self.before].into_iter().filter(|set| !set.is_empty());

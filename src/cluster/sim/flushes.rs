@@ -1,4 +1,4 @@
-//! Flushes beside the thread of a node, as in `daemon/engine/flushes.rs`.
+//! Flushes in the background of a node, as in `daemon/engine/flushes.rs`.
 
 use super::node::NodeInput;
 use super::oracle::Violation;

@@ -1,4 +1,4 @@
-//! Seeds that stop, start and lose their disks between any two questions of a search (PROTOCOL G1). No agent runs yet.
+//! Seeds that stop, start and lose their disks at any step of a search (PROTOCOL G1). No agent runs yet.
 
 use super::oracle::{Violation, ensure};
 use crate::raft::SplitMix64;

@@ -75,8 +75,8 @@ pub(super) fn wire(
     (RunProfile { is_wired: true, is_simple: false, ..habits }, faults)
 }
 
-/// Returns the habits and the number of linked participants. Most runs with applications have none,
-/// because they vote on every change, one at a time.
+/// Returns the profile and the number of linked participants. Most runs with applications have none,
+/// because they validate every change, one at a time.
 pub(super) fn with_applications(
     seed: u64,
     habits: RunProfile,

@@ -71,10 +71,10 @@ pub(super) struct History {
     /// has the participants and stages whose last answer was a rejection.
     pub(super) vetoes: BTreeMap<(Term, Digest, Incarnation), BTreeSet<(ParticipantId, u8)>>,
     /// The digests of the data about which the participants of a member were asked, with the term: of
-    /// the whole configuration if the question was sent, and of the view if they were called.
+    /// the whole configuration if the request was sent, and of the view if they were called.
     pub(super) validation_requests: BTreeSet<(Term, Digest, Incarnation)>,
-    /// The questions that were sent while data were node-local. Changes of other views can alter the
-    /// result of such a vote without a new question.
+    /// The validation requests sent while data were node-local. Changes of other views can alter the
+    /// result of such a validation without a new request.
     pub(super) view_validation_requests: BTreeSet<(TxId, Incarnation)>,
     /// The members to which a leader was connected when it created an entry.
     pub(super) reach: BTreeMap<LogPosition, BTreeSet<Incarnation>>,

@@ -56,7 +56,7 @@ impl Content {
 }
 
 impl Journal {
-    /// Notes a write. Terms never decrease (S21), and a vote never changes within a term.
+    /// Records a write. Terms never decrease (S21), and a vote never changes within a term.
     pub(super) fn append(&mut self, write: &LogWrite) -> Result<(), Violation> {
         if let Some(next) = write.hard_state {
             let last = self.written.hard_state;
@@ -70,18 +70,18 @@ impl Journal {
         Ok(())
     }
 
-    /// Notes that all writes are durable.
+    /// Records that all writes are durable.
     pub(super) fn flushed(&mut self) {
         self.flush_begins();
         self.flush_ends();
     }
 
-    /// Notes that a flush begins, which covers the writes so far.
+    /// Records that a flush begins, which covers the writes so far.
     pub(super) fn flush_begins(&mut self) {
         self.covered = self.pending.len();
     }
 
-    /// Notes that the writes of that flush are durable.
+    /// Records that the writes of that flush are durable.
     pub(super) fn flush_ends(&mut self) {
         for write in self.pending.drain(..std::mem::take(&mut self.covered)) {
             self.durable.take(&write);

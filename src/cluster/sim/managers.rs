@@ -58,7 +58,7 @@ impl World {
         Ok(())
     }
 
-    /// Replaces the base of a candidate beside a small member, and then loses the leader (Q6, Q7).
+    /// Replaces the base of a candidate in a cluster with a small member, and then loses the leader (Q6, Q7).
     pub(super) fn outgrow_candidate(&mut self, leader: usize) -> Result<(), Violation> {
         self.complete(leader, Action::FinishUpgrade)?;
         let small = self.node_after(leader);

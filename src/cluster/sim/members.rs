@@ -100,7 +100,7 @@ impl World {
         self.forward_for_node(n, name, SessionEvent::Join(request));
     }
 
-    /// Passes the request of a node that is no member to node `n`.
+    /// Passes the request of a node that is not a member to node `n`.
     pub(super) fn forward_for_node(&mut self, n: usize, name: String, event: SessionEvent) {
         self.next_reply += 1;
         let (reply, contact) = (ReplyTo(self.next_reply), (n, self.nodes[n].lives));

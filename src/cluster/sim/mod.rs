@@ -293,7 +293,7 @@ impl World {
         Ok(())
     }
 
-    /// Waits until all clients have carried out their plans (V2). Their changes may be voted on one
+    /// Waits until all clients have carried out their plans (V2). Their changes may be validated one
     /// after the other.
     fn wait_for_clients(&mut self) -> Result<(), Violation> {
         let end = self.time + QUIET_US * u64::try_from(self.nodes.len()).unwrap();

@@ -61,7 +61,7 @@ struct SnapshotPacket {
 
 #[derive(Debug, Clone)]
 enum PacketContent {
-    /// A message, with the data that is sent beside it.
+    /// A message, with the data that is sent along with it.
     Message(Lane, Vec<u8>, Vec<EntryPayload>),
     /// A snapshot, with the frame that follows it.
     Snapshot(SnapshotPacket),

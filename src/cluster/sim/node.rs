@@ -98,7 +98,7 @@ pub(super) enum NodeInput {
     SnapshotSent(Incarnation, SnapshotDelivery),
     SnapshotWritten(SnapshotMeta),
     Persisted(ReadyNumber),
-    /// An entry that a former leader has proposed.
+    /// An entry that a previous leader has proposed.
     Forwarded(Vec<u8>),
     OtherModels(ServedModels),
     DryRun(DryRunResult),

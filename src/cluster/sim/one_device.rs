@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 
 const ROUNDS: usize = 8;
 
-/// The settings of these runs, and the questions of their managers.
+/// The settings of these runs, and the requests of their managers.
 #[derive(Default)]
 pub(super) struct OneDevice {
     pub(super) has_begun: bool,
@@ -37,7 +37,7 @@ impl OneDevice {
         self.open_requests.get_mut(&reply).map(|slot| *slot = Some(answer.clone())).is_some()
     }
 
-    /// Returns the answer to a question, if it has come.
+    /// Returns the answer to a request, if it has come.
     pub(super) fn take_answer(&mut self, reply: ReplyTo) -> Option<Answer> {
         self.open_requests.get_mut(&reply)?.take()
     }
@@ -226,7 +226,7 @@ impl World {
         )
     }
 
-    /// Sends a question of a manager, but does not wait for the answer.
+    /// Sends a request of a manager, but does not wait for the answer.
     pub(super) fn send_manager_request(&mut self, n: usize, event: SessionEvent) -> ReplyTo {
         self.next_reply += 1;
         let reply = ReplyTo(self.next_reply);

@@ -92,7 +92,7 @@ pub struct Counts {
     pub refused: u64,
     /// Requests without a reply, or with an unknown outcome.
     pub unknown: u64,
-    /// Named edits that were repeated.
+    /// Edits with an idempotency key that were repeated.
     pub repeated: u64,
     /// Reads.
     pub reads: u64,

@@ -1,6 +1,6 @@
-//! Lets a change overtake an open vote and alter the data of a voter that has accepted it (L13).
+//! Lets a change overtake an open validation and alter the data of a validator that has accepted it (L13).
 //!
-//! Changes with a common voter wait for each other. So this happens only if the member of that voter
+//! Changes with a common validator wait for each other. So this happens only if the member of that validator
 //! is out of reach for a moment between its yes and the decision, which random faults hardly ever do.
 
 use super::model::Spot;
@@ -14,8 +14,8 @@ use crate::limits::VALIDATOR_RECONNECT_MS;
 pub(super) const LONE_NODE: usize = 2;
 
 impl World {
-    /// Changes a leaf on which only `LONE_NODE` votes, while that node is not connected and the vote
-    /// on its other leaf waits for a slow application.
+    /// Changes a leaf that only `LONE_NODE` validates, while that node is not connected and the validation
+    /// of its other leaf waits for a slow application.
     pub(super) fn overtake_participant_validation(&mut self) -> Result<(), Violation> {
         self.converge()?;
         let members = self.members();
@@ -24,7 +24,7 @@ impl World {
         else {
             return Ok(());
         };
-        // No vote is open, so no earlier question can excuse a missing vote any more.
+        // No validation is open, so no earlier request can excuse a missing verdict any more.
         self.oracle.history.verdicts.first_requested.clear();
         // The leader's application answers each of its two calls just before the deadline.
         let began = self.time;

@@ -1,5 +1,5 @@
 //! Applications that edit running, also from their `commit`. This file acts as the socket does
-//! (`device/delivery`): it accepts an application's own edit in its name, and refuses the votes that
+//! (`device/delivery`): it accepts an application's own edit in its name, and refuses the validations that
 //! are stuck behind a `commit`.
 
 use super::applications::{ApplicationEvent, SUBSCRIPTIONS, SeenValues};
@@ -71,7 +71,7 @@ impl World {
         }
     }
 
-    /// Begins an edit, unless the application does not vote or has not finished its last edit.
+    /// Begins an edit, unless the application does not validate or has not finished its last edit.
     fn begin_edit(&mut self, n: usize, application: usize, spot: Spot, is_blocking: bool) {
         let client = self.client_of(n, application);
         self.clients.resize_with(self.clients.len().max(client + 1), SimClient::new);
@@ -86,7 +86,7 @@ impl World {
         }
     }
 
-    /// Hands a vote to an application, unless it is about its own edit.
+    /// Hands a validation request to an application, unless it is about its own edit.
     pub(super) fn request_validation(
         &mut self,
         n: usize,
@@ -129,7 +129,7 @@ impl World {
     /// Lets the applications of all members edit the same data from their `commit`. If they do it at
     /// once, each must get an outcome (V2). If one does it alone, it must succeed (V4).
     pub(super) fn probe_own_edits(&mut self) -> Result<(), Violation> {
-        // With many members, some voter would refuse almost every change.
+        // With many members, some validator would refuse almost every change.
         self.profile.refusals = 0;
         let spot = SUBSCRIPTIONS[EVERYWHERE][0];
         self.members().into_iter().for_each(|n| self.begin_edit(n, EVERYWHERE, spot, true));

@@ -12,7 +12,7 @@ use quorate_model::management::request::ClusterRequest;
 pub(super) enum Action {
     Edit(Spot),
     Remove(Spot),
-    /// Sends a named edit again.
+    /// Sends an edit again, with the same idempotency key.
     Again(Sent),
     /// Sends an edit that validation rejects.
     Invalid,

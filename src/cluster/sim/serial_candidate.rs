@@ -106,7 +106,7 @@ impl Datastores {
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Explanation {
     datastores: Datastores,
-    /// The open requests that have taken place in this order, with the replies that they must get.
+    /// The open requests that have taken effect in this order, with the replies that they must get.
     replies: BTreeMap<u64, Reply>,
 }
 
@@ -129,7 +129,7 @@ impl SerialCandidate {
         self.open.insert(number, call);
     }
 
-    /// Notes that a request may take effect at any later time, or never.
+    /// Records that a request may take effect at any later time, or never.
     pub(super) fn give_up(&mut self, number: u64) {
         self.unknown.insert(number);
     }
@@ -157,7 +157,7 @@ impl SerialCandidate {
         Ok(())
     }
 
-    /// Notes that all sessions are over, so that no request can take effect any more.
+    /// Records that all sessions are over, so that no request can take effect any more.
     pub(super) fn settle(&mut self) {
         let datastores = self.continuations().into_iter().map(|explanation| explanation.datastores);
         self.explanations = datastores

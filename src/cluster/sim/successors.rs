@@ -9,7 +9,7 @@ use quorate_model::base::unapplied::{
     ApplicationReport, Fitness, UnappliedCause, UnappliedChange, UnappliedPath,
 };
 
-/// The time after which a trouble makes an application stuck.
+/// The time after which a lasting failure makes an application stuck.
 const STUCK_US: u64 = 30_000 * MS;
 /// No rule waits for longer than this until it moves the leadership.
 const REST_US: u64 = 2 * LEADER_PROVEN_MS * MS;

@@ -141,7 +141,7 @@ pub(super) enum WorldEvent {
     Pair(PairEvent),
 }
 
-/// A named edit that may be repeated.
+/// An edit with an idempotency key, which may be repeated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Sent {
     pub(super) client: usize,

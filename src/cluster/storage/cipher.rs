@@ -2,12 +2,12 @@
 //!
 //! ```text
 //! salt      16 random bytes
-//! pieces    65536 encrypted bytes and a tag of 16 bytes each; the last piece is shorter
+//! chunks    65536 encrypted bytes and a tag of 16 bytes each; the last chunk is shorter
 //! ```
 //!
-//! Each record has a key of its own: the HMAC-SHA-256 of its salt and its place under the storage
-//! key. The nonce is the number of the piece. So no nonce repeats under one key, even if a copy of a
-//! disk writes the same place again.
+//! Each record has a key of its own: the HMAC-SHA-256 of its salt and its location under the storage
+//! key. The nonce is the number of the chunk. So no nonce repeats under one key, even if a copy of a
+//! disk writes the same location again.
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
@@ -39,7 +39,7 @@ pub struct StorageKey {
 /// A source of unpredictable bytes.
 type SaltSource = fn() -> io::Result<[u8; SALT_BYTES]>;
 
-/// The place of a record. It cannot be decrypted at another one.
+/// The location of a record. It cannot be decrypted at another one.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum RecordLocation {
     Identity,
@@ -104,7 +104,7 @@ impl Cipher {
         }
     }
 
-    /// Does the same for a record that is known to be encrypted.
+    /// Decrypts a record that is known to be encrypted. Returns `None` if no key opens it.
     pub(super) fn decrypt(&self, location: RecordLocation, stored: &[u8]) -> Option<Vec<u8>> {
         self.keys().find_map(|key| key.decrypt(location, stored))
     }
@@ -170,7 +170,7 @@ impl StorageKey {
                 return Some(clear);
             }
         }
-        // The short piece at the end is missing.
+        // The short chunk at the end is missing.
         None
     }
 
@@ -190,7 +190,7 @@ impl StorageKey {
 }
 
 impl<W: Write> Encryptor<W> {
-    /// Writes the last piece, which may be empty.
+    /// Writes the last chunk, which may be empty.
     pub(super) fn finish(mut self) -> io::Result<W> {
         self.write_chunk()?;
         Ok(self.out)

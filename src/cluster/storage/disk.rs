@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// File names contain no path. Until `sync`, written data may be lost or torn at any sector. Until
 /// `sync_directory`, the creation, renaming or removal of a file may be undone.
 pub trait Disk: Send + Sync {
-    /// Returns a place for earlier revisions that do not fit into memory, if this disk has one.
+    /// Returns a spill store for earlier revisions that do not fit into memory, if this disk has one.
     fn spill(&self) -> Option<Arc<SpillConfig>> {
         None
     }
@@ -72,7 +72,7 @@ pub fn replace_file(disk: &dyn Disk, file: &str, bytes: &[u8]) -> Result<(), Dis
 /// Writes the content of a file that is too long for memory.
 pub type FileContent<'a> = &'a dyn Fn(&mut dyn io::Write) -> io::Result<()>;
 
-/// Does the same as `replace_file` for such a content. It is always encrypted if there is a key.
+/// Replaces a file atomically and durably with streamed content. It is always encrypted if there is a key.
 pub fn replace_long_file(
     disk: &dyn Disk,
     file: &str,
@@ -103,7 +103,7 @@ impl io::Write for Appender<'_> {
     }
 }
 
-/// Does the same with bytes that have the form for the disk.
+/// Replaces a file atomically and durably with bytes that are already encrypted as needed.
 pub(super) fn replace_stored(disk: &dyn Disk, file: &str, bytes: &[u8]) -> Result<(), DiskError> {
     replace_with(disk, file, |temporary| disk.write(temporary, 0, bytes))
 }

@@ -288,7 +288,7 @@ impl EventSegment {
         }
     }
 
-    /// Does the same, and overwrites what follows these records.
+    /// Returns the result of `scan`, and overwrites everything after the valid records with zeros.
     fn recover(&self, disk: &dyn Disk) -> Result<(u64, Option<EventRecord>), DiskError> {
         let (used, last) = self.scan(disk)?;
         let mut rest = disk.read(&self.file, used, usize_of(self.size.saturating_sub(used)))?;

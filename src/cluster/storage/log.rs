@@ -414,7 +414,7 @@ impl Log {
         Ok(())
     }
 
-    /// Returns the head of the next segment.
+    /// Returns the header of the next segment.
     fn next_header(&self) -> SegmentHeader {
         SegmentHeader {
             number: self.next_segment,
@@ -432,7 +432,7 @@ impl Log {
         self.sealed = false;
     }
 
-    /// Returns the name and the size of a file of zeros with room for `needed` bytes. This is the
+    /// Returns the name and the size of a file of zeros with space for `needed` bytes. This is the
     /// spare file if it is large enough, and a new file otherwise.
     fn empty_file(&self, number: u64, needed: u64) -> Result<(String, u64), DiskError> {
         match self.disk.size(SPARE) {
@@ -444,7 +444,7 @@ impl Log {
         let bytes = needed.max(self.options.segment_bytes);
         match self.disk.create(&file, bytes) {
             Ok(()) => Ok((file, bytes)),
-            // An almost full disk may still have room for this record alone.
+            // An almost full disk may still have space for this record alone.
             Err(error) if error.is_no_space() && needed < bytes => {
                 self.disk.create(&file, needed)?;
                 Ok((file, needed))

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::sync::Arc;
 
-/// The record is encoded in pieces of about this size, so that it needs no copy of its entries.
+/// The record is encoded in chunks of about this size, so that it needs no copy of its entries.
 const CHUNK_BYTES: usize = 256 << 10;
 /// The offset of the payload in the file.
 const PAYLOAD_AT: usize = SEGMENT_HEADER_BYTES + HEADER_BYTES;
@@ -99,7 +99,7 @@ impl LongRecord {
         take(offset, &mut last)
     }
 
-    /// Passes the payload to `take` in pieces, each with its offset in the file. All pieces but the
+    /// Passes the payload to `take` in chunks, each with its offset in the file. All chunks but the
     /// last end where a sector ends, so no sector and no word is split.
     fn for_each_chunk(
         &self,
@@ -159,7 +159,7 @@ mod tests {
     use quorate_model::base::ids::{LogIndex, Term};
     use std::sync::Arc;
 
-    /// Writes entries with these data in pieces, compares the file with the record that is sealed at
+    /// Writes entries with these data in chunks, compares the file with the record that is sealed at
     /// once, and returns the mask.
     #[track_caller]
     fn check(earlier: &[u8], data: &[Vec<u8>]) -> u32 {

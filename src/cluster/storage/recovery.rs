@@ -185,7 +185,7 @@ pub fn empty_log(number: u64) -> (String, Vec<u8>) {
 /// Returns whether the directory contains a part of a log or a snapshot.
 pub(super) fn has_data(disk: &dyn Disk) -> Result<bool, DiskError> {
     for file in disk.list()? {
-        // A segment that has only a head is left over from an interrupted first start.
+        // A segment that has only a header is left over from an interrupted first start.
         let is_used =
             segment_number(&file).is_some() && disk.size(&file)? > u64_of(SEGMENT_HEADER_BYTES);
         if is_used || snapshot_index(&file).is_some() {
@@ -216,7 +216,7 @@ struct LogScan {
     superfluous: Vec<u64>,
     /// The position before the first entry.
     base: LogPosition,
-    /// True if `base` comes from the head of the oldest segment. Then the log may also replace
+    /// True if `base` comes from the header of the oldest segment. Then the log may also replace
     /// entries from before `base`.
     base_is_head: bool,
     entries: Vec<LogEntry>,

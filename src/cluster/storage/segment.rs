@@ -1,6 +1,6 @@
-//! The head of a segment: the state of the log at the beginning of this segment.
+//! The header of a segment: the state of the log at the beginning of this segment.
 //!
-//! The head makes a segment independent of the earlier ones. They can be deleted as soon as a
+//! The header makes a segment independent of the earlier ones. They can be deleted as soon as a
 //! snapshot contains their entries.
 
 use super::codec::{decode_hard_state, decode_position, encode_hard_state, encode_position};
@@ -13,7 +13,7 @@ pub(super) const SEGMENT_HEADER_BYTES: usize = 512;
 const MAGIC: [u8; 8] = *b"QUORLOG\n";
 const PREFIX: &str = "log-";
 
-/// The head of a segment.
+/// The header of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SegmentHeader {
     /// The number of this segment.
@@ -28,7 +28,7 @@ pub(super) struct SegmentHeader {
 }
 
 impl SegmentHeader {
-    /// Encodes the head, with padding up to the first record.
+    /// Encodes the header, with padding up to the first record.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = MAGIC.to_vec();
         bytes.extend_from_slice(&self.number.to_le_bytes());
@@ -41,7 +41,7 @@ impl SegmentHeader {
         bytes
     }
 
-    /// Decodes the head of `segment`. Returns `None` if it is not valid.
+    /// Decodes the header of `segment`. Returns `None` if it is not valid.
     pub(super) fn decode(segment: &[u8]) -> Option<SegmentHeader> {
         let mut input = segment;
         if take::<8>(&mut input)? != MAGIC {

@@ -92,7 +92,7 @@ impl<'a> ChainLink<'a> {
         Ok(())
     }
 
-    /// Checks that the extensions permit the place above `below` in the chain of a client.
+    /// Checks that the extensions permit the position above `below` in the chain of a client.
     fn check_position(
         &self,
         below: &[&ChainLink<'_>],

@@ -76,7 +76,7 @@ impl ClientTrust {
         self.accept_for(ChainPurpose::Client, sent, now)
     }
 
-    /// Does the same for either end of a connection. A server has no user.
+    /// Decides whether a chain is trusted, for either end of a connection. A server has no user.
     pub(crate) fn accept_for(
         &self,
         purpose: ChainPurpose,
@@ -260,7 +260,7 @@ impl<'a> IssuerSearch<'a> {
         Ok(Acceptance { user, until })
     }
 
-    /// Returns the lists that an issuer has signed, or the fault of one that claims so.
+    /// Returns the lists that an issuer has signed, or the error of one that claims so.
     fn verified_lists(&self, issuer: &ChainLink<'_>) -> Result<Vec<&'a RevocationList>, String> {
         // An authority that has changed its key can sign a list with either one.
         let namesakes = self.authorities.iter().filter(|other| other.subject == issuer.subject);

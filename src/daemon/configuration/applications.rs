@@ -21,7 +21,7 @@ pub(crate) struct ApplicationSettings {
     pub(crate) first_configuration: bool,
     /// The name of the application that checks logins.
     pub(crate) logins: Option<String>,
-    /// The former validators, whose absence stops no change.
+    /// Earlier validators, whose absence no longer blocks changes.
     pub(crate) retired: Vec<String>,
     /// Invariant: the names differ.
     pub(crate) required: Vec<RequiredTable>,
@@ -30,7 +30,7 @@ pub(crate) struct ApplicationSettings {
 }
 
 impl ApplicationSettings {
-    /// Merges the flag with the file. By default, the socket lies beside that of NETCONF.
+    /// Merges the flag with the file. By default, the socket is next to that of NETCONF.
     pub(super) fn merge(
         flag: Option<UnixListen>,
         file: ApplicationsTable,

@@ -87,7 +87,7 @@ pub(crate) struct Settings {
     pub(crate) ssh: SshTransportSettings,
     /// The `host:port` of each manager that the leader calls (RFC 8071).
     pub(crate) call_home: BTreeSet<String>,
-    /// The same for managers that speak TLS.
+    /// The `host:port` of each manager that the leader calls over TLS.
     pub(crate) tls_call_home: BTreeSet<String>,
     /// True if call home needs SSH, even without a listener.
     pub(crate) calls_with_ssh: bool,
@@ -188,7 +188,7 @@ pub(crate) struct ClusterSettings {
     /// False for a witness.
     pub(crate) leads: bool,
     pub(crate) preference: u8,
-    /// True if `quorate attend` runs beside this node.
+    /// True if `quorate attend` runs on the machine of this node.
     pub(crate) is_attended: bool,
     /// The consistency of reads whose client does not request one.
     pub(crate) reads: Consistency,
@@ -272,7 +272,7 @@ pub(crate) struct Overrides {
     pub(crate) log_format: Option<LogFormat>,
 }
 
-/// The settings cannot be loaded. The error is one line with the place and the values that are
+/// The settings cannot be loaded. The error is one line with the location and the values that are
 /// allowed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SettingsError {
@@ -512,8 +512,8 @@ fn users(file: Vec<file::UserTable>, has_tls: bool) -> Result<Vec<User>, String>
     Ok(file.into_iter().map(user).collect())
 }
 
-/// Returns the path of the socket for `purpose`: `PURPOSE.sock` beside `netconf.sock`, and
-/// `NAME-PURPOSE.sock` beside any other socket, so that several agents can share a directory.
+/// Returns the path of the socket for `purpose`: `PURPOSE.sock` next to `netconf.sock`, and
+/// `NAME-PURPOSE.sock` next to any other socket, so that several agents can share a directory.
 pub(crate) fn sibling_socket_path(netconf: &Path, purpose: &str) -> PathBuf {
     let name = netconf.file_name().unwrap_or_default().to_string_lossy();
     netconf.with_file_name(match name.strip_suffix(".sock").unwrap_or(&name) {

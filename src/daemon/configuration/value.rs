@@ -74,7 +74,7 @@ pub(crate) enum UnixListen {
 #[serde(try_from = "String", into = "String")]
 pub(crate) struct Mode(pub(crate) u32);
 
-/// The setting `running-access`: the way in which clients can change running.
+/// The setting `running-access`: how clients can change running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum RunningAccessChoice {

@@ -1,8 +1,8 @@
 //! Handling of a full disk, and of sizes that depend on the amount of data.
 //!
-//! There must always be room for the next snapshot beside the current one, because only a new
+//! There must always be space for the next snapshot next to the current one, because only a new
 //! snapshot allows the log, and data that was deleted, to be removed from the disk. Therefore a
-//! change is accepted only if the disk has room for its log entry and for a snapshot that is longer
+//! change is accepted only if the disk has space for its log entry and for a snapshot that is longer
 //! by the same size.
 
 use super::{Engine, EngineError, now};
@@ -118,7 +118,7 @@ impl Usage {
 
     /// Returns the maximum length of an entry that this member accepts from another leader. The
     /// reserve counts as free space, so that the member accepts every change for which it has
-    /// reported room. After a longer entry, there may be no room for a snapshot, and the log could
+    /// reported free space. After a longer entry, there may be no space for a snapshot, and the log could
     /// never be deleted.
     fn entry_bytes(&self, space: &DiskBudget, more: u64) -> u64 {
         let all = self.free.saturating_add(self.held);
@@ -129,15 +129,15 @@ impl Usage {
 }
 
 impl Engine {
-    /// Checks the free space. Changes are refused as soon as there is no room for the next
-    /// snapshot. At that point there is still room for changes that release locks, roll back or
+    /// Checks the free space. Changes are refused as soon as there is no space for the next
+    /// snapshot. At that point there is still space for changes that release locks, roll back or
     /// delete. Changes are accepted again when there is more space and the reserve exists again.
     pub(super) fn check_space(&mut self, now: Now, is_idle: bool) -> Result<(), EngineError> {
         // A snapshot cannot free the newest log segment. Try again here, because there may be a
         // newer segment now.
         self.log.prune(self.usage.snapshot)?;
         if self.long_writes.is_busy() {
-            // The agent subtracts what it accepts from the room that it knows. A new measurement
+            // The agent subtracts what it accepts from its known free space. A new measurement
             // would not contain what waits for the end of the long write.
             self.usage.clients_wait.take_if(|until| *until <= now.monotonic);
             return Ok(());
@@ -263,7 +263,7 @@ impl Engine {
     }
 
     /// Requests a snapshot on a full disk if it would free deleted data or a log segment. It must
-    /// be taken at once: later there may be no room for it.
+    /// be taken at once: later there may be no space for it.
     pub(super) fn free_deleted_space(&mut self) -> Result<(), EngineError> {
         if !self.agent.free_space().is_full() {
             return Ok(());
@@ -323,7 +323,7 @@ mod tests {
         needed_bytes: 132_000,
     };
 
-    /// There is room for the log entry and for the snapshot after it, whatever the entry contains.
+    /// There is space for the log entry and for the snapshot after it, whatever the entry contains.
     #[test]
     fn the_maximum_change_leaves_room_for_the_next_snapshot() {
         let disk = SimulatedDisk::new();

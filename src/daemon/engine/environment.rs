@@ -31,7 +31,7 @@ impl Engine {
         }
     }
 
-    /// Does the same if there are entries or requests among them. Other messages can wait for a quick
+    /// Sends the collected messages if they include entries or requests. Others can wait for a quick
     /// flush, and then leave together with the acknowledgement.
     pub(super) fn release_bulk_messages(&mut self) {
         if self.held_messages.iter().any(|held| held.message.lane() == Lane::Bulk) {

@@ -97,12 +97,12 @@ impl Flushes {
         self.waiting.is_some() && self.running.is_none()
     }
 
-    /// Returns when the agent stops going on beside the running flush.
+    /// Returns the time at which the agent stops working and waits for the running flush.
     pub(super) fn slow_deadline(&self) -> Option<Timestamp> {
         self.running.map(|flush| flush.began.plus_ms(SLOW_DISK_MS))
     }
 
-    /// Counts the next flush, and returns whether the agent would have nothing to do beside it: the
+    /// Counts the next flush, and returns whether the agent would have nothing to do during it: the
     /// disk is fast, and only one client writes.
     fn take_is_quick(&mut self) -> bool {
         let is_lone = std::mem::take(&mut self.waiting_entries) <= 1;

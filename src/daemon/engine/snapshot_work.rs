@@ -231,7 +231,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Notes which snapshots can be deleted. No new transfer of an older one begins, because this
+    /// Records which snapshots can be deleted. No new transfer of an older one begins, because this
     /// member offers only the newest.
     pub(super) fn mark_obsolete_snapshots(&mut self) -> Result<(), EngineError> {
         let older = snapshots_before(&*self.disk, self.agent.snapshot_index())?;

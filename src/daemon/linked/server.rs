@@ -14,7 +14,7 @@ use std::sync::Arc;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 
-/// The place where linked applications connect. They wait here while the node starts again, and
+/// The endpoint for linked applications. They wait here while the node starts again, and
 /// stop when the last copy is dropped.
 #[derive(Clone)]
 pub(crate) struct LinkedSocket {

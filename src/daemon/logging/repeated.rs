@@ -1,9 +1,9 @@
-//! Counts the warnings and errors of each place in the code, so that none of them floods the log.
+//! Counts the warnings and errors of each callsite, so that none of them floods the log.
 
 use crate::limits::{LOG_RATE_WINDOW_MS, REPEATED_LINES_MAX};
 use quorate_model::base::time::Timestamp;
 
-/// The places that have written a line in the last `LOG_RATE_WINDOW_MS`.
+/// The callsites that have written a line in the last `LOG_RATE_WINDOW_MS`.
 pub(super) struct RepeatedLines<Place>(Vec<RepetitionPeriod<Place>>);
 
 struct RepetitionPeriod<Place> {
@@ -23,7 +23,7 @@ pub(super) enum Repetition {
     LeftOut,
 }
 
-/// The lines of one place that were left out in a period.
+/// The lines of one callsite that were left out in a period.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct LeftOut {
     pub(super) count: u64,

@@ -60,7 +60,7 @@ struct SyslogLink {
     delivered_bytes: usize,
     /// The messages that precede the next batch.
     repeated: String,
-    /// How often a datagram has met a closed port. Each time, the next address of the name gets its turn.
+    /// How often a datagram has met a closed port. Each time, the next address of the name is tried.
     refusals: usize,
 }
 
@@ -177,7 +177,7 @@ impl SyslogReceiver {
                 self.count_lost(line_count);
             }
 
-            // A report for each loss would take the place of further lines.
+            // A report for each loss would displace further lines.
             let has_caught_up = self.unsent.fetch_sub(line_count, Ordering::SeqCst) == line_count;
             if has_caught_up
                 && is_delivered

@@ -355,7 +355,7 @@ impl ModelChange<'_> {
         if bounds.bytes < CONVERTED_BYTES_MAX
             && converted.as_ref().is_err_and(|it| it.is::<TooLong>())
         {
-            // The fault lies with the memory, and so the whole conversion is refused.
+            // The cause is a lack of memory, so the whole conversion is refused.
             growth::take(usize::MAX).ok()?;
         }
 

@@ -78,7 +78,7 @@ impl DryRunner {
     }
 
     fn run(&self, state: State) -> anyhow::Result<(DryRunResult, ConvertedCopy)> {
-        // The switch begins with this, beside both sets of models.
+        // The switch begins with this, in addition to both sets of models.
         growth::take(saving_bytes(&self.offered))?;
 
         if state.revision == Revision(0) {

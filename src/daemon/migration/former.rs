@@ -2,7 +2,7 @@
 //!
 //! The log and the snapshots contain names of modules and nodes, and values in the form of their
 //! types. To read them, a node needs the models that they were written under, even if a new image
-//! has replaced the model files. Therefore each start saves the texts of its models beside the
+//! has replaced the model files. Therefore each start saves the texts of its models next to the
 //! data, and a later start with other models reads the data with them.
 
 use crate::daemon::startup::compiled;
@@ -51,7 +51,7 @@ pub(in crate::daemon) fn save_and_load(
     let is_needed = disk.list()?.iter().any(is_other) && !has_only(disk, &known).unwrap_or(false);
 
     allocator::on_temporary_thread(|| {
-        // Large models have no room for both steps at once.
+        // With large models, there is not enough memory for both steps at once.
         save_texts_with(&**disk, schema, replace_file_with_reserve)?;
 
         let loaded = if is_needed { load_except(&**disk, &known, source)? } else { Vec::new() };

@@ -8,7 +8,7 @@ use quorate_model::base::ids::LogIndex;
 use quorate_model::yang::schema::Schema;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The place for these data. Clones share it.
+/// The slot for these data. Clones share it.
 #[derive(Clone, Default)]
 pub(crate) struct Handover(Arc<Mutex<HandoverContent>>);
 

@@ -6,10 +6,10 @@ use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, fsync, openat, statat, un
 use rustix::io::Errno;
 use std::path::{Component, Path};
 
-/// The place of `url-dir`.
+/// The location of `url-dir`.
 enum SavedFiles {
     Missing,
-    /// It is a directory below the data directory, without a link on the way.
+    /// It is a directory below the data directory, without a link in its path.
     Inside(OwnedFd),
     Elsewhere,
 }

@@ -235,7 +235,7 @@ pub(in crate::daemon) fn write_first(
     ensure_space(&**disk, &first.state, schema)?;
     write_snapshot(disk, first.meta.clone(), &first.state, schema)?;
     verify_snapshot(&**disk, first.meta.position.index)?;
-    // The start must not fall back to a snapshot of the former lineage.
+    // The start must not fall back to a snapshot of the previous lineage.
     let is_previous =
         |file: &String| snapshot_index(file).is_some_and(|it| it != first.meta.position.index);
     disk.list()?.into_iter().filter(is_previous).try_for_each(|file| disk.remove(&file))?;

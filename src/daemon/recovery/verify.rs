@@ -65,7 +65,7 @@ pub(crate) struct VerificationReport {
     #[serde(skip)]
     pub(crate) level: FeatureLevel,
     pub(crate) datastores: Vec<DatastoreReport>,
-    /// Remarkable facts that are no problems.
+    /// Findings that are worth reporting, but are not problems.
     pub(crate) notes: Vec<String>,
     /// The notes about data that do not fit, without their advice.
     #[serde(skip)]

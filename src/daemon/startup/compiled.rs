@@ -1,6 +1,6 @@
 //! Keeps the compiled models in a file, so that a start need not compile them.
 //!
-//! The agent writes the file into its data directory. A firmware build can put one beside the modules. Both
+//! The agent writes the file into its data directory. A firmware build can put one next to the modules. Both
 //! are only caches: whatever is wrong with them, the models are compiled.
 
 use super::recipe::ModelOptions;
@@ -26,7 +26,7 @@ const PREVIOUS_PREFIX: &str = "compiled-models-";
 /// The purpose in the key of an agent's models.
 pub(super) const SERVED: &str = "served";
 
-/// The place where models are compiled.
+/// The process in which models are compiled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Compiler {
     /// The program `quorate` starts itself again (`trial.rs`).
@@ -37,7 +37,7 @@ pub(crate) enum Compiler {
 /// The change that the file in the data directory needs.
 pub(crate) enum CacheUpdate {
     None,
-    /// A file beside the modules makes it unnecessary.
+    /// A file next to the modules makes it unnecessary.
     Remove,
     Replace(Vec<u8>),
 }

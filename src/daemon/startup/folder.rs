@@ -59,7 +59,7 @@ impl FolderModels {
     }
 }
 
-/// Returns the options for one side of a comparison. A module finds its imports beside it.
+/// Returns the options for one side of a comparison. A module finds its imports in its directory.
 ///
 /// # Errors
 /// The models cannot be read or compiled.

@@ -68,7 +68,7 @@ impl ImageModels {
     }
 }
 
-/// Moves the paths in the settings below `root`, and returns their recipe.
+/// Moves the paths in the settings below `root`, and returns their model options.
 fn options_below(root: &Path, settings: &mut Settings) -> anyhow::Result<ModelOptions> {
     ensure!(root.is_dir(), "{} is not a directory", root.display());
     for path in settings.yang_dirs.iter_mut().chain(&mut settings.yang_library) {
@@ -85,7 +85,7 @@ fn options_below(root: &Path, settings: &mut Settings) -> anyhow::Result<ModelOp
     ModelOptions::with_standard_dir(settings, standard_dir)
 }
 
-/// Returns the standard modules of an image: in the place where this program has them, or in a usual one.
+/// Returns the standard modules of an image: at the path where this program has them, or in a usual one.
 fn standard_dir_below(root: &Path) -> Option<PathBuf> {
     let own = models::standard_dir().and_then(|dir| below(root, &dir).ok());
     let prefixes = ["usr", "usr/local"].map(|prefix| root.join(prefix));
@@ -93,7 +93,7 @@ fn standard_dir_below(root: &Path) -> Option<PathBuf> {
         .or_else(|| models::standard_dir_below(prefixes.iter().map(PathBuf::as_path)))
 }
 
-/// Returns the place of a device's path in its image. A path that was relative to the settings is there already.
+/// Returns where a device's path lies in its image. A path relative to the settings is there already.
 fn below(root: &Path, path: &Path) -> io::Result<PathBuf> {
     let root = root.canonicalize()?;
     if path.canonicalize().is_ok_and(|real| real.starts_with(&root)) {

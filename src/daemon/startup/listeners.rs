@@ -42,7 +42,7 @@ use std::time::Duration;
 
 /// Connections for health checks that the operating system queues.
 const MONITOR_BACKLOG: i32 = 128;
-/// The same for `[tcp]`.
+/// Connections for `[tcp]` that the operating system queues.
 const TCP_BACKLOG: u32 = 128;
 
 /// The addresses where clients can reach the node.
@@ -94,7 +94,7 @@ pub(crate) fn admission(settings: &Settings) -> AdmissionControl {
         ConnectionLimits { ssh: settings.ssh.unauthenticated_max, ..ConnectionLimits::default() };
     let SessionSettings { max: sessions, received_bytes, .. } = settings.sessions;
 
-    // A value above the default is a wish, unless the budget is one too.
+    // A value above the default may exceed its share of the memory, unless the budget is configured too.
     let shares = memory::shares();
     let is_bound = |value, default| value <= default || settings.memory_mib.is_some();
     let within = |value: usize, default, share| {
@@ -348,7 +348,7 @@ pub(crate) fn open_tcp(
     Ok(Some(TcpServer { listener, local_socket: path.clone(), service, admission }))
 }
 
-/// Opens the socket for `quorate cli`, beside the local socket. NETCONF also works without it.
+/// Opens the socket for `quorate cli`, next to the local socket. NETCONF also works without it.
 pub(crate) async fn open_shell(
     settings: &Settings,
     sessions: SessionService,
@@ -362,7 +362,7 @@ pub(crate) async fn open_shell(
     opened.inspect_err(|error| tracing::warn!(%error, "`quorate cli` will not work")).ok()
 }
 
-/// Opens the socket for `quorate health`, beside the local socket. The command also works without it.
+/// Opens the socket for `quorate health`, next to the local socket. The command also works without it.
 pub(crate) async fn open_probe(
     settings: &Settings,
     sessions: SessionService,

@@ -102,7 +102,7 @@ impl InsufficientMemory {
         Self::ForFiles { limit_mib: memory::hard_limit() >> 20 }
     }
 
-    /// Returns the error for a compilation of about so many bytes beside this process.
+    /// Returns the error for a compilation of about so many bytes in a child process.
     pub(super) fn for_stored_data(bytes: u64) -> Self {
         // The estimate is too low if it would have fitted.
         let bytes = (memory::size() + bytes).max(memory::hard_limit());

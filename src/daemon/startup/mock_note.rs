@@ -1,4 +1,4 @@
-//! The file by which `quorate mock` tells its agents how it has read the models. It lies beside the
+//! The file by which `quorate mock` tells its agents how it has read the models. It is next to the
 //! repaired modules, so that it also holds for an agent that a test starts again.
 
 use quorate_model::yang::libyang::CompileOptions;

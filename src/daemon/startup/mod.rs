@@ -1,4 +1,4 @@
-//! The way from the settings to a running node, and the check whether it would succeed.
+//! Starts a node from its settings, or checks whether a start would succeed.
 
 pub(crate) mod check;
 pub(crate) mod compiled;

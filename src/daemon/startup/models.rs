@@ -102,7 +102,7 @@ fn log_guessed_secrets(schema: &Schema) {
     }
 }
 
-/// Checks the places of the extension `node-local`.
+/// Checks where the extension `node-local` is used.
 pub(super) fn check_layout(schema: &Schema) -> anyhow::Result<()> {
     Layout::changed(schema, None, &Vec::new()).map(drop).map_err(|why| {
         anyhow::anyhow!("the extension node-local is used where it cannot be: {why}")

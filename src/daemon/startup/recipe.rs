@@ -116,7 +116,7 @@ pub(crate) struct ModelOptions {
 }
 
 impl ModelOptions {
-    /// Returns the recipe for this machine. It reads no module.
+    /// Returns the options for this machine. It reads no module.
     ///
     /// # Errors
     /// A directory does not exist, or the YANG library cannot be read.
@@ -158,7 +158,7 @@ impl ModelOptions {
         })
     }
 
-    /// Returns the key of the compiled models. `purpose` tells other compilations of this recipe apart.
+    /// Returns the key of the compiled models. `purpose` tells apart compilations with equal options.
     pub(crate) fn key(&self, purpose: &str) -> serde_json::Result<CompilationKey> {
         let mut model_options = self.clone();
         let dirs = std::mem::take(&mut model_options.unselected.dirs);

@@ -47,14 +47,14 @@ const LINEAGE_TIMEOUT: Duration = Duration::from_millis(250);
 /// The time in which a partner with another lineage proves its takeover, if there was one.
 const TAKEOVER_PROOF_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The way in which a node with seeds goes on.
+/// The next step of a node with seeds.
 pub(super) enum SeedOutcome {
     Joined(Box<OwnMembership>),
     /// The node is a member, or founds the cluster: by itself, or for this command.
     Own(Option<InitCommand>),
 }
 
-/// The way in which a former member joins again.
+/// The plan by which a previous member joins again.
 #[derive(Default)]
 struct RejoinPlan {
     /// The lineage that it must not join.

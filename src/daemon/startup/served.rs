@@ -114,10 +114,10 @@ impl NodeModels {
         }
     }
 
-    /// Returns the terms of the switch that has led to the served models, unless they come from the files alone.
+    /// Returns `OnLoss` of the switch that led to the served models, unless they come from the files alone.
     pub(super) fn switch(&self, disk: &dyn Disk) -> Option<OnLoss> {
         let note = read_note(disk).filter(|note| note.models.schema_id == self.served.schema_id)?;
-        // There is no way back to models that this program cannot compile.
+        // A node cannot return to models that this program cannot compile.
         self.unusable.is_none().then_some(note.on_loss)
     }
 }

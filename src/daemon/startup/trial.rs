@@ -41,11 +41,11 @@ pub(crate) enum ChildTask {
     Search(ErrorSearch, CompileOptions),
     /// Write the file of compiled models to standard output.
     Compile(ModelOptions),
-    /// Do the same for stored texts, with the program and the settings of this key.
+    /// Write the compiled models of stored texts, with the program and the settings of this key.
     CompileTexts(ModelTexts, Digest, Digest),
 }
 
-/// A way to go on after errors.
+/// A strategy for continuing the compilation after errors.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum ErrorSearch {
     /// That of `quorate models check`.

@@ -50,7 +50,7 @@ impl Registry {
         }
     }
 
-    /// Notes that the node has caught up with its cluster.
+    /// Records that the node has caught up with its cluster.
     pub(super) fn mark_caught_up(&self) {
         let mut state = lock(&self.state);
         state.newest.iter_mut().for_each(|newest| newest.is_stale = false);
@@ -178,7 +178,7 @@ fn needs_commit(attach: &Attach, [before, after]: [&Tree; 2]) -> bool {
     attach.has(ChangePhase::Commit) && attach.may_be_concerned(before, after)
 }
 
-/// Notes a revision that an application on trial gets with the next converted copy.
+/// Records a revision that an application on trial gets with the next converted copy.
 fn await_copy(
     TrialRecord { record, attach, .. }: &TrialRecord,
     revision: Revision,

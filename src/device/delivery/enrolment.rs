@@ -1,4 +1,4 @@
-//! The place of a connected application in the registry, from its `attach` to its end.
+//! The registration of a connected application, from its `attach` to its end.
 
 use super::mailbox::Mailbox;
 use super::record::ApplicationRecord;
@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::mpsc::error::TrySendError;
 
-/// The place of a connected application. Dropping it makes the application absent.
+/// The registry entry of a connected application. Dropping it makes the application absent.
 pub(crate) struct AppRegistration {
     pub(super) registry: Registry,
     pub(super) id: ParticipantId,
@@ -34,9 +34,8 @@ pub(crate) struct AppRegistration {
 }
 
 impl Registry {
-    /// Adds a connected application. Its first task is the whole configuration.
-    /// `schema` has the nodes of its subscriptions.
-    /// `process` names its process, unless that is unknown.
+    /// Adds a connected application. Its first task is a full sync. `schema` has the nodes of its
+    /// subscriptions. `process` names its process, unless that is unknown.
     ///
     /// # Errors
     /// Another connection or a linked participant has this name, or the application would wait for itself.
@@ -195,7 +194,7 @@ impl AppRegistration {
         });
     }
 
-    /// Takes the request `lost`.
+    /// Handles the request `lost`.
     ///
     /// # Errors
     /// A parameter is wrong.

@@ -39,8 +39,8 @@ pub(crate) struct ActionLoop<'a, A> {
     amendments: &'a A,
     /// `None` unless the application is active only.
     roles: Option<RoleNotifier<'a>>,
-    /// True while the agent knows that a commit holds up the votes, so that this time does not count
-    /// against their deadlines.
+    /// True while the agent knows that a commit holds up the validations, so that this time does
+    /// not count against their deadlines.
     is_applying: AtomicBool,
     /// True from its admission until it has answered a change, which ends a release.
     is_on_probation: AtomicBool,
@@ -151,7 +151,7 @@ impl<'a, A: AmendmentReader> ActionLoop<'a, A> {
         }
     }
 
-    /// Runs a step of a commit. If that takes long, the time for the votes behind it stands still.
+    /// Runs a step of a commit. If that takes long, the deadlines of the validations behind it pause.
     async fn applying<T>(&self, step: impl Future<Output = T>) -> Result<T, Disconnected> {
         let mut step = pin!(step);
         let attach = &self.registration.attach;
@@ -166,7 +166,7 @@ impl<'a, A: AmendmentReader> ActionLoop<'a, A> {
         Ok(step.await)
     }
 
-    /// Lets the time run again, because the commit is answered.
+    /// Resumes the deadlines of validations, because the commit is answered.
     async fn resume_validations(&self) -> Result<(), Disconnected> {
         if self.is_applying.swap(false, Ordering::Relaxed) {
             self.report_validator(ValidatorEvent::Applied).await?;
@@ -217,7 +217,7 @@ impl<'a, A: AmendmentReader> ActionLoop<'a, A> {
         ReasonMask { record: &self.registration.record, schema, computations }
     }
 
-    /// The libraries break a request off when their member becomes standby, which is no failure.
+    /// The libraries abort a request when their member becomes standby, which is not a failure.
     fn unless_standby(&self, answer: ChangeAnswer) -> ChangeAnswer {
         let is_standby = self.roles.as_ref().is_some_and(RoleNotifier::is_standby);
         if is_standby { ChangeAnswer::NotSent } else { answer }
@@ -234,7 +234,7 @@ impl<'a, A: AmendmentReader> ActionLoop<'a, A> {
         self.report_validator(ValidatorEvent::Released).await
     }
 
-    /// A repair that fails is no news, and may come every minute.
+    /// Failed repairs recur, so log them at debug.
     fn log_outcome(&self, subject: ChangeSubject, answer: &ChangeAnswer) {
         if let ChangeSubject::Revision(revision) | ChangeSubject::Repair(revision) = subject
             && let ChangeAnswer::Failed(error) = answer
@@ -355,7 +355,7 @@ impl<'a, A: AmendmentReader> ActionLoop<'a, A> {
             deadline_ms: attach.deadline_ms,
             validates: attach.has(ChangePhase::Validate),
             prepares: attach.has(ChangePhase::Prepare),
-            // The leader of every release stacks no vote on another if a voter may amend them.
+            // No release of the leader stacks validations if a validator may amend the changes.
             rewrites: attach.has(ChangePhase::Amend) || attach.is_serial && !is_on_trial,
             is_active_only: attach.is_active_only,
             is_on_trial,

@@ -23,7 +23,7 @@ use tokio::time::sleep;
 
 /// No absent application may hold more, so the count can stop here.
 const MEASURED_BYTES_MAX: usize = 64 << 20;
-/// The computing steps between two looks at the memory.
+/// The computing steps between two checks of the memory.
 const STEPS_PER_MEMORY_CHECK: u64 = 32 << 10;
 /// The time before the only further attempt to compute a revision that did not fit.
 const PAUSE_FOR_MEMORY: Duration = Duration::from_secs(2);
@@ -36,7 +36,7 @@ pub(crate) struct RunningHistory {
     pub(crate) computations: Computations,
 }
 
-/// An earlier revision, and the way that has led to it.
+/// An earlier revision, and the handle from which it was loaded.
 struct ComputedRevision {
     handle: revisions::RevisionHandle,
     running: Running,
@@ -59,7 +59,7 @@ impl RunningHistory {
         self.computations.work(&Arc::from(&*attach.name), move || query.run(&schema, &own)).await
     }
 
-    /// Returns the event that answers an inquiry.
+    /// Returns the event that answers a background query.
     pub(super) async fn answer(
         &self,
         attach: &Arc<Attach>,
@@ -160,8 +160,8 @@ impl RunningHistory {
         self.version_before(&mut None, revision, application).await
     }
 
-    /// Does the same for one of several revisions, beginning with the newest. Revisions from the disk
-    /// would otherwise each take the memory of all changes since then.
+    /// Returns the view at one of several revisions, which are loaded newest first. Revisions from
+    /// the disk would otherwise each take the memory of all changes since then.
     async fn version_before(
         &self,
         walk: &mut Option<ComputedRevision>,
@@ -195,7 +195,7 @@ impl RunningHistory {
         Some(Version { revision, tree })
     }
 
-    /// Returns the revision at the end of a way, if it can be read. It leaves room for the delivery that
+    /// Loads the revision of a handle, if it can be read. It leaves memory for the delivery that
     /// follows, which cannot be refused.
     async fn compute(
         &self,

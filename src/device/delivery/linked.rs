@@ -233,7 +233,7 @@ impl Worker {
         self.outcome(*revision, done)
     }
 
-    /// Even a `prepare` that refuses ends with a `commit` or an `abort`, so each vote has a reservation.
+    /// Even a refused `prepare` ends with `commit` or `abort`, so each validation has a reservation.
     fn validate(&self, phase: ChangePhase, change: &ProposedChange) -> Event {
         let before_after = [&change.before, &change.after];
         let change = self.change(change, Revision(0));

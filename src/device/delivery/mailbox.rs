@@ -1,4 +1,4 @@
-//! The way from the agent and from its own requests to the record of one connected application.
+//! Passes the agent's calls and an application's own requests to the record of that application.
 
 use super::record::ApplicationRecord;
 use crate::application::attach::{Attach, ChangePhase};
@@ -29,9 +29,9 @@ impl Mailbox {
         }
     }
 
-    /// Adds a vote. An application is not asked about its own edit, because it may be waiting for
-    /// the result, nor about entries with other keys, nor in a phase that it lacks. Then `agree` answers
-    /// in its name, and returns whether it could.
+    /// Queues a validation. An application is not asked about its own edit, because it may be
+    /// waiting for the result, nor about entries with other keys, nor in a phase that it lacks.
+    /// Then `agree` answers in its name, and returns whether it could.
     pub(super) fn add_validation(
         &self,
         phase: ChangePhase,
@@ -48,13 +48,13 @@ impl Mailbox {
         self.record.handle(Event::Validation { phase, call, change: Box::new(change) });
     }
 
-    /// Removes the votes that the application has not been asked for, and returns their calls.
+    /// Removes the validations that have not been sent to the application, and returns their calls.
     pub(crate) fn take_validations(&self) -> Vec<CallId> {
         let record = self.current_record();
         record.map(|it| it.with(|delivery, _| delivery.take_validations())).unwrap_or_default()
     }
 
-    /// Notes the session in which the application edits running now, or that it no longer does.
+    /// Records the session in which the application edits running now, or that it no longer does.
     pub(crate) fn set_editing(&self, session: Option<SessionId>) {
         *lock(&self.editing) = session;
     }
@@ -64,14 +64,14 @@ impl Mailbox {
         change.session.is_some() && *lock(&self.editing) == change.session
     }
 
-    /// Lets the follower end when it has carried out all tasks.
+    /// Lets the action loop end when it has carried out all tasks.
     pub(crate) fn close(&self) {
         if let Some(record) = self.current_record() {
             record.handle(Event::Closed);
         }
     }
 
-    /// Notes the end of the connection.
+    /// Records the end of the connection.
     pub(super) fn end(&self) {
         self.has_ended.store(true, Ordering::Relaxed);
     }

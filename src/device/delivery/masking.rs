@@ -26,7 +26,7 @@ impl ReasonMask<'_> {
             .await
     }
 
-    /// Does the same for all reasons in an error.
+    /// Returns an error whose reasons lack the secrets that its hook was given.
     pub(super) async fn error(
         &self,
         given: GivenData,

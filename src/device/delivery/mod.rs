@@ -1,6 +1,6 @@
 //! Carries out the decisions of `application::delivery` for all hooks of this node.
 //!
-//! `dispatch` passes the calls of the agent to the records in the `registry`. The loops in `follower` and
+//! `dispatch` passes the calls of the agent to the records in the `registry`. The loops in `action_loop` and
 //! `linked` take their actions from a record, and return the answers of the hooks as events.
 
 mod dispatch;

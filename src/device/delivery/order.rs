@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// The place of one connection in the order of commits.
+/// Orders the commits of one connection after those of other applications.
 #[derive(Default)]
 pub(super) struct CommitOrder {
     /// The applications that are not waited for until they have answered this revision.
@@ -14,8 +14,8 @@ pub(super) struct CommitOrder {
 }
 
 impl CommitOrder {
-    /// Waits for the turn of an application, and returns the names of those that it overtakes. Half
-    /// of its deadline is left for the commit itself, and for a vote behind it.
+    /// Waits for the applications in `after`, and returns the names of those that it overtakes.
+    /// Half of its deadline is left for the commit itself, and for a validation behind it.
     pub(super) async fn wait_for_predecessors(
         &mut self,
         registration: &AppRegistration,

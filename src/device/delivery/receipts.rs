@@ -22,7 +22,7 @@ pub(crate) struct Receipt {
     deadline: Duration,
 }
 
-/// The limits of one client's wait, beside the deadlines of the applications.
+/// The limits of one client's wait, in addition to the deadlines of the applications.
 #[derive(Clone, Default)]
 pub(crate) struct WaitLimit {
     /// The end of the wait. An application that is still busy then has missed no deadline.
@@ -94,7 +94,7 @@ impl Drop for AwaitedRequest<'_> {
 }
 
 impl Registry {
-    /// Notes that a session sends a request to the agent.
+    /// Records that a session sends a request to the agent.
     pub(crate) fn begin_request(&self, session: SessionId) -> AwaitedRequest<'_> {
         lock(&self.state).requests.insert(session, None);
         AwaitedRequest { registry: self, session }
@@ -138,8 +138,8 @@ impl Registry {
         laggards
     }
 
-    /// Does the same for a revision that the client of another member has made. `is_disk_full` tells
-    /// whether the disk of this member is too full for the changes of its cluster.
+    /// Waits for the applications to apply a revision of another member's client. `is_disk_full`
+    /// tells whether the disk of this member is too full for the changes of its cluster.
     pub(crate) async fn await_revision(
         &self,
         revision: Revision,

@@ -143,7 +143,7 @@ impl ApplicationRecord {
         }
     }
 
-    /// Does the same for a linked participant, and blocks the thread.
+    /// Waits for the next action for a linked participant. This blocks the thread.
     pub(super) fn next_action_blocking(&self) -> Action {
         let mut state = lock(&self.state);
         loop {
@@ -157,7 +157,7 @@ impl ApplicationRecord {
         }
     }
 
-    /// Notes a new presence, and its time. The clients of an absent application wait no longer.
+    /// Records a new presence, and its time. The clients of an absent application wait no longer.
     pub(crate) fn set_presence(&self, presence: ApplicationPresence) {
         self.update(|status| {
             if std::mem::replace(&mut status.presence, presence) != presence {
@@ -170,7 +170,7 @@ impl ApplicationRecord {
         self.signals.changed.notify_one();
     }
 
-    /// Notes an error. The text may come from the application.
+    /// Records an error. The text may come from the application.
     pub(crate) fn set_last_error(&self, text: &str) {
         self.update(|status| status.last_error = Some((clock::wall(), printable(text))));
     }
@@ -180,20 +180,20 @@ impl ApplicationRecord {
         self.update(|status| status.missed_deadlines += 1);
     }
 
-    /// Takes the request `applied`.
+    /// Handles the request `applied`.
     pub(crate) fn update_outcome(&self, revision: Revision, error: Option<String>) {
         let error = error.as_deref().map(printable);
         error.iter().for_each(|reason| self.record_failure(revision, reason));
         self.handle(Event::OutcomeUpdated(revision, error));
     }
 
-    /// Takes the request `discarded`.
+    /// Handles the request `discarded`.
     pub(crate) fn record_discarded(&self, text: &str) {
         self.set_last_error(text);
         self.handle(Event::Discarded(printable(text)));
     }
 
-    /// Notes why the hooks could not apply a revision.
+    /// Records why the hooks could not apply a revision.
     pub(super) fn record_failure(&self, revision: Revision, reason: &str) {
         self.set_last_error(&format!("could not apply revision {revision}: {reason}"));
     }

@@ -71,7 +71,7 @@ pub(super) struct KnownApplication {
 }
 
 impl Registry {
-    /// Refuses a vote in the name of its application.
+    /// Refuses a validation in the name of its application.
     pub(crate) fn refuse_validation(&self, call: CallId, reason: &str) {
         // Nothing is wrong with the change, and this tag tells its client to try again.
         let answer = HookAnswer::Refuses {
@@ -81,7 +81,7 @@ impl Registry {
             path: None,
         };
 
-        // If the queue of the agent is full, the vote ends at its deadline.
+        // If the queue of the agent is full, the validation ends at its deadline.
         drop(self.inputs.try_send(Input::HookAnswer(call, answer)));
     }
 
@@ -117,7 +117,7 @@ impl Registry {
         known.attach = Some(Arc::new(attach));
     }
 
-    /// Notes that this member has begun or ceased to lead.
+    /// Records that this member has begun or ceased to lead.
     pub(crate) fn set_leads(&self, leads: bool) {
         let mut state = lock(&self.state);
         state.leads = leads;
@@ -167,7 +167,7 @@ impl Registry {
         record
     }
 
-    /// Notes why an application of this name could not attach, if it is known and absent.
+    /// Records why an application of this name could not attach, if it is known and absent.
     pub(crate) fn record_refused_attach(&self, name: &str, reason: &str) {
         if let Some(known) = lock(&self.state).known.get(name).filter(|it| it.mailbox.is_none()) {
             known.current_record().set_last_error(&format!("could not attach: {reason}"));
@@ -244,7 +244,7 @@ impl KnownApplication {
         self.trial.as_ref().map(|trial| &trial.attach).or(self.attach.as_ref())
     }
 
-    /// Returns whether an operator or the lack of room can remove it from the list.
+    /// Returns whether an operator can remove it from the list, or a full list can evict it.
     pub(super) fn is_removable(&self) -> bool {
         self.current_record().is_absent()
             && self.record.update(|it| !it.is_required && !it.checks_logins)

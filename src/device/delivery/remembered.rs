@@ -64,7 +64,7 @@ struct StoredApplication {
     state: StoredConvergence,
 }
 
-/// The way in which a data directory gets data that do not continue its own.
+/// How a data directory gets data that do not continue its own.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Replacement {
     /// It follows a takeover into this lineage. The numbers of revisions jump at a takeover, so the new history
@@ -76,8 +76,8 @@ pub(crate) enum Replacement {
     LostDirectory,
 }
 
-/// Notes that the device may hold entries which are not in the new data. Call this before the directory
-/// gets its new identity.
+/// Records that the device may hold entries which are not in the new data. Call this before the
+/// directory gets its new identity.
 ///
 /// # Errors
 /// The file could not be written.
@@ -170,8 +170,8 @@ impl Registry {
         self.signals.changed.notify_one();
     }
 
-    /// Does the same as `store`, unless the only news are commits that concern no application. After a crash,
-    /// the history shows these, so the stored revision must stay well ahead of its `oldest` one.
+    /// Writes the file, unless the only changes are commits that concern no application. After a crash, the
+    /// history shows these, so the stored revision must stay well ahead of its `oldest` one.
     pub(super) fn store_if_changed(&self, oldest: Revision) {
         let Some(file) = &self.file else { return };
         let newest = lock(&self.state).revision().unwrap_or_default();

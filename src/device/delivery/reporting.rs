@@ -17,8 +17,8 @@ use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 
 impl Registry {
-    /// Returns the applications that matter to the other members. The applied revision changes with each
-    /// commit, so it is stated only while another member is stuck.
+    /// Returns the applications that matter to the other members. The applied revision changes with
+    /// each commit, so it is reported only while another member is stuck.
     pub(super) fn reports(&self, is_other_stuck: bool) -> Vec<ApplicationReport> {
         let (newest, records) = {
             let state = lock(&self.state);
@@ -103,7 +103,7 @@ impl Registry {
     }
 }
 
-/// Returns whether an application is a validator that neither votes nor is about to.
+/// Returns whether an application is a validator that neither validates nor is about to.
 fn cannot_validate(attach: &Attach, presence: ApplicationPresence) -> bool {
     match &attach.trial {
         Some(trial) => !trial.checked.is_empty(),

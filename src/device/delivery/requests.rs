@@ -57,7 +57,7 @@ pub(super) enum ChangeSubject {
 
 /// Whether a change that touches no subscription is sent.
 enum IfEmpty {
-    /// It is the whole content, and these deletions come with it.
+    /// It is a full sync, and these deletions come with it.
     SendAsFullSync(FullSyncExtras),
     Send,
     Skip,
@@ -108,7 +108,7 @@ impl<'a> RequestSender<'a> {
         let FullSyncRequest { content, is_repair, additions } = full_sync;
         let FullConfig { revision, tree, is_stale } = content;
         let subject = match is_repair {
-            // Unlike a repetition, a failure after a loss is news.
+            // Unlike a repeated failure, a failure after a loss is logged as an error.
             true if additions.lost.is_empty() => ChangeSubject::Repair(revision),
             true | false => ChangeSubject::Revision(revision),
         };
@@ -119,7 +119,7 @@ impl<'a> RequestSender<'a> {
         // The hook may crash at a missed deletion, and the agent with it. It must not get that one again.
         if self.registration.record.device(|it, _| it.has_open_attempt()) {
             let registry = self.registration.registry.clone();
-            // The write reports its own faults.
+            // The write reports its own errors.
             drop(spawn_blocking(move || registry.store()).await);
         }
 
@@ -231,7 +231,7 @@ impl<'a> RequestSender<'a> {
                 .write(steps, sink)
         });
 
-        // The libraries run their hooks on each part, and a hook may read the sides.
+        // The libraries run their hooks on each part, and a hook may read the data before and after.
         self.link.add_open_change(OpenChange {
             id,
             validation: call,
@@ -243,7 +243,7 @@ impl<'a> RequestSender<'a> {
                 Printed::Last(changes) => break changes,
             }
 
-            // The news of its role must not queue up behind many parts.
+            // A change of its role must not queue up behind many parts.
             if let Some(roles) = self.roles
                 && roles.sync().await?
             {

@@ -25,7 +25,7 @@ impl Registry {
         lock(&self.state).known.contains_key(name)
     }
 
-    /// Remembers a validator, or forgets one without terms. Returns whether that is news.
+    /// Remembers a validator, or forgets one without options. Returns whether anything has changed.
     pub(crate) fn set_validator(&self, name: &str, options: Option<&ValidatorOptions>) -> bool {
         let validators = &mut lock(&self.state).validators;
         match options.filter(|_| !validators.retired.contains(name)) {
@@ -36,7 +36,7 @@ impl Registry {
         }
     }
 
-    /// Notes the releases that only the memory of the agent has.
+    /// Records the releases that only the memory of the agent has.
     pub(crate) fn copy_unlogged_releases(&self, agent: &AgentHandle) {
         // The lock comes first, so that an older view cannot replace a newer one.
         let mut state = lock(&self.state);

@@ -69,7 +69,7 @@ async fn report_to_members(applications: &Registry, agent: &AgentHandle) {
     }
 }
 
-/// Answers the inquiries of the records.
+/// Runs the background queries of the records.
 async fn complete_records(applications: &Registry, history: &RunningHistory) {
     loop {
         if history.has_caught_up() {
@@ -108,7 +108,7 @@ async fn maintain_file(applications: &Registry, agent: &AgentHandle) {
         if std::mem::replace(&mut had_any, applications.has_any()) || had_any {
             applications.copy_unlogged_releases(agent);
             let (applications, oldest) = (applications.clone(), agent.view().oldest_revision);
-            // The write reports its own faults.
+            // The write reports its own errors.
             drop(spawn_blocking(move || applications.store_if_changed(oldest)).await);
         }
 

@@ -354,7 +354,7 @@ impl ApplicationConnection<'_> {
                 let response =
                     respond_to_push(Arc::clone(user), self.outbox.clone(), request.id, pushed);
                 if waits {
-                    // Its answers to votes must be read while the other members get the state.
+                    // Its verdicts must be read while the other members get the state.
                     others.spawn(boxed(async move { drop((response.await, permit)) }));
                 } else if !response.await {
                     return CloseReason::Closed;
@@ -454,7 +454,7 @@ async fn respond_to_push(
 }
 
 impl CloseReason {
-    /// Shows a fault as the last error of the application.
+    /// Records a violation of the protocol as the last error of the application.
     fn recorded(self, link: &ApplicationLink) -> Self {
         if let Self::Violation(_) = self {
             link.set_last_error(&format!("lost its connection: {self}"));

@@ -67,7 +67,7 @@ impl ApplicationService {
         }
     }
 
-    /// Returns a value that holds a place for a connection of this account, if one is free.
+    /// Returns a permit for a connection of this account, if one is free.
     fn permit_for(&self, identity: &Identity) -> Option<Box<dyn Send + '_>> {
         if self.rules.trusts(identity) {
             return Some(Box::new(self.trusted.try_acquire().ok()?));

@@ -42,7 +42,7 @@ use tokio::time::timeout;
 
 /// The beginning of the paths of NETCONF's own operations.
 const NETCONF: &str = "/ietf-netconf:";
-/// The same for the operations of the cluster.
+/// The beginning of the paths of the cluster's operations.
 const CLUSTER: &str = "/quorate-cluster:";
 
 /// An application as a user.
@@ -53,9 +53,9 @@ pub(super) struct ApplicationUser {
     pub(super) rules: Arc<AccountRules>,
     /// `None` unless the application takes part.
     pub(super) mailbox: Option<Arc<Mailbox>>,
-    /// The id of the last vote for which a request has waited.
+    /// The id of the last validation for which a request has waited.
     pub(super) awaited_validation: AtomicU64,
-    /// The offered models, if the application is on trial.
+    /// The offered models, if the application already uses them.
     pub(super) offered_server: Option<Arc<Server>>,
 }
 
@@ -171,7 +171,7 @@ impl ApplicationUser {
         answer.unwrap_or_else(|error| QueuedMessage::Line(message::refusal(&id, &error, schema)))
     }
 
-    /// Does the same for a `notify`. It waits until `previous` is closed, and closes `done` when the next one
+    /// Carries out a `notify`. It waits until `previous` is closed, and closes `done` when the next one
     /// may follow. So events keep their order, although they share a sync.
     pub(super) async fn notify(
         &self,
@@ -420,8 +420,8 @@ impl ApplicationUser {
     }
 
     /// Breaks a circle of waits while a request of the application is open. The request may come from
-    /// its `commit`, and wait for a vote that the application gets only after this `commit`. If the
-    /// vote waited for its deadline, the application would be late, and later changes would pass it by.
+    /// its `commit`, and wait for a validation request that it gets only after this `commit`. If the
+    /// validation waited for its deadline, the application would be late, and later changes would pass it by.
     async fn refuse_stuck_validations(&self) -> Infallible {
         let open_calls = self.link.open_changes();
         loop {
@@ -441,16 +441,16 @@ impl ApplicationUser {
         }
     }
 
-    /// Waits a moment until the application has answered its open vote. The question and the request
+    /// Waits a moment until the application has answered its open validation request. The two requests
     /// may have crossed. If it does not answer, it is probably waiting for this request, which in turn
-    /// would wait for the vote.
+    /// would wait for the validation.
     async fn wait_for_own_validation(&self) -> Result<(), RequestError> {
         let mut open_calls = self.link.open_changes();
         let validation =
             open_calls.borrow().front().filter(|it| it.validation.is_some()).map(|it| it.id);
         let Some(id) = validation else { return Ok(()) };
         let answered = open_calls.wait_for(|it| it.iter().all(|open| open.id != id));
-        // Wait only once for each vote: its answer may be unread behind many requests.
+        // Wait only once for each validation: its answer may be unread behind many requests.
         let is_new = self.awaited_validation.swap(id, Ordering::Relaxed) != id;
         if is_new && timeout(Duration::from_millis(OWN_VERDICT_WAIT_MS), answered).await.is_ok() {
             return Ok(());

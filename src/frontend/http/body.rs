@@ -30,7 +30,7 @@ const BODY_WEIGHT: usize = 2;
 /// The body of a reply.
 pub(super) enum ReplyBody {
     Full(Bytes),
-    /// An empty piece is the end. Without it, the client learns that the body is incomplete.
+    /// An empty chunk is the end. Without it, the client learns that the body is incomplete.
     Streamed(mpsc::Receiver<Bytes>),
     #[cfg(feature = "gnmi")]
     Grpc(tonic::body::Body),
@@ -53,13 +53,13 @@ impl ReplyBody {
         Self::channel_within(session.service().limits().write_stall_timeout)
     }
 
-    /// Does the same, for a client that may stop reading for so long.
+    /// Returns a body that a task fills. The client may stop reading for `stall_timeout`.
     pub(super) fn channel_within(stall_timeout: Duration) -> (BodySender, Self) {
         let (chunks, receiver) = mpsc::channel(1);
         (BodySender { chunks, stall_timeout }, Self::Streamed(receiver))
     }
 
-    /// Returns the body with these pieces. A long one keeps the session until the client has taken
+    /// Returns the body with these chunks. A long one keeps the session until the client has taken
     /// it.
     pub(super) fn from_chunks(mut chunks: BodyChunks, session: Option<SessionLease>) -> Self {
         if let Some(session) = session {
@@ -76,7 +76,7 @@ impl ReplyBody {
 }
 
 impl BodySender {
-    /// Sends a piece. An empty one ends the body.
+    /// Sends a chunk. An empty one ends the body.
     pub(super) async fn send(&self, chunk: Bytes) -> Result<(), ClientGone> {
         let sent = unless_stalled(self.stall_timeout, self.chunks.send(chunk)).await;
         sent.and_then(Result::ok).ok_or(ClientGone)

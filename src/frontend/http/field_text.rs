@@ -10,7 +10,7 @@ pub(super) fn encoded(text: &str) -> String {
     utf8_percent_encode(text, CONTROLS).to_string()
 }
 
-/// Does the same for a warning, and shortens it. Clients and proxies refuse a reply with long fields, so
+/// Percent-encodes and shortens a warning. Clients and proxies refuse a reply with long fields, so
 /// a request that has succeeded would look failed.
 pub(super) fn encoded_warning(text: &str) -> String {
     let whole = encoded(text);

@@ -1,7 +1,7 @@
 //! The reply to an operation whose text the web page shows while it runs.
 //!
 //! The reply is an ordinary one until the handler sends text. Then it has one JSON object in each
-//! line: `progress` for each piece, and at last the `status` and the `body` of the ordinary reply.
+//! line: `progress` for each chunk, and at last the `status` and the `body` of the ordinary reply.
 
 use super::body::{BodySender, ClientGone, ReplyBody};
 use super::exchange::header;

@@ -317,7 +317,7 @@ impl Exchange<'_> {
             return Err(HttpError::invalid(WRONG_CURSOR));
         }
 
-        // The list has other sources beside its ordered provider, so the page is cut here.
+        // The list has other sources besides its ordered provider, so the page is cut here.
         if let Some(whole_entries) = whole_entries.as_ref().filter(|_| has_pages) {
             found = self.find(whole_entries, source, None).await?;
         }

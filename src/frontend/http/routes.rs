@@ -31,7 +31,7 @@ const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'sel
                            connect-src 'self'; img-src 'self' data:; \
                            frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
 
-/// The same for the logo of a product. Drawing programs put styles and pictures into an SVG file.
+/// The `Content-Security-Policy` of a product's logo. Drawing programs put styles and pictures into SVG.
 const LOGO_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox";
 
 /// Answers a request.

@@ -90,7 +90,7 @@ impl SessionPool {
                 _ = dropped.recv() => watched.cause_after_last_request(),
             };
 
-            // Tell the lease and free the place first, because `end` may have to wait.
+            // Notify the lease and release the permit first, because `end` may have to wait.
             drop(dropped);
             drop(permit);
             watched.end(cause).await;

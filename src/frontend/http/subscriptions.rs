@@ -278,7 +278,7 @@ async fn closed(stream: Option<&EventStream>) {
 }
 
 impl EventStream {
-    /// Sends a notification as one server-sent event, piece by piece.
+    /// Sends a notification as one server-sent event, chunk by chunk.
     async fn send_event(
         &self,
         message: PushMessage,
@@ -295,7 +295,7 @@ impl EventStream {
         Ok(())
     }
 
-    /// Sends a piece. Gives up early if the client reads nothing while one of its commands waits.
+    /// Sends a chunk. Gives up early if the client reads nothing while one of its commands waits.
     async fn send(
         &self,
         chunk: Bytes,

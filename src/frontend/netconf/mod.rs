@@ -55,7 +55,7 @@ pub(super) async fn serve(
     serve_with(service, connection, ClientSession::new).await
 }
 
-/// Does the same with the session that `create` returns.
+/// Serves one client with the session that `create` returns.
 async fn serve_with(
     service: &SessionService,
     connection: Connection,

@@ -29,7 +29,7 @@ const TOO_LATE: &str = "the last commit of this session was confirmed, extended 
 
 /// The state of the configuration mode.
 pub(super) struct Configuring {
-    /// The place at which the paths of commands begin.
+    /// The node at which the paths of commands begin.
     pub(super) level: InstancePath,
     is_exclusive: bool,
 }

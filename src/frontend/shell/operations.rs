@@ -54,7 +54,7 @@ impl ShellSession<'_> {
         }
     }
 
-    /// Does the same on this member.
+    /// Carries out an operation on this member. Its text passes the pipes at once.
     pub(super) async fn operate(
         &mut self,
         path: &InstancePath,

@@ -18,7 +18,7 @@ use quorate_protocols::shell::show::Lines;
 use quorate_protocols::shell::table::{Table, listed_path, rows_of, table_bytes};
 use std::sync::Arc;
 
-/// A page and the entry after it are one piece of the provider.
+/// A page and the entry after it are one chunk of the provider.
 const PAGE_ENTRIES: usize = PROVIDER_CHUNK_ENTRIES_MAX - 1;
 
 /// A table between two of its pages.

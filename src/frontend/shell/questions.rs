@@ -1,4 +1,4 @@
-//! The questions before an operation. Only a person at a terminal gets them.
+//! The prompts before an operation. Only a person at a terminal gets them.
 
 use super::console::{HiddenInput, Typed};
 use super::{ShellResult, ShellSession};
@@ -60,7 +60,7 @@ impl ShellSession<'_> {
             return Ok(());
         }
 
-        // A client that has sent the next command, or the end of the input, expects no question.
+        // A client that has sent the next command, or the end of the input, expects no prompt.
         let is_command = |word: String| ![YES, NO].concat().contains(&&*word);
         if self.console.word_ahead().is_some_and(is_command) || self.console.ends_now().await? {
             return Ok(());

@@ -144,7 +144,7 @@ impl ShellSession<'_> {
         Ok(lines)
     }
 
-    /// Does the same, and leaves the warnings of a successful command to the caller.
+    /// Runs a command on any member, and leaves the warnings of a successful one to the caller.
     pub(super) async fn relay_with_warnings(
         &mut self,
         member: &str,

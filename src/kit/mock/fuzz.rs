@@ -1,4 +1,4 @@
-//! Fuzzes the files of a mock. The data that it keeps can be read again, without a fault.
+//! Fuzzes the files of a mock. The data that it keeps can be read again, without an error.
 
 use super::MockData;
 use quorate_model::datastore::testing::schema;

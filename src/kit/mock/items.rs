@@ -21,7 +21,7 @@ pub(super) struct Item {
     pub(super) children: Items,
 }
 
-/// A place in the files. Their order is that of the entries of a list.
+/// A position in the files. Their order is that of the entries of a list.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Origin {
     pub(super) file: Rc<str>,
@@ -162,7 +162,7 @@ impl Items {
         }
     }
 
-    /// Removes the last node of a path that exists and is no key. Returns its file and line.
+    /// Removes the last node of a path that exists and is not a key. Returns its file and line.
     pub(super) fn remove(&mut self, schema: &Schema, path: &[InstanceStep]) -> Option<String> {
         let (step, rest) =
             path.split_first().filter(|(step, _)| !schema.node(step.node).is_key())?;

@@ -46,7 +46,7 @@ pub(crate) struct TopNode {
 }
 
 impl MockData {
-    /// Parses a file, and returns its data with the faults in it. A file with the name of an rpc or
+    /// Parses a file, and returns its data with the errors in it. A file with the name of an rpc or
     /// action has its output.
     ///
     /// # Errors

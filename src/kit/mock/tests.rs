@@ -15,7 +15,7 @@ fn schema() -> Arc<Schema> {
     compile_for_test(&[("m", model)])
 }
 
-/// Returns the configuration, the state and the replies of a file, and its faults.
+/// Returns the configuration, the state and the replies of a file, and its errors.
 fn check(name: &str, text: &str) -> (Value, Vec<String>) {
     let schema = schema();
     let (data, errors) = MockData::parse(&schema, name, text).unwrap();

@@ -197,7 +197,7 @@ impl MemoryBudget {
         self.limit.saturating_sub(self.limit / RECEIVED_ADMINISTRATORS_PART)
     }
 
-    /// Notes that a holder is the queue of an SSH channel.
+    /// Records that a holder is the queue of an SSH channel.
     pub fn set_queue(&mut self, id: HolderId) {
         self.change(id, |holder| holder.is_queue = true);
     }

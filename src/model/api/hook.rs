@@ -50,11 +50,11 @@ pub enum Hook {
     /// The change of the `Prepare` call `call_id` will not be committed. That call may be unanswered.
     /// An application or a pipeline also gets this for an unanswered `Validate` that is needless now.
     Abort { call_id: CallId },
-    /// To an application or a pipeline: the next `Commit` is the change that it has prepared in the call `call_id`.
+    /// To an application or a pipeline: the next `Commit` is the change that it has prepared in this call.
     Decided { call_id: CallId },
-    /// To an application: it takes part in votes from now on.
+    /// To an application: it validates changes from now on.
     Validating,
-    /// To an application: it has missed the deadline of the call `call_id`, and is away until it answers.
+    /// To an application: it has missed the deadline of this call, and is away until it answers.
     Late { call_id: CallId },
     /// To an application: its refusal counts. One for a change that was already aborted does not.
     Refused,
@@ -62,7 +62,7 @@ pub enum Hook {
     Role(RoleCommand),
 }
 
-/// The news about the role of a member, for one of its active-only applications.
+/// A change of the role of a member, for one of its active-only applications.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RoleCommand {
     pub lineage: Lineage,
@@ -105,7 +105,7 @@ pub enum HookAnswer {
     Amend(Edit),
     /// The participant refuses the change. The client receives the reason.
     No(String),
-    /// The same, with the `error-tag`, the `error-app-tag` and the `error-path` for the client.
+    /// Like `No`, with the `error-tag`, the `error-app-tag` and the `error-path` for the client.
     Refuses {
         reason: String,
         tag: Option<String>,
@@ -114,16 +114,16 @@ pub enum HookAnswer {
     },
 }
 
-/// An event of the connection of an application that votes or is required.
+/// An event of the connection of an application that validates or is required.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum ValidatorEvent {
     /// The application has processed the whole configuration, or is active only and has attached.
     Present(ApplicationRegistration),
     /// The connection is closed.
     Gone,
-    /// The application has been applying a change for a while, so it cannot vote yet.
+    /// The application has been applying a change for a while, so it cannot validate yet.
     Applying,
-    /// It has answered that change. The time for its next vote begins now.
+    /// It has answered that change. The time for its next verdict begins now.
     Applied,
     /// An active-only application has processed the whole configuration of this tenure.
     Ready(u64),
@@ -148,7 +148,7 @@ pub struct ApplicationRegistration {
     pub rewrites: bool,
     /// True if it gets hooks only while its member is active.
     pub is_active_only: bool,
-    /// True if it follows a copy of running for the next models, and so cannot vote (PROTOCOL K6).
+    /// True if it follows a copy of running for the next models, and so cannot validate (PROTOCOL K6).
     pub is_on_trial: bool,
 }
 

@@ -49,7 +49,7 @@ pub trait Participant: Send + 'static {
         let _ = configuration;
     }
 
-    /// Does the same, and can fail. The agent calls this one, whose default calls `start`.
+    /// Like `start`, but can fail. The agent calls this method, whose default calls `start`.
     ///
     /// # Errors
     /// The device differs from the configuration. That has the same effect as a failed `commit`.

@@ -11,7 +11,7 @@ pub struct FenceId {
     pub attempt: u64,
 }
 
-/// The order to run the fence once. Each answer repeats it while the agent waits for the result.
+/// The command to run the fence once. Each answer repeats it while the agent waits for the result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceCommand {
     pub id: FenceId,

@@ -53,7 +53,7 @@ impl AddressHolder {
         self.holds()
     }
 
-    /// Takes the answer to the report that was sent at the time `sent`, and has stated `has_gate`.
+    /// Takes the answer to the report that was sent at the time `sent`, and has declared `has_gate`.
     pub fn permit(&mut self, sent: Timestamp, permit_ms: u64, has_gate: bool) {
         self.permitted_until = sent.plus_ms(permit_ms.min(ADDRESS_PERMIT_MS));
         self.needs_gate = has_gate;

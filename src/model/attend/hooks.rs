@@ -42,7 +42,7 @@ pub struct HookQueue {
 }
 
 impl HookQueue {
-    /// Takes the state of the node. `standing` is `None` if the agent does not answer.
+    /// Takes the state of the node. `last_answer` is `None` if the agent does not answer.
     pub fn observe(&mut self, now: Timestamp, last_answer: Option<&HelperAnswer>, holds: bool) {
         let last_answer = last_answer.filter(|last_answer| last_answer.serves);
         let has_leader = last_answer.is_none_or(|last_answer| last_answer.leader.is_some());

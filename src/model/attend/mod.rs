@@ -1,7 +1,7 @@
 //! Virtual addresses and hooks (PROTOCOL VA). The process `quorate attend` runs beside the agent. It
 //! sends reports to the agent, and each answer says for how long it may set the addresses.
 //!
-//! This module has the messages and the decisions of that process. `io::attend` carries them out.
+//! This module has the messages and the decisions of that process. The crate `quorate` does its I/O.
 
 pub mod fence;
 pub mod gate;

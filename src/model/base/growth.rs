@@ -1,4 +1,4 @@
-//! Lets the work on a request end before it takes more memory than the process has.
+//! Aborts the work on a request before it takes more memory than the process has.
 //!
 //! Code that builds data reports their size with `take`. That fails only inside `watched`, which the
 //! threads for requests use. So the agent, the simulator and the start of a node are never refused.
@@ -16,7 +16,7 @@ pub struct NoMemory;
 
 struct GrowthWatch {
     has_memory: Box<dyn Fn(usize) -> bool>,
-    /// The bytes that were reported since `has_memory` was asked.
+    /// The bytes that were reported since the last call of `has_memory`.
     unchecked_bytes: usize,
     /// The bytes that a later stage of the work will take without asking.
     reserved_bytes: usize,
@@ -36,7 +36,7 @@ impl Drop for WatchEnd {
     }
 }
 
-/// Does some work, during which `has_memory` decides whether it may take so many more bytes.
+/// Runs `work`. Meanwhile, `has_memory` decides whether it may allocate a given number of bytes.
 pub fn watched<T>(has_memory: impl Fn(usize) -> bool + 'static, work: impl FnOnce() -> T) -> T {
     WATCH.set(Some(GrowthWatch {
         has_memory: Box::new(has_memory),
@@ -76,7 +76,7 @@ pub(crate) fn reserve(bytes: usize) {
     });
 }
 
-/// Returns whether work that does not know its bytes may go on.
+/// Returns whether work that cannot estimate its memory may continue.
 pub fn may_continue() -> bool {
     take(GROWTH_BYTES_PER_LOOK).is_ok()
 }

@@ -59,8 +59,8 @@ pub(crate) const XPATH_NODES_MAX: usize = 4 << 20;
 /// Schema nodes that are visited to find out what an XPath expression reads. This takes about a
 /// tenth of a second.
 pub(crate) const XPATH_ANALYSIS_NODES_MAX: usize = 128 << 10;
-/// The same for a filter. This takes less than a millisecond, because the session must not delay
-/// others.
+/// Schema nodes that are visited to find out what a filter reads. This takes less than a millisecond,
+/// because the session must not delay others.
 pub(crate) const FILTER_ANALYSIS_NODES_MAX: usize = 1 << 10;
 /// Schema nodes that the analysis of a filter visits, including those that a step then rejects.
 pub(crate) const FILTER_ANALYSIS_VISITS_MAX: usize = 16 << 10;
@@ -161,12 +161,12 @@ pub const TICK_MS: u64 = 10;
 pub const SHORT_EDIT_NODES: usize = 1_000;
 /// Passwords in clear text in one request. Each of them takes milliseconds to hash.
 pub const CLEAR_PASSWORDS_MAX: usize = 100;
-/// Milliseconds that a cause must last before its alarm is raised (CLUSTER I1).
+/// Milliseconds that a cause must last before its alarm is raised.
 pub(crate) const ALARM_RAISE_MS: u64 = 1_000;
-/// The same for a cause that begins while the node is starting, so that an ordinary start raises
-/// no alarm.
+/// Milliseconds that a cause must last if it begins while the node is starting, so that an ordinary
+/// start raises no alarm.
 pub(crate) const ALARM_START_MS: u64 = 30_000;
-/// Milliseconds that a cause must be absent before its alarm is cleared (CLUSTER I1).
+/// Milliseconds that a cause must be absent before its alarm is cleared.
 pub(crate) const ALARM_CLEAR_MS: u64 = 10_000;
 /// Log entries that a member must lack for an alarm. Under full load, almost this many can be on their
 /// way to it.
@@ -294,7 +294,7 @@ pub(crate) const REPORTED_ALARMS_MAX: usize = 64;
 
 /// Bytes for the paths of changed nodes that all dampening periods remember.
 pub(crate) const CHURN_BYTES_MAX: usize = 256 << 20;
-/// Bytes that the selected data of all subscriptions may take beside running, counted when each begins.
+/// Bytes that the selected data of all subscriptions may take on top of running, counted when each begins.
 pub(crate) const SELECTED_BYTES_MAX: usize = 1 << 30;
 /// Bytes of all long updates that a node holds, so that equal subscriptions can share them.
 pub(crate) const SHARED_UPDATES_BYTES_MAX: usize = 32 << 20;

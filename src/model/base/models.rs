@@ -18,7 +18,7 @@ pub struct ModelOffer {
     pub schema_id: Digest,
     /// The modules that differ from the served ones, as a text for people.
     pub modules: String,
-    /// `None` until the agent has made the offer. A message has it beside the offer.
+    /// `None` until the agent has made the offer. Messages carry it as a separate field.
     #[serde(skip)]
     pub prospect: Option<SwitchForecast>,
 }
@@ -28,7 +28,7 @@ pub struct ModelOffer {
 pub struct SwitchForecast {
     /// False until the first dry run has ended.
     pub is_known: bool,
-    /// The order that the last dry run has carried out.
+    /// The request that the last dry run has carried out.
     pub order: Option<DryRunRequest>,
     /// See `DryRunResult::loss`.
     pub loss: Option<String>,
@@ -64,9 +64,9 @@ pub struct DryRunResult {
     pub change_bytes: u64,
 }
 
-/// The beginning of the loss that stands for a lack of memory.
+/// The prefix of a `loss` text that reports insufficient memory.
 const NO_MEMORY: &str = "there is too little memory for the conversion";
-/// The words between that and the memory that would suffice.
+/// The text between that prefix and the amount of memory that would suffice.
 const NEEDED_MIB: &str = ". The MiB that it needs: ";
 
 impl DryRunResult {

@@ -1,4 +1,4 @@
-//! The problems of a member, as it tells them to the others (PROTOCOL E1).
+//! The problems that a member reports to the others (PROTOCOL E1).
 
 use super::time::WallTime;
 use serde::{Deserialize, Serialize};
@@ -29,7 +29,7 @@ pub struct ReportedAlarm {
 pub struct CommitWait {
     pub member: String,
     pub step: AwaitedStep,
-    /// The application that has not voted. Only its own member knows it.
+    /// The application that has given no verdict. Only its own member knows it.
     pub application: Option<String>,
 }
 

@@ -15,7 +15,7 @@ pub fn watch_this_thread() -> &'static AtomicBool {
     flag
 }
 
-/// Notes a step for `watch_this_thread`.
+/// Records a step for `watch_this_thread`.
 #[inline]
 pub(crate) fn record_step() {
     if let Some(flag) = HAS_STEPPED.get() {

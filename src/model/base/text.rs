@@ -30,7 +30,7 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     decode_as(UTF_8, bytes)
 }
 
-/// Does the same for a file that has declared its encoding.
+/// Returns the text of a file that has declared its encoding.
 pub(crate) fn decode_as<'a>(
     encoding: &'static Encoding,
     bytes: &'a [u8],
@@ -43,7 +43,7 @@ pub(crate) fn decode_as<'a>(
     Err(TextError { line, reason: reason.into() })
 }
 
-/// Does the same as `decode` for a kind of file in whose comments stray bytes are common.
+/// Decodes a kind of file in whose comments invalid bytes are common, and replaces them.
 pub fn decode_lossy(bytes: &[u8]) -> Result<LossyText<'_>, TextError> {
     let (text, _, has_errors) = UTF_8.decode(bytes);
     checked(bytes, text, has_errors)

@@ -12,7 +12,7 @@ pub struct UnappliedPath {
     pub change: UnappliedChange,
     pub cause: UnappliedCause,
     pub revision: Revision,
-    /// The application's own words. Only a path that the application has named has them.
+    /// The message of the application. Only a path that the application has named has one.
     pub reason: Option<String>,
 }
 
@@ -52,7 +52,7 @@ pub struct ApplicationReport {
     /// The paths of its subscriptions, if it validates or prepares changes.
     pub checks: Vec<String>,
     /// True if it is required, and is absent, starts, hangs or keeps restarting. Also true if
-    /// it is an optional validator that cannot vote, and is not about to.
+    /// it is an optional validator that cannot validate, and is not about to.
     pub is_out: bool,
     /// If it is active only: the time for which the ok of a client waits for it on the active member.
     pub active_wait_ms: Option<u64>,

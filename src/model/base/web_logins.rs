@@ -101,7 +101,7 @@ impl SignOutTable {
         self.valid_from.max(own.unwrap_or_default())
     }
 
-    /// Ends a login. Beyond the limits, the oldest records give way.
+    /// Ends a login. Beyond the limits, the oldest records are dropped.
     pub fn insert(&mut self, login: WebLoginId, limits: SignOutLimits) {
         if self.contains(&login) {
             return;

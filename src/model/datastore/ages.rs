@@ -59,7 +59,7 @@ pub struct EtagRevisions {
 pub struct NamedEtagRevisions(Revision, Vec<(NamedPath, Revision)>);
 
 impl EtagRevisions {
-    /// Returns the ages of data that may all have changed in this revision.
+    /// Returns the etag revisions of data that may all have changed in this revision.
     pub fn since(since: Revision) -> Self {
         Self { since, changed: OrdMap::new() }
     }
@@ -122,7 +122,7 @@ impl EtagRevisions {
 }
 
 impl NamedEtagRevisions {
-    /// Returns the ages of the nodes that the models have.
+    /// Returns the etag revisions of the nodes that the models have.
     pub fn resolve(&self, schema: &Schema) -> EtagRevisions {
         let node = |path: &NamedPath| Some(path.resolve(schema)?.0.last().map(|step| step.0));
         let changed = self.1.iter().filter_map(|(path, revision)| Some((node(path)?, *revision)));

@@ -50,7 +50,7 @@ pub fn apply_edit(schema: &Schema, tree: &Tree, edit: &Edit) -> Result<Edited, D
     apply_as_written(schema, tree, &*with_final_values(schema, tree, edit)?)
 }
 
-/// Does the same as `apply_edit`, without the rules for new values.
+/// Applies an edit like `apply_edit`, but without the rules for new values.
 pub fn apply_as_written(schema: &Schema, tree: &Tree, edit: &Edit) -> Result<Edited, DataError> {
     let mut applier = Applier::new(schema, tree.seed);
     applier.keys_bytes_max = LIST_KEYS_BYTES_MAX;

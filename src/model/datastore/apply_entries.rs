@@ -79,7 +79,7 @@ impl<'a> Level<'a> {
         EditRun { node, old, entries, changes: Vec::new() }
     }
 
-    /// Does the same as `list` for a leaf-list.
+    /// Returns the run of edits for a leaf-list, like `list` for a list.
     fn leaf_list(&mut self, node: NodeId, empty: LeafListEntries) -> EditRun<'a, Text> {
         if let Some(OpenList::LeafList(run)) = self.open.take() {
             return run;
@@ -125,7 +125,7 @@ impl<'a, V: EntryValue> EditRun<'a, V> {
             None => None,
             Some(Insert::First) => Some(InsertPosition::First),
             Some(Insert::Last) => Some(InsertPosition::Last),
-            // An entry that is moved beside itself stays where it is.
+            // An entry that is moved relative to itself stays where it is.
             Some(Insert::Before(anchor) | Insert::After(anchor)) if anchor == key => None,
             Some(Insert::Before(anchor)) => Some(InsertPosition::Before(anchor)),
             Some(Insert::After(anchor)) => Some(InsertPosition::After(anchor)),

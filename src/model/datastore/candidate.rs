@@ -67,7 +67,7 @@ impl Candidate {
     }
 
     /// Returns the candidate of another member, from its base, its content, its footprint and its
-    /// stated data.
+    /// explicit data.
     pub fn from_parts(
         base_revision: Revision,
         base: Tree,
@@ -177,7 +177,7 @@ impl Candidate {
         Ok(())
     }
 
-    /// Notes that a change of so many bytes has made this candidate from `earlier`.
+    /// Records that a change of so many bytes has made this candidate from `earlier`.
     pub fn record_growth(&mut self, earlier: &Self, bytes: usize) {
         self.memory_bound =
             earlier.memory_bound.saturating_add(bytes.saturating_mul(MEMORY_PER_EDITED_BYTE));
@@ -189,7 +189,7 @@ impl Candidate {
             && self.tree.bytes_not_shared_with(&self.base, bytes_max) > bytes_max
     }
 
-    /// Returns whether the stated data take more than so many bytes of memory.
+    /// Returns whether the explicit data take more than so many bytes of memory.
     pub fn explicit_exceeds(&self, bytes_max: usize) -> bool {
         let ExplicitData::Nodes(explicit) = &self.explicit else { return false };
         self.memory_bound > bytes_max
@@ -274,7 +274,7 @@ impl Candidate {
         rebased.unwrap_or_else(|Stopped| Err(Vec::new()))
     }
 
-    /// Does the same as `rebase` with a limited number of steps.
+    /// Rebases the candidate like `rebase`, with a limited number of steps.
     ///
     /// # Errors
     /// `steps` are used up.

@@ -457,8 +457,8 @@ fn shape(mut elements: Vec<ModelElement>) -> Vec<ModelElement> {
     elements
 }
 
-/// With a `when` on every top-level node, no node is left out of the stated data. Nodes that were
-/// deleted later, or removed because another case was selected, are not stated any more.
+/// With a `when` on every top-level node, no node is left out of the explicit data. Nodes that were
+/// deleted later, or removed because another case was selected, are not explicit any more.
 #[test]
 #[ignore = "slow"]
 fn every_node_that_edits_have_created_is_explicit() {

@@ -36,7 +36,7 @@ impl Overlay {
         self.copied(schema, &self.before_after[1], view).0
     }
 
-    /// Does the same with the data before the change.
+    /// Returns `view` with the changed data as they were before the change.
     pub fn undone(&self, schema: &Schema, view: Tree) -> Tree {
         self.copied(schema, &self.before_after[0], view).0
     }

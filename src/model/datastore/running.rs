@@ -252,7 +252,7 @@ impl Running {
         }
     }
 
-    /// Returns the same views under another layout (PROTOCOL D6). Former members count like members, unless
+    /// Returns the same views under another layout (PROTOCOL D6). Removed members count too, unless
     /// they have no node-local data.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! The data that a request contains, as far as they depend on a `when` expression.
+//! The explicit data of a request: those that it contains, as far as they depend on a `when` expression.
 //!
 //! If a request contains a node whose `when` is false, this is an `unknown-element` error (RFC
 //! 7950, 8.3.1 and 8.3.2), even if the node existed before. Other existing nodes whose `when`
@@ -114,7 +114,7 @@ impl ExplicitCollector<'_> {
         }
     }
 
-    /// Returns the stated data of a child after `edit`. `old` are its stated data before.
+    /// Returns the explicit data of a child after `edit`. `old` are its explicit data before.
     fn child(&self, old: Option<Child>, edit: &EditNode, has_when: bool) -> Option<Child> {
         match &edit.value {
             EditValue::Container(children) => {
@@ -160,7 +160,7 @@ impl ExplicitCollector<'_> {
         }
     }
 
-    /// Updates a list entry. Its key leafs are among its children, so they are stated if the entry
+    /// Updates a list entry. Its key leafs are among its children, so they are explicit if the entry
     /// itself is.
     fn entry(
         &self,
@@ -195,7 +195,7 @@ fn put_item(
     (!items.is_empty()).then_some(Child::LeafList(items))
 }
 
-/// Returns whether earlier stated data of a node remain after the operation.
+/// Returns whether earlier explicit data of a node remain after the operation.
 fn keeps(operation: EditOperation) -> bool {
     matches!(operation, EditOperation::Merge | EditOperation::None)
 }

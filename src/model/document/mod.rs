@@ -64,7 +64,7 @@ pub fn read_document(bytes: &[u8], schema: &Schema) -> Result<Edit, DocumentErro
     read_text(&decode_file(bytes)?, schema, Operations::Forbidden)
 }
 
-/// Does the same. Entries in XML that equal those in `running` share their memory.
+/// Parses a configuration file. Entries in XML that equal those in `running` share their memory.
 pub fn read_document_sharing(
     bytes: &[u8],
     schema: &Schema,
@@ -73,7 +73,7 @@ pub fn read_document_sharing(
     read_text_sharing(&decode_file(bytes)?, schema, Operations::Forbidden, running)
 }
 
-/// Does the same for a decoded text.
+/// Parses a decoded text like `read_document_sharing`.
 pub fn read_text_sharing(
     text: &str,
     schema: &Schema,
@@ -125,7 +125,7 @@ pub fn read_fitting(
     })
 }
 
-/// Does the same for XML or JSON, and only describes the first parts that do not fit.
+/// Parses the parts of an XML or JSON text that fit the YANG modules, and describes the first others.
 pub fn read_fitting_document(
     text: &str,
     schema: &Schema,
@@ -173,7 +173,7 @@ pub fn write_document(schema: &Arc<Schema>, tree: &Tree) -> Vec<u8> {
     text
 }
 
-/// Writes the same file in pieces.
+/// Writes the same file in chunks.
 pub fn stream_document(schema: &Arc<Schema>, tree: &Tree, out: &mut dyn Write) -> io::Result<()> {
     let mut printer = Printer::new(Arc::clone(schema), tree);
     let mut piece = format!("<config xmlns=\"{BASE_NAMESPACE}\">").into_bytes();

@@ -162,7 +162,7 @@ pub(crate) fn element(
     printed(schema, node, data, origins, |printer| printer)
 }
 
-/// Does the same as `element`, for the value of an anydata node.
+/// Returns the only instance in `data` as XML, for the value of an anydata node.
 fn element_as_value(
     schema: &Arc<Schema>,
     node: NodeId,

@@ -21,7 +21,7 @@ pub const PARTIAL_LOCK_MODULE: &str = "ietf-netconf-partial-lock";
 /// The module of `<update>`.
 pub const PRIVATE_CANDIDATE_MODULE: &str = "ietf-netconf-private-candidate";
 
-/// Whether access rules are enforced.
+/// Says whether access rules are enforced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Enforcement {
     #[default]
@@ -133,7 +133,7 @@ pub fn concealed(errors: Vec<RequestError>, rights: &Rights) -> Vec<RequestError
     visible
 }
 
-/// Does the same for one error.
+/// Removes everything from one error that the user may not read.
 pub fn conceal(error: &mut RequestError, rights: &Rights) {
     let mut has_hidden = false;
     let mut shorten = |path: &mut InstancePath| {

@@ -24,7 +24,7 @@ pub struct ApplicationState {
     pub is_remembered: bool,
     /// True if it has ended soon after each of its last starts.
     pub keeps_restarting: bool,
-    /// True if it is asked about changes while it is present.
+    /// True if it validates changes while it is present.
     pub is_validator: bool,
     /// True if it is standby, and had applied everything when its member ceased to be active.
     pub is_proven: bool,
@@ -35,15 +35,15 @@ pub struct ApplicationState {
     pub repairs: Repairs,
     /// Says which revision the application has not applied, until the device has it.
     pub alarm: Option<String>,
-    /// The application's own words for `alarm`. They can contain configuration data.
+    /// The message of the application for `alarm`. It can contain configuration data.
     pub alarm_reason: Option<String>,
     pub unapplied: Vec<UnappliedPath>,
-    /// Its own words about data of the device that it has given up, because the agent has refused them.
+    /// Its message about data of the device that it has discarded, because the agent has refused them.
     pub discarded: Option<String>,
     pub last_error: Option<(WallTime, String)>,
 }
 
-/// The occasions on which an application that has failed gets the whole content again.
+/// The triggers for sending the full content again to an application that has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Repairs {
     /// No repair can end its alarm.
@@ -57,15 +57,15 @@ pub enum Repairs {
     ByApplication,
 }
 
-/// The part that an application takes at the moment.
+/// The current status of an application.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ApplicationPresence {
     #[default]
     Absent,
-    /// It has not processed the whole configuration yet, or does not vote yet.
+    /// It has not processed the whole configuration yet, or does not validate yet.
     Starting,
     Present,
-    /// It has missed the deadline of a vote, and is not asked until it answers.
+    /// It has missed the deadline of a validation, and gets no requests until it answers.
     Late,
     /// It is code in the process of the agent.
     Linked,

@@ -30,7 +30,7 @@ pub fn clears_list(schema: &Schema, edit: &PathEdit) -> bool {
 }
 
 /// Returns one edit with the effect of all `edits`. To delete a list means to delete its entries in
-/// `visible`, so that entries which the user cannot see remain. A new entry gets the leafs that must equal its keys.
+/// `visible`, so that hidden entries remain. A new entry gets the leafs that must equal its keys.
 ///
 /// # Errors
 /// An edit contradicts an earlier one.

@@ -1,4 +1,4 @@
-//! Describes the sessions whose changes are in the candidate, for those whom the changes hinder.
+//! Describes the sessions whose changes are in the candidate, for the errors that other sessions get.
 
 use super::alarms::duration;
 use super::app_tag::{AppTag, ErrorClass};

@@ -12,7 +12,7 @@ const USER_ANNOTATION: &str = "\"quorate-cluster:user\"";
 /// The number of lines at the beginning of a text among which the mark counts.
 const HEAD_LINES: usize = 10;
 
-/// The same in bytes, for the message of a request.
+/// The number of bytes at the beginning of a request among which the mark counts.
 const HEAD_BYTES: usize = 2048;
 
 /// Says that an export is partial.

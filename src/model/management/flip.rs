@@ -1,4 +1,4 @@
-//! Plans the move of all votes to one site.
+//! Plans a flip: the members of one site become the voters, and the others become learners.
 
 use super::alarms::tracker::DatedAlarm;
 use super::alarms::{APPLICATION_AWAITED, APPLICATION_MISSING, UNATTENDED};
@@ -17,7 +17,7 @@ pub struct FlipPlan {
 
 impl FlipPlan {
     /// # Errors
-    /// Returns the reason why the site cannot take the votes now.
+    /// Returns the reason why the members of the site cannot become the voters now.
     pub fn new(cluster: &ClusterState, site: &str) -> Result<Self, String> {
         if cluster.pair_in_force().is_some() {
             return Err("both cards of a pair need their votes: use transfer-leadership".to_owned());
@@ -44,7 +44,7 @@ impl FlipPlan {
             ));
         }
 
-        // A repeated flip must be able to finish without a member that has its vote already.
+        // A repeated flip must be able to finish without a member that is a voter already.
         let ready = voters.iter().filter(|member| obstacle(member).is_none()).count();
         for member in voters.iter().filter(|member| !member.voter || 2 * ready <= voters.len()) {
             if let Some(obstacle) = obstacle(member) {
@@ -52,7 +52,7 @@ impl FlipPlan {
             }
         }
 
-        // A witness at a third place serves both sites.
+        // A witness at a third site serves both sites.
         learners.retain(|member| {
             !member.is_witness || member.site().is_some_and(|site| sites.contains(site))
         });
@@ -125,7 +125,7 @@ impl FlipPlan {
         cluster.reported_addresses().filter(|_| !site.any(MemberState::has_addresses)).cloned()
     }
 
-    /// Returns whether all members of the site have their votes.
+    /// Returns whether all members of the site are voters.
     pub fn has_voters(&self, cluster: &ClusterState) -> bool {
         cluster.outgoing_voters.is_empty() && self.voters.iter().all(|name| is_voter(cluster, name))
     }
@@ -142,7 +142,7 @@ fn is_voter(cluster: &ClusterState, name: &str) -> bool {
 }
 
 fn obstacle(member: &MemberState) -> Option<&'static str> {
-    // Only the leader knows the progress. It gives no vote to a member that is behind.
+    // Only the leader knows the progress. It does not promote a member that is behind.
     let lags = member.progress.as_ref().is_some_and(|progress| progress.lag > LAG_MAX);
     if !member.active {
         Some("is not reachable")

@@ -1,4 +1,4 @@
-//! Whether a node can serve clients, as far as it knows.
+//! Decides whether a node can serve clients, as far as it knows.
 
 use super::access::Enforcement;
 use super::alarms::NodeAlarm;

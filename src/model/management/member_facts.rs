@@ -1,18 +1,18 @@
-//! The statements of a member about itself, beside its settings (PROTOCOL G5).
+//! The information that a member reports about itself, in addition to its settings (PROTOCOL G5).
 
 use super::view::{ClusterState, MemberState};
 
-/// The last statements of a member.
+/// The information that a member has reported last.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MemberInfo {
     pub site: Option<String>,
-    /// True if it has a site, and could take a vote now.
+    /// True if it has a site, and could become a voter now.
     pub is_caught_up: bool,
     /// The path of the password in `logins.users`.
     pub password_leaf: Option<String>,
     /// The virtual addresses that it would hold as the leader, separated by commas.
     pub addresses: Option<String>,
-    /// The same, unless it has taken them from the cluster. A learner has them, too.
+    /// Its virtual addresses, unless it has taken them from the cluster. A learner has them, too.
     pub given_addresses: Option<String>,
     /// The addresses that it has taken from the cluster, after a number that grows with each change.
     pub taken_addresses: Option<String>,
@@ -27,7 +27,7 @@ impl MemberState {
         self.info.as_ref()?.site.as_deref()
     }
 
-    /// Returns whether the member could serve at the virtual addresses, if it had a vote.
+    /// Returns whether the member could serve at the virtual addresses, if it were a voter.
     pub(crate) fn has_addresses(&self) -> bool {
         self.info.as_ref().is_some_and(|info| {
             let lists = [&info.addresses, &info.given_addresses, &info.taken_addresses];

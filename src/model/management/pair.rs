@@ -34,7 +34,7 @@ pub struct PairState {
     pub fences_failed: u64,
 }
 
-/// The present part of a card in its pair.
+/// The current role of a card in its pair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CardRole {
     Active,
@@ -59,7 +59,7 @@ pub enum FailoverObstacle {
     /// The card has given up its vote for its disk, which is not full now.
     SlowDisk(SmolStr),
     Stopping(SmolStr),
-    /// The card has diverged, or has no room for the log.
+    /// The card has diverged, or has no space for the log.
     Unhealthy(SmolStr),
     /// The card has just started, or the cluster switches to new models.
     NotArmed(SmolStr),

@@ -24,7 +24,7 @@ enum PasswordKind {
     Leaf,
     /// A leaf with `openconfig-hashed-value`, or the password of `logins.users`.
     Unprefixed,
-    /// The same, with a type that needs another spelling of the hash.
+    /// Like `Unprefixed`, with a type that needs another spelling of the hash.
     Respelled,
     /// A key, or an entry of a leaf-list. Two hashes of one password differ, so nobody could find the
     /// entry again.

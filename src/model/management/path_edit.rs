@@ -334,7 +334,7 @@ impl EditDrafts {
         }
     }
 
-    /// Gives the finished entry at `slot` a draft again. A place without a key means the whole list.
+    /// Gives the finished entry at `slot` a draft again. A slot without a key means the whole list.
     fn reopen(&mut self, schema: &Schema, slot: &(NodeId, Option<Key>)) {
         let following = self.finished.range(slot..).map(|(other, _)| other);
         let concerned: Vec<_> = following

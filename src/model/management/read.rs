@@ -58,7 +58,7 @@ pub enum DataSource {
 }
 
 impl DataSource {
-    /// Returns whether there is state beside the configuration.
+    /// Returns whether there is state in addition to the configuration.
     pub fn has_state(self) -> bool {
         matches!(self, Self::Operational(_) | Self::Unified { has_state: true })
     }
@@ -166,7 +166,7 @@ pub struct Reading {
 pub enum ReadOutput {
     /// A tree, and the defaults that it still lacks.
     Tree(Tree, LateDefaults),
-    /// The same for `<get-data>`, with the origins of the data.
+    /// The reply to `<get-data>`: like `Tree`, with the origins of the data.
     Data(Tree, LateDefaults, Origins, Provenance),
     /// The text of a module or submodule.
     Schema(Arc<str>),

@@ -326,7 +326,7 @@ pub enum ClusterRequest {
     Rollback { revision: u64 },
     /// Makes these paths node-local or shared.
     SetLayout { paths: LayoutPaths },
-    /// Deletes the node-local data of a former member.
+    /// Deletes the node-local data of a removed member.
     Forget { member: String },
     /// Makes a member a learner for good, or lets it have a vote again.
     SetRole { member: String, stays_learner: bool },

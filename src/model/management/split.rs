@@ -1,4 +1,4 @@
-//! The facts that two clusters exchange when they meet (PROTOCOL T11).
+//! The summaries that two clusters exchange when their members come into contact (PROTOCOL T11).
 
 use super::view::ClusterState;
 use crate::base::time::Timestamp;
@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 /// The command with which a member gives up its data for those of the other cluster.
 pub(crate) const REJOIN_COMMAND: &str = "quorate cluster rejoin --yes";
 
-/// Stands for the shared hardware among the addresses of a side.
+/// Stands for the shared hardware among the addresses of a cluster.
 const HARDWARE: &str = "hardware";
 
-/// The word of a member about its cluster.
+/// The summary that a member gives of its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSummary {
     /// The address at which the member listens for others.
@@ -44,7 +44,7 @@ pub struct HardwareClaim {
     pub active_since: Option<Timestamp>,
 }
 
-/// The result of a meeting for one of the two members.
+/// The result of the comparison with a second cluster, for one of the two members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OtherCluster {
     pub has_leader: bool,
@@ -52,7 +52,7 @@ pub struct OtherCluster {
 }
 
 impl ClusterSummary {
-    /// Returns the side of the member with this state, which listens at `address`.
+    /// Returns the summary for the member with this state, which listens at `address`.
     pub fn from_state(state: &ClusterState, address: String, now: Timestamp) -> Self {
         let claim = &state.address_claim;
         let active_since = claim.hardware.and_then(|it| it.active_since);
@@ -72,7 +72,7 @@ impl ClusterSummary {
         }
     }
 
-    /// Compares the sides. The one that has held the addresses longer keeps them, because the clients
+    /// Compares two clusters. The one that has held the addresses longer keeps them, because the clients
     /// are there. Both members compare the same two values, so they agree.
     pub fn compare_with(&self, other: &Self) -> OtherCluster {
         let is_contested = other.addresses.iter().any(|address| self.addresses.contains(address));

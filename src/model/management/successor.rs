@@ -13,7 +13,7 @@ pub(super) const LAG_MAX: u64 = 1024;
 /// The paths that a message names.
 const NAMED_PATHS_MAX: usize = 3;
 
-/// The configuration that the device of a member lacks, by the names of its required applications.
+/// The configuration that the device of a member has not applied, by the names of its required applications.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DeviceBacklog(pub BTreeMap<String, ApplicationBacklog>);
 
@@ -48,7 +48,7 @@ pub struct Comparison {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Shortfall {
     None,
-    /// A list is cut, or the members have different applications.
+    /// A list is truncated, or the members have different applications.
     Unproven,
     Device(DeviceGap),
     Log,
@@ -62,8 +62,8 @@ pub struct DeviceGap {
     paths: Vec<String>,
 }
 
-/// Returns what `one` loses and gains as a successor, beside `other`. The log comes before the device, but
-/// a member that keeps up counts as complete.
+/// Returns what `one` loses and gains as a successor, compared with `other`. The log counts more than the
+/// device, but a member that keeps up counts as complete.
 pub fn compare(one: Successor<'_>, other: Successor<'_>) -> Comparison {
     let [own_lag, other_lag] = [one.lag, other.lag].map(|lag| lag.max(LAG_MAX));
     let shortfall = |lag, rival_lag| if lag > rival_lag { Shortfall::Log } else { Shortfall::None };
@@ -112,12 +112,12 @@ impl Shortfall {
 }
 
 impl DeviceGap {
-    /// Returns the same without its paths, which can contain data.
+    /// Returns the gap without its paths, which can contain data.
     pub fn concealed(self) -> Self {
         Self { paths: Vec::new(), ..self }
     }
 
-    /// Returns the same without secret keys.
+    /// Returns the gap without the secret keys in its paths.
     pub fn masked(self, schema: &Schema) -> Self {
         let paths = self.paths.iter().map(|path| schema.masked_path_text(path)).collect();
         Self { paths, ..self }
@@ -139,9 +139,9 @@ impl DeviceGap {
 }
 
 impl DeviceBacklog {
-    /// Returns the lacks in the reports of a member.
+    /// Returns the backlog from the reports of a member.
     pub fn from_reports<'a>(reports: impl IntoIterator<Item = &'a ApplicationReport>) -> Self {
-        // The paths that only wait change with each commit, and say no more than `is_out`.
+        // The paths that only wait change with each commit, and say no more than `is_down`.
         let failed = |it: &'a ApplicationReport| {
             it.unapplied.iter().filter(|it| it.cause == UnappliedCause::Failed)
         };
@@ -154,7 +154,7 @@ impl DeviceBacklog {
         Self(reports.into_iter().filter_map(|it| Some((it.name.clone(), backlog(it)?))).collect())
     }
 
-    /// Returns the lacks of the applications of this node.
+    /// Returns the backlog of the applications of this node.
     pub fn from_states(states: &[ApplicationState]) -> Self {
         let backlog = |it: &ApplicationState| {
             use ApplicationPresence::{Linked, Present, Standby};
@@ -211,7 +211,7 @@ impl DeviceBacklog {
 }
 
 impl ApplicationBacklog {
-    /// Returns the lack of an application with these unapplied paths. A leftover does not count, because
+    /// Returns the backlog of an application with these unapplied paths. A leftover does not count, since
     /// the device has all that is configured. If it `has_failed` without any path, it may lack anything.
     pub fn new<'a>(
         is_down: bool,
@@ -243,7 +243,7 @@ impl ApplicationBacklog {
         self.paths.is_empty() && !other.reasons.is_empty() && !self.reasons.iter().all(is_known)
     }
 
-    /// Compares a lack that is not empty with that of the same application on another member.
+    /// Compares a backlog that is not empty with that of the same application on another member.
     fn shortfall_against(&self, application: &str, other: &Self) -> Shortfall {
         let gap = |paths| {
             let application = application.to_owned();
@@ -285,7 +285,7 @@ fn is_within(path: &str, outer: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// A word is a path, `...` for a list that is cut, or `out`.
+    /// A word is a path, `...` for a list that is truncated, or `out`.
     fn device(words: &str) -> DeviceBacklog {
         let mut words = BTreeSet::from_iter(words.split_whitespace().map(str::to_owned));
         let backlog = ApplicationBacklog {

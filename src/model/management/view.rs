@@ -65,7 +65,7 @@ pub struct View {
     pub partial_locks: PartialLocks,
     /// True if the start is complete, so that the agent accepts changes.
     pub is_open: bool,
-    /// True if the cluster has committed changes for which the disk of this member had no room.
+    /// True if the cluster has committed changes for which the disk of this member had no space.
     /// They may have ended any login.
     pub misses_commits: bool,
     /// True until this node has led or followed since its start. It may have missed any change.
@@ -135,9 +135,9 @@ impl View {
 /// The state of the cluster. It is computed when it is first read, because the agent creates a view
 /// for each batch of commits.
 pub struct ClusterView {
-    /// The same as in the state. Each commit reads it, and must not compute all the rest.
+    /// A copy of `ClusterState::revision`. Each commit reads it, and must not compute all the rest.
     pub revision: u64,
-    /// The same as in the state. Each new view is compared with the last one.
+    /// A copy of `ClusterState::pair`. Each new view is compared with the last one.
     pub pair: Option<PairState>,
     state: LazyLock<ClusterState, Box<dyn FnOnce() -> ClusterState + Send>>,
 }
@@ -253,7 +253,7 @@ pub struct ClusterState {
     pub removed_members: Vec<String>,
     /// The alarms of the other connected members, each with the name of its member.
     pub member_alarms: Vec<(String, ReportedAlarm)>,
-    /// The same for their applications.
+    /// The applications of the other connected members, each with the name of its member.
     pub member_applications: Vec<(String, ApplicationReport)>,
     pub waits: Vec<CommitWait>,
     pub copies: Vec<CopySummary>,
@@ -352,7 +352,7 @@ pub enum NodePhase {
     /// There is no leader. Changes are refused, and reads are answered only if the configuration
     /// allows it.
     Stale,
-    /// The data differs from the data that the log states. The node answers no reads, and replaces
+    /// The data differs from the data that the log describes. The node answers no reads, and replaces
     /// its data with that of the other members.
     Diverged,
     /// The disk is an older copy and lacks entries that the node has acknowledged. The node gives
@@ -398,7 +398,7 @@ pub struct MemberState {
     pub other_settings: Option<String>,
     /// The differences that raise no alarm.
     pub harmless_differences: Option<String>,
-    /// `None` if this node has not heard from the member since its own start.
+    /// `None` if this node has had no message from the member since its own start.
     pub info: Option<MemberInfo>,
     /// The models in its files, if it serves others and is connected.
     pub offer: Option<ModelOffer>,

@@ -23,7 +23,7 @@ impl Permissions {
     pub const ALL: Self =
         Self { read: true, create: true, update: true, delete: true, by_entry: false };
 
-    /// Returns the same without any right to write.
+    /// Returns these permissions without any right to write.
     #[must_use]
     pub fn read_only(self) -> Self {
         Self { create: false, update: false, delete: false, ..self }

@@ -101,7 +101,7 @@ impl<'r> RuleCursor<'r> {
         self.ruling(access, node).permission
     }
 
-    /// Returns the same, with the position of its rule.
+    /// Returns the permission for the instance of `node`, with the position of its rule.
     pub(super) fn ruling(&self, access: Access, node: NodeId) -> Ruling {
         let matches = |rule: &&AccessRule| {
             rule.module.is_none_or(|module| module == self.rights.schema.node(node).module)
@@ -133,7 +133,7 @@ impl<'r> RuleCursor<'r> {
         self.rights.on_node(access, node).uniform.filter(|result| self.agree(access, node, *result))
     }
 
-    /// Returns the same for the instance that was entered.
+    /// Returns the result for the entered instance and its descendants, if it is known to be the same.
     pub(super) fn uniform_in_entry(&self, access: Access, node: NodeId) -> Option<bool> {
         let uniform = self.rights.on_node(access, node).uniform_in_entry;
         uniform.filter(|result| self.agree(access, node, *result))

@@ -84,7 +84,7 @@ impl Readable {
         Ok(Self { source: source.clone(), tree: Tree { root, seed }, bytes: pruner.bytes })
     }
 
-    /// Does the same, but returns `None` if the result has more than `bytes_max` bytes.
+    /// Returns the readable part like `new`, or `None` if it has more than `bytes_max` bytes.
     pub fn within(
         bytes_max: usize,
         rights: &Rights,

@@ -284,7 +284,7 @@ fn with_positions<'e>(
     stored: Option<ChildRef<'_>>,
 ) -> Vec<(&'e EditNode, Option<Insert>)> {
     let Some(wanted) = in_final_order(entries) else {
-        // The datastore decides about a position beside an entry that the request lacks.
+        // The datastore decides about a position relative to an entry that the request lacks.
         return entries.iter().map(|entry| (*entry, entry.insert().cloned())).collect();
     };
 
@@ -316,7 +316,7 @@ fn with_positions<'e>(
 }
 
 /// Returns the entries in the order that they would have in an empty list. Fails if one is to stand
-/// beside an entry that is not there.
+/// relative to an entry that is not there.
 fn in_final_order<'e>(entries: &[&'e EditNode]) -> Option<Vec<(&'e Key, &'e EditNode)>> {
     let mut list = LeafListEntries::new(OrderedBy::User, Seed::default());
     let mut by_key = BTreeMap::new();

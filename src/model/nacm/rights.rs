@@ -67,7 +67,7 @@ pub(super) struct NodeRights {
     pub(super) own: Ruling,
     /// The result for the node and all its descendants, if it is the same for all instances.
     pub(super) uniform: Option<bool>,
-    /// The same for one entry of this list, apart from the rules for this entry.
+    /// The result for one entry of this list and its descendants, apart from the rules for this entry.
     pub(super) uniform_in_entry: Option<bool>,
 }
 

@@ -79,7 +79,7 @@ pub(super) struct AccessRule {
     pub(super) path: RulePath,
     /// The name of the protocol operations that it matches, or `*`.
     pub(super) operation: Option<Text>,
-    /// The same for notifications.
+    /// The name of the notifications that it matches, or `*`.
     pub(super) notification: Option<Text>,
 }
 

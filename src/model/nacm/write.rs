@@ -127,7 +127,7 @@ impl<'a> WriteCheck<'a> {
         Access::WRITES.iter().all(|access| self.cursor.uniform(*access, node) == Some(true))
     }
 
-    /// Returns the same for the instance that was entered.
+    /// Returns whether all writes are permitted in the instance that was entered.
     fn may_write_instance(&self, node: NodeId) -> bool {
         Access::WRITES
             .iter()

@@ -313,7 +313,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The error of quick-xml names only the kind of a fault. Its source has the details.
+    /// The error of quick-xml names only the kind of an error. Its source has the details.
     fn unreadable(&self, error: &quick_xml::Error) -> XmlError {
         self.malformed(error.source().unwrap_or(error).to_string())
     }
@@ -368,7 +368,7 @@ impl<'a> Reader<'a> {
         Ok(Event::Start)
     }
 
-    /// Does the same as `start` for a plain element, and moves `inner` past the whole element.
+    /// Starts a plain element like `start`, and moves `inner` past the whole element.
     fn plain_start(&mut self, name: &'a str, text: &'a str) -> Event {
         let (start_len, end_len) = (name.len().saturating_add(2), name.len().saturating_add(3));
         let whole_len = start_len.saturating_add(text.len()).saturating_add(end_len);

@@ -112,7 +112,7 @@ pub fn push_text(out: &mut Vec<u8>, text: &str) {
     escape(text, Escaping::Content, |part| out.extend_from_slice(part.as_bytes()));
 }
 
-/// Escapes a text and passes it to `push` in pieces. A character that XML does not allow becomes
+/// Escapes a text and passes it to `push` in chunks. A character that XML does not allow becomes
 /// U+FFFD.
 #[inline]
 pub(super) fn escape(text: &str, escaping: Escaping, push: impl FnMut(&str)) {

@@ -52,7 +52,7 @@ pub enum Effect {
     Kept,
 }
 
-/// Whether instances that are equal on both sides are returned.
+/// Says whether instances that are equal on both sides are returned.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Unchanged {
     Skipped,

@@ -160,8 +160,7 @@ impl Schema {
         self.named(self.index_slot(parent), name)
     }
 
-    /// Returns the same as `child`, for the name of a module instead of its namespace (RFC 7951,
-    /// 4).
+    /// Finds a child like `child`, by the name of its module instead of its namespace (RFC 7951, 4).
     pub fn child_in_module(&self, parent: Option<NodeId>, module: &str, name: &str) -> Lookup {
         self.named(self.index_slot(parent), name)
             .iter()

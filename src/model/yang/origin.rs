@@ -34,7 +34,7 @@ pub(crate) enum NodeStatus {
     NotApplied,
 }
 
-/// The nodes of the operational datastore whose origin or standing differs from that of their parent,
+/// The nodes of the operational datastore whose origin or status differs from that of their parent,
 /// with the nodes above them. A leaf-list is one node.
 #[derive(Debug, Default)]
 pub struct Provenance {

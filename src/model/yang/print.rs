@@ -37,7 +37,7 @@ const AT_ONCE_BYTES_MAX: usize = 8 << 10;
 /// The maximum number of entries of a leaf-list that is written in one piece.
 const AT_ONCE_ITEMS_MAX: usize = 256;
 
-/// A printer that writes a tree piece by piece. Between the pieces, it keeps references to the
+/// A printer that writes a tree chunk by chunk. Between the chunks, it keeps references to the
 /// tree, but none of the text that it has written.
 #[derive(Debug)]
 pub struct Printer {
@@ -92,7 +92,7 @@ enum Stop {
     /// Enough text was written. This is the last written entry.
     Behind(Key),
     /// This entry is longer than `AT_ONCE_BYTES_MAX`. Its start tag is written, and its children
-    /// follow in further pieces.
+    /// follow in further chunks.
     Inside(Key, Container),
 }
 
@@ -216,7 +216,7 @@ impl NodeWriter<'_> {
     }
 
     /// Writes the children of a level and then its end tag. Stops early if `out` is long enough, or
-    /// if a child must be written piece by piece.
+    /// if a child must be written chunk by chunk.
     fn children(
         &self,
         levels: &mut Vec<OpenNode>,

@@ -77,7 +77,7 @@ pub struct Schema {
     pub secrets: super::secrets::SecretNodes,
     /// The mounted schemas.
     pub(crate) mounts: super::mounts::Mounts,
-    /// The faults of the modules that are tolerated, and the statements that have no effect.
+    /// The errors of the modules that are tolerated, and the statements that have no effect.
     pub warnings: Vec<super::libyang::CompileError>,
     pub mock: Option<super::tolerances::MockTolerances>,
     /// The nodes for which `has_rules_for_new` is true. They are found at the first use.

@@ -1,4 +1,4 @@
-//! The question whether a user may read a node.
+//! The interface that says whether a user may read a node.
 
 use super::schema::NodeId;
 use super::tree::ContainerRef;

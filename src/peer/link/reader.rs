@@ -26,7 +26,7 @@ pub(super) struct LaneReader<R> {
     pub(super) lane: Lane,
     reader: BufReader<R>,
     /// The memory for messages of members. They are never refused, but messages of clients are
-    /// refused to make room for them.
+    /// refused to free memory for them.
     pub(super) memory: MemoryAccount,
     /// Notified of each frame.
     frame_received: Arc<Notify>,
@@ -42,7 +42,7 @@ pub(super) struct LaneReader<R> {
     attachments: Vec<EntryPayload>,
     attachment_bytes: usize,
     held_permit: Option<LargeEntryPermit>,
-    /// The time at the end of the last message.
+    /// The timestamp in the trailer of the last message, if it has one.
     pub(super) sent_at: Option<WallTime>,
 }
 
@@ -126,7 +126,7 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
         Ok(())
     }
 
-    /// Waits until the agent has taken enough earlier messages to make room for `bytes`.
+    /// Reserves `bytes` of the queue. Waits until the agent has consumed enough earlier messages.
     async fn reserve_memory(&mut self, bytes: usize) -> Result<(), LaneError> {
         let taken = self.held_permit.as_ref().map_or(0, |held| held.0.num_permits());
         let permits = u32::try_from(bytes.min(self.queue_bytes_max - taken)).unwrap_or(u32::MAX);

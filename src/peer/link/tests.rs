@@ -73,7 +73,7 @@ async fn only_the_leader_tells_a_learner_that_it_is_busy() {
     busy.links.activity.begin_write(1 << 40);
     assert_eq!(check(&learner).await, 0);
 
-    // The times of the signs of life follow the real clock, and one can come before each message.
+    // The times of the pings follow the real clock, and one can come before each message.
     busy.links.activity.set_leading(true);
     let mut rounds = 0..10_000;
     while check(&learner).await == 0 {
@@ -81,7 +81,7 @@ async fn only_the_leader_tells_a_learner_that_it_is_busy() {
     }
 }
 
-/// Lets the next process of the member connect, and returns whether it counts as a copy.
+/// Lets the next process of the member connect, and returns whether it counts as a clone.
 async fn refuses_next_process(end: &LinkEnd) -> bool {
     end.links.lock().insert(PEER, Arc::clone(&end.link));
     let boot = Boot { counter: 2, nonce: 2 };

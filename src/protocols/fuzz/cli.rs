@@ -150,7 +150,7 @@ fn assert_harmless(line: &str) {
     assert!(!line.contains(char::is_control), "{line:?}");
 }
 
-/// The text of an operation does not depend on how it is divided into pieces.
+/// The text of an operation does not depend on how it is divided into chunks.
 fn check_plain_text(text: &str, chance: &mut Chance) {
     let whole = PlainText::default().convert(text);
     whole.split('\n').for_each(assert_harmless);

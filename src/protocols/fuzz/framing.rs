@@ -8,7 +8,7 @@ const LIMIT: usize = 4096;
 
 type Decoded = (Vec<Vec<u8>>, Option<FramingError>);
 
-/// Returns the messages that the decoder finds if the bytes arrive in these pieces.
+/// Returns the messages that the decoder finds if the bytes arrive in these parts.
 fn decode<'b>(framing: Framing, parts: impl Iterator<Item = &'b [u8]>) -> Decoded {
     let mut decoder = Decoder::new(LIMIT);
     decoder.set_framing(framing);

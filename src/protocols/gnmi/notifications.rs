@@ -48,16 +48,16 @@ pub fn sync_response() -> Bytes {
     SubscribeResponse { response, extension: Vec::new() }.encode_to_vec().into()
 }
 
-/// Returns the field of a `GetResponse` for the pieces of `Extent::Get`.
+/// Returns the field of a `GetResponse` for the chunks of `Extent::Get`.
 pub fn get_response_field(notification: Chunks) -> Chunks {
     let mut head = Vec::new();
     begin_field(wire::GET_RESPONSE_NOTIFICATION, notification.total_bytes(), &mut head);
     notification.between(head, Vec::new())
 }
 
-/// Walks through the old and the new data, and writes one piece.
+/// Walks through the old and the new data, and writes one chunk.
 ///
-/// When the piece is full, each loop notes its position, and the next walk descends there. The
+/// When the chunk is full, each loop notes its position, and the next walk descends there. The
 /// recursion is as deep as the schema.
 struct UpdateWalk<'a> {
     values: ValueWriter<'a>,
@@ -66,7 +66,7 @@ struct UpdateWalk<'a> {
     omits_updates: bool,
     /// The same as `ResolvedPath::divided`.
     divided: &'a BTreeSet<NodeId>,
-    /// True inside an atomic instance, which no piece may divide.
+    /// True inside an atomic instance, which no chunk may divide.
     is_in_atomic: bool,
     /// The encoded elements of the current path.
     path: Vec<u8>,
@@ -81,7 +81,7 @@ struct UpdateWalk<'a> {
     progress: &'a mut WalkProgress,
 }
 
-/// The item at which a loop of the walk continues in the next piece.
+/// The item at which a loop of the walk continues in the next chunk.
 enum WalkPosition {
     Child(NodeId),
     /// An index into the entries that the old and the new list do not share.
@@ -266,7 +266,7 @@ impl UpdateWalk<'_> {
     }
 
     fn check_capacity(&self) -> Result<(), Halt> {
-        // The text of a long value must follow its update directly, so it also ends the piece.
+        // The text of a long value must follow its update directly, so it also ends the chunk.
         let is_full = self.ended_bytes + self.fields.len() >= UPDATE_CHUNK_BYTES;
         if is_full && !self.is_in_atomic || self.progress.long.is_some() {
             return Err(Halt::Full);
@@ -306,7 +306,7 @@ impl UpdateWalk<'_> {
             return Ok(self.values.steps.take(1)?);
         }
 
-        // Each piece for a Subscribe is a whole message, so only a Get can divide a value.
+        // Each chunk for a Subscribe is a whole message, so only a Get can divide a value.
         let until = if self.extent == Extent::Get { UPDATE_CHUNK_BYTES } else { usize::MAX };
         let value = match self.values.value(node, data, levels, until) {
             Ok(value) => value,
@@ -332,7 +332,7 @@ impl UpdateWalk<'_> {
         Ok(self.values.steps.take_count(len)?)
     }
 
-    /// Writes an update up to the text of its value, which follows in further pieces.
+    /// Writes an update up to the text of its value, which follows in further chunks.
     fn begin_long(&mut self, json: LongJson) -> Result<(), Halt> {
         let text_len = self.progress.begin_long(json, &self.values)?;
         let value_len = field_len(text_len);

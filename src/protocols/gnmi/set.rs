@@ -61,7 +61,7 @@ pub struct BatchStart {
 /// A change of the candidate of a Set.
 pub enum SetStep {
     Edit(PathEdit),
-    /// It is no error if the parent of this removal is missing.
+    /// It is not an error if the parent of this removal is missing.
     Removal(PathEdit),
     /// A delete with wildcards. Its edits depend on the data after the steps before it.
     RemovalOfMatches(Arc<ResolvedPath>),

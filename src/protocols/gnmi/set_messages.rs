@@ -1,4 +1,4 @@
-//! The messages of a Set, with paths and values that stay encoded until their turn. Decoded, they
+//! The messages of a Set, with paths and values that stay encoded until they are used. Decoded, they
 //! take many times their bytes.
 
 use super::gnmi_ext::Extension;

@@ -136,7 +136,7 @@ impl<'a> SetValue<'a> {
             return self.json_value(node, trimmed);
         }
 
-        // A union may have the type empty beside a string.
+        // A union may have both the type empty and a string.
         if trimmed == "[null]"
             && let Ok(empty) = self.json_value(node, trimmed)
         {

@@ -84,7 +84,7 @@ fn code_of_tag(tag: ErrorTag) -> Code {
     }
 }
 
-/// Returns the message for a fault at a path.
+/// Returns the message for an error at a path.
 pub(super) fn at_path(path: &str, reason: &str) -> String {
     format!("{}: {reason}", abridged(path, PATH_CHARS_MAX))
 }

@@ -29,7 +29,7 @@ pub(super) struct Style {
 
 /// The reason why a text is not complete.
 pub(super) enum Halt {
-    /// The piece is full, and the text can go on in the next one.
+    /// The chunk is full, and the text can go on in the next one.
     Full,
     /// The steps are used up.
     Stopped,
@@ -41,11 +41,11 @@ impl From<Stopped> for Halt {
     }
 }
 
-/// A piece of JSON, and the place at which the next one begins.
+/// A chunk of JSON, and the position at which the next one begins.
 #[derive(Clone)]
 pub(super) struct JsonText {
     pub(super) bytes: Vec<u8>,
-    /// A piece is full when it has this many bytes.
+    /// A chunk is full when it has this many bytes.
     until: usize,
     /// The position in each open object and array, the outermost last.
     positions: Vec<JsonPosition>,
@@ -76,12 +76,12 @@ impl JsonNode {
 }
 
 impl JsonText {
-    /// Returns an empty text, whose pieces are full with so many bytes.
+    /// Returns an empty text, whose chunks are full with so many bytes.
     pub(super) fn up_to(until: usize) -> Self {
         Self { bytes: Vec::with_capacity(32), until, positions: Vec::new() }
     }
 
-    /// Returns whether an earlier piece has ended inside of the next value.
+    /// Returns whether an earlier chunk has ended inside of the next value.
     pub(super) fn is_unfinished(&self) -> bool {
         !self.positions.is_empty()
     }
@@ -270,7 +270,7 @@ impl<'a> ValueWriter<'a> {
                 levels: node.levels.saturating_sub(1),
             };
             let written = json.check_capacity().and_then(|()| {
-                // If the last piece has ended inside this member, it has the name already.
+                // If the last chunk has ended inside this member, it has the name already.
                 if !json.is_unfinished() {
                     if last.is_some() {
                         json.bytes.push(b',');
@@ -305,7 +305,7 @@ impl<'a> ValueWriter<'a> {
     }
 }
 
-/// Appends an array, or continues the one in which the last piece has ended.
+/// Appends an array, or continues the one in which the last chunk has ended.
 fn array<V: TreeValue>(
     entries: EntriesRef<'_, V>,
     json: &mut JsonText,

@@ -1,4 +1,4 @@
-//! The arrival times of a request. The age of a named change counts from one of them.
+//! The arrival times of a request. The age of an idempotency key counts from one of them.
 
 use crate::limits::ARRIVAL_PAUSE_MS;
 use quorate_model::base::time::Timestamp;
@@ -19,14 +19,14 @@ impl Arrival {
         Self { began, steady_until: began }
     }
 
-    /// Notes that more of the message arrived at this time.
+    /// Records that more of the message arrived at this time.
     pub(super) fn goes_on(&mut self, at: Timestamp) {
         if at.ms_since(self.steady_until) <= ARRIVAL_PAUSE_MS {
             self.steady_until = at;
         }
     }
 
-    /// Returns the time from which the age of a named change counts. A client states an age when it
+    /// Returns the time from which the age of an idempotency key counts. A client states an age when it
     /// begins to send. A change without an age is sent for the first time, so its age is 0 while it
     /// arrives.
     pub(super) fn age_counts_from(self, states_age: bool) -> Timestamp {

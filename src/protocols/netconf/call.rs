@@ -46,7 +46,7 @@ impl<'a> RpcInput<'_, 'a> {
         Ok(Call { instance, operation, input })
     }
 
-    /// Parses `<action>` up to its end. It contains the way to one action, and nothing else.
+    /// Parses `<action>` up to its end. It contains the path to one action, and nothing else.
     pub(super) fn action(&mut self) -> Result<Call, RpcParseError> {
         let (schema, mut instance) = (self.schema, InstancePath::default());
         let mut has_child = self.next_child("action")?;

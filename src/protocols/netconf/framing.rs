@@ -164,7 +164,7 @@ impl Decoder {
         self.next_buffer().map(|message| message.map(BlockBuffer::into_bytes))
     }
 
-    /// Does the same as `next_message`, but does not copy a long message into one block.
+    /// Returns the next message like `next_message`, but does not copy a long one into one block.
     pub(crate) fn next_buffer(&mut self) -> Result<Option<BlockBuffer>, FramingError> {
         if let Some(error) = self.failed {
             return Err(error);
@@ -314,7 +314,7 @@ impl Decoder {
     }
 }
 
-/// Adds the framing to messages. A message can be passed in several pieces.
+/// Adds the framing to messages. A message can be passed in several parts.
 #[derive(Debug, Clone)]
 pub struct Encoder {
     framing: Framing,
@@ -336,7 +336,7 @@ impl Encoder {
         out
     }
 
-    /// Appends the next piece of the message. It must be UTF-8 text that ends with a complete
+    /// Appends the next part of the message. It must be UTF-8 text that ends with a complete
     /// character. Each chunk ends with a complete character too, because some clients decode chunks
     /// separately.
     pub(crate) fn append(&mut self, payload: &[u8], out: &mut Vec<u8>) {
@@ -355,8 +355,8 @@ impl Encoder {
         }
     }
 
-    /// Appends the text that `write` produces as the next piece. The rules for `piece` apply to
-    /// this text. A piece of the usual size is framed in place, without a copy.
+    /// Appends the text that `write` produces as the next part. The rules for `append` apply to
+    /// this text. A part of the usual size is framed in place, without a copy.
     pub(crate) fn write<T>(
         &mut self,
         out: &mut Vec<u8>,
@@ -376,7 +376,7 @@ impl Encoder {
         written
     }
 
-    /// Adds the framing to the piece that begins at `begin`, by filling the placeholder at
+    /// Adds the framing to the part that begins at `begin`, by filling the placeholder at
     /// `header`. Returns false if the framing needs more or less space.
     fn frame_in_place(&mut self, out: &mut [u8], header: usize, begin: usize) -> bool {
         let Some((before, part)) = out.split_at_mut_checked(begin) else { return false };

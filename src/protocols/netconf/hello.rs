@@ -112,7 +112,7 @@ pub enum HelloError {
     NoCommonBase,
 }
 
-/// The wishes of a client for its session.
+/// The options that a client requests for its session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ClientHello {
     /// The framing of the following messages.

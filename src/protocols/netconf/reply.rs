@@ -168,7 +168,7 @@ impl DataReply {
         }
     }
 
-    /// Appends the next piece of about `REPLY_CHUNK_BYTES`, with its framing.
+    /// Appends the next chunk of about `REPLY_CHUNK_BYTES`, with its framing.
     pub fn fill(&mut self, out: &mut Vec<u8>) -> Fill {
         let Self { encoder, pending, rest, element, after_data } = self;
         if let Rest::Nothing = rest {

@@ -161,12 +161,12 @@ impl Session {
         }
     }
 
-    /// Notes that the next message began to arrive at this time.
+    /// Records that the next message began to arrive at this time.
     pub fn message_begins(&mut self, at: Timestamp) {
         self.arrival = Arrival::new(at);
     }
 
-    /// Notes that input arrived at this time: the next message begins, or more of it has come.
+    /// Records that input arrived at this time: the next message begins, or more of it has come.
     pub fn input_came(&mut self, at: Timestamp) {
         if self.held_bytes() == 0 {
             self.message_begins(at);
@@ -400,7 +400,7 @@ impl Session {
         self.encoder.end(out);
     }
 
-    /// Appends a piece of a notification. `notification` appends its last one.
+    /// Appends a chunk of a notification. `notification` appends its last one.
     pub fn notification_chunk(&mut self, chunk: &[u8], out: &mut Vec<u8>) {
         self.encoder.append(chunk, out);
     }

@@ -32,7 +32,7 @@ enum ElementRole {
     Below(VersionedNode),
 }
 
-/// Returns the wishes in a well-formed request. Few requests have any, so this is a pass of its own.
+/// Returns the options in a well-formed request. Few requests have any, so this is a pass of its own.
 ///
 /// The id of a list entry or a leaf stands for the container above it. A read ignores it, because it would leave out
 /// the siblings too.

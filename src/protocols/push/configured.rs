@@ -38,7 +38,7 @@ pub struct Receiver {
     pub destination: Destination,
 }
 
-/// The way to a receiver.
+/// The transport and address of a receiver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Destination {
     Udp(UdpDestination),
@@ -84,7 +84,7 @@ impl ConfiguredSubscription {
             return Err(refusal(Reason::EncodingUnsupported, "use encode-json or encode-xml"));
         }
 
-        // A stop-time in the past is no error, because such a subscription stays in the configuration.
+        // A stop-time in the past is not an error, because such a subscription stays in the configuration.
         let options = SubscriptionOptions::parse(server, root, input, &encodings, EventTime(0))?;
         let parse = |(receiver, instance): &(Part, Option<Part>)| {
             Receiver::parse(schema, entry, receiver, instance.as_ref())

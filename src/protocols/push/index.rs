@@ -79,7 +79,7 @@ pub fn overlapping<'a, T>(index: &'a ScopeIndex<T>, root: &KeyPath) -> Vec<(&'a 
     for (node, key) in &root.0 {
         found.extend(exactly_at(&path));
         if key.is_some() {
-            // A whole list is above each of its entries, but is no step of their paths.
+            // A whole list is above each of its entries, but is not a step of their paths.
             found.extend(exactly_at(&path.child(*node, None)));
         }
         path.0.push((*node, key.clone()));

@@ -1,30 +1,30 @@
-//! Updates that are printed while they are sent, so that a stalled reader holds only a few pieces.
+//! Updates that are printed while they are sent, so that a stalled reader holds only a few chunks.
 
 use crate::limits::UPDATE_CHUNK_BYTES;
 use bytes::Bytes;
 use quorate_model::base::steps::{Steps, Stopped};
 use std::collections::VecDeque;
 
-/// The rest of an update or of a notification. Pieces of text end between characters.
+/// The rest of an update or of a notification. Chunks of text end between characters.
 #[derive(Clone, Default)]
 pub struct Chunks {
     parts: VecDeque<ChunkSource>,
-    /// The bytes of all pieces, including those that were taken.
+    /// The bytes of all chunks, including those that were taken.
     total_bytes: usize,
 }
 
-/// One piece, or the source of many.
+/// One chunk, or the source of many.
 pub enum ChunkSource {
     Printed(Bytes),
     Unprinted(Box<dyn UpdatePrinter>),
 }
 
-/// Prints an update in pieces of about `UPDATE_CHUNK_BYTES`. Each byte is a step.
+/// Prints an update in chunks of about `UPDATE_CHUNK_BYTES`. Each byte is a step.
 pub trait UpdatePrinter: Send + Sync {
-    /// Returns the next piece, which is not empty.
+    /// Returns the next chunk, which is not empty.
     fn next(&mut self, steps: &Steps<'_>) -> Result<Option<Vec<u8>>, Stopped>;
 
-    /// Passes over at least one piece, and returns the number of bytes.
+    /// Passes over at least one chunk, and returns the number of bytes.
     fn skip(&mut self, steps: &Steps<'_>) -> Result<Option<usize>, Stopped> {
         Ok(self.next(steps)?.map(|chunk| chunk.len()))
     }
@@ -36,7 +36,7 @@ pub trait UpdatePrinter: Send + Sync {
 impl Chunks {
     /// Runs a printer to its end, because the size of an update must be known before it is sent.
     ///
-    /// `keep` gets each piece with the size so far. If it refuses one, no piece is kept, and each
+    /// `keep` gets each chunk with the size so far. If it refuses one, no chunk is kept, and each
     /// reader prints the update again.
     pub fn measure(
         printer: &mut dyn UpdatePrinter,
@@ -61,19 +61,19 @@ impl Chunks {
         Ok(all)
     }
 
-    /// Returns the bytes of all pieces, including those that were taken.
+    /// Returns the bytes of all chunks, including those that were taken.
     pub fn total_bytes(&self) -> usize {
         self.total_bytes
     }
 
-    /// Returns whether nothing is left. After `between`, the last piece makes this true.
+    /// Returns whether nothing is left. After `between`, the last chunk makes this true.
     pub fn is_empty(&self) -> bool {
         self.parts.is_empty()
     }
 
-    /// Returns the pieces with bytes before and after them.
+    /// Returns the chunks with bytes before and after them.
     pub(crate) fn between(mut self, head: Vec<u8>, tail: Vec<u8>) -> Self {
-        // A short update is copied, so that it is sent in one piece.
+        // A short update is copied, so that it is sent in one chunk.
         if let [ChunkSource::Printed(only)] = &*self.parts.make_contiguous()
             && only.len() <= UPDATE_CHUNK_BYTES
         {
@@ -86,7 +86,7 @@ impl Chunks {
         self
     }
 
-    /// Replaces the first piece, which must be printed already.
+    /// Replaces the first chunk, which must be printed already.
     pub(super) fn change_first(&mut self, change: impl FnOnce(&[u8]) -> Vec<u8>) {
         if let Some(ChunkSource::Printed(first)) = self.parts.front_mut() {
             let changed = change(first);
@@ -95,7 +95,7 @@ impl Chunks {
         }
     }
 
-    /// Replaces the last `len` bytes, which must be in one printed piece.
+    /// Replaces the last `len` bytes, which must be in one printed chunk.
     pub(super) fn replace_end(&mut self, len: usize, end: &str) {
         if let Some(ChunkSource::Printed(last)) = self.parts.back_mut() {
             last.truncate(last.len() - len);
@@ -109,7 +109,7 @@ impl Chunks {
         self.parts.pop_front()
     }
 
-    /// Puts back a printer from `take` that may have more pieces.
+    /// Puts back a printer from `take` that may have more chunks.
     pub fn put_back(&mut self, printer: Box<dyn UpdatePrinter>) {
         self.parts.push_front(ChunkSource::Unprinted(printer));
     }
@@ -121,7 +121,7 @@ impl From<Bytes> for Chunks {
     }
 }
 
-/// The clone of a printer starts from the beginning, so clone pieces only before taking one.
+/// The clone of a printer starts from the beginning, so clone chunks only before taking one.
 impl Clone for ChunkSource {
     fn clone(&self) -> Self {
         match self {

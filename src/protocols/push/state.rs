@@ -56,7 +56,7 @@ pub struct ReceiverState {
     pub error: Option<String>,
     pub sent: u64,
     pub excluded: u64,
-    /// The size of the last message under the present terms that some collectors would truncate.
+    /// The size of the last message under the current options that some collectors would truncate.
     pub long_message_bytes: Option<usize>,
 }
 
@@ -84,7 +84,7 @@ impl ListedSubscription {
         Self { id, options, receiver, sent: 0, excluded: 0, is_suspended: false }
     }
 
-    /// Returns a subscription to the operational datastore without further terms, or `None` if
+    /// Returns a subscription to the operational datastore without further options, or `None` if
     /// the models lack RFC 8639.
     #[cfg(feature = "gnmi")]
     pub fn for_operational(schema: &Arc<Schema>, id: u32, receiver: String) -> Option<Self> {

@@ -28,7 +28,7 @@ use std::sync::Arc;
 const FILTER_REFERENCES: [(&str, TargetKind); 2] =
     [("stream-filter-name", TargetKind::Stream), ("selection-filter-ref", TargetKind::Datastore)];
 
-/// The terms of a subscription.
+/// The options of a subscription, which RFC 8639 calls its terms.
 #[derive(Clone)]
 pub struct SubscriptionOptions {
     /// The parameters from which the other fields were parsed.
@@ -122,7 +122,7 @@ impl SubscriptionOptions {
             && named_filter(running, &self.input).ok().flatten() != self.named_filter
     }
 
-    /// Returns the terms for a member that sends only its own data, because another one sends the rest.
+    /// Returns the options for a member that sends only its own data, because another one sends the rest.
     pub fn for_own_data(mut self) -> Self {
         if let Target::Data { selection, .. } = &mut self.target {
             *selection = Arc::new(selection.own_part());

@@ -31,7 +31,7 @@ impl TargetEdit {
             return Err(HttpError::invalid("this method needs a body"));
         }
 
-        // Some tools send entries to their list, although that is no resource (RFC 8040, 3.5.3).
+        // Some tools send entries to their list, although that is not a resource (RFC 8040, 3.5.3).
         let schema = body.schema;
         if operation == EditOperation::Merge
             && let Some(list_edit) = PathEdit::at(path.clone(), operation, None)
@@ -96,7 +96,7 @@ impl TargetEdit {
         Ok(Self { target: InstancePath::default(), edit: without_unset(edit) })
     }
 
-    /// Checks that the target of `edit` can be edited, and gives it its place in a list.
+    /// Checks that the target of `edit` can be edited, and gives it its position in a list.
     pub(super) fn from_path_edit(
         schema: &Schema,
         mut edit: PathEdit,
@@ -122,7 +122,7 @@ impl TargetEdit {
     }
 }
 
-/// The place of an entry in a list that the user orders (RFC 8040, 4.8.5 and 4.8.6).
+/// The position of an entry in a list that the user orders (RFC 8040, 4.8.5 and 4.8.6).
 #[derive(Default)]
 pub struct EntryPosition {
     /// The keyword as the client wrote it. It is checked when the list is known.

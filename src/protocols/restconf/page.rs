@@ -20,7 +20,7 @@ pub struct ListPage {
     after: Option<Key>,
     /// The values of the keys in `after`, if the entries have keys.
     pub after_keys: Option<Vec<Text>>,
-    /// The place in the list of an ordered provider, from the link of the previous page.
+    /// The position in the list of an ordered provider, from the link of the previous page.
     pub cursor: Option<String>,
     pub offset: usize,
     pub limit: usize,
@@ -194,7 +194,7 @@ fn shortened(data: ChildRef<'_>, own_limit: usize, limit: usize, late: &mut Late
     }
 }
 
-/// Does the same for the children of a container, an entry or a datastore.
+/// Shortens the lists among the children of a container, an entry or a datastore.
 pub fn shortened_content(
     content: ContainerRef<'_>,
     limit: usize,

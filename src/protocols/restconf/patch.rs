@@ -413,7 +413,7 @@ impl WrittenEdit {
     }
 }
 
-/// Returns an edit that fails if the entry is missing, and one that puts it in its place.
+/// Returns an edit that fails if the entry is missing, and one that moves it to its position.
 fn move_edits(
     schema: &Schema,
     target: &InstancePath,

@@ -25,9 +25,9 @@ pub struct ReplyData {
     pub origin: Option<DataOrigin>,
 }
 
-/// A body that is printed in pieces, so that its length does not matter.
+/// A body that is printed in chunks, so that its length does not matter.
 pub struct BodyChunks {
-    /// The beginning of the next piece.
+    /// The beginning of the next chunk.
     buffer: Vec<u8>,
     /// `None` if there is no more than `buffer`.
     printer: Option<AnyPrinter>,
@@ -167,7 +167,7 @@ impl BodyChunks {
         }
     }
 
-    /// Returns whether at most one piece is left.
+    /// Returns whether at most one chunk is left.
     pub fn is_short(&self) -> bool {
         self.printer.is_none()
     }

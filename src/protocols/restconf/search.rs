@@ -17,7 +17,7 @@ struct ValueSearch<'a> {
     schema: &'a Schema,
     /// In lower case.
     needle: String,
-    /// The containers and entries above the current place. Most never need a path.
+    /// The containers and entries above the current position. Most never need a path.
     above: Vec<(NodeId, ContainerRef<'a>)>,
     /// The current value in lower case. It is kept for its memory.
     lowered: String,

@@ -37,19 +37,19 @@ pub enum Resource {
     Subscription(String),
     /// The name of a module, perhaps with `@` and its revision.
     Module(String),
-    /// The facts about a schema node that forms need.
+    /// The properties of a schema node that forms need.
     Description(Option<NodeId>),
     /// The children of a container or entry that a false `when` excludes, for the web page.
     Excluded(InstancePath),
     /// Configuration as the pending edits of the web page would leave it.
     Draft(InstancePath),
-    /// The place to which the web page sends its pending edits, for their preview or their commit.
+    /// The resource to which the web page sends its pending edits, for their preview or their commit.
     Changes,
     /// The confirmed commit of the web page whose persist-id has this family.
     Countdown(String),
     /// The permissions of the user for a node and its children, for the web page.
     Permissions(InstancePath),
-    /// The place to which a client sends a file, or a revision to restore.
+    /// The resource to which a client sends a file, or a revision to restore.
     Load,
 }
 

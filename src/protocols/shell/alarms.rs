@@ -144,7 +144,7 @@ impl AlarmTable {
         }
     }
 
-    /// Notes that the alarms of a source cannot be read.
+    /// Records that the alarms of a source cannot be read.
     pub fn add_gap(&mut self, source: &str, reason: &str) {
         self.gaps.push(format!("warning: the alarms of {source} are missing: {reason}"));
     }

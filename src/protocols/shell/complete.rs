@@ -19,7 +19,7 @@ use quorate_model::yang::types::short_values::short_value;
 use quorate_model::yang::types::words::type_text;
 use std::collections::BTreeSet;
 
-/// The place in a line at which the user asks.
+/// The position in a line at which the user requests completion.
 #[derive(Debug)]
 pub struct Completing {
     expected: Vec<NextWord>,

@@ -1,5 +1,5 @@
 //! Decodes the bytes of a terminal into keys: UTF-8, and the control sequences of ECMA-48. Both can
-//! arrive in pieces.
+//! arrive in chunks.
 
 use quorate_model::base::screen::ScreenSize;
 

@@ -273,7 +273,7 @@ impl LineEditor {
         self.forget_row();
     }
 
-    /// Notes that the cursor is at the beginning of an empty row.
+    /// Records that the cursor is at the beginning of an empty row.
     pub fn forget_row(&mut self) {
         self.drawn = Default::default();
     }

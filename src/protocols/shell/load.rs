@@ -50,7 +50,7 @@ pub fn parse(
     let text = if is_document { Cow::Borrowed(text) } else { without_block_comments(text)? };
     let text = &*text;
     let document = |operations| {
-        // A lack of memory is no fault of the line at which it happens.
+        // A lack of memory is not caused by the line at which it happens.
         read_text_sharing(text, schema, operations, running).map_err(|error| {
             match growth::take(0) {
                 Ok(()) => ShellError::new(error.to_string()),

@@ -28,7 +28,7 @@ pub mod table;
 mod tests;
 pub mod words;
 
-/// The error of a `commit` without changes. For an import, it is no error.
+/// The error of a `commit` without changes. For an import, it is not an error.
 pub const NOTHING_TO_COMMIT: &str = "there is nothing to commit or to confirm";
 
 /// The reason why a command fails.

@@ -33,7 +33,7 @@ pub(super) struct Expanded {
     pub(super) next: Vec<NextWord>,
 }
 
-/// The grammar at one place of a session.
+/// The grammar at one point of a session.
 #[derive(Clone, Copy)]
 struct Grammar<'a> {
     schema: &'a Schema,
@@ -173,7 +173,7 @@ impl OwnCommands {
         (!is_built_in).then(|| ShellError::at(first.start, message))
     }
 
-    /// Returns the number of words before the place of an operational command, if there is one.
+    /// Returns the number of words before the position of an operational command, if there is one.
     fn start_in(&self, grammar: Grammar<'_>, words: &[Word]) -> Option<usize> {
         if self.0.is_empty() {
             return None;
@@ -367,7 +367,7 @@ fn narrowed<'a>(
     let with_argument =
         Vec::from_iter(commands.iter().copied().filter(|it| it.has_argument_at(position)));
 
-    // Where a value or the name of a node can stand, a word is no abbreviation of a keyword.
+    // Where a value or the name of a node can stand, a word is not an abbreviation of a keyword.
     let is_free = built_in.iter().any(|it| is_value(it) || matches!(it, NextWord::Children(..)));
     if !exact.is_empty() {
         return Ok(exact);

@@ -48,7 +48,7 @@ pub(super) struct WordParser<'a> {
     /// The byte of the line after the last word.
     end: usize,
     pub(super) expected: Vec<NextWord>,
-    /// The place of the last name that was expected in a path, and the edits of the line before it.
+    /// The position of the last name that was expected in a path, and the edits of the line before it.
     pub(super) position: Option<(InstancePath, Vec<PathEdit>)>,
     /// The bytes of the line that have passwords or keys.
     pub(super) secrets: Vec<Range<usize>>,
@@ -298,7 +298,7 @@ impl<'a> WordParser<'a> {
         Ok(true)
     }
 
-    /// Notes the place for completion, if the words have run out.
+    /// Records the position for completion, if the words have run out.
     fn record_position(&mut self, parent: &InstancePath, edits: &[PathEdit]) {
         if self.words.is_empty() && self.position.is_none() {
             self.position = Some((parent.clone(), edits.to_vec()));

@@ -16,7 +16,7 @@ pub struct PlainText {
 }
 
 impl PlainText {
-    /// Returns the text for the next piece of the stream.
+    /// Returns the text for the next chunk of the stream.
     pub fn convert(&mut self, chunk: &str) -> String {
         let mut text = String::with_capacity(chunk.len());
         for character in chunk.chars() {
@@ -52,7 +52,7 @@ pub fn lines_of(text: &str) -> Vec<String> {
     PlainText::default().convert(text).lines().map(str::to_owned).collect()
 }
 
-/// The way to show a value with line breaks in the output of an operation.
+/// The format of a value with line breaks in the output of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LongValues {
     /// In one line, which a script can parse.

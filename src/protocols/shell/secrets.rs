@@ -40,7 +40,7 @@ pub fn secrets_in(
     secrets
 }
 
-/// Returns the secrets among words whose place in the models is unknown: they follow a typing error, or
+/// Returns the secrets among words whose position in the models is unknown: they follow a typing error, or
 /// come from the history of another level.
 fn likely_secrets(schema: &Schema, words: &[Word]) -> Vec<Range<usize>> {
     let pairs = || words.iter().zip(words.iter().skip(1));

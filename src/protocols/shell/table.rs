@@ -180,7 +180,7 @@ impl Table {
         Self { schema: Arc::clone(schema), columns, left_out }
     }
 
-    /// Notes the data in a later page of `list` for which the table has no column.
+    /// Records the data in a later page of `list` for which the table has no column.
     pub fn record_further_columns(
         &mut self,
         list: NodeId,

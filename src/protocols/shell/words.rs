@@ -55,7 +55,7 @@ pub fn split(line: &str) -> Result<Vec<Word>, ShellError> {
     }
 }
 
-/// Does the same for a line that is still being typed, whose last quote may be open.
+/// Splits a line that is still being typed into words. Its last quote may be open.
 pub(super) fn split_unfinished(line: &str) -> Result<Vec<Word>, ShellError> {
     let mut words = Vec::new();
     let mut characters = line.char_indices().peekable();

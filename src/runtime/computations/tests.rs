@@ -52,7 +52,7 @@ async fn a_filter_ends_when_it_has_taken_too_long_by_the_clock() {
         Computations { filter_clock_limit: limit, ..computations(Duration::from_secs(3600)) };
     let answer = read(&computations, ENDLESS).await;
     assert_eq!(answer.err(), Some(FilterError::Clock(limit)));
-    // All places must be free again. Otherwise, this would wait forever.
+    // All permits must be free again. Otherwise, this would wait forever.
     for queue in [&computations.medium_filters, &computations.long_filters] {
         let mut permits = Vec::new();
         for _ in 0..filter_threads() {

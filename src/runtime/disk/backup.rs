@@ -22,7 +22,7 @@ const MAGIC: &[u8; 8] = b"QUORBAK\n";
 /// The file is synced after this many bytes, so that a sync of the log never waits for a whole backup.
 const SYNC_BYTES: u64 = 1 << 20;
 
-/// The files in a backup, each with the place of its content.
+/// The files in a backup, each with the byte range of its content.
 pub(super) type BackupContents = BTreeMap<String, Range<u64>>;
 
 /// Writes a backup.

@@ -74,7 +74,7 @@ impl ReadOnlyDisk {
         Self { cipher, ..self }
     }
 
-    /// Opens a file. Returns the place of its content.
+    /// Opens a file. Returns the byte range of its content.
     fn find(&self, name: &str) -> io::Result<(File, Range<u64>)> {
         if let Some((backup, contents)) = &self.backup {
             return Ok((

@@ -1,4 +1,4 @@
-//! Keeps earlier revisions in files without a name, while the process runs.
+//! Spills earlier revisions to unlinked files, which exist only while the process runs.
 //!
 //! Snapshots have these revisions too, so the files need no sync and no recovery. They are
 //! encrypted with a key that exists only in memory, because their blocks outlast the process.
@@ -15,7 +15,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, Weak};
 
-/// The shelf in one directory.
+/// The spill files in one directory.
 #[derive(Debug)]
 pub(super) struct FileSpillStore {
     directory: PathBuf,
@@ -39,7 +39,7 @@ struct SpillRecord {
 }
 
 impl FileSpillStore {
-    /// Creates a shelf for about this number of bytes.
+    /// Creates a store for about this number of bytes.
     pub(super) fn new(directory: PathBuf, bytes_max: u64) -> Self {
         let file_bytes = (bytes_max / 8).min(SPILL_FILE_BYTES_MAX);
         Self { directory, file_bytes, newest: Mutex::default() }
@@ -55,7 +55,7 @@ impl FileSpillStore {
         Ok(SpillRecord { file, offset, length })
     }
 
-    /// Returns a place that was never used, because its offset is also its nonce.
+    /// Allocates a range that was never used, because its offset is also its nonce.
     fn allocate(&self, length: u64) -> io::Result<(Arc<SpillFile>, u64)> {
         let mut newest = lock(&self.newest);
         let (file, offset) = match newest.0.upgrade() {

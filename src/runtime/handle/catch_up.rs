@@ -27,7 +27,7 @@ pub(crate) struct NotCaughtUp;
 pub(super) struct Freshness {
     /// The view has every change that was answered with ok before this time.
     confirmed_ms: AtomicU64,
-    /// The last time at which a client has waited in vain.
+    /// The last time at which a client was refused after waiting.
     refused_ms: AtomicU64,
 }
 
@@ -44,7 +44,7 @@ impl AgentHandle {
         if self.may_be_behind() { Box::pin(self.await_cluster()).await } else { Ok(()) }
     }
 
-    /// Does the same for a request of an open session, but tolerates a view that is `ACCESS_AGE_MS`
+    /// Catches up for a request of an open session, but tolerates a view that is `ACCESS_AGE_MS`
     /// old. So a short gap between two leases delays nobody.
     pub(crate) async fn catch_up_if_stale(&self) -> Result<(), NotCaughtUp> {
         if clock::now().ms_since(self.confirmed_until()) < ACCESS_AGE_MS {
@@ -54,7 +54,7 @@ impl AgentHandle {
     }
 
     async fn await_cluster(&self) -> Result<(), NotCaughtUp> {
-        // After one client has waited in vain, the others had better try another member soon.
+        // After one client has timed out, refuse the next ones sooner, so that they try another member.
         let refused_ms = &self.lease.freshness.refused_ms;
         let has_refused = refused_ms.load(Ordering::Relaxed) > self.confirmed_until().0;
         let waits = if has_refused { 1 } else { READ_WAITS_FOR_LEADER };

@@ -58,7 +58,7 @@ impl SessionService {
             let leader = view.leader_term.and_then(|_| view.cluster.leader.clone());
             let has_moved = |new: &View| (new.leader_term != view.leader_term).then_some(());
 
-            // A question that comes after the deadline still gets the time for its way.
+            // A query that starts after the deadline still gets the time for its round trip.
             let until = last_answer.max(Instant::now() + Duration::from_millis(OUTCOME_REPORT_MS));
             let until = limit.cut(until);
             if let Some(leader) = &leader {

@@ -1,4 +1,4 @@
-//! Asks another member about its applications, and answers such questions (PROTOCOL E5).
+//! Asks another member about its applications, and answers such queries (PROTOCOL E5).
 
 use crate::device::delivery::receipts::{Laggard, WaitLimit};
 use crate::limits::{OUTCOME_REQUESTS_MAX, OUTCOME_SHARED_WAIT_MS};
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 /// The beginning of these messages, which continue in JSON. No message of a client has it.
 const MARK: &[u8] = b"\0applications";
 
-/// A question to one member. The member of the client has checked the access rules.
+/// A query to one member. The member of the client has checked the access rules.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum ApplicationsQuery {
@@ -34,30 +34,30 @@ pub(super) enum ApplicationsQuery {
     Forget(String),
 }
 
-/// The answer to a question.
+/// The answer to a query.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct ApplicationsReply {
     pub(super) laggards: Vec<Laggard>,
-    /// True if the question names an application that the member does not know.
+    /// True if the query names an application that the member does not know.
     pub(super) is_unknown: bool,
-    /// The revision up to which no question about an outcome is needed.
+    /// The revision up to which no query about an outcome is needed.
     pub(super) applied_through: Revision,
     /// True if the answer says nothing about its active-only applications.
     #[serde(default)]
     pub(super) is_standby: bool,
 }
 
-/// The questions to each other member.
+/// The queries to each other member.
 #[derive(Default)]
 pub(in crate::service) struct MemberOutcomes(Mutex<BTreeMap<String, Arc<MemberQueries>>>);
 
-/// Clients take turns to ask a healthy member, and most of them then find their answer in the last one.
+/// The queries to one member. Clients ask a healthy member one at a time, and share its last answer.
 struct MemberQueries {
     in_flight: tokio::sync::Mutex<()>,
-    /// The last `applied_through`, and whether it has covered the revision of its own question.
+    /// The last `applied_through`, and whether it has covered the revision of its own query.
     last: Mutex<(Revision, bool)>,
-    /// With these, the questions cannot use up the requests that members relay.
+    /// With these, the queries cannot use up the requests that members relay.
     permits: Semaphore,
 }
 
@@ -88,7 +88,7 @@ pub(crate) async fn reply_to(sessions: &SessionService, message: &[u8]) -> Optio
 }
 
 impl SessionService {
-    /// Answers a question for this member.
+    /// Answers a query for this member.
     pub(super) async fn answer_query(&self, query: ApplicationsQuery) -> ApplicationsReply {
         let applications = &self.applications;
         let was_standby = applications.has_standby();
@@ -150,7 +150,7 @@ impl SessionService {
         Ok(())
     }
 
-    /// Asks another member about the outcome of a change, when it is this client's turn.
+    /// Asks another member about the outcome of a change, unless the last answer covers it.
     pub(super) async fn query_shared(
         &self,
         member: &str,
@@ -158,8 +158,8 @@ impl SessionService {
     ) -> Result<ApplicationsReply, RequestError> {
         let queries = self.queries_to(member);
 
-        // The open question may wait for an application that this change does not concern. And the
-        // answers of a member with a fault hold only for their own revision.
+        // The open query may wait for an application that this change does not concern. And the
+        // answers of a member with a failure hold only for their own revision.
         let (_, are_answers_shared) = *lock(&queries.last);
         let wait_max = Duration::from_millis(OUTCOME_SHARED_WAIT_MS);
         let _guard = match are_answers_shared {
@@ -183,7 +183,7 @@ impl SessionService {
         Ok(reply)
     }
 
-    /// Does the same without a shared answer, which may be from a time when that member was standby.
+    /// Asks another member without using a shared answer, which may date from when it was standby.
     pub(super) async fn query_unshared(
         &self,
         member: &str,
@@ -210,7 +210,7 @@ impl SessionService {
         member: &str,
         query: &ApplicationsQuery,
     ) -> Result<ApplicationsReply, RequestError> {
-        // Each of the questions can be repeated, so no outcome is in doubt.
+        // Each of the queries can be repeated, so no outcome is in doubt.
         let request =
             RelayedRequest { is_read: true, message: encode(query), ..Default::default() };
         match self

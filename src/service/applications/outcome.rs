@@ -43,7 +43,7 @@ pub(in crate::service) struct Wait {
     pub(in crate::service) limit: WaitLimit,
 }
 
-/// The applications of another member that a question concerns.
+/// The applications of another member that a query concerns.
 #[derive(Default)]
 struct QueriedMember {
     awaited: Vec<String>,
@@ -56,7 +56,7 @@ impl Unapplied {
         once_each(self.laggards.iter().map(|(_, it)| &*it.application))
     }
 
-    /// Does the same for their members, if the node is part of a cluster.
+    /// Returns the members of these applications, if the node is part of a cluster.
     pub(crate) fn members(&self) -> Option<String> {
         self.own_member
             .as_ref()

@@ -9,7 +9,7 @@ use quorate_model::management::view::View;
 use std::time::Duration;
 
 impl SessionService {
-    /// Remembers the terms of an application that has attached. Without terms, its absence stops no change.
+    /// Remembers the options of an attached application. Without options, its absence blocks no change.
     pub(crate) async fn set_validator(&self, name: &str, options: Option<ValidatorOptions>) {
         if self.applications.set_validator(name, options.as_ref()) {
             self.store_applications().await;
@@ -32,7 +32,7 @@ impl SessionService {
         self.applications.copy_unlogged_releases(&self.agent);
 
         let applications = self.applications.clone();
-        // The write reports its own faults.
+        // The write reports its own errors.
         drop(spawn_blocking(move || applications.store()).await);
     }
 }

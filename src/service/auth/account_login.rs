@@ -23,7 +23,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use tokio::sync::OnceCell;
 
-/// The facts of one login, which are compared with the accounts while its session lasts.
+/// The details of one login, which are compared with the accounts while its session lasts.
 struct AccountLogin {
     accounts: Arc<Accounts>,
     identity: Identity,

@@ -44,7 +44,7 @@ pub(crate) struct Accounts {
     defined_twice: LogRateLimit,
 }
 
-/// The place that defines a user. A connection remembers it, so that a user of running never gets
+/// The source that defines a user. A connection remembers it, so that a user of running never gets
 /// the rights of a user with the same name who is later added to the file.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum DefinedIn {
@@ -54,7 +54,7 @@ pub(crate) enum DefinedIn {
     Application(Vec<SmolStr>),
 }
 
-/// The users of one such place.
+/// The users of one such source.
 #[derive(Debug, Default)]
 pub(crate) struct Users {
     by_name: BTreeMap<String, Account>,
@@ -130,7 +130,7 @@ impl Accounts {
         self.device_logins.get_or_init(|| Arc::new(logins));
     }
 
-    /// Returns the way to the application, if it decides about this name.
+    /// Returns the login checker of the application, if it decides about this name.
     pub(crate) fn device_logins(&self, user: &str) -> Option<Arc<DeviceLogins>> {
         self.device_logins.get().filter(|_| self.account(user).is_none()).cloned()
     }
@@ -172,13 +172,13 @@ impl Accounts {
         effort.check(hash.as_ref(), password) && self.defined_in(user) == defined_in
     }
 
-    /// Returns the place that counts for this name.
+    /// Returns the source that counts for this name.
     pub(crate) fn defined_in(&self, user: &str) -> DefinedIn {
         if self.users().by_name.contains_key(user) { DefinedIn::File } else { DefinedIn::Running }
     }
 
     /// Returns the client for a new session of an authenticated user, without its address. Returns
-    /// `None` if the user was removed since the login, or is now defined in the other place.
+    /// `None` if the user was removed since the login, or is now defined in the other source.
     pub(crate) fn client(&self, user: &str, defined_in: DefinedIn) -> Option<AuthenticatedClient> {
         let mut identity = Identity::for_user(user);
         let admin = match (defined_in, self.users().by_name.get(user)) {

@@ -77,7 +77,7 @@ impl LocalAccounts {
         }
     }
 
-    /// Does the same for a client of any transport.
+    /// Returns the login of a local account, for a client of any transport.
     pub(crate) async fn login_of(&self, client: LocalClient) -> Login {
         if is_admin(client.uid) {
             return Login::default();

@@ -168,7 +168,7 @@ impl PasswordAttempt {
         LoginProof::Password { password: self.password.clone(), hash: hash.to_owned() }
     }
 
-    /// Returns the turn of an attempt that is known to fail without computing a hash.
+    /// Returns the permit of an attempt that is known to fail without computing a hash.
     fn known_refusal(&self) -> Option<PasswordPermit> {
         let wrong = lock(&self.accounts.wrong_passwords);
         if wrong.locks_out(clock::now(), self.accounts.policy(), &self.user, &self.hash) {
@@ -241,8 +241,8 @@ impl RememberedLogins {
         })
     }
 
-    /// Does what `PasswordAttempt::check` does, and calls `on_new` for a login that was not
-    /// remembered. It needs a turn too, or else its speed would tell of a right guess.
+    /// Checks a password like `PasswordAttempt::check`, and calls `on_new` for a login that was not
+    /// remembered. It needs a permit too, or else its speed would reveal a right guess.
     pub(crate) async fn check(
         &self,
         mut attempt: PasswordAttempt,
@@ -287,7 +287,7 @@ impl RememberedLogins {
         Ok((defined_in, proof))
     }
 
-    /// Returns a digest of all facts whose change must cause a new check of the password.
+    /// Returns a digest of all inputs whose change must cause a new check of the password.
     fn id_of(&self, attempt: &PasswordAttempt) -> Vec<u8> {
         let PasswordAttempt { accounts, source, user, password, hash, .. } = attempt;
         let defined_in = accounts.defined_in(user);

@@ -72,7 +72,7 @@ struct EventInbox {
     is_open: bool,
     /// The size of the events and changes in `jobs`.
     bytes: usize,
-    /// The number of events of this member that found no room since the writer last took jobs.
+    /// The number of this member's events that a full queue dropped since the writer last took jobs.
     dropped: u64,
     /// True while the writer lets items of the feed collect, because nobody waits for them.
     is_collecting: bool,
@@ -161,7 +161,7 @@ impl EventStream {
         self.0.urgent.notify_one();
     }
 
-    /// Does the same for a frequent event, which is not worth a write to the flash of its own.
+    /// Adds a frequent event of this member, which is not worth a write to the flash of its own.
     pub(crate) fn emit_batched(&self, event: StreamEvent) {
         if self.push([WriterJob::Event(event)]).is_err() {
             lock(&self.0.inbox).dropped += 1;

@@ -93,7 +93,7 @@ impl DatastoreSubscription {
         })
     }
 
-    /// Continues with other terms, or from a new `push-update`. An error changes nothing.
+    /// Continues with other options, or from a new `push-update`. An error changes nothing.
     pub(super) async fn restart(
         &mut self,
         operation: SubscriptionOperation,
@@ -105,7 +105,7 @@ impl DatastoreSubscription {
         let mut new = Self::start(operation, selection, trigger, &mut first).await?;
         new.patch_bytes_max = self.patch_bytes_max;
 
-        // Without a `push-update`, the receiver still needs the changes under the old terms.
+        // Without a `push-update`, the receiver still needs the changes under the old options.
         if matches!(self.trigger, Trigger::OnChange { .. }) && first.records == 0 {
             self.sent_at = None;
             let since = self.watch.sent_since;

@@ -25,7 +25,7 @@ const NO_USER: &str = "";
 pub(super) struct Dispatch {
     for_running: InboxIndex,
     for_operational: InboxIndex,
-    /// Each belongs to a subscription with a place, which limits their number.
+    /// Each belongs to a subscription with a slot, which limits their number.
     catch_ups: Mutex<Vec<CatchUp>>,
     /// Wakes the dispatcher for a new item in `catch_ups`.
     arrival: Notify,
@@ -188,7 +188,7 @@ impl Dispatcher<'_> {
         let schema = Arc::clone(&self.service.server.schema);
         let compare = move |steps| ChangedRoots::between(&schema, &old, &new, &Steps::only(steps));
 
-        // Most changes are small. Only a large one is worth the way to another thread.
+        // Most changes are small. Only a large one is worth the move to another thread.
         let changed = match compare(SHORT_FILTER_STEPS) {
             Ok(changed) => changed,
             Err(Stopped) => {

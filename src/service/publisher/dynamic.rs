@@ -153,7 +153,7 @@ impl<'a> DynamicSubscriptions<'a> {
                 let options = parse_options(session, input, &self.encodings)?;
 
                 // With RESTCONF, the reply is not part of the stream of notifications. So the
-                // stream needs a mark at which the new terms begin (RFC 8650).
+                // stream needs a mark at which the new options begin (RFC 8650).
                 if let Some(uri) = &self.uri {
                     out.add_options(MODIFIED, &options.input.clone().with("uri", uri));
                 }

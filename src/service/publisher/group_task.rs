@@ -45,7 +45,7 @@ pub(super) struct Published {
 struct RecentUpdate {
     number: u64,
     published_at: Timestamp,
-    /// About the bytes that it keeps in memory beside the next one.
+    /// The approximate bytes that it does not share with the next one.
     bytes: u64,
     update: Arc<SharedUpdate>,
 }

@@ -30,7 +30,7 @@ struct SampleKey {
     selection: String,
 }
 
-/// A piece that counts in the budget until its last reader has sent it.
+/// A chunk that counts in the budget until its last reader has sent it.
 struct CountedChunk {
     bytes: Vec<u8>,
     _permit: OwnedSemaphorePermit,
@@ -78,7 +78,7 @@ impl ReaderMemory {
     }
 }
 
-/// Returns the piece, if its update is still short or the budget has room for it.
+/// Returns the chunk, if its update is still short or the budget has room for it.
 pub(super) fn try_keep(
     bytes: Vec<u8>,
     total_bytes: usize,
@@ -94,7 +94,7 @@ pub(super) fn try_keep(
 }
 
 impl ClientSession {
-    /// Returns the next piece. If this is cancelled, the rest must not be sent.
+    /// Returns the next chunk. If this is cancelled, the rest must not be sent.
     pub(crate) async fn next_chunk(&self, chunks: &mut Chunks) -> Option<Bytes> {
         loop {
             let mut printer = match chunks.take()? {
@@ -102,7 +102,7 @@ impl ClientSession {
                 ChunkSource::Unprinted(printer) => printer,
             };
 
-            // The printer may pass over many unchanged nodes for one piece, so it runs on another
+            // The printer may pass over many unchanged nodes for one chunk, so it runs on another
             // thread.
             let print = move || {
                 let chunk = printer.next(&Steps::only(u64::MAX));

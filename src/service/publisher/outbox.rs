@@ -48,12 +48,12 @@ impl<'a> Outbox<'a> {
         self.messages.extend(message);
     }
 
-    /// Adds `subscription-started` or `subscription-modified`, with the terms that it announces.
+    /// Adds `subscription-started` or `subscription-modified`, with the options that it announces.
     pub(super) fn add_options(&mut self, name: &str, options: &Parameters) {
         self.add_options_with(name, options, |notice| notice);
     }
 
-    /// Adds a notification with the terms, and with the nodes that only the notification has.
+    /// Adds a notification with the options, and with the nodes that only the notification has.
     pub(super) fn add_options_with(
         &mut self,
         name: &str,

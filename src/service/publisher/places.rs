@@ -40,7 +40,7 @@ struct SlotEntry {
     on_change_selection: Option<Arc<Selection>>,
 }
 
-/// The place of one subscription. Dropping it makes it free.
+/// The slot of one subscription. Dropping it frees the slot.
 pub(crate) struct SubscriptionSlot {
     pub(super) id: u32,
     /// Is set when the subscription must end.
@@ -126,7 +126,7 @@ impl SubscriptionSlots {
 }
 
 impl ClientSession {
-    /// Returns a place for a subscription, unless there are too many.
+    /// Returns a slot for a subscription, unless there are too many.
     pub(crate) fn subscription_slot(&self) -> Result<SubscriptionSlot, RequestError> {
         let end = Arc::default();
         let entry = SlotEntry {

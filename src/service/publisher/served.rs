@@ -79,7 +79,7 @@ impl<'a> ServedSubscription<'a> {
         Outbox::new(self.session, self.id, self.options.encoding)
     }
 
-    /// Continues with other terms. An error changes nothing.
+    /// Continues with other options. An error changes nothing.
     pub(super) async fn modify(
         &mut self,
         options: SubscriptionOptions,
@@ -227,7 +227,7 @@ impl<'a> Source<'a> {
     }
 }
 
-/// Returns whether both terms are on-change, and select the same data.
+/// Returns whether both sets of options are on-change, and select the same data.
 fn follow_same_changes(old: &SubscriptionOptions, new: &SubscriptionOptions) -> bool {
     match (old.on_change_selection(), new.on_change_selection()) {
         (Some(old), Some(new)) => old.name == new.name,

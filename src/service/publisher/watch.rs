@@ -51,7 +51,7 @@ pub(crate) enum Pace {
     OnChange { poll_every_ms: Option<u64> },
 }
 
-/// The pieces of an update, unless it is too big.
+/// The chunks of an update, unless it is too big.
 type Encoded = Result<Chunks, Stopped>;
 
 /// An update with its encodings.
@@ -276,7 +276,7 @@ impl SharedUpdate {
         if shared.data.before.root.same(&before.root) { Arc::clone(shared) } else { make_sum() }
     }
 
-    /// Returns the pieces of the update. All subscribers with the same `format` share this work.
+    /// Returns the chunks of the update. All subscribers with the same `format` share this work.
     pub(crate) async fn encoded<P: UpdatePrinter>(
         &self,
         session: &ClientSession,
@@ -289,7 +289,7 @@ impl SharedUpdate {
         let data = Arc::clone(&self.data);
         let schema = Arc::clone(session.schema());
 
-        // Keeping the pieces of a long update pays only if other subscribers can use them.
+        // Keeping the chunks of a long update pays only if other subscribers can use them.
         let budget =
             self.is_of_group.then(|| Arc::clone(&session.service.publisher.readers.budget));
 

@@ -68,7 +68,7 @@ impl SessionService {
         Ok(self.view_to_read(consistency).await?.view)
     }
 
-    /// Does the same, and says whether the answer must be marked as stale.
+    /// Returns the view for a read, and whether the answer must be marked as stale.
     pub(in crate::service) async fn view_to_read(
         &self,
         consistency: Option<Consistency>,

@@ -1,4 +1,4 @@
-//! The memory that the reply to a request holds beside the datastores (`runtime/read_copies.rs`).
+//! The memory that a reply holds in addition to the datastores (`runtime/read_copies.rs`).
 
 use crate::limits::{READ_COPY_FREE_BYTES, SHORT_FILTER_STEPS};
 use crate::runtime::computations::memory_shortage;

@@ -257,7 +257,7 @@ impl ClientSession {
     /// Answers a read from running before or after the change that an application is asked about.
     ///
     /// # Errors
-    /// The question is not open, or the filter takes too long.
+    /// The request is not open, or the filter takes too long.
     pub(crate) async fn read_open_change(
         &self,
         read: Read,

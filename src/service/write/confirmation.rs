@@ -99,7 +99,7 @@ impl Confirmation {
         Ok(())
     }
 
-    /// Notes the result of a request.
+    /// Records the result of a request.
     ///
     /// # Errors
     /// As for `check`, if the rollback came while the request was on its way.

@@ -36,7 +36,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The properties of a request beside its content.
+/// The properties of a request other than its content.
 #[derive(Clone)]
 pub(crate) struct RequestOptions {
     pub(crate) save: Save,
@@ -102,7 +102,7 @@ impl Accepted {
         unapplied.chain(unchecked).collect()
     }
 
-    /// Returns the same in one sentence.
+    /// Returns its warnings in one sentence.
     #[cfg(feature = "gnmi")]
     pub(crate) fn warning(&self) -> Option<String> {
         let unchecked = self.unchecked_by.as_ref().map(|names| format!("not checked by {names}"));

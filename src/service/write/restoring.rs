@@ -42,7 +42,7 @@ pub(super) async fn send_admitted(
     session.prepare_and_send(access, request, options).await
 }
 
-/// Gathers the facts for a replacement of `content`, which is that of `target`.
+/// Gathers the inputs for a replacement of `content`, which is that of `target`.
 pub(super) async fn restore_context(
     session: &ClientSession,
     access: &Authorized,

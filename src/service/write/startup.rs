@@ -50,7 +50,7 @@ pub(crate) struct StartupFile {
     /// Held while the file is written, or a lock on it is requested.
     write_lock: Arc<tokio::sync::Mutex<()>>,
     /// Each commit that will be saved holds it for reading until it is saved. Take it before
-    /// `turn`.
+    /// `write_lock`.
     pub(super) open_commits: Arc<RwLock<()>>,
     /// True if the last confirmed commit came from a front end that saves. Then any confirmation
     /// saves it.
@@ -167,7 +167,7 @@ impl StartupFile {
         Ok(tree)
     }
 
-    /// Gives up the content, if it is a further copy beside `running` while less than a quarter of a small budget is left.
+    /// Frees the content if it is a second copy of `running`, and under 25 % of a small budget is left.
     fn release(&self, running: &Tree) -> Option<Tree> {
         let budget = memory::budget().filter(|_| memory::is_frugal())?;
         let is_in_the_way = |content: &mut Tree| {
@@ -204,7 +204,7 @@ impl StartupFile {
         let schema = Arc::clone(&service.server.schema);
         let tree = tree.unwrap_or_else(|| view.running.clone());
         let write = move || {
-            // Keep the turn until the write ends, even if the client leaves.
+            // Keep the lock until the write ends, even if the client leaves.
             let _guard = turn;
             self.write(&schema, tree)
         };
@@ -239,7 +239,7 @@ impl ClientSession {
         let schema = Arc::clone(self.schema());
         let running = view.running.clone();
         let load = move || {
-            // Loading may write the file, so keep the turn even if the client leaves.
+            // Loading may write the file, so keep the lock even if the client leaves.
             let _guard = turn;
             memory::with_growth_limit(|| file.load(&schema, running))
         };
@@ -269,7 +269,7 @@ impl ClientSession {
         self.check_lock(view, Datastore::Startup, "startup")
     }
 
-    /// Does the same for running.
+    /// Checks that no other session has locked running.
     pub(super) fn check_running_lock(&self, view: &View) -> Result<(), RequestError> {
         self.check_lock(view, Datastore::Running, "running")
     }
@@ -293,7 +293,7 @@ impl ClientSession {
             return self.check_startup_lock(&view);
         };
 
-        // Take the turn first, so that nobody gets the lock between the check and the write.
+        // Take the file's mutex first, so that nobody gets the lock between the check and the write.
         let turn = file.lock_for_write().await;
         let view = self.service.leased().await?;
         self.check_startup_lock(&view)?;

@@ -32,7 +32,7 @@ pub(super) struct Plan {
     pub(super) listeners: BTreeMap<SocketAddr, (Arc<dyn Protocol>, ProtocolKind)>,
     /// The managers by their names.
     pub(super) calls: BTreeMap<String, Arc<CallPlan>>,
-    /// Its faults name the endpoints that are left out.
+    /// Its errors name the endpoints that are left out.
     pub(super) state: TransportState,
     pub(super) watched: WatchedEndpoints,
 }
@@ -69,7 +69,7 @@ impl<'a> ConfigNode<'a> {
         self.schema.children_named(self.node, name).iter().copied().find(is_standard)
     }
 
-    /// Returns the container at a path with slashes. The empty path is this place.
+    /// Returns the container at a path with slashes. The empty path is this node.
     fn at(self, path: &str) -> Option<Self> {
         path.split_terminator('/').try_fold(self, |parent, name| {
             let node = parent.id(name)?;

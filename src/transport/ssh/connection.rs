@@ -126,7 +126,7 @@ impl<S: Service> SshConnection<S> {
         }
     }
 
-    /// Notes the identification string of the client.
+    /// Records the identification string of the client.
     pub(super) fn greeted(&mut self, software: &str) -> Arc<ConnectionLink> {
         self.has_one_attempt = !patch::IS_APPLIED && software.starts_with("SSH-2.0-paramiko");
         Arc::clone(&self.link)

@@ -394,7 +394,7 @@ impl<S: Service> SshContext<S> {
             }
             Err(error) => Err(error),
         };
-        // A check of the port sends nothing, and is no failure.
+        // A port check sends nothing, and is not a failure.
         if let Err(error) = &result
             && !software.is_empty()
             && !link.has_negotiated.load(Ordering::Relaxed)

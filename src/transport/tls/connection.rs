@@ -54,7 +54,7 @@ pub(crate) struct TlsContext<S> {
     pub(crate) web: Option<WebService>,
 }
 
-/// The place of the certificates of an endpoint.
+/// The source of the certificates of an endpoint.
 #[derive(Clone)]
 pub(in crate::transport) enum IdentitySource {
     Files(Arc<TlsFiles>),
@@ -213,7 +213,7 @@ impl<S: Service> TlsEndpoint<S> {
             never = speaking => never,
         };
         let failure = accepted.as_ref().err();
-        // A check of the port sends nothing, and is no failure.
+        // A port check sends nothing, and is not a failure.
         if stream.has_input() || failure.is_none_or(|error| error.kind() == io::ErrorKind::TimedOut)
         {
             self.log(&handshake, source, failure);

@@ -35,7 +35,7 @@ pub(crate) struct LastKnownTime {
     history: Mutex<ClockHistory>,
 }
 
-/// The facts that decide whether the clock is set.
+/// The inputs that decide whether the clock is set.
 #[derive(Clone, Copy)]
 struct ClockHistory {
     known: WallTime,

@@ -1,4 +1,4 @@
-//! The meaning of an answer to a commit or to a whole content.
+//! The meaning of an answer to a commit or to a full sync.
 
 use super::schedule::RepairSchedule;
 use super::unapplied::{FoundDeletions, FullSyncOutcome};
@@ -36,7 +36,7 @@ impl Convergence {
         Some(PathQuery::Touched { before_after, listed, other: unapplied.map(Box::new) })
     }
 
-    /// Adds the question for the changed nodes inside the entries with which the hooks have failed.
+    /// Adds the query for the changed nodes inside the entries with which the hooks have failed.
     fn with_changed_nodes(
         &self,
         outcome: CommitOutcome<'_>,
@@ -153,7 +153,7 @@ impl Convergence {
         let touched = paths.touched.take();
         let is_own_failure = outcome.error().is_some_and(|error| !self.only_repeats(schema, error));
         let is_stated = self.failure.as_ref().is_some_and(|it| it.is_stated);
-        // A whole content stands for all revisions since the last answer.
+        // A full sync stands for all revisions since the last answer.
         let first = match (&kind, self.answered) {
             (CommitKind::FullSync { repair: None, .. }, Some(last)) => {
                 Revision(last.0.saturating_add(1))
@@ -327,7 +327,7 @@ impl Convergence {
         self.repairs = RepairSchedule::default();
     }
 
-    /// Notes that the application has answered a version, with whatever outcome.
+    /// Records that the application has answered a version, with whatever outcome.
     fn mark_answered(&mut self, version: Version) {
         self.answered = Some(version.revision);
         self.overdue.take_if(|overdue| *overdue <= version.revision);

@@ -13,7 +13,7 @@ use quorate_model::base::unapplied::UnappliedChange;
 use quorate_model::yang::tree::Tree;
 
 impl Convergence {
-    /// Returns the question for the deletions that must be recorded before the open whole content is sent.
+    /// Returns the query for the deletions that must be recorded before the open full sync is sent.
     pub(in crate::application::delivery) fn attempts_needed(&self) -> Option<PathQuery> {
         let OpenCommit { after, kind: CommitKind::FullSync { is_stale: false, .. }, .. } =
             self.open.back()?
@@ -36,7 +36,7 @@ impl Convergence {
         }
     }
 
-    /// Returns the question for the deletions that the device has missed.
+    /// Returns the query for the deletions that the device has missed.
     pub(super) fn deletions_between(&self, versions: Vec<Tree>, after: Tree) -> PathQuery {
         if self.knows_its_entries() {
             PathQuery::Deleted { versions, after, only: None }
@@ -74,12 +74,12 @@ impl Convergence {
         self.versions.mark_attempted(revision);
     }
 
-    /// Returns whether the open whole content tries a deletion. The disk must know that before it is sent.
+    /// Returns whether the open full sync tries a deletion. The disk must know that before it is sent.
     pub(crate) fn has_open_attempt(&self) -> bool {
         self.unapplied.deletions.iter().any(|open| open.attempt == Attempt::Open)
     }
 
-    /// Takes the answer to a whole content for the deletions that it has tried, or that its library has repeated.
+    /// Takes the answer to a full sync for the deletions that it has tried, or that its library has repeated.
     pub(super) fn settle_attempts(&mut self, error: Option<CommitError<'_>>) {
         let options = &self.options;
         self.unapplied.deletions.retain_mut(|open| {
@@ -111,7 +111,7 @@ impl Convergence {
         rest
     }
 
-    /// Plans a whole content, if a missed deletion waits for its attempt. The client that has made it waits, too.
+    /// Plans a full sync, if a missed deletion waits for its attempt. The client that has made it waits, too.
     pub(super) fn plan_attempts(&mut self, now: Timestamp) {
         if self.has_untried_deletions() && !self.owes_removal {
             self.repairs.plan(now, RepairTrigger::Change);

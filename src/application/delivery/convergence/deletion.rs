@@ -32,7 +32,7 @@ pub(super) struct OpenDeletion {
 pub(super) enum Attempt {
     #[default]
     None,
-    /// It comes with the whole content that is on its way.
+    /// It comes with the full sync that is on its way.
     Open,
     /// It has failed, or has got no answer.
     Made,
@@ -63,8 +63,8 @@ impl OpenDeletion {
             .map(move |root| Self { is_unknown: true, ..Self::new(root.clone(), revision) })
     }
 
-    /// Returns whether each whole content that is not stale repeats it. Without the application's consent,
-    /// that is safe only for a node that this process has failed to delete.
+    /// Returns whether each full sync that is not stale repeats it. Without the application's
+    /// consent, that is safe only for a node that this process has failed to delete.
     pub(super) fn is_repeated(&self, options: &DeliveryOptions) -> bool {
         let is_own_failure = self.deletion.is_item && self.is_named && !self.is_inherited;
         !self.deletion.text.is_empty()
@@ -75,7 +75,7 @@ impl OpenDeletion {
             }
     }
 
-    /// Returns whether the next whole content that is not stale tries it once.
+    /// Returns whether the next full sync that is not stale tries it once.
     pub(super) fn awaits_attempt(&self, options: &DeliveryOptions) -> bool {
         options.tries_deletions()
             && self.attempt == Attempt::None
@@ -89,7 +89,7 @@ impl OpenDeletion {
         self.attempt != Attempt::None && self.failure.is_none()
     }
 
-    /// Returns whether the library of the present process repeats it with each whole content.
+    /// Returns whether the library of the present process repeats it with each full sync.
     pub(super) fn is_remembered(&self, options: &DeliveryOptions) -> bool {
         options.remembers_entries && !self.deletion.is_item && !self.is_inherited
     }
@@ -102,7 +102,7 @@ impl OpenDeletion {
         })
     }
 
-    /// Returns whether the node is gone if the application has applied the whole content.
+    /// Returns whether the node is gone if the application has applied the full sync.
     pub(super) fn is_covered(
         &self,
         FullSyncOutcome { options, is_stale, .. }: FullSyncOutcome<'_>,

@@ -5,10 +5,10 @@ use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
 use quorate_model::base::unapplied::Fitness;
 
-/// The history of the troubles of one application.
+/// Tracks the outages of one application.
 #[derive(Debug, Default)]
 pub(super) struct FitnessWatch {
-    /// The beginning of the present trouble, and the revision that the device has lacked then.
+    /// The start of the current outage, and the revision that was unapplied then.
     outage: Option<(Timestamp, Revision)>,
     is_stuck: bool,
     back_off_ms: u64,
@@ -20,7 +20,7 @@ pub(super) struct FitnessWatch {
 pub(super) enum Condition {
     /// It has applied running up to this revision.
     Works(Revision),
-    /// It is absent, starts or has failed, and lacks this revision.
+    /// It is absent, starting or has failed, and has not applied this revision.
     Broken(Revision),
     /// It has not answered this revision, or has kept restarting, for so long that an alarm says so.
     Hangs(Revision),

@@ -1,8 +1,8 @@
-//! Keeps the device of one application equal to running, or knows what it lacks.
+//! Keeps the device of one application equal to running, or tracks what is unapplied.
 //!
-//! `Delivery` tells it of revisions, requests, answers and connections. It returns
-//! the time of the next repair, the deletions that come with a whole content, the outcome
-//! for a client that waits, and the list of unapplied paths with its alarm.
+//! `Delivery` tells it of revisions, requests, answers and connections. It returns the time of the
+//! next repair, the deletions that come with a full sync, the outcome for a client that waits, and
+//! the list of unapplied paths with its alarm.
 
 mod answers;
 mod attempts;
@@ -63,7 +63,7 @@ pub(crate) struct Convergence {
     answered: Option<Revision>,
     /// The commits that it has not answered, oldest first.
     open: VecDeque<OpenCommit>,
-    /// The time since which the hooks work on a vote. Revisions wait behind it.
+    /// The time since which the hooks work on a validation. Revisions wait behind it.
     validating_since: Option<Timestamp>,
     /// The newest revision that concerned the application when it last missed the deadline of an ok.
     overdue: Option<Revision>,
@@ -71,7 +71,7 @@ pub(crate) struct Convergence {
     /// A later outcome of a revision, which has overtaken the first one on its way here.
     updated_outcome: Option<(Revision, Option<String>)>,
     unapplied: UnappliedList,
-    /// The application's words about data of the device that it has given up, until an operator ends the alarm.
+    /// The application's text about device data that it has discarded, until an operator ends the alarm.
     discarded: Option<String>,
     unaffected: UnaffectedRevisions,
     /// The paths between the device and running, while the application is away or hangs.
@@ -79,7 +79,7 @@ pub(crate) struct Convergence {
     /// Counts the calls of `told`.
     relevant_count: u64,
     versions: DeviceVersions,
-    /// True if the last whole content was stale, so that the leftovers are still there.
+    /// True if the last full sync was stale, so that the leftovers are still there.
     owes_removal: bool,
     repairs: RepairSchedule,
     fitness: FitnessWatch,
@@ -113,7 +113,7 @@ enum SchemaMismatch {
 enum Link {
     #[default]
     Absent,
-    /// It has not answered the whole content yet.
+    /// It has not answered the full sync yet.
     Starting,
     Ready,
 }
@@ -155,14 +155,14 @@ pub(super) enum CommitOutcome<'a> {
     Failed(CommitError<'a>),
 }
 
-/// The circumstances of a whole content.
+/// The circumstances of a full sync, which sends the full configuration to the hooks.
 pub(super) struct FullSyncContext {
     pub(super) purpose: FullSyncPurpose,
     pub(super) freshness: Freshness,
     pub(super) lost: Losses,
 }
 
-/// The reason for a whole content.
+/// The reason for a full sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FullSyncPurpose {
     /// The hooks are new, or it stands for revisions.
@@ -170,7 +170,7 @@ pub(super) enum FullSyncPurpose {
     Repair,
 }
 
-/// Whether a whole content may lack acknowledged changes.
+/// Whether a full sync may lack acknowledged changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Freshness {
     Current,
@@ -184,7 +184,7 @@ impl<'a> CommitOutcome<'a> {
 }
 
 impl Convergence {
-    /// Takes the terms of an application that is expected, but not connected.
+    /// Takes the options of an application that is expected, but not connected.
     pub(super) fn expect(&mut self, options: DeliveryOptions) {
         self.options = options;
     }
@@ -236,12 +236,12 @@ impl Convergence {
         running.into_iter().for_each(|running| self.on_relevant_revision(None, running));
     }
 
-    /// Notes a revision that the next converted copy will have.
+    /// Records a revision that the next converted copy will have.
     pub(super) fn await_copy(&mut self, revision: Revision) {
         self.unconverted = Some((self.unconverted.map_or(revision, |(first, _)| first), revision));
     }
 
-    /// Notes that the hooks have got the converted copy of a revision.
+    /// Records that the hooks have got the converted copy of a revision.
     pub(super) fn got_copy(&mut self, revision: Revision) {
         let next = Revision(revision.0.saturating_add(1));
         let open = self.unconverted.filter(|(_, last)| *last > revision);
@@ -249,7 +249,7 @@ impl Convergence {
         self.mismatch = None;
     }
 
-    /// Notes that an application on trial gets no converted copy.
+    /// Records that an application on trial gets no converted copy.
     pub(super) fn withhold(&mut self, reason: &str) {
         let text = format!(
             "gets and checks no configuration, because running cannot be converted to the new \
@@ -258,7 +258,7 @@ impl Convergence {
         self.mismatch = Some(SchemaMismatch::Withheld(text));
     }
 
-    /// Notes that the generated code of the absent application does not fit the models.
+    /// Records that the generated code of the absent application does not fit the models.
     pub(super) fn refuse(&mut self, reason: &str) {
         self.mismatch = Some(SchemaMismatch::Refused(format!("cannot attach, because {reason}")));
     }
@@ -276,7 +276,7 @@ impl Convergence {
         }
     }
 
-    /// Notes that a revision concerns the application. `before` is running up to now, if it is known.
+    /// Records that a revision concerns the application. `before` is running up to now, if it is known.
     pub(super) fn on_relevant_revision(&mut self, before: Option<Version>, after: Version) {
         if self.is_standby {
             self.is_proven = false;
@@ -294,20 +294,20 @@ impl Convergence {
         self.target = Some(after);
     }
 
-    /// Notes that a revision does not concern the application.
+    /// Records that a revision does not concern the application.
     pub(super) fn on_unrelated_revision(&mut self, revision: Revision) {
         if revision > self.last_relevant && !self.is_standby {
             self.unaffected.insert(revision);
         }
     }
 
-    /// Notes a change of this size during the absence of the application, whether or not it concerns it.
+    /// Records a change of this size during the absence of the application, whether or not it concerns it.
     pub(super) fn count_missed_change(&mut self, newest: &Tree, bytes: u64, bytes_max: u64) {
         self.versions.count_missed_change(bytes, bytes_max);
         self.target.iter_mut().for_each(|target| target.tree = newest.clone());
     }
 
-    /// Returns the question for the revisions from before the start of the agent, until `on_history_loaded`.
+    /// Returns the history query for the revisions from before the agent's start, until they are loaded.
     pub(super) fn history_to_load(&self, newest: Version) -> Option<HistoryQuery> {
         Some(HistoryQuery {
             span: self.versions.history_to_load()?,
@@ -322,14 +322,14 @@ impl Convergence {
         self.link == Link::Absent && is_in_sync && self.versions.outline.is_none()
     }
 
-    /// Notes the outline of running, unless something has happened since `needs_outline`.
+    /// Records the outline of running, unless something has happened since `needs_outline`.
     pub(super) fn set_outline(&mut self, outline: Outline) {
         if self.needs_outline() {
             self.versions.outline = Some(outline);
         }
     }
 
-    /// Takes the answer to `history_to_load`.
+    /// Takes the versions that were loaded from the history.
     pub(super) fn on_history_loaded(
         &mut self,
         LoadedVersions { versions, is_complete, newest, bytes }: LoadedVersions,
@@ -344,17 +344,17 @@ impl Convergence {
         self.versions.is_released()
     }
 
-    /// Notes since when the hooks work on a vote, or that they no longer do.
+    /// Records when the hooks began a validation, or that none is open.
     pub(super) fn set_validating(&mut self, since: Option<Timestamp>) {
         self.validating_since = since;
     }
 
-    /// Notes that the commit of a change is on its way.
+    /// Records that the commit of a change is on its way.
     pub(super) fn begin_change(&mut self, now: Timestamp, before: Tree, after: Version) {
         self.open.push_back(OpenCommit { since: now, after, kind: CommitKind::Change { before } });
     }
 
-    /// Notes that the whole content is on its way. Returns the deletions that come with it.
+    /// Records that the full sync is on its way. Returns the deletions that come with it.
     pub(super) fn begin_full_sync(
         &mut self,
         now: Timestamp,
@@ -391,7 +391,7 @@ impl Convergence {
         missed
     }
 
-    /// Takes the request `applied`: a later outcome of a revision that the application has answered.
+    /// Handles the request `applied`: a later outcome of a revision that the application has answered.
     pub(super) fn update_outcome(&mut self, revision: Revision, error: Option<String>) {
         let is_open = self.open.iter().any(|it| it.after.revision == revision);
         if is_open
@@ -423,7 +423,7 @@ impl Convergence {
         }
     }
 
-    /// Notes that the node has current data. An application that had stale ones can remove its
+    /// Records that the node has current data. An application that had stale ones can remove its
     /// leftovers now.
     pub(super) fn became_current(&mut self, now: Timestamp) {
         if self.owes_removal && self.failure.is_none() && self.open.is_empty() {
@@ -441,7 +441,7 @@ impl Convergence {
         }
     }
 
-    /// Returns from when the next repair overtakes revisions and votes.
+    /// Returns from when the next repair overtakes revisions and validations.
     pub(super) fn overdue_repair(&self) -> Option<Timestamp> {
         let due = self.repairs.due().filter(|_| self.options.lets_failures_wait)?;
         Some(due.plus_ms(REPAIR_DEFER_MS))
@@ -457,7 +457,7 @@ impl Convergence {
         if self.target.is_none() { Some(running) } else { self.versions.answered().cloned() }
     }
 
-    /// Notes that an ok no longer waits for this revision. Returns false if the application has
+    /// Records that an ok no longer waits for this revision. Returns false if the application has
     /// answered it, and only its repair takes long.
     pub(super) fn miss_deadline(&mut self, revision: Revision) -> bool {
         let is_missed = !self.has_answered(revision);
@@ -467,7 +467,7 @@ impl Convergence {
         is_missed
     }
 
-    /// Takes the request `discarded`.
+    /// Handles the request `discarded`.
     pub(super) fn record_discarded(&mut self, text: String) {
         self.discarded = Some(text);
     }

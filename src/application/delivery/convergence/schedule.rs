@@ -12,11 +12,11 @@ pub(super) struct RepairSchedule {
     pause_ms: u64,
     /// The periodic repairs that were wanted since the last new failure, also those beyond their limit.
     periodic_count: u32,
-    /// The end of the rest after the last repair.
+    /// The end of the cooldown after the last repair.
     cooldown_end: Timestamp,
     /// True if the last change has failed.
     has_failed_change: bool,
-    /// True if the present rest has ended early, and if the one before has.
+    /// True if the current cooldown was cut short, and if the one before was.
     is_cooldown_cut: bool,
     was_cooldown_cut: bool,
 }
@@ -28,7 +28,7 @@ pub(crate) enum RepairTrigger {
     Timer,
     /// A later change has succeeded, or a client has repeated a change.
     Change,
-    /// An operator asks for it, so it does not wait for the rest.
+    /// An operator asks for it, so it does not wait for the cooldown.
     Command,
 }
 
@@ -81,7 +81,7 @@ impl RepairSchedule {
         self.periodic_count = 0;
     }
 
-    /// Ends the plan, because a whole content is on its way. Returns the occasion.
+    /// Clears the schedule, because a full sync is on its way. Returns the trigger.
     pub(super) fn take(&mut self) -> Option<RepairTrigger> {
         self.next.take().map(|(_, trigger)| trigger)
     }
@@ -90,8 +90,8 @@ impl RepairSchedule {
         self.has_failed_change = true;
     }
 
-    /// The first success after a failed change ends the rest, because it has probably removed the cause.
-    /// The next rest is complete, or changes that fail in turn would leave the hooks no other work.
+    /// The first success after a failed change ends the cooldown, because it has probably removed the cause.
+    /// The next cooldown runs in full, or alternating failures would keep the hooks busy with repairs.
     pub(super) fn on_applied_change(&mut self) {
         if std::mem::take(&mut self.has_failed_change) && !self.was_cooldown_cut {
             self.end_cooldown();
@@ -103,7 +103,7 @@ impl RepairSchedule {
         self.is_cooldown_cut = true;
     }
 
-    /// Begins the rest after a repair.
+    /// Starts the cooldown after a repair.
     pub(super) fn start_cooldown(&mut self, began: Timestamp, now: Timestamp) {
         let repair_ms = now.ms_since(began);
         let longest_ms = REPAIR_COOLDOWN_MS_MAX.max(repair_ms.saturating_mul(2));

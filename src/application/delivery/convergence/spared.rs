@@ -4,7 +4,7 @@ use crate::limits::SPARED_RANGES_MAX;
 use quorate_model::base::ids::Revision;
 use std::collections::BTreeMap;
 
-/// The recent revisions that do not concern the application, or that it has applied beside a failure.
+/// The recent revisions that do not concern the application, or that it applied despite another failure.
 ///
 /// A revision that is missing here is judged by the state of the whole application.
 #[derive(Debug, Default)]

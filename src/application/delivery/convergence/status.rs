@@ -36,7 +36,7 @@ pub(crate) struct StoredConvergence {
 }
 
 impl StoredConvergence {
-    /// Notes that the application cannot have got a later revision.
+    /// Records that the application cannot have got a later revision.
     pub(crate) fn end_at(&mut self, last: Revision) {
         self.versions.end_at(last);
     }
@@ -100,7 +100,7 @@ impl Convergence {
         !self.is_standby && self.unconverted.is_some_and(|(first, _)| first <= revision)
     }
 
-    /// Notes that the stored revisions belong to another history, as after a rejoin.
+    /// Records that the stored revisions belong to another history, as after a rejoin.
     pub(in crate::application::delivery) fn lose_history(&mut self) {
         self.versions.lose();
         self.overdue = self.overdue.map(|_| Revision(0));
@@ -203,7 +203,7 @@ impl Convergence {
         hangs.then_some(revision)
     }
 
-    /// Returns the question whose answer `set_pending` needs, if the present list is outdated.
+    /// Returns the query whose answer `set_pending` needs, if the present list is outdated.
     pub(in crate::application::delivery) fn pending_needed(
         &self,
         now: Timestamp,
@@ -271,7 +271,7 @@ impl Convergence {
         change.is_some_and(|it| now.ms_since(it.since) >= COMMIT_SUSPECT_MS)
     }
 
-    /// Returns the application's own words for its alarm.
+    /// Returns the application's own reason for its alarm.
     pub(crate) fn reason(&self) -> Option<&str> {
         let deletion_reason = || self.unapplied.failed_deletion().map(|(_, reason)| reason);
         let failure_reason = self.failure.as_ref().map(|it| &*it.reason);
@@ -303,7 +303,7 @@ impl Convergence {
         status.discarded.clone_from(&self.discarded);
         status.revisions_behind = self.behind;
         status.is_proven = self.is_standby && self.is_proven;
-        // After its answer to the whole content, it only waits for the agent to let it vote.
+        // After it has answered the full sync, it only waits for the agent to admit it as a validator.
         let makes_progress = !self.open.is_empty() || self.link == Link::Ready;
         status.is_taking_over = self.options.is_active_only && makes_progress && hanging.is_none();
         status.keeps_restarting = self.restarts.are_loop(now);

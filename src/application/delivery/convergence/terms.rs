@@ -5,7 +5,7 @@ use crate::application::changed_paths::Deletion;
 use crate::limits::{COMMIT_HANGS_MS, ITEM_REPAIRS_MAX};
 use quorate_model::management::view::Repairs;
 
-/// The terms of the last connection.
+/// The options of the last connection.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DeliveryOptions {
     /// False if the application gets no `commit`.
@@ -14,7 +14,7 @@ pub(crate) struct DeliveryOptions {
     /// The number of periodic repairs for one failure, if it is limited.
     pub(super) periodic_repairs_max: Option<u32>,
     pub(super) leftovers: Leftovers,
-    /// True if it remembers the applied entries, and deletes those that a whole content lacks.
+    /// True if it remembers the applied entries, and deletes those that a full sync lacks.
     pub(super) remembers_entries: bool,
     /// True if a failed entry waits for a repair or its own next change. Otherwise a program that
     /// remembers entries repeats it with each commit.
@@ -28,7 +28,7 @@ pub(crate) struct DeliveryOptions {
 }
 
 impl DeliveryOptions {
-    /// Returns the terms of an application on the socket.
+    /// Returns the options of an application on the socket.
     pub(crate) fn from_attach(attach: &Attach) -> Self {
         let roots = attach.subscriptions.iter().map(|it| Deletion {
             path: it.text.clone(),
@@ -55,8 +55,8 @@ impl DeliveryOptions {
         }
     }
 
-    /// Returns the terms of a linked participant with these paths. It has no deletions to miss, because
-    /// it starts with the agent.
+    /// Returns the options of a linked participant with these paths. It has no deletions to miss,
+    /// because it starts with the agent.
     pub(crate) fn for_linked(paths: &[String], deadline_ms: u64, can_repair: bool) -> Self {
         let root = |path: &str| Deletion { path: path.to_owned(), ..Deletion::default() };
         let roots = paths.iter().map(|path| root(path)).chain(paths.is_empty().then(|| root("/")));

@@ -12,7 +12,7 @@ use quorate_model::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedP
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The paths of one application. Deletions are apart, because a whole content does not mention them.
+/// The paths of one application. Deletions are apart, because a full sync does not mention them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct UnappliedList {
     failed: BTreeMap<String, FailedPath>,
@@ -39,7 +39,7 @@ pub(crate) struct CommitError<'a> {
     pub(crate) named: Option<&'a NamedFailures>,
 }
 
-/// The answer to a whole content, with the facts that give it its meaning.
+/// The answer to a full sync, with the context that is needed to interpret it.
 #[derive(Clone, Copy)]
 pub(super) struct FullSyncOutcome<'a> {
     pub(super) options: &'a DeliveryOptions,
@@ -131,8 +131,8 @@ impl UnappliedList {
         }
     }
 
-    /// Drops the failed paths that the application has repeated with success. Only a whole content covers
-    /// the unknown ones.
+    /// Drops the failed paths that the application has repeated with success. Only a full sync
+    /// covers the unknown ones.
     pub(super) fn drop_repeated(
         &mut self,
         options: &DeliveryOptions,
@@ -191,7 +191,7 @@ impl UnappliedList {
             && !self.deletions.iter().any(|it| it.is_unknown && it.failure.is_some())
     }
 
-    /// Takes the answer to a whole content.
+    /// Takes the answer to a full sync.
     pub(super) fn full_sync_answered(
         &mut self,
         outcome: FullSyncOutcome<'_>,
@@ -246,7 +246,7 @@ impl UnappliedList {
     fn add_named(&mut self, options: &DeliveryOptions, revision: Revision, named: &NamedFailures) {
         let others = named.paths.iter().filter(|(_, (it, _))| *it != UnappliedChange::Delete);
         for (path, (change, reason)) in others {
-            // In the whole content, a node is new even if the device has an earlier value of it.
+            // In a full sync, a node is new even if the device has an earlier value of it.
             let earlier =
                 self.failed.remove(path).filter(|it| it.change != UnappliedChange::Unknown);
             let failed = earlier.unwrap_or(FailedPath::unnamed(*change, revision));
@@ -349,14 +349,14 @@ impl UnappliedList {
         }
     }
 
-    /// Returns the deletions that come again with a whole content that is not stale.
+    /// Returns the deletions that come again with a full sync that is not stale.
     pub(super) fn to_repeat(&self, options: &DeliveryOptions) -> impl Iterator<Item = &Deletion> {
         let is_due =
             move |it: &&OpenDeletion| it.is_repeated(options) || it.awaits_attempt(options);
         self.deletions.iter().filter(is_due).map(|it| &it.deletion)
     }
 
-    /// Notes that these deletions are on their way, unless their nodes are configured again.
+    /// Records that these deletions are on their way, unless their nodes are configured again.
     pub(super) fn begin_attempts(
         &mut self,
         options: &DeliveryOptions,
@@ -372,7 +372,7 @@ impl UnappliedList {
         open.for_each(|it| it.attempt = Attempt::Made);
     }
 
-    /// Notes that a new process has taken over the device.
+    /// Records that a new process has taken over the device.
     pub(super) fn inherit(&mut self) {
         self.deletions.iter_mut().for_each(|it| it.is_inherited = true);
     }

@@ -20,7 +20,7 @@ pub(crate) struct Version {
 pub(super) struct DeviceVersions {
     /// The last one that the application has answered, while it is behind.
     answered: Option<Version>,
-    /// Those from before the last whole content, oldest first.
+    /// Those from before the last full sync, oldest first.
     earlier: Vec<Version>,
     /// Those that only the history has: from before the start of the agent, or released.
     stored: Option<RevisionSpan>,
@@ -158,12 +158,12 @@ impl DeviceVersions {
         self.earlier.push(version);
     }
 
-    /// Notes that the deletions of all earlier versions are listed, and come with this revision.
+    /// Records that the deletions of all earlier versions are listed, and come with this revision.
     pub(super) fn mark_attempted(&mut self, revision: Revision) {
         (self.tried_before, self.tried_count) = (Some(revision), self.earlier.len());
     }
 
-    /// Ends the series of commits, because the connection has ended or a whole content comes.
+    /// Ends the series of commits, because the connection has ended or a full sync comes.
     pub(super) fn interrupt(&mut self) {
         self.answered.take().into_iter().for_each(|version| self.keep(version));
     }
@@ -210,7 +210,7 @@ impl DeviceVersions {
         differing(self.earlier.iter(), tree)
     }
 
-    /// Does the same without those whose deletions have been tried.
+    /// Returns the earlier versions that can differ from `tree`, and whose deletions are untried.
     pub(super) fn untried(&self, tree: &Tree) -> Vec<Tree> {
         differing(self.earlier.iter().skip(self.tried_count), tree)
     }

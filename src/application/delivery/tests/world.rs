@@ -42,10 +42,10 @@ pub(super) struct World {
     calls: u64,
     /// The number of repairs so far.
     pub(super) repairs: u64,
-    /// The paths that the driver has reported as lost, and how many of them a whole content has covered.
+    /// The paths that the driver has reported as lost, and how many of them a full sync has covered.
     lost: Vec<String>,
     covered_losses: usize,
-    /// The deletions that have come with a whole content, each with its revision.
+    /// The deletions that have come with a full sync, each with its revision.
     pub(super) tried: BTreeMap<String, usize>,
     /// Those that have come again without a new entry, although the driver has not asked for that.
     pub(super) tried_twice: Vec<String>,
@@ -127,7 +127,7 @@ impl World {
         ProposedChange { before, after, user, session: None, origin, is_provisional: false }
     }
 
-    /// Commits a change without a vote.
+    /// Commits a change without a validation.
     pub(super) fn commit(&mut self, content: Value) {
         while self.abort() {}
         self.apply(content);
@@ -140,7 +140,7 @@ impl World {
         self.handle(Event::Committed(revision));
     }
 
-    /// Begins the vote on a change, if the hooks may be asked.
+    /// Begins the validation of a change, if the hooks may be asked.
     pub(super) fn prepare(&mut self, content: Value) {
         if !self.is_connected || self.linked == Some(false) && !self.undecided.is_empty() {
             return;

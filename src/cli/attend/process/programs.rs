@@ -13,7 +13,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// The symbolic links on the way to a program. Linux follows no more, so this only ends a check during
+/// The symbolic links in the path of a program. Linux follows no more, so this only ends a check during
 /// which the links are changed.
 const LINKS_MAX: u32 = 40;
 

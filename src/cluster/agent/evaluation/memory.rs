@@ -8,7 +8,7 @@ use quorate_model::base::growth::NoMemory;
 use quorate_model::yang::build::order;
 use quorate_model::yang::schema::OrderedBy;
 
-/// The further bytes for an entry that the user orders. A member cannot apply such changes in parts.
+/// The extra bytes for an entry that is `ordered-by user`. A member cannot apply such changes in parts.
 const MEMORY_OF_ORDERED_ENTRY: usize = 400;
 
 impl Evaluation {
@@ -68,7 +68,7 @@ impl Evaluation {
         }
     }
 
-    /// Counts the entries of an edit that the user orders.
+    /// Counts the entries of an edit that are `ordered-by user`.
     fn ordered_entries(&self, body: &RequestBody) -> usize {
         let RequestBody::Edit(edit) = body else { return 0 };
         let mut count = 0;

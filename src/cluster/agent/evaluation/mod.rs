@@ -70,7 +70,7 @@ pub struct Evaluation {
     pub(super) is_amendable: bool,
 }
 
-/// The change to evaluate.
+/// The kind of an evaluation, with its own input.
 #[derive(Debug, Clone)]
 pub(super) enum EvaluationKind {
     Change {
@@ -88,7 +88,7 @@ pub(super) enum EvaluationKind {
         amendments: Vec<Arc<Edit>>,
     },
     Candidate(CandidateEdit),
-    /// A request of this node, which must get the form for the leader.
+    /// A request of this node, which must be encoded for the leader.
     EncodeRequest(Box<LeaderRequest>, Forwarding),
     /// The content of a request of another member, with running at the base of its candidate.
     DecodeRequest {
@@ -117,7 +117,7 @@ pub enum Outcome {
     Change(Arc<EvaluatedChange>),
     /// The edited candidate, and the rights that permitted the edit.
     Candidate(Box<Candidate>, Option<Arc<Rights>>),
-    /// A request in the form for the leader.
+    /// A request, converted to a message for the leader.
     WireRequest(WireRequest),
     /// The content of a request of another member (`asked::decode_body`).
     DecodedRequest(Result<Option<RequestContent>, String>),
@@ -139,7 +139,7 @@ struct ValidatedChange {
 }
 
 impl Evaluation {
-    /// Returns whether this only gives a request the form for the leader.
+    /// Returns whether this only encodes a request for the leader.
     #[cfg(test)]
     pub(super) fn encodes_request(&self) -> bool {
         matches!(self.kind, EvaluationKind::EncodeRequest(..))
@@ -268,8 +268,8 @@ impl Evaluation {
         self.indexes.for_member(&self.views.member)
     }
 
-    /// Returns whether the answers of voters to a `<validate>` could reveal hidden data: the changes of
-    /// others in the candidate, or how the content of the request differs from running.
+    /// Returns whether the answers of validators to a `<validate>` could reveal hidden data: the
+    /// changes of others in the candidate, or how the content of the request differs from running.
     fn must_skip_validators(
         &self,
         before: &DiffBase<'_>,
@@ -455,7 +455,7 @@ impl Evaluation {
         settle(&self.schema, before, after, &is_explicit, steps)
     }
 
-    /// Returns the data that the request contains.
+    /// Returns the data that the request contains explicitly.
     fn explicit_nodes(&self, steps: &Steps<'_>) -> Result<ExplicitData, Stopped> {
         let (change, amendments) = match &self.kind {
             EvaluationKind::Change { change, .. } => (Some(&**change), &[][..]),

@@ -10,7 +10,7 @@ use quorate_model::nacm::rights::Rights;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 
-/// The one who makes a change.
+/// The author of a change.
 #[derive(Debug, Clone)]
 pub(in crate::agent) enum ChangeAuthor {
     User(Owner),

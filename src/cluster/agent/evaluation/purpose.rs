@@ -8,7 +8,7 @@ use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
 use quorate_model::base::time::Timestamp;
 use std::sync::Arc;
 
-/// The use of the result of an evaluation.
+/// The purpose of an evaluation, which says who gets its result.
 #[derive(Debug)]
 pub(in crate::agent) enum EvaluationPurpose {
     Leader(LeaderPurpose),
@@ -18,7 +18,7 @@ pub(in crate::agent) enum EvaluationPurpose {
         session: SessionKey,
         is_kept: bool,
     },
-    /// A long request of this node, which must get the form for the leader.
+    /// A long request of this node, which must be encoded for the leader.
     EncodeRequest {
         txid: TxId,
         forwarding: Forwarding,
@@ -33,11 +33,11 @@ pub(in crate::agent) enum EvaluationPurpose {
         from: RequestSender,
         back_to: Option<Revision>,
     },
-    /// The question whether the view of this member is valid.
+    /// The check whether the view of this member is valid.
     OwnView,
 }
 
-/// The use of the result of an evaluation that only a leader needs.
+/// The purpose of an evaluation that only a leader needs.
 #[derive(Debug)]
 pub(in crate::agent) enum LeaderPurpose {
     Change(Box<Attempt>),
@@ -48,13 +48,13 @@ pub(in crate::agent) enum LeaderPurpose {
     DecodeRequest(Box<ForwardedRequest>),
 }
 
-/// The use of the result of an evaluation for which a vote waits.
+/// The purpose of an evaluation for which a validation waits.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::agent) enum ValidationPurpose {
-    /// An amendment of a participant on `member` to the change in the vote `slot`.
+    /// An amendment of a participant on `member` to the change in the validation `slot`.
     Amendment { slot: u64, member: Incarnation },
-    /// The change in the vote `slot`, on the head as it is after the vote. Other changes wait for
-    /// the last attempt.
+    /// The change in the validation `slot`, on the head as it is after the validation. Other
+    /// changes wait for the last attempt.
     Merge { slot: u64, is_last: bool },
 }
 
@@ -86,7 +86,7 @@ impl EvaluationPurpose {
     }
 }
 
-/// A change that is being evaluated.
+/// A change that the leader is evaluating or validating, with its retries.
 #[derive(Debug, Clone)]
 pub(in crate::agent) struct Attempt {
     pub(in crate::agent) request: LeaderRequest,
@@ -94,11 +94,11 @@ pub(in crate::agent) struct Attempt {
     pub(in crate::agent) background_runs: u32,
     /// The result of the last attempt.
     pub(in crate::agent) earlier: Option<Arc<EvaluatedChange>>,
-    /// The number of its votes that other changes have made void.
+    /// The number of its validations that other changes have made void.
     pub(in crate::agent) times_overtaken: u32,
-    /// False if it must not be evaluated on the result of an open vote.
+    /// False if it must not be evaluated on the result of an open validation.
     pub(in crate::agent) may_stack: bool,
-    /// True if it has waited for its voters, so that it comes before the requests that wait now.
+    /// True if it has waited for its validators, so that it comes before the requests that wait now.
     pub(in crate::agent) has_waited: bool,
     /// Set when it first misses a validator: the end of its whole wait for validators.
     pub(in crate::agent) validator_deadline: Option<Timestamp>,
@@ -122,7 +122,7 @@ impl Attempt {
         self.background_runs > 0
     }
 
-    /// Returns the attempt for the time of a vote. Its evaluations are counted anew.
+    /// Returns the attempt for the time of a validation. Its evaluations are counted anew.
     pub(in crate::agent) fn for_slot(self) -> Self {
         Self { background_runs: 0, earlier: None, ..self }
     }

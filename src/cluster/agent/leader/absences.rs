@@ -33,7 +33,7 @@ impl ValidatorWaits {
         self.waiting.iter().map(|change| change.deadline).min()
     }
 
-    /// Ends the absence of the validators that have taken part in a vote.
+    /// Ends the wait for the validators that have given a verdict.
     pub(super) fn mark_present(&mut self, present: &BTreeSet<String>) {
         self.deadlines.retain(|name, _| !present.contains(name));
     }
@@ -86,7 +86,7 @@ impl LeaderRole {
         }
     }
 
-    /// Handles the news of a member about one of its validators.
+    /// Handles the status report of a member about one of its validators.
     pub(in crate::agent) fn on_validator_status(
         &mut self,
         ctx: &mut AgentContext,

@@ -38,7 +38,7 @@ use std::sync::Arc;
 pub(super) struct CandidateQueue {
     current: Option<TxId>,
     waiting: VecDeque<LeaderRequest>,
-    /// The facts on which the evaluation of the last edit depends.
+    /// The state on which the evaluation of the last edit depends.
     pub(super) edit_start: EditStart,
     /// The validation index after the last edit, while the candidate has edits.
     pub(super) index: Option<Index>,
@@ -53,7 +53,7 @@ impl CandidateQueue {
         has_space
     }
 
-    /// Returns the request whose turn it was last.
+    /// Returns the request that was started last.
     pub(super) fn current(&self) -> Option<TxId> {
         self.current
     }
@@ -145,7 +145,7 @@ fn propose_update(ctx: &mut AgentContext, update: CandidateUpdate) -> Result<(),
     propose(ctx, Body::CandidateUpdate { request, update }).map(drop)
 }
 
-/// Lets the next edit begin a whole change, because a client is about to learn of the loss (Q6).
+/// Lets the next edit begin a new change, because a client is about to learn of the loss (Q6).
 fn report_loss(ctx: &mut AgentContext) {
     ctx.candidate_losses.logged_edits.mark_noticed();
 
@@ -157,7 +157,7 @@ fn report_loss(ctx: &mut AgentContext) {
 }
 
 impl LeaderRole {
-    /// Begins the requests on the candidate of the cluster whose turn it is.
+    /// Starts the queued requests on the candidate of the cluster, as far as possible.
     pub(in crate::agent) fn process_candidate_queue(&mut self, ctx: &mut AgentContext) {
         self.limit_old_base(ctx);
         while let Some(request) = self.next_candidate_request(&ctx.head) {
@@ -292,7 +292,7 @@ impl LeaderRole {
     }
 }
 
-/// Returns whether the origin states a lock on the candidate that the session no longer holds.
+/// Returns whether the origin claims a lock on the candidate that the session no longer holds.
 fn has_lost_candidate_lock(head: &State, request: &LeaderRequest) -> bool {
     let holder = head.lock(LockTarget::Candidate).map(|lock| lock.session);
     let is_claimed = request.held_locks.iter().any(|(target, _)| *target == LockTarget::Candidate);

@@ -194,7 +194,7 @@ pub(super) fn check_locks_and_session(
     step.map_err(|error| vec![pending_commit_error(head, request, &error)])
 }
 
-/// Returns whether the session holds each lock that its origin states, with the same fence.
+/// Returns whether the session holds each lock that its origin claims, with the same fence.
 pub(super) fn holds_its_locks(head: &State, request: &LeaderRequest) -> bool {
     request.held_locks.iter().all(|(target, fence): &(LockTarget, LogIndex)| {
         head.lock(*target)

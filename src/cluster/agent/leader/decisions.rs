@@ -32,14 +32,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// The state of a request, as the leader knows it.
 #[derive(Debug)]
 enum RequestState {
-    /// The request waits, participants vote on it, or it is in the log and not applied yet.
+    /// The request is queued, is being validated, or is in the log and not applied yet.
     InProgress,
     Concluded(Conclusion),
 }
 
-/// A conclusion that is not sent yet, because it may depend on entries that can still be lost
-/// (PROTOCOL F5). It waits until a read index proves that this node was still the leader, and until
-/// the entries that it depends on are applied.
+/// A result without a log entry that is not sent yet, because it may depend on entries that can
+/// still be lost (PROTOCOL F5). It waits until a read index proves that this node was still the
+/// leader, and until the entries that it depends on are applied.
 #[derive(Debug)]
 struct HeldConclusion {
     txid: TxId,
@@ -58,11 +58,11 @@ pub(super) struct TermState {
     /// Requests of other members that arrived before this leader could decide anything.
     early_requests: Vec<(Incarnation, TxRequest, Option<SmolStr>)>,
     requests: BTreeMap<TxId, RequestState>,
-    /// For each origin and boot: the highest `low` that it has stated, which is the number of its
+    /// For each origin and boot: the highest `low` that it has sent, which is the number of its
     /// lowest open request.
     floors: BTreeMap<(Incarnation, u64), u64>,
     held_conclusions: ReadIndex<HeldConclusion>,
-    /// The validations on which participants vote, each with the question for its read index.
+    /// The test-only requests that participants are validating, each with its read index query.
     reserved_queries: BTreeMap<TxId, u64>,
     /// Commits that wait until the members have applied them.
     pending_acks: BTreeSet<PendingAck>,
@@ -94,7 +94,7 @@ impl TermState {
         self.reserved_queries.remove(&txid);
     }
 
-    /// Lets the proof of leadership for a validation travel beside its vote (PROTOCOL L4).
+    /// Requests the proof of leadership for a test-only change while it is validated (PROTOCOL L4).
     pub(super) fn reserve_read_index(&mut self, txid: TxId) {
         self.reserved_queries.insert(txid, self.held_conclusions.reserve_query());
     }
@@ -325,7 +325,7 @@ impl LeaderRole {
         }
     }
 
-    /// Handles a read index, which proves that this node still led at the time of its question.
+    /// Handles a read index, which proves that this node still led when it sent the query.
     pub(in crate::agent) fn on_read_index(&mut self, ctx: &AgentContext, context: &[u8]) {
         if ctx.head.state().is_some()
             && let Some(query) = ctx.query_number(ReadIndexPurpose::Conclusions, context)
@@ -354,8 +354,8 @@ impl LeaderRole {
         self.send_complete_acks(ctx);
     }
 
-    /// Does the same for a change of another member that was just committed, before that member asks.
-    /// So its client saves a round trip.
+    /// Calls `await_ack` for a change of another member that was just committed, before that member
+    /// requests it. So its client saves a round trip.
     pub(in crate::agent) fn await_ack_early(
         &mut self,
         ctx: &mut AgentContext,

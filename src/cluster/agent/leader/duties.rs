@@ -1,4 +1,4 @@
-//! The duties of the leader, which nobody requests (PROTOCOL L8).
+//! The leader's timeouts for confirmed commits and lost members, and its other housekeeping (PROTOCOL L8).
 
 use crate::agent::asked::{LeaderRequest, RequestedChange};
 use crate::agent::leader::LeaderRole;
@@ -16,7 +16,7 @@ use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::{Now, Timestamp};
 
 impl LeaderRole {
-    /// Carries out the duties that are due (PROTOCOL L8).
+    /// Does the housekeeping that is due (PROTOCOL L8).
     pub(in crate::agent) fn run_housekeeping(&mut self, ctx: &mut AgentContext) {
         raise_stored_level(ctx);
         roll_back_if_due(ctx);

@@ -93,7 +93,7 @@ impl LeaderRole {
         }
     }
 
-    /// Goes on with the request or the vote that has waited for an evaluation.
+    /// Resumes the request or the validation that has waited for an evaluation.
     pub(in crate::agent) fn resume_with_outcome(
         &mut self,
         ctx: &mut AgentContext,

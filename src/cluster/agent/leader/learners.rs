@@ -1,4 +1,4 @@
-//! Gives learners their votes (PROTOCOL L8, L9).
+//! Promotes learners to voters (PROTOCOL L8, L9).
 //!
 //! An even number of voters tolerates no more failures than one voter fewer, and two voters
 //! tolerate none. So if the number is odd, the leader promotes two learners together by a joint

@@ -79,7 +79,7 @@ fn live_session<'a>(
     Ok((head, session))
 }
 
-/// Does the same, if the session may get a lock now.
+/// Returns the head and the session of a request, if the session may get a lock now.
 fn locking_session<'a>(
     ctx: &'a AgentContext,
     request: &LeaderRequest,

@@ -469,7 +469,7 @@ fn majority_lost_without(ctx: &AgentContext, member: Incarnation) -> Option<Requ
 }
 
 impl Head {
-    /// Returns whether the switch is in another position now.
+    /// Returns whether the request would change the value of the switch.
     fn is_switch_changed(&self, txid: TxId, switch: Toggle) -> Result<bool, RequestError> {
         let head = self.state().ok_or_else(fault::no_leader)?;
         match (switch, pending_commit(head)) {
@@ -490,7 +490,7 @@ impl Head {
         node.is_seed || self.state().is_some_and(has_vacancy)
     }
 
-    /// Returns whether the state has this result of a flip already.
+    /// Returns whether the head has this voting site and these addresses already.
     fn has_voting_site(&self, site: &str, left_addresses: &Option<String>) -> bool {
         let known = self.state().and_then(|head| head.voting_site.as_ref());
         known.is_some_and(|known| known.name == site && known.left_addresses == *left_addresses)

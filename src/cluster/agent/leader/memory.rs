@@ -42,7 +42,7 @@ pub(super) fn check_memory(
     Err(ProposalError::NoMemory { member: before.name_of(member).to_owned(), bytes_max })
 }
 
-/// Returns whether only the data for access grow, and their reserve has room. `after` is measured.
+/// Returns whether only the data for access grow, and fit into their reserve. `after` is measured.
 fn fits_access_reserve(schema: &Schema, before: &State, after: &State, bytes_max: usize) -> bool {
     let other_bytes = bytes_without_access(schema, &after.running);
 

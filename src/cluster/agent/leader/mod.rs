@@ -69,7 +69,7 @@ impl LeaderRole {
         self.term_state.queue_length().saturating_add(self.validations.blocked_count())
     }
 
-    /// Returns the members whose votes are missing, each with the number of the slot.
+    /// Returns the members whose verdicts are missing, each with the number of the slot.
     pub(super) fn awaited_verdicts(&self) -> impl Iterator<Item = (Incarnation, u64)> {
         self.validations.awaited()
     }
@@ -79,7 +79,7 @@ impl LeaderRole {
         self.term_state.first_unacknowledged()
     }
 
-    /// Returns when an open vote, or the wait for a member or a validator, times out.
+    /// Returns when an open validation, or the wait for a member or a validator, times out.
     pub(super) fn validation_deadline(&self) -> Option<Timestamp> {
         self.validations
             .deadline()

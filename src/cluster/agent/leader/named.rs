@@ -1,5 +1,5 @@
-//! Changes that have a name from their client. If the client sends such a change again, it takes
-//! place only once (PROTOCOL F4).
+//! Idempotency keys, which clients send as `transaction-id`. If a client sends a change with the
+//! same key again, it is applied only once (PROTOCOL F4).
 
 use crate::agent::asked::LeaderRequest;
 use crate::agent::fault;
@@ -11,22 +11,21 @@ use crate::rules::Rule;
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::management::error::RequestError;
 
-/// The result of looking up a change by the name that its client gave it.
+/// The result of looking up the idempotency key of a change.
 pub(super) enum KeyStatus {
-    /// The change has no name, or no committed or proposed change has this name.
+    /// The change has no key, or no committed or proposed change has this key.
     New,
-    /// The same change has already taken place.
+    /// The same change is committed or proposed already.
     AlreadyApplied,
-    /// The change is refused: another request took place under its name, the change was rolled back
-    /// or may be rolled back at the end of another session, or it is so old that its name may be
-    /// forgotten.
+    /// The change is refused: another request has used its key, the change was rolled back or may
+    /// be rolled back at the end of another session, or it is so old that its key may be forgotten.
     Refused(RequestError),
-    /// The name may be forgotten, but only if the request was on its way for very long. If the
+    /// The key may be forgotten, but only if the request was in transit for very long. If the
     /// origin still waits, it sends the request again, and then knows its age more exactly.
     Uncertain,
 }
 
-/// Looks up a change by its name among all committed and proposed changes.
+/// Looks up the idempotency key of a change among all committed and proposed changes.
 pub(super) fn find_idempotency_key(ctx: &AgentContext, request: &LeaderRequest) -> KeyStatus {
     let (Some(head), Some(key)) = (ctx.head.state(), &request.header.transaction) else {
         return KeyStatus::New;
@@ -66,8 +65,7 @@ pub(super) fn find_idempotency_key(ctx: &AgentContext, request: &LeaderRequest) 
 }
 
 /// Returns whether a change is a part of the pending confirmed commit, and the end of another
-/// session than the asking one would roll that commit back. The asking session could not confirm
-/// it.
+/// session than `requester` would roll that commit back. `requester` could not confirm it.
 fn other_session_may_roll_back(
     pending: &ConfirmedCommit,
     known: Revision,

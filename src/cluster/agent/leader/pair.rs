@@ -72,7 +72,7 @@ impl LeaderRole {
     }
 }
 
-/// Releases the locks of a partner that has ended, and takes its participants out of votes.
+/// Releases the locks of a partner that has ended, and takes its participants out of validations.
 pub(in crate::agent) fn release_partner(ctx: &mut AgentContext) {
     ctx.pair.finish_failover(&ctx.core);
     let Some((incarnation, boot)) = ctx.pair.take_ended_boot() else { return };

@@ -1,4 +1,4 @@
-//! Proposes log entries, and moves the head on (PROTOCOL L7, F8).
+//! Proposes log entries, and advances the head (PROTOCOL L7, F8).
 
 use crate::agent::capacity::check_replicated_size;
 use crate::agent::head::{InFlight, ProposalError};
@@ -23,8 +23,8 @@ pub(super) fn decision_state(ctx: &AgentContext) -> Option<&State> {
     ctx.head.state().map(|head| if on_head { head } else { &ctx.state })
 }
 
-/// Proposes an entry, if it takes effect on the head, and moves the head on to the result
-/// (PROTOCOL L7, F8).
+/// Proposes an entry, if it takes effect on the head, and advances the head to the result (PROTOCOL
+/// L7, F8).
 pub(in crate::agent) fn propose(
     ctx: &mut AgentContext,
     body: Body,

@@ -49,7 +49,7 @@ impl LeaderRole {
         self.term_state.queue.push_back(QueuedRequest::New(request));
     }
 
-    /// Begins a request whose turn has come. A lock waits for all votes.
+    /// Starts a request whose turn has come. A lock waits for all open validations.
     pub(super) fn start_request(&mut self, ctx: &mut AgentContext, request: LeaderRequest) {
         match &request.content {
             RequestContent::Lock(_) if !self.validations.is_idle() => {
@@ -68,7 +68,7 @@ impl LeaderRole {
         }
     }
 
-    /// Lets the participants vote that a change concerns, or decides it if there are none.
+    /// Sends a change to the validators that it affects, or proposes it if there are none.
     /// `evaluated` is its result on the head.
     pub(super) fn validate_or_propose(
         &mut self,
@@ -106,7 +106,7 @@ impl LeaderRole {
             return self.abort(ctx, request.txid(), vec![error]);
         }
 
-        // The vote shows whether the registered ones are present. It would be in vain without the others.
+        // Verdicts show whether the registered validators are present, but are useless without the others.
         let is_registered = |instance: &ValidatorInstance<'_>| {
             affected.iter().any(|entry| entry.participant.name == instance.name)
         };
@@ -148,8 +148,8 @@ impl LeaderRole {
         self.validations.push_blocked(request);
     }
 
-    /// Decides the votes that are complete, and then handles the requests that need not wait any
-    /// longer.
+    /// Finishes the validations that are complete, and then handles the requests that need not wait
+    /// any longer.
     pub(in crate::agent) fn process_queue(&mut self, ctx: &mut AgentContext) {
         self.advance_slots(ctx);
         for blocked in self.validations.take_blocked() {

@@ -1,4 +1,4 @@
-//! The members that nobody reaches, and when they lose their place (PROTOCOL G2, G3).
+//! The members that nobody reaches, and when they are removed or replaced (PROTOCOL G2, G3).
 
 use crate::limits::REPLACE_SILENCE_MS;
 use crate::replication::message::Invitee;
@@ -8,11 +8,11 @@ use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// The time since when each of them is silent. Each leader counts from its election.
+/// The time since when each member has been silent. Each leader counts from its election.
 #[derive(Debug, Default)]
 pub(super) struct SilentMembers(BTreeMap<Incarnation, Timestamp>);
 
-/// The state of the name and the address that a node wants to have.
+/// Says whether the name and the address of a joining node are free.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum NameStatus {
     Free,

@@ -1,4 +1,4 @@
-//! A leader whose required application is stuck hands over to a voter that lacks less (PROTOCOL L18).
+//! A leader whose required application fails hands over to a voter that is less behind (PROTOCOL L18).
 
 use crate::agent::surroundings::AgentContext;
 use crate::limits::{FEWER_UNAPPLIED_MS, KEEPALIVE_MS, LEAD_AT_LEAST_MS};
@@ -8,13 +8,13 @@ use quorate_model::base::advice::shell_operand;
 use quorate_model::base::ids::{Incarnation, Term};
 use quorate_model::base::time::Timestamp;
 
-/// In this time, the reports of a new leader or of a new trouble reach all members.
+/// In this time, the reports of a new leader or of a new failure reach all members.
 const CHECK_INTERVAL_MS: u64 = 3 * KEEPALIVE_MS;
 
-/// The search of a stuck leader for its successor.
+/// The search for a successor, while a required application of this leader fails.
 #[derive(Debug, Default)]
 pub(super) struct Handover {
-    /// `None` unless this leader is stuck.
+    /// `None` while the required applications of this leader follow the configuration.
     search: Option<SuccessorSearch>,
     /// The time from which it may begin the next transfer of leadership.
     next_handover: Timestamp,

@@ -181,8 +181,8 @@ impl LeaderRole {
         }
     }
 
-    /// Proposes a log entry for an evaluated change, or refuses the change. Returns whether it was
-    /// proposed.
+    /// Proposes a log entry for an evaluated change, or answers it without one. Returns whether it
+    /// was proposed.
     pub(super) fn propose_or_conclude(
         &mut self,
         ctx: &mut AgentContext,
@@ -212,8 +212,8 @@ impl LeaderRole {
     }
 }
 
-/// Proposes an evaluated change, if the head has not changed since the evaluation. `participation` has the
-/// applications that have taken part in its vote, if it could be refused.
+/// Proposes an evaluated change, if the head has not changed since the evaluation. `participation`
+/// has the applications that have validated it, if it could be refused.
 pub(super) fn propose_decision(
     ctx: &mut AgentContext,
     request: &LeaderRequest,
@@ -226,7 +226,7 @@ pub(super) fn propose_decision(
     if head.revision != evaluated.base || !evaluated.views.is_current_for(head) {
         return ProposalResult::HeadMoved;
     }
-    // A lock may have been granted during the vote.
+    // A lock may have been granted during the validation.
     if let Err(error) = check_partial_locks(ctx, request, &evaluated) {
         return ProposalResult::Refused(error);
     }
@@ -243,8 +243,8 @@ pub(super) fn propose_decision(
     {
         return ProposalResult::Refused(WriteDenied { path: InstancePath::default() }.into());
     }
-    // A named change is logged even if it changes nothing, because its name must be known when
-    // it is sent again. The data may have changed by then.
+    // A change with an idempotency key is logged even if it changes nothing, because the key must
+    // be known when it is sent again. The data may have changed by then.
     let has_idempotency_key = request.header.transaction.is_some() && !is_reader;
     let discards_unsaved = request.empties_candidate && request.session().is_none();
     if is_unchanged && step.is_none() && !has_idempotency_key && !discards_unsaved {
@@ -306,7 +306,7 @@ pub(super) fn propose_decision(
     }
 }
 
-/// Returns the comment of a decision, which also names the validators that have not voted (PROTOCOL L19).
+/// Returns the comment of a decision, which also names the validators that gave no verdict (PROTOCOL L19).
 fn comment_with_unchecked(
     ctx: &AgentContext,
     (head, request): (&State, &LeaderRequest),

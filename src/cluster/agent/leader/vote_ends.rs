@@ -1,4 +1,4 @@
-//! Passes events to the open votes, and decides the changes whose votes have ended (PROTOCOL L6).
+//! Passes events to the open validations, and decides the changes whose validations have ended (PROTOCOL L6).
 
 use crate::agent::asked::RequestedChange;
 use crate::agent::leader::LeaderRole;
@@ -15,7 +15,7 @@ use crate::replication::message::Verdict;
 use quorate_model::base::ids::{Incarnation, Revision};
 
 impl LeaderRole {
-    /// Moves the first slot of each stack on, as far as possible.
+    /// Advances the bottom slot of each stack, as far as possible.
     pub(super) fn advance_slots(&mut self, ctx: &mut AgentContext) {
         loop {
             let count = self.validations.open_count();
@@ -29,7 +29,7 @@ impl LeaderRole {
         }
     }
 
-    /// Handles the answer of the participants of a member.
+    /// Handles the verdict of the participants of a member.
     pub(in crate::agent) fn on_verdict(
         &mut self,
         ctx: &mut AgentContext,
@@ -42,7 +42,7 @@ impl LeaderRole {
         }
     }
 
-    /// Begins the votes again that wait for a member whose connection is new or lost.
+    /// Begins the validations again that wait for a member whose connection is new or lost.
     pub(in crate::agent) fn restart_validations_for(
         &mut self,
         ctx: &mut AgentContext,
@@ -53,7 +53,7 @@ impl LeaderRole {
         self.process_queue(ctx);
     }
 
-    /// Lets votes wait a moment for a member whose connection was lost (PROTOCOL M7).
+    /// Lets validations wait a moment for a member whose connection was lost (PROTOCOL M7).
     pub(in crate::agent) fn await_reconnect(
         &mut self,
         ctx: &mut AgentContext,
@@ -62,7 +62,7 @@ impl LeaderRole {
         self.validations.expect_reconnect(ctx, member);
     }
 
-    /// Ends the votes that began before `revision`, which undoes a confirmed commit.
+    /// Ends the validations that began before `revision`, which undoes a confirmed commit.
     pub(in crate::agent) fn restart_slots_before(
         &mut self,
         ctx: &mut AgentContext,
@@ -87,7 +87,7 @@ impl LeaderRole {
         }
     }
 
-    /// Decides or refuses a change, if its vote has ended.
+    /// Decides or refuses a change, if its validation has ended.
     pub(super) fn finish_validation(&mut self, ctx: &mut AgentContext, end: Option<ValidationEnd>) {
         match end {
             Some(ValidationEnd::Accepted(number)) => self.propose_slot(ctx, number),
@@ -127,16 +127,16 @@ impl LeaderRole {
         true
     }
 
-    /// Decides the change in the first slot of a stack, because no answer is missing.
+    /// Decides the change in the bottom slot of a stack, because no verdict is missing.
     fn propose_slot(&mut self, ctx: &mut AgentContext, number: u64) {
         let change = self.validations.request_in(number).content.change();
-        // The vote took time, so the timeout of a confirmed commit may be over.
+        // The validation took time, so the timeout of a confirmed commit may be over.
         if matches!(change, Some(RequestedChange::Candidate { .. })) && !check_confirm_timeout(ctx)
         {
             return self.validations.restart_slot(ctx, number);
         }
 
-        // A leader that was quarantined during the vote has no head.
+        // A leader that was quarantined during the validation has no head.
         let Some(head) = decision_state(ctx) else { return };
         let request = self.validations.request_in(number);
         let admitted = request

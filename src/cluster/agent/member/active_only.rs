@@ -1,4 +1,4 @@
-//! Tells the active-only applications of this member when they get hooks (PROTOCOL AO2 to AO5).
+//! Switches this member's active-only applications between active and standby (PROTOCOL AO2 to AO5).
 
 use crate::agent::member::MemberRole;
 use crate::agent::peers::tenure::Tenure;
@@ -22,7 +22,7 @@ pub(super) struct ActiveOnly {
 }
 
 struct ActiveOnlyApplication {
-    /// `None` while it is absent.
+    /// `None` while the application is disconnected.
     connection: Option<ParticipantId>,
     deadline_ms: u64,
     stage: Stage,
@@ -78,7 +78,7 @@ impl ActiveOnly {
 }
 
 impl ActiveOnlyApplication {
-    /// Takes the next step, if one is due.
+    /// Advances the stage, and returns the role change to send, if one is due.
     fn step(&mut self, ctx: &AgentContext, name: &str, must_repeat: bool) -> Option<RoleStep> {
         let now = ctx.now.monotonic;
         let (stage, step) = match (self.stage, ctx.peers.tenures.current) {
@@ -111,7 +111,7 @@ impl ActiveOnlyApplication {
 }
 
 impl MemberRole {
-    /// Follows the role of this member. It is fast if no member has an active-only application.
+    /// Makes the applications follow this member's role. Returns at once if no member has one.
     pub(in crate::agent) fn update_active_only(&mut self, ctx: &mut AgentContext) {
         let has_any = !self.active_only.instances.is_empty();
         if !has_any && ctx.peers.remote_hooks.is_unused() {
@@ -130,7 +130,7 @@ impl MemberRole {
         ctx.peers.report_hooks(&mut ctx.core, self.active_only.hooks());
     }
 
-    /// Returns the connections that have become standby.
+    /// Sends the role changes that are due. Returns the connections that have become standby.
     fn send_role_changes(&mut self, ctx: &mut AgentContext) -> Vec<ParticipantId> {
         let now = ctx.now.monotonic;
         let ended_hooks = ctx.peers.take_ended_hooks(now);
@@ -159,7 +159,7 @@ impl MemberRole {
         deactivated
     }
 
-    /// Returns when a member without others, which has no ticks, must look at its role again.
+    /// Returns when a single node, which has no ticks, must check its role again.
     pub(in crate::agent) fn active_only_due(
         &self,
         ctx: &AgentContext,
@@ -170,7 +170,7 @@ impl MemberRole {
         (ctx.peers.is_alone && !all.is_empty() && is_open).then(|| now.plus_ms(KEEPALIVE_MS))
     }
 
-    /// Lets an application vote that has got the whole content of this tenure.
+    /// Lets an application validate, because it has received the full configuration in this tenure.
     pub(in crate::agent) fn on_application_ready(
         &mut self,
         connection: ParticipantId,
@@ -182,7 +182,7 @@ impl MemberRole {
         }
     }
 
-    /// Notes that the last hook of an application has returned.
+    /// Records that the last hook of an application has returned.
     pub(in crate::agent) fn on_application_released(&mut self, connection: ParticipantId) {
         if let Some(it) = self.active_only.by_connection(connection)
             && it.stage == Stage::Releasing
@@ -191,7 +191,7 @@ impl MemberRole {
         }
     }
 
-    /// Notes the end of a connection. They outlast an agent that stops, so the application has ended.
+    /// Records a disconnect. Connections outlive a stopping agent, so the application itself has exited.
     pub(super) fn on_active_only_disconnected(&mut self, connection: ParticipantId) {
         if let Some(it) = self.active_only.by_connection(connection) {
             it.connection = None;
@@ -199,7 +199,7 @@ impl MemberRole {
         }
     }
 
-    /// Returns whether an application has yet to say that its last hook has returned.
+    /// Returns whether an application has yet to report that its last hook has returned.
     pub(in crate::agent) fn is_releasing(&self) -> bool {
         self.active_only.instances.values().any(|it| it.stage == Stage::Releasing)
     }
@@ -211,7 +211,7 @@ impl MemberRole {
                 && ctx.peers.remote_hooks.is_active_only(name)
     }
 
-    /// Returns what this member tells a second cluster (PROTOCOL T11).
+    /// Returns the claim on the virtual addresses that this member sends to a second cluster (PROTOCOL T11).
     pub(in crate::agent) fn address_claim(&self, ctx: &AgentContext) -> AddressClaim {
         let leads = ctx.leading_term().is_some();
         let active_since = ctx.peers.tenures.current.map(|it| it.since);

@@ -1,4 +1,4 @@
-//! The applications of this member that vote or are required (PROTOCOL M7).
+//! The applications of this member that validate changes or are required (PROTOCOL M7).
 //!
 //! The log contains their registrations. Only this member knows which of them are present, and it
 //! answers for those that are away. So an application that restarts in a loop writes no log entry.
@@ -20,12 +20,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// Invariant: a number is used for only one registration in a boot, and a name occurs only once in
 /// `attached`.
 pub(super) struct Applications {
-    /// The names and data of the required ones. The log lists these as participants too, so that the
-    /// leader asks this member about changes of their paths.
+    /// The names and data of the required applications. The log lists them as participants too, so
+    /// that the leader sends this member validation requests for their paths.
     pub(super) required: BTreeMap<u32, (String, RequiredData)>,
     pub(super) attached: BTreeMap<u32, Application>,
     next_number: u32,
-    /// The required applications that have not taken part in this boot.
+    /// The required applications that have not attached in this boot.
     pub(super) not_yet_attached: Vec<String>,
 }
 
@@ -37,32 +37,32 @@ pub(super) struct Application {
     pub(super) status: ApplicationStatus,
     /// The unanswered calls, oldest first. The application works on one at a time.
     calls: VecDeque<CallId>,
-    /// The time at which the turn of the oldest call came, or at which the connection was closed.
+    /// When the timeout of the oldest call began, or when the connection was closed.
     since: Timestamp,
-    /// True if its last answer came so soon that calls for several changes may queue up for it.
+    /// True if its last answer was fast enough that calls for several changes may be queued for it.
     pub(super) is_quick: bool,
     /// True while it applies an earlier change, so that it has not seen its oldest call.
     is_applying: bool,
-    /// While it is standby on the leader: the time since which a vote has waited for it.
+    /// While it is standby on the leader: since when a validation has waited for it.
     awaited_since: Option<Timestamp>,
-    /// True if a vote has waited for its whole deadline, so that it counts as absent.
+    /// True if a validation has waited for it until the deadline, so that it counts as absent.
     has_wait_expired: bool,
     /// The time since which it takes part, until it has answered a change (PROTOCOL L21).
     pub(super) on_probation_since: Option<Timestamp>,
 }
 
-/// Whether an application takes part in votes.
+/// Whether an application takes part in validation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ApplicationStatus {
-    /// It waits for its registration in the log, and for the end of votes that began without it.
+    /// It waits for its registration in the log, and for validations that began without it.
     Joining,
     Validating,
     /// It has missed the deadline of its oldest call.
     TimedOut,
     Disconnected,
-    /// It is active only, and has not got the whole content since its member became active.
+    /// It is active only, and has not received the full configuration since its member became active.
     Standby,
-    /// It works, but with other models than those of the votes (PROTOCOL K6).
+    /// It runs, but with other models than those that changes are validated with (PROTOCOL K6).
     OtherModels,
 }
 
@@ -100,8 +100,8 @@ impl Application {
         }
     }
 
-    /// Returns the time for its oldest call. While it applies a change, that is nearly all the time
-    /// that the leader grants. It must end in any case, or a hook that hangs would block all changes.
+    /// Returns the timeout of its oldest call. While it applies a change, that is nearly all the time
+    /// that the leader grants. There must be a limit, or a hook that hangs would block all changes.
     fn allowed_ms(&self) -> u64 {
         let deadline_ms = self.registration.deadline_ms;
         if self.is_applying {
@@ -126,7 +126,7 @@ impl Applications {
         self.attached.values().filter_map(Application::deadline).min()
     }
 
-    /// Returns the applications for whose vote a change waits, each with its oldest call.
+    /// Returns the applications for whose verdict a change waits, each with its oldest call.
     pub(super) fn awaited(&self) -> impl Iterator<Item = (&str, CallId)> {
         let validating =
             self.attached.values().filter(|it| it.status == ApplicationStatus::Validating);
@@ -149,8 +149,8 @@ impl Applications {
         })
     }
 
-    /// Lets a vote on the leader wait for the applications with these numbers, if they are about to become
-    /// active. Returns whether it must (PROTOCOL AO6).
+    /// Makes a validation on the leader wait for the applications with these numbers, if they are
+    /// about to become active. Returns whether it must wait (PROTOCOL AO6).
     pub(super) fn await_standby(&mut self, now: Now, validators: &[u32]) -> bool {
         let mut is_awaited = false;
         for (number, it) in &mut self.attached {
@@ -175,7 +175,7 @@ impl Applications {
         all.any(|it| it.registration.name == name && it.status == ApplicationStatus::OtherModels)
     }
 
-    /// Gives the applications their whole deadline again, because this member does not lead.
+    /// Resets the waits for standby applications, because this member does not lead.
     pub(super) fn end_waits(&mut self) {
         self.attached.values_mut().for_each(Application::end_wait);
     }
@@ -194,7 +194,7 @@ impl Applications {
         names.filter(|name| self.missing().all(|(missing, _)| missing != *name)).cloned().collect()
     }
 
-    /// Returns the names of the applications with these numbers that vote.
+    /// Returns the names of the applications with these numbers that validate.
     pub(super) fn validating_among(&self, numbers: &[u32]) -> impl Iterator<Item = String> {
         let attached = numbers.iter().filter_map(|number| self.attached.get(number));
         attached
@@ -203,7 +203,7 @@ impl Applications {
     }
 
     /// Records the answer to a call, if it was a call to an application. `awaited` is this call if
-    /// a question still waits for it.
+    /// a validation still waits for it.
     pub(super) fn record_answer(&mut self, now: Now, call: CallId, awaited: Option<CallId>) {
         let Some(it) = self.attached.values_mut().find(|it| it.calls.contains(&call)) else {
             return;
@@ -279,7 +279,7 @@ impl MemberRole {
         applications.missing().any(|(name, _)| !is_ready(name))
     }
 
-    /// Takes an application out of the votes, because this member is no longer active.
+    /// Excludes an application from validation, because this member is no longer active.
     pub(super) fn set_standby(&mut self, ctx: &mut AgentContext, connection: ParticipantId) {
         let mut all = self.participants.applications.attached.iter_mut();
         let Some((&number, it)) = all.find(|(_, it)| it.connection == connection) else { return };
@@ -312,21 +312,21 @@ impl MemberRole {
         self.disconnect(ctx, |known| known.connection == connection);
     }
 
-    /// Notes that an application is busy with a commit, so that its votes have to wait.
+    /// Records that an application is applying a commit, so that its validation calls have to wait.
     pub(in crate::agent) fn on_application_applying(&mut self, connection: ParticipantId) {
         if let Some(it) = self.participants.applications.by_connection(connection) {
             it.is_applying = true;
         }
     }
 
-    /// Notes that an application has answered a change.
+    /// Ends the probation of an application, because it has answered a change.
     pub(in crate::agent) fn end_probation(&mut self, connection: ParticipantId) {
         if let Some(application) = self.participants.applications.by_connection(connection) {
             application.on_probation_since = None;
         }
     }
 
-    /// Begins the time for the vote that has waited for this commit.
+    /// Starts the timeout of the validation call that has waited for this commit.
     pub(in crate::agent) fn on_application_applied(&mut self, now: Now, connection: ParticipantId) {
         if let Some(it) = self.participants.applications.by_connection(connection) {
             it.is_applying = false;
@@ -350,8 +350,8 @@ impl MemberRole {
         }
     }
 
-    /// Lets the applications vote whose registration is applied, unless a vote that concerns them
-    /// has begun without them (PROTOCOL M7).
+    /// Lets applications validate once their registration is applied, unless a validation that
+    /// concerns them has begun without them (PROTOCOL M7).
     pub(super) fn admit_joining_applications(&mut self, ctx: &mut AgentContext) {
         let participants = &self.participants;
         let waits = |number: u32| {
@@ -389,7 +389,7 @@ impl MemberRole {
         }
     }
 
-    /// Handles applications that have missed a deadline, or have been gone for long.
+    /// Handles applications that have missed a deadline, or have been disconnected for too long.
     pub(super) fn expire_applications(&mut self, ctx: &mut AgentContext) {
         let now = ctx.now.monotonic;
         let is_due = |it: &Application| it.deadline().is_some_and(|due| now >= due);

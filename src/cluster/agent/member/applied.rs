@@ -139,7 +139,7 @@ impl MemberRole {
         None
     }
 
-    /// Returns the view that a decision leads to, if this member has computed it for the vote on the change.
+    /// Returns the view after a decision, if this member has already computed it to validate the change.
     pub(super) fn validated_result(&self, ctx: &AgentContext, body: &Body) -> Option<Tree> {
         let Body::Decision(decision) = body else { return None };
         let after = self.participants.validated_running(decision.request.txid)?;
@@ -148,7 +148,7 @@ impl MemberRole {
         is_match.then(|| after.view(decision.member()))
     }
 
-    /// Tells the participants about the revision that an entry has made.
+    /// Notifies the participants of the revision that an entry has created.
     pub(in crate::agent) fn deliver_revision(
         &mut self,
         ctx: &mut AgentContext,
@@ -172,14 +172,14 @@ impl MemberRole {
     }
 }
 
-/// Returns the view that a long entry leads to, if the entry was already applied to the same
-/// data when it arrived.
+/// Returns the view after a long entry, if it was computed from the same data when the entry
+/// arrived.
 fn precomputed_result(ctx: &mut AgentContext, read: &mut DecodedEntry) -> Option<Tree> {
     let PrecomputedResult { before, after, index } = read.precomputed.take()?;
     if ctx.state.running.digest(&ctx.schema) != before {
         return None;
     }
-    // The index of a leader belongs to its head.
+    // On a leader, the validation index belongs to the head.
     if ctx.head.state().is_none() {
         ctx.indexes.own = index;
     }
@@ -193,8 +193,8 @@ fn needs_other_models(ctx: &AgentContext, entry: &Entry) -> bool {
     begins || ctx.state.previous_schema.is_none() && ctx.state.schema_id != own
 }
 
-/// Ends this node because it cannot apply the entry at `index`. This entry and all later ones
-/// stay in the log unchanged.
+/// Stops this node because it cannot apply the entry at `index`. This entry and all later ones stay
+/// in the log unchanged.
 fn stop_at_entry(ctx: &mut AgentContext, index: LogIndex, why: &str) {
     ctx.halt(format!("log entry {index} cannot be applied: {why}"));
 }

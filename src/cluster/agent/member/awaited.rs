@@ -10,7 +10,7 @@ use quorate_model::base::policy::Policy;
 use quorate_model::management::alarms::APPLICATION_MISSING;
 
 impl MemberRole {
-    /// Returns whether this member leaves the vote of a missing application to the other members.
+    /// Returns whether this member leaves the verdict of a missing application to the other members.
     pub(super) fn may_abstain(
         &self,
         ctx: &AgentContext,
@@ -29,7 +29,7 @@ impl MemberRole {
         !data.is_altered(&ctx.schema, [&before, &after])
     }
 
-    /// Returns whether the application needs no stand-in, so that scaling out fails no change (M7).
+    /// Returns whether this new learner may lack the application, so that scaling out fails no change (M7).
     pub(super) fn is_new_learner_without(&self, ctx: &AgentContext, name: &String) -> bool {
         ctx.parameters.seeds.count > 0
             && ctx.state.role_of(ctx.parameters.incarnation).stays_learner
@@ -52,7 +52,7 @@ impl MemberRole {
         self.unattached_applications().iter().filter(is_excused).chain(standby).cloned().collect()
     }
 
-    /// Returns the required applications because of which clients should use another member.
+    /// Returns the required applications that run only on other members, which clients should use instead.
     pub(in crate::agent) fn applications_elsewhere(
         &self,
         ctx: &AgentContext,
@@ -76,7 +76,7 @@ fn allows_substitutes(ctx: &AgentContext, policy: Policy) -> bool {
         && ctx.rules.hold(Rule::StartersAbstain)
 }
 
-/// The reports can be late, so no vote depends on this.
+/// The reports can be stale, so no verdict depends on this.
 fn runs_elsewhere(ctx: &AgentContext, reports: &KnownReports, name: &str) -> bool {
     stand_ins(&ctx.state, ctx.parameters.incarnation, name).any(|other| {
         ctx.peers.connected().contains(&other.incarnation)

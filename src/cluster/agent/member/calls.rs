@@ -1,8 +1,8 @@
-//! Puts the questions of the leader to the participants of this member, in their order (PROTOCOL
-//! M1, M7).
+//! Calls the participants of this member, in priority order, for the leader's validation requests
+//! (PROTOCOL M1, M7).
 //!
-//! A stacked change follows the one below it call by call. It does not wait for the answers to that
-//! one, because an answer takes a round through the agent's thread, which also waits for the disk.
+//! A stacked change follows its parent call by call. It does not wait for the parent's answers,
+//! because an answer takes a round trip through the agent's thread, which also waits for the disk.
 
 use crate::agent::fault::{APPLICATION_AWAITS_MODELS, APPLICATION_AWAY, release_advice};
 use crate::agent::member::MemberRole;
@@ -22,7 +22,7 @@ use quorate_model::base::time::Now;
 use std::collections::VecDeque;
 
 impl Participants {
-    /// Returns the calls for a question, in their order.
+    /// Returns the calls that a validation needs, in order.
     fn calls_for(&self, validation: &Validation) -> VecDeque<(CallKind, u32)> {
         let prepare_kind = validation.request.kind;
         let mut calls = Vec::new();
@@ -49,8 +49,8 @@ impl Participants {
         calls.into_iter().map(|(kind, _, validator)| (kind, validator)).collect()
     }
 
-    /// Returns whether the next call for a question, or its answer if no call is left, must wait
-    /// for the question below it.
+    /// Returns whether the next call of a validation, or its verdict if no call is left, must wait
+    /// for its parent.
     fn waits_for_parent(&self, validation: &Validation) -> bool {
         let parent =
             self.parent_of(validation).filter(|parent| parent.stage != ValidationStage::Accepted);
@@ -77,7 +77,7 @@ impl Participants {
 }
 
 impl MemberRole {
-    /// Makes all calls that are due, and answers the questions for which none is left.
+    /// Makes all calls that are due, and sends the verdict of each validation that has no call left.
     pub(in crate::agent) fn advance_validations(&mut self, ctx: &mut AgentContext) {
         self.admit_joining_applications(ctx);
         let all = self.participants.validations.iter();
@@ -89,12 +89,12 @@ impl MemberRole {
             while self.step_validation(ctx, slot) {}
         }
         if self.participants.validations.len() < count {
-            // A voter may have waited for the end of these questions.
+            // A joining validator may have waited for the end of these validations.
             self.advance_validations(ctx);
         }
     }
 
-    /// Takes the next step for a question. Returns whether another one may follow at once.
+    /// Takes the next step of a validation. Returns whether another one may follow at once.
     fn step_validation(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
         let participants = &self.participants;
         let Some(validation) = participants.validations.get(&slot) else { return false };
@@ -124,8 +124,8 @@ impl MemberRole {
         false
     }
 
-    /// Returns false if a voter is about to take part. A linked one starts, or the log says soon
-    /// that it is starting. An application waits for the end of earlier votes.
+    /// Returns false if a validator is about to join. A linked one is starting, or the log will
+    /// soon say so. An application waits for the end of earlier validations.
     fn may_begin(&self, ctx: &AgentContext, validation: &Validation) -> bool {
         let participants = &self.participants;
         let is_joining = |validator: &u32| match participants.applications.attached.get(validator) {
@@ -152,7 +152,7 @@ impl MemberRole {
         })
     }
 
-    /// Returns false if the change is refused at once.
+    /// Queues the calls of a validation. Returns false if the change is refused at once.
     fn begin_calls(&mut self, ctx: &mut AgentContext, slot: SlotId) -> bool {
         let participants = &mut self.participants;
         let calls = participants.validations.get(&slot).map(|it| participants.calls_for(it));
@@ -312,7 +312,7 @@ impl MemberRole {
     }
 
     /// Handles timeouts. A participant that does not answer in time has refused. If calls for other
-    /// changes have used up the time of a question, or if no decision arrives, the member withdraws.
+    /// changes have used up the time of a validation, or if no decision arrives, the member withdraws.
     pub(in crate::agent) fn expire_calls(&mut self, ctx: &mut AgentContext) {
         let now = ctx.now.monotonic;
         let is_due = |deadline: Option<_>| deadline.is_some_and(|due| now >= due);
@@ -345,7 +345,7 @@ impl MemberRole {
         }
     }
 
-    /// Refuses the changes that wait for an answer of this voter, in its name, unless it is released.
+    /// Refuses, on behalf of this validator, the changes that wait for its answer, unless it is released.
     pub(super) fn refuse_on_behalf_of(
         &mut self,
         ctx: &mut AgentContext,
@@ -370,7 +370,7 @@ impl MemberRole {
         }
     }
 
-    /// Releases a question and answers it. The leader must ask again about the changes on top of it.
+    /// Releases a validation and sends its verdict. The leader must repeat the requests stacked on it.
     fn finish_validation(&mut self, ctx: &mut AgentContext, slot: SlotId, verdict: Verdict) {
         let mut verdict = Some(verdict);
         for it in self.release_validation(ctx, slot).iter().rev() {

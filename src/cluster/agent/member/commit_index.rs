@@ -43,7 +43,7 @@ impl MemberRole {
         is_needed.then_some(LogPosition { index: ctx.applied, term: ctx.applied_term })
     }
 
-    /// Notes whether the commit index becomes durable with this write to the log.
+    /// Records whether the commit index becomes durable with this write to the log.
     pub(in crate::agent) fn track_commit_index(
         &mut self,
         now: Now,

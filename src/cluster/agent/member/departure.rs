@@ -14,8 +14,8 @@ use quorate_model::base::ids::LogIndex;
 use std::collections::VecDeque;
 
 impl MemberRole {
-    /// Keeps the entry for later if the others do not know yet that this node was removed. Returns
-    /// whether the entry was kept.
+    /// Holds the entry back if the others do not know yet that this node was removed. Returns
+    /// whether it was held back.
     pub(in crate::agent) fn hold_if_removed(
         &mut self,
         ctx: &AgentContext,
@@ -36,7 +36,7 @@ impl MemberRole {
         true
     }
 
-    /// Returns the kept entries, to be applied, once another voter has applied the removal. Call it
+    /// Returns the held entries, to be applied, once another voter has applied the removal. Call it
     /// after each event.
     pub(in crate::agent) fn take_held_after_removal(
         &mut self,

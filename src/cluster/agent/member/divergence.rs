@@ -35,14 +35,14 @@ pub(super) struct Divergence {
     held: VecDeque<EntryToApply>,
     /// The time of the next report to the other members.
     next_report_at: Timestamp,
-    /// The modules of this member, if the entry was made under others that it does not have.
+    /// The schema id of this member, if the entry was made under YANG modules that it does not have.
     own_schema_id: Option<Digest>,
     /// True if a snapshot may replace the data of this member.
     may_resync: bool,
 }
 
 impl MemberRole {
-    /// Handles an entry at `index` that states other data than this member has. The other members
+    /// Handles an entry at `index` whose digest differs from this member's data. The other members
     /// get the report with the next tick.
     pub(super) fn diverge(
         &mut self,
@@ -86,7 +86,7 @@ impl MemberRole {
         self.hold_entries_from(ctx, DivergenceReport { index, found }, Some(ctx.schema.schema_id));
     }
 
-    /// Applies no entries from now on, until a snapshot or the other members have settled the data.
+    /// Stops applying entries until a snapshot arrives, or the members agree on which data are right.
     fn hold_entries_from(
         &mut self,
         ctx: &mut AgentContext,
@@ -114,7 +114,7 @@ impl MemberRole {
         from: Incarnation,
         report: DivergenceReport,
     ) {
-        // A member that repeats the claim of the majority is in service again. Do not treat it as
+        // A member that repeats the report of the majority is in service again. Do not treat it as
         // diverged.
         let is_diverged = self.accepted_divergence.is_none_or(|(accepted, _)| accepted != report);
         let received = ReceivedDivergence { report, at: ctx.now.monotonic, is_diverged };
@@ -130,7 +130,7 @@ impl MemberRole {
         }
     }
 
-    /// Tells a diverged member how to go on, if this member knows that.
+    /// Tells a diverged member how to recover, if this member knows that.
     pub(in crate::agent) fn answer_divergence_report(
         &mut self,
         ctx: &mut AgentContext,
@@ -330,7 +330,7 @@ impl MemberRole {
         self.resynced_at = Some(ctx.now.monotonic);
     }
 
-    /// Keeps the entry for later if this member has diverged. Returns whether the entry was kept.
+    /// Holds the entry back if this member has diverged. Returns whether it was held back.
     pub(in crate::agent) fn hold_if_diverged(&mut self, committed: &EntryToApply) -> bool {
         match &mut self.divergence {
             Some(divergence) => {

@@ -1,8 +1,8 @@
 //! The fallback of a member that an unconfirmed commit has cut off (PROTOCOL U2 to U4).
 //!
-//! Only a majority can roll the commit back, and the commit may have destroyed the majority. So each
-//! member gives its participants the earlier configuration by itself. It writes nothing: the next
-//! revision ends the fallback, and after a restart, `opening.rs` leaves the commit out again.
+//! Only a majority can roll the commit back, and the commit may have destroyed the majority. So
+//! each member gives its participants the earlier configuration by itself. It writes nothing: the
+//! next revision ends the fallback, and after a restart, `startup.rs` leaves the commit out again.
 
 use crate::agent::member::MemberRole;
 use crate::agent::surroundings::AgentContext;
@@ -37,7 +37,7 @@ impl MemberRole {
                 delivered.omitted_commit = Some(generation);
                 self.use_provisionally(ctx, base);
             }
-            // The planted bug: contact with a leader ends the fallback.
+            // A bug that the simulator can inject: contact with a leader ends the fallback.
             (None, Some(_)) if !ctx.rules.hold(Rule::ComesBack) => {
                 delivered.omitted_commit = None;
                 self.use_provisionally(ctx, ctx.own_view());

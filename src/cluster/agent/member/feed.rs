@@ -70,8 +70,8 @@ fn data_change(ctx: &AgentContext, before: &State, body: &Body) -> DataChange {
     }
 }
 
-/// Returns the event for a change of the pending confirmed commit (RFC 6470). If no session has asked for
-/// the change, the event names the session of the confirmed commit.
+/// Returns the event for a change of the pending confirmed commit (RFC 6470). If no session has
+/// requested the change, the event names the session of the confirmed commit.
 fn confirm_event(before: &State, after: &State, body: &Body) -> Option<ConfirmEvent> {
     let step = if let Body::Decision(decision) = body { decision.confirmed.as_ref() } else { None };
     let (confirm_event, pending) = match (&before.confirmed, &after.confirmed, step) {

@@ -1,6 +1,6 @@
-//! Long log entries of other members. It can take seconds to read one and to compute running after
-//! it, so this happens on a thread of its own, before the entry enters the log. Meanwhile, this
-//! member still votes and answers the others.
+//! Decodes long log entries from other members. It can take seconds to decode one and to compute
+//! running after it, so this happens in the background, before the entry enters the log. Meanwhile,
+//! this member still votes and answers the others.
 //!
 //! Raft frames that follow on the same connection wait for it. For Raft, the frames are just late.
 
@@ -21,12 +21,12 @@ use std::collections::{BTreeMap, VecDeque};
 /// The long entries that have arrived and are not applied yet.
 #[derive(Debug, Default)]
 pub(super) struct LongEntries {
-    /// The frames of each member that wait. The long entries of the first one are being read.
+    /// The waiting frames of each member. The long entries of the first one are being decoded.
     arriving: BTreeMap<Incarnation, VecDeque<RaftFrame>>,
-    /// The last long entries, oldest first.
+    /// The most recently decoded entries, oldest first.
     ///
     /// Invariant: at most `LONG_ENTRIES_READ_MAX`, and only one if they exceed the share of the
-    /// budget. Others are read again when they are applied.
+    /// budget. Others are decoded again when they are applied.
     decoded: VecDeque<(EntryPayload, DecodedEntry)>,
 }
 
@@ -43,8 +43,8 @@ impl RaftFrame {
         large.fold(self.bytes.len(), usize::saturating_add)
     }
 
-    /// Drops its own copies of the long entries that wait already, and shares those. The frame itself
-    /// stays, because Raft may accept it where it rejects the earlier one.
+    /// Replaces duplicates of long entries that are already queued by shared references. The frame
+    /// itself stays, because Raft may accept it where it rejects the earlier one.
     fn share_entries_of(&mut self, waiting: &VecDeque<Self>) {
         for payload in &mut self.large {
             let mut known = waiting.iter().flat_map(|frame| &frame.large);
@@ -69,13 +69,13 @@ impl LongEntries {
         self.decoded.iter().map(|(payload, _)| payload.len()).sum()
     }
 
-    /// Removes and returns an entry, if it was read before.
+    /// Removes and returns an entry, if it was decoded before.
     pub(super) fn take(&mut self, payload: &EntryPayload) -> Option<DecodedEntry> {
         let index = self.decoded.iter().position(|(read, _)| read.ptr_eq(payload))?;
         self.decoded.remove(index).map(|(_, entry)| entry)
     }
 
-    /// Drops all entries that were read. After a change of the leader, they may never be applied.
+    /// Drops all decoded entries. After a change of the leader, they may never be applied.
     pub(super) fn forget(&mut self) {
         self.decoded.clear();
     }
@@ -96,12 +96,12 @@ impl MemberRole {
             .collect()
     }
 
-    /// Returns whether a long entry of this member is being read.
+    /// Returns whether a long entry from this member is being decoded.
     pub(in crate::agent) fn is_decoding_from(&self, member: Incarnation) -> bool {
         self.long_entries.arriving.contains_key(&member)
     }
 
-    /// Handles a Raft frame, now or when the long entries before it were read.
+    /// Handles a Raft frame, now or after the long entries before it are decoded.
     pub(in crate::agent) fn on_raft_frame(
         &mut self,
         ctx: &mut AgentContext,
@@ -145,7 +145,7 @@ impl MemberRole {
         self.long_entries.arriving.remove(&from);
     }
 
-    /// Handles a frame whose long entries were read.
+    /// Handles a frame whose long entries are decoded.
     pub(in crate::agent) fn on_long_entry_decoded(
         &mut self,
         ctx: &mut AgentContext,
@@ -187,7 +187,7 @@ fn waiting_bytes_max(ctx: &AgentContext) -> usize {
     ctx.parameters.memory.member_queue().min(RAFT_WAITING_BYTES_MAX)
 }
 
-/// Reads long log entries that have arrived from a member, and applies the last one to running.
+/// Decodes long log entries from a member in the background, and applies the last one to running.
 fn decode_in_background(ctx: &mut AgentContext, from: Incarnation, payloads: Vec<EntryPayload>) {
     let previous = ctx
         .state

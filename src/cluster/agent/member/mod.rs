@@ -1,5 +1,5 @@
-//! The work of every member: it applies the log, asks its participants, and keeps contact with the
-//! others.
+//! The role that every member has: it applies the log, calls its participants, and keeps contact
+//! with the other members.
 
 mod active_only;
 mod applications;
@@ -46,7 +46,7 @@ use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
 use quorate_model::base::time::Timestamp;
 use std::collections::VecDeque;
 
-/// The state of this member and of its contact to the others.
+/// The state of the member role.
 pub(super) struct MemberRole {
     participants: Participants,
     active_only: ActiveOnly,
@@ -59,29 +59,29 @@ pub(super) struct MemberRole {
     held_after_removal: VecDeque<EntryToApply>,
     /// The time of the last resync of this member.
     resynced_at: Option<Timestamp>,
-    /// The time since which the disk of this member has had no room for the next log entry. On the
-    /// leader, this is about the disks of the others. Each attempt to help with a snapshot sets it
-    /// to the current time.
+    /// Since when this member's disk has had no space for the next log entry. On the leader, this
+    /// refers to the disks of the followers. Each attempt to recover with a snapshot resets it to
+    /// the current time.
     low_space_since: Option<Timestamp>,
-    /// The last time at which this member had no room for the next log entry. `None` after it has
-    /// had room for a while.
+    /// The last time at which this member had no space for the next log entry. `None` after it has
+    /// had space for a while.
     last_out_of_space: Option<Timestamp>,
     /// The time at which a quarantined member sends its next request to be replaced.
     next_quarantine_report: Timestamp,
-    /// The time at which this quarantined node ends after its removal.
+    /// The time at which this quarantined node stops after its removal.
     stop_at: Option<Timestamp>,
     /// The index of the last snapshot that was received since the start. Up to this index, this
     /// member has the data of the others.
     last_snapshot_index: LogIndex,
-    /// The last data that differ from the log, but with which this member and a majority have
-    /// continued, and the time at which this member last reported them.
+    /// The last divergence that this member and a majority have accepted as the valid data, and the
+    /// time at which this member last reported it.
     accepted_divergence: Option<(DivergenceReport, Timestamp)>,
     long_entries: LongEntries,
     writes: LogWrites,
     /// The last log entry that could not be decoded, with the member that sent it.
     refused_entry: Option<(Incarnation, LogIndex)>,
-    /// The digest that a majority has found, if the next entry to apply states another one. The
-    /// entry is applied nevertheless.
+    /// The digest that a majority has computed, if the next entry to apply contains another one.
+    /// The entry is applied nevertheless.
     majority_digest: Option<Digest>,
     /// A snapshot that was received and will replace the state.
     incoming_snapshot: Option<SnapshotContent>,
@@ -147,14 +147,14 @@ impl MemberRole {
         self.participants.deadline()
     }
 
-    /// Returns the term of the newest question that the participants of this member answer, or for
-    /// which they have prepared a change.
+    /// Returns the term of the newest validation that is in progress on this member, or for which
+    /// its participants have prepared a change.
     #[cfg(any(test, feature = "sim"))]
     pub(super) fn newest_validation_term(&self) -> Option<quorate_model::base::ids::Term> {
         self.participants.validations.keys().next_back().map(|(term, _)| *term)
     }
 
-    /// Returns whether an application is connected, but does not vote yet.
+    /// Returns whether an application is connected, but does not validate yet.
     pub(super) fn has_joining_applications(&self) -> bool {
         self.participants
             .applications
@@ -163,7 +163,7 @@ impl MemberRole {
             .any(|it| it.status == applications::ApplicationStatus::Joining)
     }
 
-    /// Returns the applications for whose vote a change waits, each with its oldest call.
+    /// Returns the applications for whose verdict a change waits, each with its oldest call.
     pub(super) fn awaited_applications(&self) -> impl Iterator<Item = (&str, CallId)> {
         self.participants.applications.awaited()
     }
@@ -179,12 +179,12 @@ impl MemberRole {
         self.local_data.is_provisional()
     }
 
-    /// Returns whether the participants have got a configuration in this boot.
+    /// Returns whether the participants have received a configuration in this boot.
     pub(super) fn has_delivered(&self) -> bool {
         self.participants.delivered.is_some()
     }
 
-    /// Returns a long entry as it was read when it arrived, or else decodes it without a copy.
+    /// Returns a long entry that was decoded when it arrived, or else decodes it without a copy.
     pub(super) fn take_decoded_entry(&mut self, payload: &EntryPayload) -> Option<DecodedEntry> {
         if payload.len() <= RAFT_LARGE_BYTES {
             return None;

@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 /// Milliseconds for which NETCONF waits for participants that start slowly.
 const START_TIMEOUT_MS: u64 = PARTICIPANT_START_TIMEOUT_S * 1000;
 
-/// The configuration that the participants have got.
+/// The configuration that the participants have received.
 pub(in crate::agent) struct DeliveredConfig {
     at: Timestamp,
     /// The configuration that the participants use, or will use when they have processed all calls.
@@ -41,8 +41,7 @@ pub(in crate::agent) struct DeliveredConfig {
 }
 
 impl DeliveredConfig {
-    /// Records that the participants get a new revision. Returns the configuration that they have
-    /// used until then.
+    /// Records that the participants get a new revision. Returns their previous configuration.
     pub(in crate::agent) fn replace(&mut self, tree: &Tree) -> Tree {
         self.omitted_commit = None;
         std::mem::replace(&mut self.tree, tree.clone())
@@ -186,7 +185,7 @@ impl MemberRole {
     }
 }
 
-/// Returns whether there has been no leader for so long that this member goes on without one.
+/// Returns whether there has been no leader for so long that this member starts without one.
 fn starts_without_leader(ctx: &AgentContext) -> bool {
     let is_long = |since: Timestamp| ctx.now.monotonic.ms_since(since) >= START_WAIT_MS;
     ctx.leaderless_since.is_some_and(is_long)

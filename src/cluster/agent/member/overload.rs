@@ -6,8 +6,8 @@
 //! choose it. If all voters are too slow, the leader goes on, because transfers of leadership would
 //! only add to the load.
 //!
-//! A node that is about to end transfers leadership too. So a planned restart does not make writers
-//! wait for an election.
+//! A node that is shutting down transfers leadership too. So a planned restart does not make
+//! writers wait for an election.
 
 use crate::agent::member::MemberRole;
 use crate::agent::peers::MemberCondition;
@@ -37,7 +37,7 @@ pub(in crate::agent) struct Slowness {
 /// The maximum value that counts for a single measurement, as a multiple of the limit. So two slow
 /// measurements in a row raise the average above the limit, and one does not.
 const SAMPLE_FACTOR_MAX: u64 = 5;
-/// The weight of the newest measurement in an average: 8 means an eighth.
+/// The newest measurement has the weight `1 / SMOOTHING_DIVISOR` in an average.
 const SMOOTHING_DIVISOR: u64 = 8;
 
 /// A moving average of milliseconds.
@@ -76,7 +76,7 @@ pub(super) struct Overload {
     has_tried_transfer: bool,
     /// True if this node has found no other voter that is fit to lead, and has logged this.
     has_no_successor: bool,
-    /// True if the process was asked to end.
+    /// True if the process is shutting down.
     is_stopping: bool,
 }
 
@@ -94,7 +94,7 @@ impl Overload {
         }
     }
 
-    /// Takes the lateness of a wake-up, and returns whether many have been late recently.
+    /// Records the lateness of a wake-up, and returns whether many have been late recently.
     fn is_throttled(&mut self, now: Timestamp, late_ms: u64) -> bool {
         self.late_wake_ups = self.late_wake_ups << 1 | u32::from(late_ms >= SLOW_THREAD_MS / 2);
         if self.late_wake_ups.count_ones() >= u32::BITS / 4 {
@@ -110,7 +110,7 @@ impl Overload {
 }
 
 impl MemberRole {
-    /// Returns whether the process was asked to end.
+    /// Returns whether the process is shutting down.
     pub(in crate::agent) fn is_stopping(&self) -> bool {
         self.overload.is_stopping
     }
@@ -153,14 +153,14 @@ impl MemberRole {
         Slowness { is_disk_slow: disk.is_over, is_thread_slow: thread.is_over }
     }
 
-    /// Records that the process was asked to end. From now on, this node should not lead.
+    /// Records that the process is shutting down. From now on, this node should not lead.
     pub(in crate::agent) fn prepare_to_stop(&mut self) {
         // A leader that found no successor earlier must search again when it shuts down.
         self.overload.forget_transfers();
         self.overload.is_stopping = true;
     }
 
-    /// Returns whether the process can end without a transfer of leadership: this node does not
+    /// Returns whether the process can stop without a transfer of leadership: this node does not
     /// lead, or no other voter can take over.
     pub(in crate::agent) fn may_stop(&self, ctx: &AgentContext) -> bool {
         ctx.peers.is_alone || !ctx.node.is_leader() || self.overload.has_no_successor
@@ -198,14 +198,14 @@ impl MemberRole {
     /// stand for election. Returns whether it has stepped down.
     pub(in crate::agent) fn hand_over_if_overloaded(&mut self, ctx: &mut AgentContext) -> bool {
         let led_ms = ctx.now.monotonic.ms_since(ctx.head.elected_at());
-        // A new leader takes all members for fit, until their keepalives have come or are overdue.
+        // A new leader assumes that all members are fit, until their keepalives arrive or are overdue.
         let misses_addresses =
             ctx.peers.vip_problem(ctx).is_some() || ctx.peers.has_no_addresses(ctx);
         let least_ms = if misses_addresses { 3 * KEEPALIVE_MS } else { LEAD_AT_LEAST_MS };
         let partner = ctx.pair.successor(ctx, &ctx.peers);
         let is_urgent = self.overload.is_stopping || partner.is_some();
         let is_new = led_ms < least_ms && !is_urgent && ctx.parameters.may_lead;
-        // A long evaluation slows any throttled member down, and a successor would begin it anew.
+        // A long evaluation slows any throttled member down, and a successor would have to restart it.
         let is_at_work = ctx.now.monotonic < self.overload.throttled_until
             && ctx.evaluations.purposes().next().is_some()
             && !is_urgent;
@@ -249,7 +249,7 @@ impl MemberRole {
         false
     }
 
-    /// Returns what this member can do now, for its contact with the others.
+    /// Returns this member's current ability to write, to lead and to answer reads.
     pub(in crate::agent) fn condition(&self, ctx: &AgentContext) -> MemberCondition {
         MemberCondition {
             has_long_write: self.has_long_write(),

@@ -41,7 +41,7 @@ const CHANGED_BY_OTHERS: &str = "the cluster has changed these data in the meant
 #[derive(Default)]
 pub(super) struct LocalData {
     provisional: Option<ProvisionalChange>,
-    /// The reason why the last provisional change was taken back.
+    /// The reason why the last provisional change was reverted.
     refusal: Option<String>,
     validity: Validity,
     /// Nothing is proposed or checked again before this time.
@@ -51,14 +51,14 @@ pub(super) struct LocalData {
 /// A change that the participants use, although it is not in the log.
 struct ProvisionalChange {
     user: SmolStr,
-    /// Its sides are node-local data of this member, or whole views if it has `back_to`.
+    /// The data before and after: node-local data of this member, or full views for a fallback.
     change: Overlay,
     /// The revision to which an operator has made this member fall back.
     fallback_revision: Option<Revision>,
     proposal: ProposalState,
 }
 
-/// How far the cluster has come with a provisional change.
+/// The progress of proposing a provisional change to the cluster.
 #[derive(Clone)]
 enum ProposalState {
     Due,
@@ -69,7 +69,7 @@ enum ProposalState {
     Superseded(Tree),
 }
 
-/// The state of the last provisional change in the form for the disk. A digest follows it there.
+/// The stored form of the last provisional change. On disk, a digest follows it.
 #[derive(Serialize, Deserialize)]
 enum ProvisionalRecord {
     InUse { lineage: Lineage, user: SmolStr, before_after: [Vec<u8>; 2] },
@@ -109,7 +109,7 @@ impl ProvisionalRecord {
 }
 
 impl MemberRole {
-    /// Continues with the provisional change of an earlier boot.
+    /// Restores the provisional change of an earlier boot.
     pub(in crate::agent) fn load_provisional(&mut self, ctx: &mut AgentContext) {
         let bytes = std::mem::take(&mut ctx.parameters.provisional);
         let (lineage, user, before_after, back_to) = match ProvisionalRecord::decode(&bytes) {
@@ -167,7 +167,7 @@ impl MemberRole {
         }
     }
 
-    /// Returns what operators are told about the node-local data of this member.
+    /// Returns the status of this member's node-local data, for operators.
     pub(in crate::agent) fn local_data_state(&self, ctx: &AgentContext) -> OwnDataState {
         let LocalData { provisional, refusal, validity, .. } = &self.local_data;
         let invalid = validity.error.clone().filter(|_| !is_own_view_valid(ctx));
@@ -472,7 +472,7 @@ impl MemberRole {
                     [committed, provisional.change.before_after()[1].clone()],
                 );
                 let record = self.local_data.provisional.as_ref().map(|it| to_record(ctx, it));
-                // Without space, the older record stays, which is only worse after a crash.
+                // If the disk is full, the older record stays. That matters only after a crash.
                 if let Some(record) = record {
                     store_record(ctx, &record);
                 }
@@ -498,14 +498,14 @@ impl MemberRole {
         }
     }
 
-    /// Forgets why a provisional change was taken back, because a session has changed the same data since.
+    /// Forgets why a provisional change was reverted, because a session has changed the same data since.
     pub(in crate::agent) fn forget_refusal(&mut self, ctx: &mut AgentContext) {
         if self.local_data.refusal.is_some() {
             self.end_provisional(ctx, None);
         }
     }
 
-    /// Lets the participants use running again. `refusal` is the reason why they lose the change.
+    /// Switches the participants back to running. `refusal` is the reason why the change is reverted.
     fn end_provisional(&mut self, ctx: &mut AgentContext, refusal: Option<String>) {
         let (before, after) =
             (self.with_provisional(ctx, self.view_in_use(ctx)), self.view_in_use(ctx));

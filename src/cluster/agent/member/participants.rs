@@ -1,6 +1,6 @@
-//! The participants of this member, and the changes about which they are asked. `questions.rs`
-//! accepts the questions of the leader, and `calls.rs` puts them to the participants. This file
-//! tells the participants how a vote has ended (PROTOCOL N1).
+//! The participants of this member, and the changes that they validate. `validation_requests.rs`
+//! accepts the leader's requests, and `calls.rs` calls the participants. This file tells the
+//! participants whether a change was committed or aborted (PROTOCOL N1).
 
 use crate::agent::member::MemberRole;
 use crate::agent::member::applications::Applications;
@@ -28,18 +28,18 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The participants of this member.
 ///
-/// Invariant: the questions in `answering` that have a voter in common are stacked, each on the one
-/// before it.
+/// Invariant: the `validations` that have a validator in common are stacked, each on the one before
+/// it.
 pub(in crate::agent) struct Participants {
     pub(super) linked: Vec<LocalParticipant>,
-    /// The latest answers of those with a pipeline, by their numbers.
+    /// The latest answer of each participant with a pipeline, by its number.
     pub(super) paces: BTreeMap<u32, Pace>,
     pub(super) applications: Applications,
     pub(super) failures: Failures,
-    /// `None` until the participants have got the configuration.
+    /// `None` until the participants have received the configuration.
     pub(in crate::agent) delivered: Option<DeliveredConfig>,
     pub(super) validations: BTreeMap<SlotId, Validation>,
-    /// The questions whose base revision is not applied here yet, oldest first.
+    /// The validation requests whose base revision is not applied here yet, oldest first.
     pub(super) early_requests: VecDeque<ReceivedValidation>,
     next_call_id: u64,
 }
@@ -65,7 +65,7 @@ pub struct LocalParticipant {
 }
 
 impl LocalParticipant {
-    /// Returns its number in the log and in votes.
+    /// Returns its number in the log and in validation requests.
     pub(super) fn number(&self) -> u32 {
         if self.has_pipeline { FIRST_PIPELINED.saturating_add(self.id.0) } else { self.id.0 }
     }
@@ -75,12 +75,12 @@ impl LocalParticipant {
 #[derive(Clone, Copy)]
 pub(super) struct Pace {
     pub(super) answered_at: Timestamp,
-    /// True if it came so soon that calls for several changes may queue up.
+    /// True if the answer was fast enough that calls for several changes may be queued.
     pub(super) is_quick: bool,
 }
 
-/// A question that the participants are answering, or a change that they have prepared and that
-/// waits for the decision.
+/// A change that the participants are validating, or that they have prepared and that waits for the
+/// decision.
 pub(super) struct Validation {
     pub(super) leader: Incarnation,
     pub(super) request: ValidationRequest,
@@ -92,14 +92,14 @@ pub(super) struct Validation {
     pub(super) open_call: Option<OpenCall>,
     /// The calls of `Prepare`, including an unanswered one.
     pub(super) prepared: Vec<(ParticipantId, CallId)>,
-    /// The time at which the change is released if nothing happens.
+    /// The time at which a prepared change is released if no decision arrives.
     pub(super) lease_end: Timestamp,
 }
 
 impl Validation {
-    /// Returns the answer after all participants have agreed.
+    /// Returns the verdict after all participants have accepted the change.
     pub(super) fn accept_verdict(&self, ctx: &AgentContext) -> Verdict {
-        // An earlier leader would count the turnout as that of the vote.
+        // A leader of an older release would mistake this list for that of the final validation.
         let is_rewrite = matches!(self.request.kind, PrepareKind::Rewrite { .. });
         if is_rewrite && !ctx.tracks_validators(&ctx.state)
             || self.required_validators == RequiredValidators::default()
@@ -110,16 +110,16 @@ impl Validation {
     }
 }
 
-/// How far the participants have come with a question.
+/// The progress of a validation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ValidationStage {
-    /// A voter is about to take part, and the question waits for it.
+    /// A validator is about to join, and the validation waits for it.
     NotStarted,
     Calling,
     Accepted,
 }
 
-/// The kind of a call to a participant in a vote.
+/// The kind of a call to a participant during validation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum CallKind {
     Rewrite,
@@ -162,7 +162,7 @@ impl Participants {
         validation_deadlines.chain(self.applications.deadline()).min()
     }
 
-    /// Returns when a question times out. A stacked one lasts as long as the one below it.
+    /// Returns when a validation times out. A stacked one lasts as long as its parent.
     pub(super) fn deadline_of(&self, validation: &Validation) -> Option<Timestamp> {
         let due = validation.request.deadline;
         if validation.stage != ValidationStage::Accepted {
@@ -182,12 +182,12 @@ impl Participants {
         Some(self.call_started_at(call).plus_ms(self.linked(call.validator)?.deadline_ms))
     }
 
-    /// Returns when the time for a call has begun. In a pipeline, it waits for the calls before it.
+    /// Returns when the timeout of a call began. In a pipeline, it waits for the calls before it.
     pub(super) fn call_started_at(&self, call: OpenCall) -> Timestamp {
         self.paces.get(&call.validator).map_or(call.made_at, |it| it.answered_at.max(call.made_at))
     }
 
-    /// Returns the undecided question on whose result this one is made.
+    /// Returns the undecided validation on whose result this one is based.
     pub(super) fn parent_of(&self, validation: &Validation) -> Option<&Validation> {
         self.validations.get(&validation.request.parent_slot()?)
     }
@@ -230,13 +230,13 @@ impl Participants {
         self.delivered.as_ref().is_some_and(|delivered| delivered.has_started(id))
     }
 
-    /// Returns whether an undecided vote that concerns this voter has begun.
+    /// Returns whether an undecided validation that concerns this validator has started.
     pub(super) fn has_started_validation(&self, validator: u32) -> bool {
         let mut all = self.validations.values();
         all.any(|it| it.stage != ValidationStage::NotStarted && it.validators.contains(&validator))
     }
 
-    /// Lets votes go on without the answers of this voter.
+    /// Lets validations continue without the answers of this validator.
     pub(super) fn forget_calls_to(&mut self, validator: u32) {
         for validation in self.validations.values_mut() {
             validation.open_call.take_if(|call| call.validator == validator);
@@ -261,7 +261,7 @@ impl Participants {
         self.affected_at(&changed_paths(before, after))
     }
 
-    /// Returns whether two trees look the same to these voters.
+    /// Returns whether two trees are equal at all paths that these validators subscribe to.
     pub(super) fn is_same_for(&self, validators: &[u32], one: &Tree, other: &Tree) -> bool {
         one == other
             || !self
@@ -270,14 +270,14 @@ impl Participants {
                 .any(|it| validators.contains(it))
     }
 
-    /// Returns the data after the change of this transaction, if a vote on it is open.
+    /// Returns the data after the change of this transaction, if its validation is open.
     pub(super) fn validated_running(&self, txid: TxId) -> Option<&Running> {
         let mut requests = self.validations.values().map(|it| &it.request);
         let request = requests.find(|it| it.scope.txid == txid);
         request.map(|it| &it.result)
     }
 
-    /// Returns the vote that has led to a revision with the content `after`.
+    /// Returns the validation that has led to a revision with the content `after`.
     fn validation_for(&self, txid: Option<TxId>, after: &Tree) -> Option<SlotId> {
         let is_match = |it: &Validation| {
             Some(it.request.scope.txid) == txid
@@ -288,8 +288,8 @@ impl Participants {
         self.validations.iter().find(|(_, it)| is_match(it)).map(|(slot, _)| *slot)
     }
 
-    /// Returns the unanswered call of `Validate` to an application or into a pipeline. If its change is
-    /// released, the voter must be spared this call, which would delay the next vote.
+    /// Returns the unanswered call of `Validate` to an application or into a pipeline. If its
+    /// change is released, this call must be aborted, because it would delay the next validation.
     fn open_validate_call(&self, validation: &Validation) -> Option<(ParticipantId, CallId)> {
         let call = validation.open_call?;
         let application = self.applications.attached.get(&call.validator).map(|it| it.connection);
@@ -298,7 +298,7 @@ impl Participants {
         application.or(linked).filter(|_| !is_prepare).map(|validator| (validator, call.id))
     }
 
-    /// Returns the question that is stacked on this one.
+    /// Returns the validation that is stacked on this one.
     fn stacked_on(&self, slot: SlotId) -> Option<SlotId> {
         let mut later = self.validations.range(slot..);
         later.find(|(_, it)| it.request.parent_slot() == Some(slot)).map(|(above, _)| *above)
@@ -350,7 +350,7 @@ impl MemberRole {
         linked.chain(required).chain(validators).collect()
     }
 
-    /// Handles the end of a vote without a decision.
+    /// Handles a validation that the leader has aborted.
     pub(in crate::agent) fn on_slot_aborted(
         &mut self,
         ctx: &mut AgentContext,
@@ -362,7 +362,7 @@ impl MemberRole {
         self.advance_validations(ctx);
     }
 
-    /// Releases a question and those that are stacked on it, newest first. Returns them in this
+    /// Releases a validation and those that are stacked on it, newest first. Returns them in this
     /// order.
     pub(super) fn release_validation(
         &mut self,
@@ -387,15 +387,15 @@ impl MemberRole {
         released
     }
 
-    /// Releases a question although the leader has not ended its vote. Tells the leader to ask
-    /// again.
+    /// Releases a validation although the leader has not ended it, and tells the leader to repeat
+    /// its request.
     pub(super) fn withdraw(&mut self, ctx: &mut AgentContext, slot: SlotId) {
         for it in self.release_validation(ctx, slot).iter().rev() {
             send_verdict(ctx, it.leader, it.request.id(), Verdict::Stale);
         }
     }
 
-    /// Withdraws from the votes for which `is_void` returns true.
+    /// Withdraws from the validations for which `is_void` returns true.
     pub(super) fn withdraw_all(
         &mut self,
         ctx: &mut AgentContext,
@@ -424,8 +424,8 @@ impl MemberRole {
         }
     }
 
-    /// Tells the participants about a new revision that concerns them, in their order. Before that,
-    /// those of them that have prepared another change release it (PROTOCOL N1).
+    /// Notifies the participants that a new revision concerns, in priority order. Before that,
+    /// those that have prepared another change release it (PROTOCOL N1).
     pub(super) fn notify_participants(
         &mut self,
         ctx: &mut AgentContext,
@@ -436,7 +436,7 @@ impl MemberRole {
             change.before = delivered.replace(&change.after);
         }
         let participants = &self.participants;
-        // The participants have voted on running, but they use other data.
+        // The participants validated against running, but they use a provisional change.
         let is_provisional = self.local_data.is_provisional();
         let validation_slot =
             participants.validation_for(txid, &change.after).filter(|_| !is_provisional);
@@ -455,7 +455,7 @@ impl MemberRole {
         self.deliver_commit(ctx, affected, change);
     }
 
-    /// Gives the participants a change that makes no revision. They release what they have prepared.
+    /// Delivers a change that creates no revision. The participants release what they have prepared.
     pub(super) fn notify_unlogged_change(
         &mut self,
         ctx: &mut AgentContext,
@@ -483,8 +483,8 @@ impl MemberRole {
         ctx.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
     }
 
-    /// Ends a vote whose change is committed. The leader may have decided without this member. Adds
-    /// those to `concerned` whose pipeline has the change, because only a commit takes it out.
+    /// Ends a validation whose change is committed. The leader may have decided without this member. Adds to
+    /// `affected` the participants whose pipeline holds the change, because only a commit removes it.
     fn on_validation_committed(
         &mut self,
         ctx: &mut AgentContext,

@@ -1,7 +1,7 @@
 //! Applies entries before they are committed, for a receipt (PROTOCOL ACK).
 //!
 //! A receipt lets the leader answer ok. So it must prove as much as `Applied`: that the entry leads to
-//! the data that it states. Otherwise a leader with damaged memory could answer ok for a change that
+//! the digest that it contains. Otherwise a leader with damaged memory could answer ok for a change that
 //! has no effect on the others. The result is kept, so each entry is still applied only once.
 
 use crate::agent::access::is_access_data;
@@ -20,11 +20,11 @@ use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{ChildRef, ContainerRef};
 use std::collections::VecDeque;
 
-/// The results of the entries after the last applied one, without a gap. Nobody sees them.
+/// The results of the entries after the last applied one, without a gap. Readers do not see them.
 #[derive(Default)]
 pub(in crate::agent) struct Previews {
     entries: VecDeque<InFlight>,
-    /// An entry that has no preview. Nor have later ones, until it is applied.
+    /// An entry that cannot be previewed. Later entries get no preview until it is applied.
     blocked_at: LogIndex,
 }
 
@@ -107,7 +107,7 @@ impl MemberRole {
     }
 }
 
-/// Returns whether a member without a leader would do nothing wrong for lack of such an entry.
+/// Returns whether a member that loses its leader behaves correctly without having applied this entry.
 fn may_apply_late(body: &Body) -> bool {
     match body {
         Body::Decision(_)

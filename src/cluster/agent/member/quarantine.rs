@@ -23,9 +23,9 @@ use quorate_model::base::token::{JoinToken, secret_digest};
 use sha2::Digest as _;
 
 impl MemberRole {
-    /// Handles the removal of this quarantined member: the node ends, and joins again at its next
-    /// start. If it was quarantined already when it started, it ends after a pause, because a
-    /// supervisor does not restart a service any more if it ends too often.
+    /// Handles the removal of this quarantined member: the node stops, and joins again at its next
+    /// start. If it was already quarantined when it started, it stops after a pause, because a
+    /// supervisor gives up on a service that exits too often.
     pub(in crate::agent) fn stop_after_removal(&mut self, ctx: &AgentContext) {
         if ctx.parameters.keeps_data {
             return;
@@ -35,8 +35,8 @@ impl MemberRole {
         self.stop_at.get_or_insert(ctx.now.monotonic.plus_ms(pause_ms));
     }
 
-    /// Asks the connected members for the removal of this member, again and again. Ends the node
-    /// after the removal.
+    /// Periodically asks the connected members to remove this member. Stops the node after the
+    /// removal.
     pub(in crate::agent) fn report_quarantine(&mut self, ctx: &mut AgentContext) {
         if ctx.phase != Phase::Quarantined {
             return;
@@ -56,8 +56,8 @@ impl MemberRole {
     }
 }
 
-/// Stores the token with which this node joins again. If there is nobody to join, ends the node and
-/// returns false.
+/// Stores the token with which this node joins again. If there is no member to join, stops the node
+/// and returns false.
 pub(in crate::agent) fn prepare_rejoin(ctx: &mut AgentContext, why: &str) -> bool {
     let others = ctx.state.members.iter().filter(|it| it.incarnation != ctx.parameters.incarnation);
     let mut members: Vec<String> = others.map(|member| member.address.to_string()).collect();

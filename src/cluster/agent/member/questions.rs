@@ -1,5 +1,5 @@
-//! Accepts the questions of the leader to the participants of this member, and sends the answers
-//! (PROTOCOL M1). The leader asks its own participants in the same way.
+//! Accepts the leader's validation requests for the participants of this member, and sends the
+//! verdicts (PROTOCOL M1). The leader's own participants are handled in the same way.
 
 use crate::agent::effects::ToPeer;
 use crate::agent::member::MemberRole;
@@ -17,7 +17,7 @@ use quorate_model::datastore::running::Running;
 use std::collections::VecDeque;
 
 impl MemberRole {
-    /// Handles a question of the leader to the participants of this member.
+    /// Handles a validation request from the leader.
     pub(in crate::agent) fn on_validation_request(
         &mut self,
         ctx: &mut AgentContext,
@@ -43,8 +43,8 @@ impl MemberRole {
         }
     }
 
-    /// Handles the questions that wait for their base revision, and the voters that wait for their
-    /// registration. To be called after an entry or a snapshot is applied.
+    /// Retries the requests that wait for their base revision, and admits the validators that wait
+    /// for their registration. Call it after an entry or a snapshot is applied.
     pub(in crate::agent) fn retry_early_requests(&mut self, ctx: &mut AgentContext) {
         for arrived in std::mem::take(&mut self.participants.early_requests) {
             self.on_validation_request(ctx, arrived);
@@ -52,7 +52,7 @@ impl MemberRole {
         self.advance_validations(ctx);
     }
 
-    /// Returns whether the data on which the change is made will be known here later.
+    /// Returns whether the base revision of the change has yet to be applied here.
     fn is_early(&self, ctx: &AgentContext, arrived: &ReceivedValidation) -> bool {
         let early = &self.participants.early_requests;
         let is_queued = |parent| early.iter().rev().any(|it| it.slot() == parent);
@@ -61,8 +61,8 @@ impl MemberRole {
             && arrived.parent_slot().is_none_or(is_queued)
     }
 
-    /// Returns the question with the data before and after the change, or the answer if the
-    /// participants cannot be asked.
+    /// Returns the request with the data before and after the change, or the verdict if the
+    /// participants cannot validate it.
     fn resolve_request(
         &self,
         ctx: &AgentContext,
@@ -106,8 +106,8 @@ impl MemberRole {
         })
     }
 
-    /// Returns the data on which a change is made, unless they are unknown or out of date for its
-    /// voters.
+    /// Returns the data on which a change is based, unless they are unknown or out of date for its
+    /// validators.
     fn base_of<'a>(
         &'a self,
         ctx: &'a AgentContext,
@@ -134,8 +134,8 @@ impl MemberRole {
         ctx.state.running_at(base).filter(is_same)
     }
 
-    /// Begins to ask the participants of this member. They release what they have prepared before,
-    /// unless the change is stacked on it.
+    /// Starts a validation by the participants of this member. They release what they have prepared
+    /// before, unless the change is stacked on it.
     pub(in crate::agent) fn begin_validation(
         &mut self,
         ctx: &mut AgentContext,
@@ -155,7 +155,7 @@ impl MemberRole {
         let conflicts = |it: &Validation| {
             let other = (it.request.term, it.request.slot);
             let is_below = request.parent_slot().is_some_and(|it| other.0 == it.0 && other <= it);
-            // The leader has begun this vote again. Its `SlotAbort` can be lost, and the voters can differ.
+            // The leader has restarted it. The `SlotAbort` can be lost, and the validators can differ.
             let is_repeated = it.request.scope.txid == request.scope.txid;
             other == slot
                 || !is_below
@@ -183,12 +183,12 @@ impl MemberRole {
     }
 }
 
-/// Returns the answer of a member that has other data than the leader.
+/// Returns the verdict of a member whose data differ from those of the leader.
 ///
-/// The participants cannot vote on data that they do not have. When the change is in the log,
-/// all members can see whether this member or the leader has the wrong data (PROTOCOL F36). So
-/// this member agrees, to get the change into the log. It refuses if the policy requires the
-/// agreement of every member, or if the change is only validated and never gets into the log.
+/// The participants cannot validate data that they do not have. When the change is in the log, all
+/// members can see whether this member or the leader has the wrong data (PROTOCOL F36). So this
+/// member accepts, to get the change into the log. It refuses if the policy requires the agreement
+/// of every member, or if the change is only validated and never gets into the log.
 fn verdict_on_digest_mismatch(ctx: &AgentContext, kind: PrepareKind) -> Verdict {
     let reason = "this member has other data than the leader";
     logging::error!(
@@ -200,7 +200,7 @@ fn verdict_on_digest_mismatch(ctx: &AgentContext, kind: PrepareKind) -> Verdict 
     default_verdict(ctx.state.policy, kind, reason)
 }
 
-/// Sends the answer of this member to the leader, which may be this member.
+/// Sends the verdict of this member to the leader, which may be this member.
 pub(super) fn send_verdict(
     ctx: &mut AgentContext,
     to: Incarnation,
@@ -215,7 +215,7 @@ pub(super) fn send_verdict(
     ctx.effects.sends.push(ToPeer { to, message });
 }
 
-/// Returns the answer of a member that cannot ask its participants, for this reason.
+/// Returns the verdict of a member that cannot call its participants, for this reason.
 fn default_verdict(policy: Policy, kind: PrepareKind, reason: &str) -> Verdict {
     if policy == Policy::FullySynchronous || kind == PrepareKind::Validate {
         Verdict::Refused { participant: String::new(), reason: reason.to_owned() }

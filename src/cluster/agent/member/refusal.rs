@@ -10,7 +10,7 @@ use crate::raft::{EntryPayload, StepError};
 use quorate_model::base::ids::Incarnation;
 
 impl MemberRole {
-    /// Handles a Raft frame, with the bytes of its long entries, which could be decoded.
+    /// Passes a frame to Raft. `large` holds its long entries, which are known to decode.
     pub(in crate::agent) fn step_raft(
         &mut self,
         ctx: &mut AgentContext,
@@ -36,7 +36,7 @@ impl MemberRole {
                 Peers::record_refusal(&mut ctx.core, from, error.to_string());
             }
             Err(StepError::Unreadable { from, index, reason }) => {
-                // The leader sends the entry again and again, but the refusal is logged only once.
+                // The leader keeps resending the entry, but the refusal is logged only once.
                 if self.refused_entry.replace((from, index)) != Some((from, index)) {
                     logging::error!(
                         %from,

@@ -1,5 +1,5 @@
-//! The released applications of this member: their failures refuse nothing, until they have shown that
-//! they work again (PROTOCOL L21).
+//! The applications of this member that an operator has released: their failures block no change,
+//! until they have shown that they work again (PROTOCOL L21).
 
 use crate::agent::member::MemberRole;
 use crate::agent::member::applications::ApplicationStatus;
@@ -24,7 +24,7 @@ pub(super) struct Failures {
 }
 
 impl MemberRole {
-    /// Returns whether a question goes on without a released participant, which would only fail again.
+    /// Returns whether a validation skips a released participant, which would only fail again.
     pub(super) fn should_skip_released(
         &mut self,
         ctx: &AgentContext,
@@ -42,7 +42,7 @@ impl MemberRole {
         let mut fatal_changes = participants.failures.fatal_changes.iter();
         let is_fatal = fatal_changes.any(|(fatal, failed)| *fatal == txid && *failed == name);
 
-        // The leader names a released participant that the turnout lacks, also a linked one.
+        // The leader reports each released participant that is not listed as present, even a linked one.
         let is_linked = participants.linked.iter().any(|linked| linked.number() == validator);
         if is_fatal {
             validation.required_validators.consulted.remove(&name);
@@ -52,15 +52,15 @@ impl MemberRole {
         is_fatal
     }
 
-    /// Lets the leader ask again about the changes at which a released participant has failed. These
-    /// changes then skip it.
+    /// Makes the leader repeat the validations at which a released participant has failed. They
+    /// then skip it.
     pub(super) fn retry_without_released(&mut self, ctx: &mut AgentContext, validator: u32) {
         let name = self.participants.name_of(validator).to_owned();
         let waits = |validation: &Validation| {
             validation.open_call.is_some_and(|call| call.validator == validator)
         };
 
-        // It has not seen the changes behind the oldest one.
+        // The participant has not seen the changes after the oldest one.
         let oldest = self.participants.validations.values().find(|validation| waits(validation));
         let txid = oldest.map(|validation| validation.request.scope.txid);
 
@@ -72,7 +72,7 @@ impl MemberRole {
         self.withdraw_all(ctx, waits);
     }
 
-    /// Ends the releases that the log does not have, as far as their applications work again.
+    /// Ends the releases that are not in the log, if their applications work again.
     pub(in crate::agent) fn end_unlogged_releases(&self, ctx: &mut AgentContext) {
         let unlogged = ctx.parameters.validators.unlogged_releases.iter();
         let is_over = |name: &&String| {
@@ -90,7 +90,7 @@ impl MemberRole {
         }
     }
 
-    /// Returns what the log lacks about the validators of this member.
+    /// Returns the changes to this member's validators that are not in the log yet.
     pub(in crate::agent) fn validator_update(&self, ctx: &AgentContext) -> Option<ValidatorUpdate> {
         if ctx.state.level < KNOWN_VALIDATORS {
             return None;
@@ -151,7 +151,7 @@ impl MemberRole {
         let is_over = |since: Timestamp| ctx.now.monotonic.ms_since(since) >= PROBATION_MS;
         match attached.status {
             ApplicationStatus::Validating => attached.on_probation_since.is_none_or(is_over),
-            // It cannot vote here, so the copy on the active member decides.
+            // It cannot validate here, so the instance on the active member decides.
             ApplicationStatus::Standby => {
                 let leader = ctx.node.leader().and_then(|leader| ctx.state.member(leader));
                 leader.is_some_and(|leader| {

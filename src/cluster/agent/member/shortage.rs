@@ -1,5 +1,5 @@
-//! A member whose disk has no room for the log entries of the leader. It falls behind, and catches
-//! up when there is space.
+//! Handles a member whose disk has no space for the leader's log entries. It falls behind, and
+//! catches up when there is space.
 //!
 //! The member acknowledges only what it has stored. It gets no read lease, so that changes do not
 //! wait for it. Its clients have to read and write through other members.
@@ -14,8 +14,8 @@ use crate::replication::state::Member;
 use quorate_model::base::ids::Incarnation;
 
 impl MemberRole {
-    /// Logs when this member begins to fall behind for lack of disk space, and when it has had room
-    /// again for a while. On a nearly full disk, only the short entries fit, and both would alternate.
+    /// Logs when this member begins to fall behind for lack of disk space, and when it has had space again
+    /// for a while. On a nearly full disk, only short entries fit, so both messages would alternate.
     fn log_low_space(&mut self, ctx: &AgentContext) {
         let last_full = &mut self.last_out_of_space;
         if ctx.node.lacks_space() {
@@ -33,15 +33,15 @@ impl MemberRole {
         }
     }
 
-    /// Helps a member whose disk is not full, but has had no room for the next entry for a while. A
-    /// snapshot may be smaller than the missing entries, so the member requests one, and the leader
-    /// takes a new one.
+    /// Helps a member whose disk is not full, but has had no space for the next entry for a while.
+    /// A snapshot may be smaller than the missing entries, so the member requests one, and the
+    /// leader takes a new one.
     pub(in crate::agent) fn poll_low_space(&mut self, ctx: &mut AgentContext) {
         self.log_low_space(ctx);
         let leads = ctx.node.is_leader();
         let is_short = match leads {
             true => has_member_low_on_space(ctx),
-            // A diverged member requests a snapshot when it may.
+            // A diverged member requests a snapshot only when the leader allows it.
             false => ctx.node.lacks_space() && !ctx.free_space.is_full() && !ctx.is_diverged,
         };
         if !is_short {

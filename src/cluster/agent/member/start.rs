@@ -46,8 +46,8 @@ fn mismatch_error(mismatches: &[String]) -> String {
 }
 
 impl MemberRole {
-    /// Returns the entry that puts the YANG modules of this node in force. If the data cannot be
-    /// converted, ends the agent instead.
+    /// Returns the entry that switches the cluster to the YANG modules of this node. If the data
+    /// cannot be converted, stops the agent instead.
     pub(in crate::agent) fn entry_for_own_models(&self, ctx: &mut AgentContext) -> Option<Body> {
         if ctx.parameters.models.cannot_convert {
             ctx.revert_switch();
@@ -57,7 +57,7 @@ impl MemberRole {
         match self.converted_data(ctx) {
             Ok(data) => Some(Body::Schema { schema_id: ctx.schema.schema_id, data }),
             Err(why) => {
-                // The conversion is outdated, so the next start has a better one.
+                // The conversion is outdated. The next start converts the current data.
                 let models = ctx.switchover.served(&ctx.state, ctx.applied);
                 let on_loss = ctx.parameters.models.switch_record.unwrap_or_default().on_loss;
                 let note = ModelSwitchRecord { models, on_loss, ..ModelSwitchRecord::default() };
@@ -74,8 +74,8 @@ impl MemberRole {
         Some(&running.shared)
     }
 
-    /// Frees the conversion of this member if a committed entry puts its models in force. An entry of
-    /// an earlier leader may belong to an earlier switch.
+    /// Frees this member's conversion if a committed entry switches to its models. An entry of an
+    /// earlier leader may belong to an earlier switch.
     pub(super) fn forget_conversion_at(&mut self, ctx: &AgentContext, entry: &Entry) {
         if let Body::Schema { schema_id, .. } = entry.body
             && schema_id == ctx.schema.schema_id

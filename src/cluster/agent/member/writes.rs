@@ -1,11 +1,11 @@
 //! Writes to the log, and the messages that wait for them.
 //!
-//! The agent goes on while the disk flushes new entries. It waits only for a write on which all its
-//! effects can depend: a new term or vote, a snapshot, or a committed change of the members.
+//! The agent continues while the disk flushes new entries. It waits only for a write on which all
+//! its effects can depend: a new term or vote, a snapshot, or a committed change of the members.
 //!
-//! A long write can take the disk seconds. Meanwhile, Raft rests: it writes and sends nothing, and no
-//! time passes for it. So this member behaves towards the others as if its thread waited for the disk,
-//! and tells them that it is busy.
+//! A long write can take seconds. Meanwhile, Raft is paused: it writes and sends nothing, and gets
+//! no ticks. So to the others, this member looks as if its thread were blocked on the disk, and it
+//! tells them that it is busy.
 
 use crate::agent::effects::{Effects, Flush, Persist};
 use crate::agent::member::MemberRole;
@@ -21,15 +21,15 @@ use std::collections::VecDeque;
 pub(super) struct LogWrites {
     /// The last write that needs a flush and is not long.
     last_short: ReadyNumber,
-    /// True if the next effects can depend on a write among them.
+    /// True if the next effects can depend on one of these writes.
     is_awaited: bool,
     long: Option<ReadyNumber>,
-    /// The Raft messages that promise a write, with its number, in their order.
+    /// The Raft messages that must wait until a write is durable, in order, each with the write's number.
     held_messages: VecDeque<(ReadyNumber, Outgoing)>,
 }
 
 impl MemberRole {
-    /// Writes to the log, and then sends the messages that promise this write.
+    /// Writes to the log, and sends the messages that depend on this write once it is durable.
     pub(in crate::agent) fn write_log(
         &mut self,
         ctx: &mut AgentContext,
@@ -43,7 +43,7 @@ impl MemberRole {
 
         let writes = &mut self.writes;
         writes.is_awaited |= persist.write.reset.is_some() || !ctx.node.has_durable_term();
-        // This planted bug is in the order of the effects, so it needs `Flush::First`.
+        // This bug, which the simulator injects, is in the order of the effects, so it needs `Flush::First`.
         writes.is_awaited |= !ctx.rules.hold(Rule::DurableBeforePersisted);
         if is_long {
             writes.long = Some(number);
@@ -65,7 +65,7 @@ impl MemberRole {
         }
     }
 
-    /// Notes that all writes up to `number` are durable.
+    /// Records that all writes up to `number` are durable.
     pub(in crate::agent) fn on_persisted(&mut self, ctx: &mut AgentContext, number: ReadyNumber) {
         ctx.node.persisted(number);
         self.writes.long.take_if(|long| *long <= number);
@@ -91,9 +91,9 @@ impl MemberRole {
         self.writes.long
     }
 
-    /// Returns the effects so far. If this member has heard of a new term during a long write, it
-    /// keeps its messages, because they must not show a term that it could forget. It drops those
-    /// that it repeats anyway, so that they do not pile up.
+    /// Returns the effects so far. If this member has learned of a new term during a long write, it
+    /// holds its messages back, because they must not show a term that it could forget. It drops
+    /// those that it resends anyway, so that they do not pile up.
     pub(in crate::agent) fn take_finished_effects(&mut self, ctx: &mut AgentContext) -> Effects {
         let mut effects = std::mem::take(&mut ctx.effects);
         effects.flush = self.writes.flush_for(ctx, &effects);
@@ -114,7 +114,7 @@ impl LogWrites {
             return None;
         }
 
-        // Neither the end of the agent nor a file beside the log may overtake a write.
+        // The writes must be durable before the agent stops, or writes another file in the data directory.
         let outlasts_agent = effects.fatal.is_some()
             || effects.rejoin.is_some()
             || effects.next_start.is_some()

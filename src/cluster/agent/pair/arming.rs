@@ -11,7 +11,7 @@ use quorate_model::base::ids::LogIndex;
 use quorate_model::base::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// The knowledge of a card that it has every acknowledged change.
+/// Whether a card knows that it has every acknowledged change.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Arming {
     #[default]
@@ -23,7 +23,7 @@ pub(super) enum Arming {
     },
 }
 
-/// The arming of a card whose agent has ended for a switch of models.
+/// The arming that a card keeps while its agent restarts for a switch of models.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct KeptArming {
     applied: LogIndex,
@@ -35,7 +35,7 @@ impl Pairing {
         self.arming = Arming::Disarmed;
     }
 
-    /// Arms this card, if the applied entry names its present boot (P2).
+    /// Arms this card, if the applied entry names its current boot (P2).
     pub(in crate::agent) fn arm_if_named(&mut self, core: &Core, change: &MemberChange) {
         let own = (core.parameters.incarnation, core.parameters.boot);
         let arms = match change {
@@ -66,7 +66,7 @@ impl Pairing {
         self.arming == Arming::Armed && self.may_go_alone(core)
     }
 
-    /// Returns whether this card may go on alone after a fence (P2).
+    /// Returns whether this card may continue alone after a fence (P2).
     pub(super) fn may_go_alone(&self, core: &Core) -> bool {
         let Some(partner) = self.partner_in_pair(core) else { return false };
         let is_disarmed = self.arming == Arming::Disarmed;
@@ -81,7 +81,7 @@ impl Pairing {
             || !core.rules.hold(Rule::NoVoteDisarms)
     }
 
-    /// Returns the further silence that a switch of models permits the partner.
+    /// Returns the extra timeout that the partner gets during a switch of models.
     pub(super) fn extra_timeout_ms(&self) -> u64 {
         match self.arming {
             Arming::Switching { extra_timeout_ms } => extra_timeout_ms,
@@ -97,7 +97,7 @@ impl Pairing {
             self.arming = Arming::Switching { extra_timeout_ms: SWITCH_SILENCE_MS };
         }
 
-        // The card passes through earlier votes while it applies its log again.
+        // The card passes through earlier voter sets while it replays its log.
         let kept = &mut core.parameters.models.kept.arming;
         let Some(kept) = kept.take_if(|kept| core.applied >= kept.applied) else { return };
         if core.applied == kept.applied && core.rules.hold(Rule::ArmedAcrossSwitch) {

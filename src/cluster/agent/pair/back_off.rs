@@ -1,6 +1,6 @@
-//! Delays the vote of a partner that stalls again and again (PROTOCOL P1). Each reset wipes out what
-//! that card has learned about its disk, so only the other card can remember. A card without a vote
-//! delays no write, and is not reset.
+//! Delays the promotion to voter of a partner that stalls repeatedly (PROTOCOL P1). Each reset
+//! erases what that card has learned about its disk, so only the other card can remember. A card
+//! without a vote delays no write, and is not reset.
 //!
 //! A card that is pulled looks like one that stalls. So the delay grows only after a sign of slowness.
 

@@ -1,4 +1,4 @@
-//! A card fences its silent partner, and goes on alone (PROTOCOL P3, P4).
+//! A card fences its silent partner, and continues alone (PROTOCOL P3, P4).
 
 use crate::agent::context::Core;
 use crate::agent::pair::Pairing;
@@ -16,10 +16,10 @@ use quorate_model::base::limits::TICK_MS;
 use quorate_model::base::time::Timestamp;
 use smol_str::SmolStr;
 
-/// The most silence that one look counts. After a pause, a card must first read what has arrived.
+/// The most silence that one poll can add. After a pause, a card must first read what has arrived.
 const SILENCE_AT_ONCE_MS: u64 = TICKS_AT_ONCE * TICK_MS;
 
-/// The way of this card from the last message of its partner to the only vote.
+/// The progress of a failover, from the partner's last message until this card is the only voter.
 #[derive(Debug, Default)]
 pub(super) struct Failover {
     stage: FailoverStage,
@@ -40,12 +40,12 @@ enum FailoverStage {
     Fencing(Timestamp),
     /// The fence has succeeded, and earlier writes are not durable yet.
     Fenced,
-    /// The entry at this index takes the vote of the partner, and is not applied yet.
+    /// The entry at this index demotes the partner, and is not applied yet.
     Applying(LogIndex),
 }
 
 impl Failover {
-    /// Records a sign that the partner takes part.
+    /// Records a sign of life from the partner.
     pub(super) fn reset_silence(&mut self, now: Timestamp) {
         self.polled_at = now;
         self.silent_ms = 0;
@@ -61,12 +61,12 @@ impl Failover {
         self.stage != FailoverStage::Watching
     }
 
-    /// Listens to the partner again after a failure.
+    /// Backs off after a failed fence, and listens to the partner again.
     fn pause(&mut self, now: Timestamp, began: Timestamp) {
         let pause_ms = (FENCE_PAUSE_MS << self.failures.min(16)).min(FENCE_PAUSE_MS_MAX);
 
-        // If both fences hang, the cards must listen for longer than they were silent, or they
-        // could take turns and never meet.
+        // If both fences hang, the cards must listen for longer than they were muted, or they could
+        // alternate and never hear each other.
         self.retry_at = now.plus_ms(pause_ms.saturating_add(now.ms_since(began)));
         self.failures = self.failures.saturating_add(1);
         self.stage = FailoverStage::Watching;
@@ -87,7 +87,7 @@ impl Pairing {
         self.may_go_alone(core) && Self::is_healthy(core) && has_fence && failover.failures == 0
     }
 
-    /// Returns whether no fence is near.
+    /// Returns whether no fence is running or imminent.
     pub(in crate::agent) fn is_idle(&self, core: &Core) -> bool {
         let failover = &self.failover;
         let is_silent = failover.silent_ms > PAIR_REPORT_MS && !core.node.is_only_voter();
@@ -95,8 +95,8 @@ impl Pairing {
         self.partner_in_pair(core).is_none() || !is_busy && !self.is_stopping
     }
 
-    /// Records a sign that the partner takes part. A card that goes on after a long silence on the
-    /// same connection is slow, because a pulled one would have connected again.
+    /// Records a sign of life from the partner. A card that resumes after a long silence on the
+    /// same connection is slow, because a pulled one would have reconnected.
     pub(super) fn on_partner_alive(&mut self, core: &Core) {
         let now = core.now.monotonic;
         let long_ms = Self::fence_after_ms(core).saturating_mul(SLOW_FLUSH_PERCENT) / 100;
@@ -122,7 +122,7 @@ impl Pairing {
         let failover = &mut self.failover;
         let passed_ms = now.ms_since(std::mem::replace(&mut failover.polled_at, now));
 
-        // Raft rests during a long write.
+        // Raft is paused during a long write.
         if own.has_long_write {
             return;
         }
@@ -236,7 +236,7 @@ impl Pairing {
         );
     }
 
-    /// Returns the entry that takes the vote of the partner.
+    /// Returns the membership change that demotes the partner.
     fn demotion_entry(
         core: &mut Core,
         partner: Incarnation,
@@ -258,16 +258,16 @@ impl Pairing {
         Ok(MembershipChange::Simple { role, context: encoded })
     }
 
-    /// Ends the silence, if this card has applied the entry that makes it the only voter.
+    /// Unmutes this card, if it has applied the entry that makes it the only voter.
     pub(in crate::agent) fn finish_failover(&mut self, core: &Core) {
         let FailoverStage::Applying(index) = self.failover.stage else { return };
 
-        // A diverged card applies nothing, and must be able to say so.
+        // A diverged card applies nothing, and must be able to report that.
         if core.applied < index && !core.is_diverged {
             return;
         }
 
-        // The log has had no news of the partner since the fence began.
+        // The partner's record in the log has not changed since the fence began.
         let partner = self.partner.and_then(|partner| core.state.member(partner));
         let ended_boot = partner.map(|member| (member.incarnation, member.boot.counter));
         self.reports.fenced_boot = ended_boot.map(|(_, boot)| boot);

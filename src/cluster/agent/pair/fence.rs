@@ -1,4 +1,4 @@
-//! The runs of the fence, which `quorate attend` carries out (PROTOCOL P3).
+//! Tracks the runs of the fence program, which `quorate attend` executes (PROTOCOL P3).
 
 use crate::agent::context::Core;
 use crate::agent::pair::Pairing;
@@ -47,7 +47,7 @@ impl Fence {
         self.timeout_ms.is_some() && self.run.is_none()
     }
 
-    /// Ends the run, if it has a result or its time is over.
+    /// Ends the run, if it has a result or has timed out.
     pub(super) fn take_outcome(&mut self, now: Timestamp) -> Option<Result<(), SmolStr>> {
         let run = self.run.take_if(|run| run.outcome.is_some() || now >= run.deadline)?;
         let outcome = run.outcome.unwrap_or_else(|| Err("it did not end in time".into()));
@@ -68,7 +68,7 @@ impl Fence {
         self.failure = Some("it reported success, but the partner kept running".into());
     }
 
-    /// Orders a run. The program must be free.
+    /// Starts a run. No other run may be in progress.
     pub(super) fn start(&mut self, core: &Core, partner: Incarnation, program: PartnerProgram) {
         debug_assert!(self.can_run(), "a program runs only once at a time");
 
@@ -90,7 +90,7 @@ impl Fence {
         self.run = None;
     }
 
-    /// Takes the result out of a report. Returns the order, if it is still open.
+    /// Reads the result from a report. Returns the order, if it has no result yet.
     pub(super) fn on_report(&mut self, report: Option<&FenceReport>) -> Option<FenceCommand> {
         self.timeout_ms = report.map(|report| report.timeout_ms);
         let run = self.run.as_mut().filter(|run| run.outcome.is_none())?;
@@ -128,7 +128,7 @@ impl Pairing {
         self.fence.on_report(report).or(check)
     }
 
-    /// Orders a run. The fence must be free.
+    /// Starts a run of the fence. No other run may be in progress.
     pub(super) fn run_fence(&mut self, core: &Core, partner: Incarnation) {
         self.fence.start(core, partner, PartnerProgram::Fence);
     }

@@ -1,7 +1,7 @@
 //! The operation `test-fence` (PROTOCOL P9).
 //!
-//! The partner gives up its vote before the fence runs. So writes go on, and a fence that lies
-//! does no harm.
+//! The partner gives up its vote before the fence runs. So writes continue, and a fence that
+//! falsely reports success does no harm.
 
 use crate::agent::context::Core;
 use crate::agent::event::{Answer, ReplyTo};
@@ -28,7 +28,7 @@ enum FenceTestStage {
     Running {
         boot: u64,
     },
-    /// The partner has until this time to say that it still runs.
+    /// The partner has until this time to report that it still runs.
     Listening(Timestamp),
     Passed,
 }

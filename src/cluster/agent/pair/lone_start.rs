@@ -1,4 +1,4 @@
-//! A card whose partner does not come after a start (PROTOCOL P10).
+//! Lets a card start alone if its partner does not appear (PROTOCOL P10).
 
 use crate::agent::context::{Core, Phase};
 use crate::agent::pair::fence::Fence;
@@ -27,7 +27,7 @@ pub(super) struct LoneStart {
 }
 
 impl LoneStart {
-    /// Takes the result out of a report. Returns the order, if it is still open.
+    /// Reads the result from a report. Returns the order, if it has no result yet.
     pub(super) fn on_report(&mut self, report: Option<&AbsenceReport>) -> Option<FenceCommand> {
         self.wait_ms = report.map(|report| report.wait_ms);
         self.check.on_report(report.map(|report| &report.check))
@@ -51,7 +51,7 @@ impl Pairing {
         self.lone_start.wait_ms.or(core.parameters.seeds.partner_wait_ms).is_some()
     }
 
-    /// Returns when a card without other members, which has no ticks, must look again.
+    /// Returns when a card without other members, which has no ticks, must check again.
     pub(in crate::agent) fn partner_wait_due(&self, now: Timestamp) -> Option<Timestamp> {
         self.lone_start.wait_until.map(|_| now.plus_ms(KEEPALIVE_MS))
     }
@@ -107,7 +107,7 @@ impl Pairing {
         None
     }
 
-    /// Returns the partner, if this card has waited for it in vain, and cannot go on by other means.
+    /// Returns the partner, if this card has waited for it in vain, and cannot continue by other means.
     fn absent_partner(&self, core: &Core, peers: &Peers) -> Option<Incarnation> {
         let now = core.now.monotonic;
         let wait_ms = self.lone_start.wait_ms?.max(TAKEOVER_WAIT_MS);
@@ -144,7 +144,7 @@ fn has_caught_up(core: &Core) -> bool {
         && is_up_after_log(core)
 }
 
-/// Reads only the heads of the entries that are not applied, so it also answers if these are long.
+/// Decodes only the headers of the unapplied entries, so it is fast even if they are long.
 fn is_up_after_log(core: &Core) -> bool {
     let me = core.parameters.incarnation;
     let own = core.state.member(me);

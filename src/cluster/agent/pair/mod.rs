@@ -1,8 +1,8 @@
-//! Two control cards, either of which goes on without the other (PROTOCOL P1 to P10).
+//! Two control cards, either of which can continue without the other (PROTOCOL P1 to P10).
 //!
 //! With two voters, each committed entry is on both disks. So a card may become the only voter, if
-//! its partner has not done so and cannot. The partner agrees to that (`votes.rs`), or is reset
-//! (`failover.rs`).
+//! its partner has not done so and cannot. The partner agrees to that (`vote_yielding.rs`), or is
+//! reset (`failover.rs`).
 
 mod arming;
 mod back_off;
@@ -32,7 +32,7 @@ use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::pair::PairState;
 
-/// The part of this member in a pair. Nothing of it is stored.
+/// The state of this member as a card of a pair. None of it is stored.
 ///
 /// Invariant: while `may_go_alone` holds, the log has every committed entry, and the
 /// partner is not the only voter in its own log.
@@ -44,7 +44,7 @@ pub(super) struct Pairing {
     arming: Arming,
     /// True if a required application of this card is away.
     is_application_missing: bool,
-    /// True if the process was asked to end.
+    /// True if the process is shutting down.
     is_stopping: bool,
     /// The last time at which the disk was full.
     full_at: Option<Timestamp>,
@@ -55,7 +55,7 @@ pub(super) struct Pairing {
     failover: Failover,
     lone_start: LoneStart,
     fence_test: Option<FenceTest>,
-    /// The state that readers have got last.
+    /// The state that was last published to readers.
     published: Option<PairState>,
 }
 
@@ -93,20 +93,20 @@ impl Pairing {
         }
     }
 
-    /// Returns whether this card leads as the only voter. The votes alone do not say that, because
-    /// a card passes through earlier ones while it applies its log.
+    /// Returns whether this card leads as the only voter. The voter set alone does not show that,
+    /// because a card passes through earlier configurations while it replays its log.
     pub(super) fn leads_alone(core: &Core) -> bool {
         core.leading_term().is_some() && core.node.is_only_voter()
     }
 
-    /// Returns whether this card could apply and store what it needs to go on alone.
+    /// Returns whether this card could apply and store what it needs to continue alone.
     fn is_healthy(core: &Core) -> bool {
-        // Without a leader, no entry arrives that would show that there is room again.
+        // Without a leader, no entry arrives that would show that there is space again.
         let is_full = core.node.lacks_space() && core.free_space.is_full();
         !core.is_diverged && !is_full
     }
 
-    /// Takes the steps that are due. Call it before Raft is asked for its work.
+    /// Takes the steps that are due. Call it before taking Raft's `Ready`.
     pub(super) fn poll(&mut self, core: &mut Core, peers: &mut Peers, own: MemberCondition) {
         if core.free_space.is_full() {
             self.full_at = Some(core.now.monotonic);

@@ -25,9 +25,9 @@ pub(super) struct PairReports {
     /// True if it has sent a report since then.
     pub(super) has_reported: bool,
     pub(super) received: Option<PairReport>,
-    /// The first report since which this card has decided alone.
+    /// The first report since which this card has led alone.
     alone_since: Option<Serial>,
-    /// True if the partner has decided alone at the same time as this card.
+    /// True if the partner has led alone at the same time as this card.
     pub(super) is_split: bool,
     /// The boot of the partner that the fence of this card has last reported as ended.
     pub(super) fenced_boot: Option<u64>,
@@ -44,7 +44,7 @@ impl PairReports {
         self.received.map(|report| report.card)
     }
 
-    /// Returns the next report, if the state is new or a repetition is due.
+    /// Returns the next report, if the state has changed or a resend is due.
     fn next_report(&mut self, now: Timestamp, boot: u64, card: CardState) -> Option<PairReport> {
         if now < self.repeat_at && self.sent.is_some_and(|sent| sent.card == card) {
             return None;
@@ -65,7 +65,7 @@ impl PairReports {
 }
 
 impl Pairing {
-    /// Returns the state of the partner, if it is connected and its present boot has reported one.
+    /// Returns the state of the partner, if it is connected and its current boot has reported one.
     pub(in crate::agent) fn partner_card(&self, core: &Core, peers: &Peers) -> Option<CardState> {
         let partner = self.partner.filter(|partner| peers.reaches(core, *partner))?;
         let report = self.reports.received?;
@@ -81,12 +81,12 @@ impl Pairing {
         self.reports.repeat_at = core.now.monotonic;
     }
 
-    /// Returns whether both cards have gone on alone.
+    /// Returns whether both cards have become the only voter (split brain).
     pub(in crate::agent) fn is_split(&self) -> bool {
         self.reports.is_split
     }
 
-    /// Returns whether a message may reach the roles, and notes it as a sign of life.
+    /// Returns whether a message may reach the roles, and records it as a sign of life.
     pub(in crate::agent) fn admit_message(
         &mut self,
         core: &Core,
@@ -117,8 +117,8 @@ impl Pairing {
         }
     }
 
-    /// Returns whether another member may lead this one. The only voter of a pair meets another
-    /// leader only if a fence has lied, and Raft would then replace one of the two logs.
+    /// Returns whether another member may lead this one. The only voter of a pair meets another leader
+    /// only if a fence has falsely reported success, and Raft would then replace one of the two logs.
     pub(in crate::agent) fn accepts_leader(&self, core: &Core) -> bool {
         let is_alone = self.partner_in_pair(core).is_some() && core.node.is_only_voter();
         !is_alone || !core.rules.hold(Rule::SplitKeepsLogs)

@@ -14,7 +14,7 @@ pub(in crate::agent) struct DiskSpeed {
 }
 
 impl DiskSpeed {
-    /// Takes the time of a flush. A single slow one has no effect, unless it is the first of this boot.
+    /// Records the duration of a flush. A single slow one has no effect, unless it is the first of this boot.
     pub(in crate::agent) fn record_flush(
         &mut self,
         now: Timestamp,

@@ -12,7 +12,7 @@ use quorate_model::management::pair::{CardRole, FailoverObstacle, PairState};
 use smol_str::SmolStr;
 
 impl Pairing {
-    /// Asks for a new view if the state of the pair has changed.
+    /// Marks the view as stale if the state of the pair has changed.
     pub(in crate::agent) fn update_state(&mut self, core: &mut Core, peers: &Peers) {
         let state = core.parameters.seeds.is_pair().then(|| self.current_state(core, peers));
         core.view_is_stale |= state != self.published;
@@ -69,7 +69,7 @@ impl Pairing {
         }
     }
 
-    /// Checks that either card would go on after a crash of the other.
+    /// Checks that either card would continue after a crash of the other.
     fn check_failover(&self, core: &Core, peers: &Peers) -> Result<(), FailoverObstacle> {
         if core.state.members.len() > 2 {
             return Err(FailoverObstacle::TooManyMembers);

@@ -22,23 +22,23 @@ use quorate_model::management::split::AddressClaim;
 pub(in crate::agent) struct VirtualIpState {
     /// The last report, or `None` while `quorate attend` is not connected.
     report: Option<HelperReport>,
-    /// True if an address may be set here: the last report or its answer said so.
+    /// True if an address may be set here, according to the last report or the permit that answered it.
     may_hold: bool,
-    /// A term in which this member has led, and in which the addresses of all earlier terms were gone.
+    /// A term in which this member has led, after the addresses of all earlier terms were released.
     cleared_term: Option<Term>,
-    /// The latest term whose addresses are gone for good, with those of all earlier terms.
+    /// The latest term whose addresses, and those of all earlier terms, are released for good.
     vacated_term: Option<Term>,
     /// The time of the last report that said that the addresses can be set.
     able_at: Timestamp,
-    /// True if this member has handed over to an unfit one since then.
+    /// True if this member has handed over to an unfit voter since then.
     has_handed_over: bool,
     /// True if this card of a pair has supported no other leader since its last permit as the leader.
     is_uncontested: bool,
-    /// The last time at which this member has left the addresses to the other side of a split.
+    /// The last time at which this member yielded the addresses to the other side of a split.
     yielded_at: Option<Timestamp>,
-    /// The time since which each report has had the addresses.
+    /// Since when all reports have said that the addresses are set.
     held_since: Option<Timestamp>,
-    /// The time of the last report that had the addresses.
+    /// The time of the last report that said so.
     held_at: Timestamp,
     expiry: AddressExpiry,
 }
@@ -52,7 +52,7 @@ impl VirtualIpState {
         self.may_hold
     }
 
-    /// Returns what this member tells a second cluster about the addresses (T11).
+    /// Returns the claim on the addresses that this member sends to a second cluster (T11).
     pub(in crate::agent) fn claim(&self, leads: bool) -> AddressClaim {
         let Some(report) = &self.report else { return AddressClaim::default() };
         let is_able = report.trouble.is_none_or(|problem| problem == HelperProblem::CheckFails);
@@ -131,7 +131,7 @@ impl Peers {
         core.answer(reply, Answer::VipPermit(permit_ms, fence));
     }
 
-    /// Tells the others that the next leader need not wait, as soon as that is true (VA3).
+    /// Tells the others that this member's addresses are released, so the next leader need not wait (VA3).
     pub(in crate::agent) fn vacate_address(&mut self, core: &mut Core) {
         let led = core.node.is_leader().then(|| core.node.term());
         let address = &mut self.virtual_ip;
@@ -145,8 +145,8 @@ impl Peers {
         core.effects.sends.extend(self.connected.iter().map(notify));
     }
 
-    /// Notes whether the partner may have become the leader. Of two members, neither does so without
-    /// the vote of the other, or without resetting it (VA7).
+    /// Tracks whether the partner may have become the leader. Of two members, neither does so
+    /// without the vote of the other, or without resetting it (VA7).
     pub(in crate::agent) fn track_rival_leader(&mut self, core: &Core, pair: &Pairing) {
         let may_have_rival = pair.partner_in_pair(core).is_none()
             || !core.node.is_voter()
@@ -172,8 +172,8 @@ impl Peers {
             && self.virtual_ip.configured(core.parameters.needs_vip_helper).as_deref() == Some("[]")
     }
 
-    /// Returns the next voter in a circle, once, if this leader cannot hold the addresses. That voter
-    /// is not fit either, but it may be able to hold them (VA5).
+    /// Returns the next voter in round-robin order, once, if this leader cannot hold the addresses.
+    /// That voter is not fit either, but it may be able to hold them (VA5).
     pub(in crate::agent) fn take_fallback_successor(&mut self, core: &Core) -> Option<Incarnation> {
         let VirtualIpState { able_at, has_handed_over, .. } = self.virtual_ip;
         let missed_ms = core.now.monotonic.ms_since(able_at.max(core.head.elected_at()));

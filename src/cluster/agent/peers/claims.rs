@@ -4,7 +4,7 @@ use crate::agent::peers::Peers;
 use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
 use quorate_model::base::time::Timestamp;
 
-/// The report of a member that its data differ from what an entry states.
+/// A member's report that its data differ from the digest in an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::agent) struct DivergenceReport {
     pub(in crate::agent) index: LogIndex,

@@ -1,5 +1,5 @@
-//! The contact of a leader with the other members: the entries that they have applied (PROTOCOL
-//! ACK), their read leases, and which of them are lost.
+//! The leader's record of its followers: the entries that they have applied (PROTOCOL ACK), their
+//! read leases, and which of them are lost.
 
 use crate::agent::Agent;
 use crate::agent::asked::PendingAck;
@@ -42,7 +42,7 @@ impl Peers {
     }
 
     /// Returns whether no other node can answer reads: there is no other member, and none was
-    /// removed a moment ago.
+    /// removed recently.
     pub(in crate::agent) fn is_only_reader(&self, core: &Core) -> bool {
         self.is_alone && members_to_await(core, self).next().is_none()
     }
@@ -69,7 +69,7 @@ impl Peers {
         late.chain(own).filter(move |member| *member != ack.txid.incarnation)
     }
 
-    /// Returns the last entry that each new read on a member shows, as far as the policy believes it.
+    /// Returns the last entry that every new read on a member sees. The policy decides if receipts count.
     pub(in crate::agent) fn visible_index(&self, core: &Core, member: Incarnation) -> LogIndex {
         let Some(follower) = self.followers.get(&member) else { return LogIndex(0) };
         match core.state.policy {
@@ -78,8 +78,8 @@ impl Peers {
         }
     }
 
-    /// Prepares the contacts when this node begins to lead. Every member may still hold a lease
-    /// from the earlier leader.
+    /// Initializes the followers when this node becomes leader. Every member may still hold a lease
+    /// from the previous leader.
     pub(in crate::agent) fn init_followers(&mut self, core: &Core) {
         let own = core.parameters.incarnation;
         let leased = if core.rules.hold(Rule::OldLeasesCount) {
@@ -163,7 +163,7 @@ impl Peers {
         &self.boots
     }
 
-    /// Returns the connected members whose present boots are in the log.
+    /// Returns the connected members whose current boots are in the log.
     pub(in crate::agent) fn started_members(
         &self,
         state: &State,

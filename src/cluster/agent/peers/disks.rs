@@ -22,8 +22,8 @@ impl Peers {
             .collect()
     }
 
-    /// Returns whether this member has no room for the entries of its leader. Without a leader, no
-    /// entry arrives that would show that there is room again.
+    /// Returns whether this member has no space for the entries of its leader. Without a leader, no
+    /// entry arrives that would show that there is space again.
     pub(in crate::agent) fn is_out_of_space(core: &Core) -> bool {
         core.node.lacks_space() && core.node.leader().is_some()
     }
@@ -59,9 +59,9 @@ impl Peers {
         }
     }
 
-    /// Notes whether a majority is connected, but cannot store anything because of full disks. Only
-    /// the leader knows this for certain: the others know neither its connections, nor whether a full
-    /// disk still takes short entries.
+    /// Records whether a majority is connected, but cannot store anything because of full disks.
+    /// Only the leader knows this for certain: the others know neither its connections, nor whether
+    /// a full disk still takes short entries.
     pub(super) fn update_stuck_since(&mut self, core: &Core) {
         let conf = core.node.conf_state();
         let full = self.disks_full(core);

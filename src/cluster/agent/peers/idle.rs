@@ -9,7 +9,7 @@ use quorate_model::base::limits::TICK_MS;
 use quorate_model::base::time::Timestamp;
 
 impl Peers {
-    /// Returns whether nothing is under way that needs each tick.
+    /// Returns whether nothing is in progress that needs every tick.
     pub(in crate::agent) fn may_sleep(core: &Core, pair: &Pairing, own: MemberCondition) -> bool {
         let is_settled = core.phase == Phase::Ready
             && core.is_serving
@@ -27,12 +27,12 @@ impl Peers {
         is_settled && is_fit && has_steady_leader && pair.is_idle(core)
     }
 
-    /// Returns whether a message that only guards against a loss is due again.
+    /// Returns whether it is time to resend a message that is repeated only in case it was lost.
     pub(in crate::agent) fn may_repeat(&self, core: &Core, repeated_at: Timestamp) -> bool {
         !self.is_idle || core.now.monotonic.ms_since(repeated_at) >= IDLE_REPEAT_MS
     }
 
-    /// Returns when Raft or the leases need the next look.
+    /// Returns when Raft or the leases need the next tick.
     pub(in crate::agent) fn tick_due(&self, core: &Core) -> Option<Timestamp> {
         if self.is_alone {
             return None;
@@ -73,7 +73,7 @@ impl Peers {
         }
     }
 
-    /// Prepares an idle follower for a message. The ticks that it has slept through count before it.
+    /// Wakes an idle follower for a message. Raft first gets the ticks that the follower has slept through.
     pub(in crate::agent) fn wake_up(
         &mut self,
         core: &mut Core,

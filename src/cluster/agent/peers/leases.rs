@@ -15,7 +15,7 @@ use quorate_model::base::ids::Incarnation;
 use quorate_model::base::limits::TICK_MS;
 use quorate_model::base::time::Timestamp;
 
-/// The least time between two keepalives that messages of the leader cause.
+/// The minimum interval between two keepalives that are triggered by messages of the leader.
 const IDLE_HEARTBEAT_MIN_MS: u64 = KEEPALIVE_MS * 7 / 10;
 
 /// A lease with this many milliseconds left can wait for the next heartbeat.
@@ -136,7 +136,7 @@ impl Peers {
         }
     }
 
-    /// The member counts the lease from `sent`, which was before the keepalive has arrived.
+    /// Sends a lease. The member counts it from `sent`, which is before the keepalive arrived.
     fn send_lease(
         &mut self,
         core: &mut Core,

@@ -1,6 +1,6 @@
-//! Broken links between members that run (PROTOCOL L12). A member without a link to the leader would
-//! refuse all requests for as long as the link is broken, and a new node would never get its data. So
-//! the members tell each other whom they reach, and the best connected voter leads.
+//! Detects broken links between running members (PROTOCOL L12). A member without a link to the
+//! leader would refuse all requests for as long as the link is broken, and a new node would never
+//! get its data. So the members report whom they reach, and the best connected voter leads.
 
 use crate::agent::context::{Core, Phase};
 use crate::agent::effects::ToPeer;
@@ -35,13 +35,13 @@ pub(in crate::agent) struct KnownLinks {
     reports: BTreeMap<Incarnation, LinksReport>,
     /// Pairs of running members without a connection, and since when this is known.
     missing: BTreeMap<[Incarnation; 2], Timestamp>,
-    /// The links that were missing lately for so long that no outdated report can be the reason.
+    /// The links that were recently missing for too long to be explained by an outdated report.
     outages: BTreeMap<[Incarnation; 2], LinkOutage>,
-    /// The links that are missing in this way now, or again and again.
+    /// The links that have such an outage now, or repeatedly.
     broken: Vec<[Incarnation; 2]>,
     /// The time since when a voter that is fit to lead is better connected than this leader.
     better_voter_since: Option<Timestamp>,
-    /// The members with which this one exchanges neither reports nor signs of life.
+    /// The members with which this one exchanges neither reports nor keepalives.
     idle_peers: BTreeSet<Incarnation>,
 }
 
@@ -96,8 +96,8 @@ impl KnownLinks {
         &self.broken
     }
 
-    /// Lets the link between two learners rest while a voter reaches both (PROTOCOL G4). Returns the members at the
-    /// ends of such links, if they have changed.
+    /// Lets the link between two learners go idle while a voter reaches both (PROTOCOL G4). Returns
+    /// the members at the ends of such links, if they have changed.
     fn update_idle_peers(
         &mut self,
         own: Incarnation,
@@ -152,8 +152,8 @@ impl KnownLinks {
 }
 
 impl Peers {
-    /// Tells the other members whom this one reaches, and evaluates their reports, if that is due.
-    /// Then returns the members that nobody reaches.
+    /// Reports to the other members whom this one reaches, and evaluates their reports, if that is
+    /// due. Then returns the members that no member reaches.
     pub(in crate::agent) fn poll_links(
         &mut self,
         core: &mut Core,
@@ -223,7 +223,7 @@ impl Peers {
         Some(silent)
     }
 
-    /// Returns the settings of this member, with the facts that change while it runs.
+    /// Returns the settings of this member, with the member info that changes at run time.
     fn own_settings(&self, core: &Core, condition: MemberCondition) -> CommonSettings {
         let parameters = &core.parameters;
         let mut all = parameters.compared_settings.clone();
@@ -248,7 +248,7 @@ impl Peers {
         all
     }
 
-    /// Returns the statements about memory that go with the settings (PROTOCOL M10).
+    /// Returns the memory capacities that are sent with the settings (PROTOCOL M10).
     fn capacities(&self, core: &Core, members: &BTreeSet<Incarnation>) -> Vec<(String, String)> {
         let memory = core.parameters.memory;
         let has_budget = memory != MemoryShares::default();
@@ -288,8 +288,8 @@ fn hand_over_to_better_voter(core: &mut Core, peers: &mut Peers) {
     }
 }
 
-/// Returns the best connected voter that is fit to lead, if it is better connected than this
-/// leader, or equally well and preferred. Each transfer is an improvement, so leadership never moves in a circle.
+/// Returns the best connected voter that is fit to lead, if it is better connected than this leader, or
+/// equally well and preferred. Each transfer is an improvement, so leadership never cycles.
 fn better_connected_voter(core: &Core, peers: &Peers) -> Option<Incarnation> {
     core.leading_term()?;
     let voters = core.node.conf_state().voters;

@@ -5,14 +5,14 @@ use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// The members that have stated a preference in this term.
+/// The members that have reported a preference in this term.
 #[derive(Debug, Default)]
 pub(in crate::agent) struct Preferences(BTreeMap<Incarnation, ReportedPreference>);
 
 #[derive(Debug, Clone, Copy)]
 struct ReportedPreference {
     preference: u8,
-    /// A member states its preference only while it is fit to lead. It has done so without a gap since this time.
+    /// Since when the member has reported it without a gap. It does so only while it is fit to lead.
     since: Timestamp,
     last: Timestamp,
 }
@@ -23,7 +23,7 @@ impl Preferences {
         self.0.insert(from, ReportedPreference { preference, since, last: now });
     }
 
-    /// Begins the time of a member anew, because its connection was lost.
+    /// Restarts the waiting time of a member, because its connection was lost.
     pub(super) fn forget(&mut self, member: Incarnation) {
         self.0.remove(&member);
     }

@@ -17,7 +17,7 @@ use quorate_model::base::policy::Policy;
 use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// The state of the receipts that this member gives or gets.
+/// The state of the receipts that this member sends or receives.
 #[derive(Debug, Default)]
 pub(super) struct Receipts {
     /// The last receipt of this member, until a later leader has given it a lease.
@@ -29,8 +29,8 @@ pub(super) struct Receipts {
 }
 
 impl Receipts {
-    /// Ends the promise if this lease comes from a later leader. Such a lease counts only when
-    /// everything is applied that the earlier one can have answered with ok.
+    /// Drops the last receipt if this lease comes from a later leader. Such a lease becomes valid
+    /// only when everything is applied that the earlier leader can have answered with ok.
     pub(super) fn on_lease(&mut self, term: Term) {
         self.last_sent.take_if(|given| given.term < term);
     }
@@ -42,7 +42,7 @@ impl Receipts {
 }
 
 impl Peers {
-    /// Notes a read through RESTCONF, gNMI or the socket for applications. These open no session.
+    /// Records a read through RESTCONF, gNMI or the application socket. These open no session.
     pub(in crate::agent) fn record_sessionless_read(&mut self, core: &Core) {
         self.receipts.read_until = core.now.monotonic.plus_ms(RECEIPT_PAUSE_MS);
     }
@@ -110,8 +110,8 @@ impl Peers {
             .is_some_and(|follower| follower.receipt_index > follower.applied)
     }
 
-    /// Keeps a message with a new commit index for a moment. The next entries often make it needless,
-    /// and then it wakes nobody.
+    /// Defers a message with a new commit index briefly. The next entries often make it
+    /// unnecessary, which saves a wake-up.
     pub(super) fn defer_commit(&mut self, core: &Core, to: Incarnation, message: PeerMessage) {
         let deferred = &mut self.receipts.deferred;
         let earlier = deferred.get(&to).map(|(due, _)| *due);
@@ -119,8 +119,8 @@ impl Peers {
         deferred.insert(to, (due, message));
     }
 
-    /// Sends the deferred messages that are due, or that another message would overtake. A question to
-    /// participants, for example, can depend on the commit.
+    /// Sends the deferred messages that are due, or that another message would overtake. A
+    /// validation request, for example, can depend on the commit.
     pub(super) fn send_deferred_commits(&mut self, core: &mut Core) {
         self.receipts.deferred.retain(|to, (due, message)| {
             let overtakes = |other: &ToPeer| other.to == *to && other.message.lane() == Lane::Bulk;

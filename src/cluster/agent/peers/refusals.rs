@@ -1,4 +1,4 @@
-//! Nodes that do not work with this one: removed members, strangers, and members with another log.
+//! Nodes that this one refuses to work with: removed or unknown members, and members with another log.
 
 use crate::agent::context::Core;
 use crate::agent::effects::ToPeer;
@@ -50,8 +50,8 @@ impl Peers {
     }
 
     /// Handles the claim of another member that the disk of this one is an older copy. After a
-    /// majority of several voters has accepted this boot of the member, its log is the valid one: if
-    /// it contradicts that of the other member, that one must give way.
+    /// majority of several voters has accepted this boot of the member, its log is the valid one:
+    /// if it contradicts that of the other member, the other one must yield.
     pub(in crate::agent) fn on_stale_disk_claim(core: &mut Core, why: &str) {
         let own = core.state.member(core.parameters.incarnation);
         let is_accepted = own.is_some_and(|own| own.is_up && own.boot == core.parameters.boot);

@@ -12,17 +12,17 @@ use quorate_model::management::member_facts::MemberInfo;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The name under which a member states the bytes that it has for running. They may differ.
+/// The key under which a member reports its memory for running, in bytes. Members may differ in it.
 pub(super) const CAPACITY: &str = "memory for running";
 
-/// The name under which it states its bytes for replicated state.
+/// The key under which it reports its memory for replicated state.
 pub(super) const STATE_CAPACITY: &str = "memory for replicated state";
 
-/// The name under which it passes on the least bytes for running among the members that it does not
-/// reach. The value is the member and its bytes.
+/// The key under which it forwards the smallest memory for running among the members that it does
+/// not reach. The value is the member and its bytes.
 pub(super) const ABSENT_CAPACITY: &str = "memory of an absent member";
 
-/// The settings of the connected members, and who knows those of this one.
+/// The settings of the connected members, and the members to which this one has sent its own.
 #[derive(Debug, Default)]
 pub(in crate::agent) struct SettingsExchange {
     own: CommonSettings,
@@ -31,9 +31,9 @@ pub(in crate::agent) struct SettingsExchange {
     last_resent: Option<Incarnation>,
     others: BTreeMap<Incarnation, CommonSettings>,
     differences: Arc<BTreeMap<Incarnation, SettingDifferences>>,
-    /// Those of this member, too. They are kept while a member is away.
+    /// The info of all members, including this one. It is kept while a member is away.
     member_info: Arc<BTreeMap<Incarnation, MemberInfo>>,
-    /// They are kept while a member is away, because it must hold running when it returns.
+    /// The memory for running. It is kept while a member is away, because running must fit when it returns.
     capacities: BTreeMap<Incarnation, usize>,
     state_capacities: BTreeMap<Incarnation, usize>,
 }
@@ -46,7 +46,7 @@ pub(in crate::agent) struct SettingDifferences {
 }
 
 impl SettingsExchange {
-    /// Records the facts among the settings of a member, and forgets those of removed members.
+    /// Records the member info in the settings of a member, and forgets that of removed members.
     pub(in crate::agent) fn record_member_info(
         &mut self,
         core: &mut Core,
@@ -81,7 +81,7 @@ impl SettingsExchange {
         &self.member_info
     }
 
-    /// Tells a member at once where the passwords are, because it is about to serve clients.
+    /// Sends a member the paths of passwords at once, because it is about to serve clients.
     pub(super) fn send_password_paths(&self, to: Incarnation, sends: &mut Vec<ToPeer>) {
         if decode_member_info(&self.own).password_leaf.is_some() {
             sends.push(ToPeer { to, message: PeerMessage::Settings(self.own.clone()) });
@@ -102,7 +102,7 @@ impl SettingsExchange {
             None => self.state_capacities.remove(&from),
         };
 
-        // This member may have started after the other one has left. Its own word counts more.
+        // This member may have started after the absent one left. That member's own report takes precedence.
         let absent = settings.remove(ABSENT_CAPACITY);
         if let Some((member, bytes)) = absent.as_deref().and_then(parse_absent) {
             self.capacities.entry(member).or_insert(bytes);
@@ -121,12 +121,12 @@ impl SettingsExchange {
         Some(format!("{} {bytes}", member.0))
     }
 
-    /// Returns the bytes that a member has for running, if it has stated them.
+    /// Returns the memory that a member has for running, in bytes, if it has reported that.
     pub(in crate::agent) fn capacity_of(&self, member: Incarnation) -> Option<usize> {
         self.capacities.get(&member).copied()
     }
 
-    /// Returns its bytes for replicated state.
+    /// Returns the memory that a member has for replicated state, in bytes.
     pub(in crate::agent) fn state_capacity_of(&self, member: Incarnation) -> Option<usize> {
         self.state_capacities.get(&member).copied()
     }
@@ -135,7 +135,7 @@ impl SettingsExchange {
         self.sent_to.remove(&member);
     }
 
-    /// Tells one member after the other again, because a message can be lost.
+    /// Schedules a resend to the next member in rotation, because a message can be lost.
     pub(super) fn resend_to_next(&mut self) {
         self.last_resent = self.sent_to.iter().copied().find(|it| Some(*it) > self.last_resent);
         self.sent_to.retain(|it| Some(*it) != self.last_resent);
@@ -146,7 +146,7 @@ impl SettingsExchange {
         Arc::clone(&self.differences)
     }
 
-    /// Compares the settings, and tells them to the members that do not know them. Returns whether the differences have changed.
+    /// Compares the settings and sends them where they are missing. Returns whether the differences changed.
     pub(super) fn update(
         &mut self,
         own: CommonSettings,

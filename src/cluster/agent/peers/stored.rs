@@ -1,5 +1,5 @@
-//! Tells the voters with clients what is on the disk of this leader, so that they commit it by themselves
-//! (PROTOCOL ST).
+//! Announces the leader's durable index to the voters with clients, so that they commit by
+//! themselves (PROTOCOL ST).
 
 use crate::agent::context::Core;
 use crate::agent::effects::ToPeer;
@@ -10,7 +10,7 @@ use quorate_model::base::ids::{Incarnation, LogIndex};
 use quorate_model::base::policy::Policy;
 
 impl Peers {
-    /// Notes whether a member gives receipts. One that does needs no `Stored`, which would only wake it.
+    /// Tracks whether a member gives receipts. One that does needs no `Stored`, which would only wake it.
     pub(in crate::agent) fn track_receipt_use(&mut self, from: Incarnation, message: &PeerMessage) {
         let Some(follower) = self.followers.get_mut(&from) else { return };
         follower.gives_receipts = match message {
@@ -29,7 +29,7 @@ impl Peers {
             return;
         }
 
-        // Nobody gives a receipt for the entries of a confirmed commit.
+        // No member gives a receipt for the entries of a confirmed commit.
         let has_receipts = core.state.policy == Policy::Synchronous
             && core.state.confirmed.is_none()
             && core.head.state().is_none_or(|head| head.confirmed.is_none());
@@ -44,14 +44,14 @@ impl Peers {
         }
     }
 
-    /// Returns whether a member learns the present commit index without a message for it.
+    /// Returns whether a member can derive the current commit index without a commit message.
     pub(super) fn commits_by_itself(&self, core: &Core, member: Incarnation) -> bool {
         self.followers
             .get(&member)
             .is_some_and(|it| it.announced_index >= core.node.committed().max(LogIndex(1)))
     }
 
-    /// Returns whether this leader may lack an acknowledgement, for which that message also asks.
+    /// Returns whether this leader may be missing an acknowledgement, which a commit message also requests.
     pub(super) fn may_miss_ack(&self, core: &Core, member: Incarnation) -> bool {
         let known = match core.rules.hold(Rule::CommitAsksForAck) {
             true => core.node.matched(member),

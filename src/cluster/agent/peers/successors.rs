@@ -30,13 +30,13 @@ impl Peers {
         core.node.best_voter_where(|it| may_lead(it) && !has_better_rival(it)).or(Some(best_log))
     }
 
-    /// Returns whether a member has just said that it is fit to lead, and has not diverged.
+    /// Returns whether a member has recently reported that it is fit to lead, and has not diverged.
     pub(in crate::agent) fn is_fit_now(&self, core: &Core, voter: Incarnation) -> bool {
         let lately = Timestamp(core.now.monotonic.0.saturating_sub(2 * KEEPALIVE_MS));
         self.is_fit_to_lead(voter, lately) && !self.has_diverged(voter)
     }
 
-    /// Returns whether a move to this voter, for its links or its preference, costs the device nothing.
+    /// Returns whether this voter's applications are healthy enough for a transfer for links or preference.
     pub(super) fn is_equally_healthy(&self, core: &Core, voter: Incarnation) -> bool {
         if self.applications.is_fitness_changing(voter)
             || self.leader_failures.expected(voter).is_some()
@@ -44,7 +44,7 @@ impl Peers {
             return false;
         }
 
-        // While the own application restarts, any other one looks better than it is.
+        // While a local application restarts, any other member looks better than it is.
         let own = core.parameters.incarnation;
         !self.applications.has_failure(voter)
             || !self.applications.unapplied(own).is_down()
@@ -66,7 +66,7 @@ impl Peers {
         )
     }
 
-    /// Returns what the device of a member would lack if that member led.
+    /// Returns the changes that a member's device would leave unapplied if that member led.
     pub(in crate::agent) fn expected_unapplied(
         &self,
         core: &Core,

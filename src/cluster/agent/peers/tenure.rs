@@ -11,7 +11,7 @@ use quorate_model::base::time::Timestamp;
 /// The end of a permit that no other member can contest.
 const FOREVER: Timestamp = Timestamp(u64::MAX);
 
-/// A time in which this member is active, and no other member has been.
+/// A period in which this member, and no other, is active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::agent) struct Tenure {
     pub(in crate::agent) number: u64,
@@ -21,12 +21,12 @@ pub(in crate::agent) struct Tenure {
     pub(in crate::agent) until: Timestamp,
 }
 
-/// The present tenure of this member, if it has one.
+/// The current tenure of this member, if it has one.
 #[derive(Debug, Default)]
 pub(in crate::agent) struct Tenures {
     pub(in crate::agent) current: Option<Tenure>,
     count: u64,
-    /// A request for a permit can send questions to the voters, so they are spaced out.
+    /// A request for a permit can send queries to the voters, so requests are spaced out.
     next_request_at: Timestamp,
 }
 

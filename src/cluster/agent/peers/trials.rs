@@ -1,7 +1,7 @@
-//! The troubles that members have had as leaders (PROTOCOL L18).
+//! Application failures during each member's leadership (PROTOCOL L18).
 //!
-//! A driver may program its hardware only while its member leads, so the report of a follower promises
-//! nothing. Each member watches the reports of the leader, and remembers what it was stuck with.
+//! A driver may program its hardware only while its member leads, so the report of a follower proves nothing.
+//! Each member watches the reports of the leader, and remembers which changes it failed to apply.
 
 use crate::agent::context::Core;
 use crate::agent::sharing::ApplicationReports;
@@ -15,17 +15,17 @@ use quorate_model::management::successor::{DeviceBacklog, compare};
 use quorate_model::yang::path_text;
 use std::collections::BTreeMap;
 
-/// The members that were stuck while they led.
+/// The members whose applications were stuck while they led.
 #[derive(Debug, Default)]
 pub(in crate::agent) struct LeaderFailures {
     by_member: BTreeMap<Incarnation, LeaderFailure>,
-    /// The present term, and the time since which this node knows its leader.
+    /// The current term, and the time since which this node knows its leader.
     current_term: (Term, Timestamp),
-    /// The last time at which that leader had any trouble.
+    /// The last time at which that leader reported an application failure.
     last_failure_at: Timestamp,
     /// The revision at which the failed paths were last compared.
     compared_at: Revision,
-    /// After a change that may have removed the cause, the leader has until then to show that.
+    /// After a change that may have removed the cause, the leader has until then to recover.
     pause_end: Timestamp,
 }
 
@@ -35,15 +35,15 @@ struct LeaderFailure {
     unapplied: DeviceBacklog,
     /// The digests of the configuration at the paths of `unapplied`.
     path_digests: Vec<Option<Digest>>,
-    /// Its trouble in the term before.
+    /// The unapplied changes during its previous leadership.
     previous: Option<DeviceBacklog>,
-    /// The lacks of a successor that has done better. The member may have been repaired, so it counts as
-    /// that good until its next try.
+    /// The unapplied changes of a successor that has done better. The member may have been
+    /// repaired, so it counts as equally good until it leads again.
     successor_unapplied: Option<DeviceBacklog>,
 }
 
 impl LeaderFailures {
-    /// Returns the trouble that a member is expected to have again as the leader.
+    /// Returns the changes that a member is expected to leave unapplied if it leads again.
     pub(in crate::agent) fn expected(&self, member: Incarnation) -> Option<&DeviceBacklog> {
         self.by_member.get(&member).map(LeaderFailure::expected).filter(|it| !it.is_fully_applied())
     }
@@ -52,13 +52,13 @@ impl LeaderFailures {
         now < self.pause_end
     }
 
-    /// Gives each member another try, because an operator has asked for it.
+    /// Forgets all failures, because an operator has requested a retry.
     pub(in crate::agent) fn forget(&mut self, now: Timestamp) {
         self.by_member.clear();
         self.pause_end = now.plus_ms(LEAD_AT_LEAST_MS);
     }
 
-    /// Follows the reports of the leader. It is fast if no member has been stuck.
+    /// Updates the failures from the leader's reports. Returns at once if no member has been stuck.
     pub(in crate::agent) fn update(&mut self, core: &Core, applications: &ApplicationReports) {
         let (now, term) = (core.now.monotonic, core.node.term());
         let Some(leader) = core.node.leader() else { return };
@@ -86,7 +86,7 @@ impl LeaderFailures {
         } else if now.ms_since(self.last_failure_at) >= LEADER_PROVEN_MS
             && self.by_member.remove(&leader).is_some_and(|own| own.term == term)
         {
-            // The trouble has ended where it was, so its cause is gone for all.
+            // The failure has ended without a change of leader, so its cause is gone for all members.
             self.by_member.clear();
         }
     }
@@ -117,7 +117,7 @@ impl LeaderFailures {
         );
     }
 
-    /// Drops the trials of former members, and those at whose paths the configuration has changed.
+    /// Drops the failures of removed members, and those at whose paths the configuration has changed.
     fn drop_outdated(&mut self, core: &Core) {
         self.by_member.retain(|member, _| core.state.member(*member).is_some());
         if std::mem::replace(&mut self.compared_at, core.state.revision) == core.state.revision {
@@ -138,7 +138,7 @@ impl LeaderFailure {
         self.successor_unapplied.as_ref().unwrap_or(&self.unapplied)
     }
 
-    /// Takes the lacks of a leader that has had the time to meet the same trouble.
+    /// Compares with the unapplied changes of a leader that has had time to run into the same failure.
     fn compare_with_successor(&mut self, leader: &DeviceBacklog) {
         let is_less = |one: &DeviceBacklog, other: &DeviceBacklog| {
             compare(one.into(), other.into()).is_clearly_better()

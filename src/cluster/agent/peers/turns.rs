@@ -17,9 +17,9 @@ pub(in crate::agent) struct RemoteHooks {
     own: ActivityReport,
     sent_to: BTreeSet<Incarnation>,
     sent_at: Timestamp,
-    /// They are kept while their member is away, because its applications can outlast its agent.
+    /// The reports are kept while a member is away, because its applications can outlive its agent.
     others: BTreeMap<Incarnation, ReceivedReport>,
-    /// The applications whose hooks have come to rest on another member since the last look.
+    /// The applications whose hooks have ended on another member since the last `take_ended_hooks`.
     ended: BTreeSet<String>,
     /// The boot of the partner that the fence has ended. Its connection may still look open.
     fenced: Option<(Incarnation, u64)>,
@@ -29,7 +29,7 @@ pub(in crate::agent) struct RemoteHooks {
 struct ReceivedReport {
     report: ActivityReport,
     at: Timestamp,
-    /// The applications whose hooks may have run, and have not been reported at rest since.
+    /// The applications whose hooks may have run, and have not been reported as ended since.
     maybe_running: BTreeSet<String>,
 }
 
@@ -70,7 +70,7 @@ impl RemoteHooks {
 }
 
 impl Peers {
-    /// Notes that the fence has ended all hooks of the partner.
+    /// Records that the fence has ended all hooks of the partner.
     pub(in crate::agent) fn end_hooks_of(&mut self, partner: Incarnation) {
         self.remote_hooks.fenced = self.boots.get(&partner).map(|boot| (partner, *boot));
         if let Some(received) = self.remote_hooks.others.get_mut(&partner) {
@@ -80,7 +80,7 @@ impl Peers {
     }
 
     /// Returns the applications whose hooks have ended on another member since the last call. A member
-    /// that has left during its last hook never says so, and counts as at rest after a while.
+    /// that has left during its last hook never reports its end, so that is assumed after a timeout.
     pub(in crate::agent) fn take_ended_hooks(&mut self, now: Timestamp) -> BTreeSet<String> {
         let RemoteHooks { others, ended, .. } = &mut self.remote_hooks;
         for (member, received) in others {
@@ -93,8 +93,8 @@ impl Peers {
         std::mem::take(ended)
     }
 
-    /// Returns whether this leader must wait before an application begins. A member that has vanished
-    /// while it was active has crashed, so nobody waits for it.
+    /// Returns whether this leader must wait before it activates an application. A member that has
+    /// vanished while it was active has crashed, so there is no wait for it.
     pub(in crate::agent) fn may_run_elsewhere(
         &self,
         core: &Core,

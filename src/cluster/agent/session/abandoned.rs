@@ -1,4 +1,4 @@
-//! Closes the requests that this node has given up, so that their outcome becomes known (PROTOCOL O1).
+//! Closes the requests that this node has abandoned, so that their outcome becomes known (PROTOCOL O1).
 
 use crate::agent::asked::RequestContent;
 use crate::agent::context::Phase;
@@ -10,10 +10,10 @@ use crate::replication::entry::AgentTask;
 use quorate_model::base::ids::{SessionId, SessionKey, TxId};
 use quorate_model::base::time::Timestamp;
 
-/// A request that a leader may still have, although its origin sends it no more.
+/// A request that a leader may still hold, although its origin no longer resends it.
 pub(super) struct AbandonedRequest {
     txid: TxId,
-    /// The time of the next look at it.
+    /// The time of the next attempt to close it.
     pub(super) due: Timestamp,
 }
 
@@ -23,7 +23,7 @@ impl SessionRole {
         self.abandoned = Some(AbandonedRequest { txid, due });
     }
 
-    /// Raises the floor of this node above the abandoned requests, unless a later one has done that.
+    /// Raises this node's sequence floor above the abandoned requests, unless a later request has done so.
     pub(super) fn close_abandoned(&mut self, ctx: &mut AgentContext) {
         let now = ctx.now.monotonic;
         let Some(AbandonedRequest { txid, .. }) = self.abandoned.take_if(|it| now >= it.due) else {

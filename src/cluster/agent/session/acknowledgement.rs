@@ -1,4 +1,4 @@
-//! The wait between the commit of a request of this node and its answer (PROTOCOL N3, ACK).
+//! Delays the reply to a committed request until the other members have applied it (PROTOCOL N3, ACK).
 
 use crate::agent::asked::{PendingAck, RequestContent};
 use crate::agent::effects::ToPeer;
@@ -19,8 +19,8 @@ use quorate_model::base::time::Timestamp;
 use quorate_model::management::error::RequestError;
 
 impl SessionRole {
-    /// Finishes a committed request of this node. If it is about data, a lock, the candidate of the cluster
-    /// or logins, the answer waits until the members that the policy names have applied it (PROTOCOL N3).
+    /// Finishes a committed request of this node. If it changes data, a lock, the cluster's candidate or
+    /// logins, the reply waits until the members that the policy requires have applied it (PROTOCOL N3).
     pub(in crate::agent) fn on_request_committed(
         &mut self,
         ctx: &mut AgentContext,
@@ -38,7 +38,7 @@ impl SessionRole {
             RequestContent::SharedCandidate(_) => !pending.request.test_only,
             // The end of its lock discards the candidate.
             RequestContent::Unlock(target) => target == LockTarget::Candidate,
-            // The next change can need the release on any member.
+            // The next change may depend on the validator's release, whichever member receives it.
             RequestContent::Control(_) if pending.request.content.validator_change().is_some() => {
                 pending.reply.is_some()
             }
@@ -66,7 +66,7 @@ impl SessionRole {
         await_ack(ctx, PendingAck { txid, index, deadline: until });
     }
 
-    /// Starts the time of F21 for the requests that this node has committed before any leader (PROTOCOL ST).
+    /// Starts the ack timeout (F21) of requests that this node committed before a leader did (PROTOCOL ST).
     pub(super) fn start_ack_timers(&mut self, ctx: &AgentContext) {
         let now = ctx.now.monotonic;
         for pending in self.pending.values_mut().filter(|it| it.leader_committed_at.is_none()) {
@@ -89,8 +89,8 @@ impl SessionRole {
         }
     }
 
-    /// Answers the requests of sessions when the last entry that can concern them is applied on all members. Those
-    /// that it does not contain get `error`.
+    /// Answers the pending requests of sessions once all members have applied the last entry that
+    /// can affect them. Requests that are not in the log get `error`.
     pub(in crate::agent) fn finish_pending_requests(
         &mut self,
         ctx: &mut AgentContext,
@@ -105,7 +105,7 @@ impl SessionRole {
                 _ if pending.request.content.switches_models(&ctx.state) => {
                     self.finish_ok(ctx, txid)
                 }
-                // A named change may have taken place before.
+                // A change with an idempotency key may have been applied by an earlier attempt.
                 PendingStage::Undecided | PendingStage::Unchanged(_)
                     if pending.request.header.transaction.is_some() => {}
                 PendingStage::Undecided | PendingStage::Unchanged(_) => {
@@ -115,9 +115,9 @@ impl SessionRole {
         }
     }
 
-    /// Finishes a commit of this node: all members for which the policy waits have applied it, or
-    /// the waiting time is over. `missing` are the members that have not applied it, or `None` if
-    /// the leader has not reported them.
+    /// Finishes a commit of this node, because all members that the policy requires have applied
+    /// it, or the wait has timed out. `missing` lists the members that have not applied it. It is
+    /// `None` if the leader has sent no report.
     pub(in crate::agent) fn on_ack_report(
         &mut self,
         ctx: &mut AgentContext,

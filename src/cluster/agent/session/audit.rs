@@ -20,13 +20,13 @@ use quorate_model::yang::tree::Tree;
 use smol_str::SmolStr;
 use std::collections::VecDeque;
 
-/// The fate of hidden data in a change that is too large to be searched at once.
+/// Logged if a change is too large to check at once whether it deletes hidden data.
 const NOT_KNOWN: &str = "unknown";
 
-/// The facts about a change that only its own step knows.
+/// Details of a change that are available only while its entry is being applied.
 #[derive(Clone, Copy)]
 struct AuditedChange<'a> {
-    /// The shared data before it. The history lacks them after a very large change.
+    /// The shared data before the change. The history does not keep them after a very large change.
     before: &'a Tree,
     hidden_data: Option<&'static str>,
 }
@@ -45,7 +45,7 @@ impl SessionRole {
         let txid = body.request().map(|request| request.txid);
         let own = (ctx.parameters.incarnation, ctx.parameters.boot.counter);
         let is_origin = txid.is_some_and(|txid| (txid.incarnation, txid.boot) == own);
-        // A member can be elected before it is ready. Only a single one leads while it repeats its log.
+        // A member can be elected before it is ready. Only a single node leads while it replays its log.
         let leads = ctx.node.is_leader() && (ctx.phase == Phase::Ready || !ctx.peers.is_alone);
         if !is_origin && !leads {
             return;
@@ -107,8 +107,8 @@ impl SessionRole {
         self.write_audit_line(ctx, None, revision, txid);
     }
 
-    /// Says whether the newest change has deleted data that its user may not read. Only its origin knows
-    /// the user's groups.
+    /// Returns whether the newest change has deleted data that its user may not read. Only the
+    /// origin knows the user's groups.
     fn hidden_data_effect(
         &self,
         ctx: &mut AgentContext,
@@ -179,8 +179,8 @@ impl SessionRole {
     }
 }
 
-/// Warns if the newest commit has deleted all access rules or all passwords. A partial backup that
-/// has lost its mark does that.
+/// Warns if the newest commit has deleted all access rules or all passwords. Restoring a partial
+/// backup that has lost its export marker does that.
 fn warn_of_lost_access(ctx: &AgentContext, before: &Running) {
     let schema = ctx.state.models(&ctx.schema);
     let running = &ctx.state.running;

@@ -30,9 +30,9 @@ use std::sync::Arc;
 
 /// The candidate and its lock.
 ///
-/// Invariant: while `is_busy` is true, a commit or a costly edit of the candidate is undecided. Then
-/// nothing changes the candidate, and requests wait in order. Each session has at most one open
-/// request, so there are never more waiting requests than sessions.
+/// Invariant: while `is_busy` is true, a commit or a costly edit of the candidate is undecided.
+/// Then nothing changes the candidate, and requests wait in order. Each session has at most one
+/// open request, so there are never more waiting requests than sessions.
 pub(in crate::agent) struct NodeCandidate {
     candidate: Candidate,
     rollback_state: RollbackState,
@@ -49,7 +49,7 @@ pub(in crate::agent) struct NodeCandidate {
     waiting: VecDeque<(RequestSender, Request)>,
 }
 
-/// The way in which a confirmed commit has ended, if it has.
+/// How a confirmed commit has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::agent) enum ConfirmedCommitEnd {
     Confirmed,
@@ -74,7 +74,7 @@ impl NodeCandidate {
         }
     }
 
-    /// Returns the content, its relation to a confirmed commit, and its editors.
+    /// Returns the content, its rollback state, and its editors.
     pub(in crate::agent) fn content(&self) -> (&Candidate, &RollbackState, &Editors) {
         (&self.candidate, &self.rollback_state, &self.editors)
     }
@@ -89,9 +89,9 @@ impl NodeCandidate {
         self.editors = Editors::default();
     }
 
-    /// Takes the result of an edit.
+    /// Stores the result of an edit.
     fn store_edit(&mut self, ctx: &AgentContext, session: SessionKey, edited: Candidate) {
-        // An edit that has begun on running has replaced earlier ones that changed nothing.
+        // An edit that was based on running has replaced earlier edits that changed nothing.
         let visible = self.rollback_state.visible_to(&self.candidate, Some(session));
         if visible.base_revision() != edited.base_revision() && self.rollback.is_none() {
             self.rollback_state = RollbackState::Common;
@@ -129,8 +129,8 @@ impl NodeCandidate {
 }
 
 impl SessionRole {
-    /// Begins the oldest request that waits for the candidate. Returns false if none can begin. Call
-    /// it only between two steps, because within a step an entry may be only partly applied.
+    /// Dispatches the oldest request that waits for the candidate. Returns false if none can start.
+    /// Call it only between two steps, because within a step an entry may be only partly applied.
     pub(in crate::agent) fn dispatch_waiting_request(&mut self, ctx: &mut AgentContext) -> bool {
         let free = self.candidate.as_mut().filter(|own| !own.is_busy);
         let Some((from, request)) = free.and_then(|own| own.waiting.pop_front()) else {
@@ -140,8 +140,8 @@ impl SessionRole {
         true
     }
 
-    /// Empties the candidate if it has gone out of use (PROTOCOL Q8), or keeps too much of an old
-    /// revision in memory (Q7). A commit that is under way ends first.
+    /// Empties the candidate if the cluster's candidate has replaced it (PROTOCOL Q8), or if it
+    /// keeps too much of an old revision in memory (Q7). A commit in progress finishes first.
     pub(in crate::agent) fn discard_stale_candidate(&mut self, ctx: &mut AgentContext) {
         let is_in_use = |own: &NodeCandidate| {
             !own.is_busy && (own.lock.is_some() || !own.candidate.footprint().is_empty())
@@ -185,8 +185,8 @@ impl SessionRole {
         }
     }
 
-    /// Takes a confirmed commit out of the candidate if it has just ended, unless it is confirmed
-    /// (PROTOCOL Q4).
+    /// Removes the changes of a confirmed commit from the candidate if that commit has just ended
+    /// without confirmation (PROTOCOL Q4).
     pub(in crate::agent) fn undo_ended_commit_in_candidate(
         &mut self,
         ctx: &AgentContext,
@@ -202,7 +202,7 @@ impl SessionRole {
         match end {
             ConfirmedCommitEnd::Confirmed => return,
             ConfirmedCommitEnd::RolledBack => {}
-            // The edits alone fit running in both cases.
+            // The edits alone apply to running, whether the commit was confirmed or rolled back.
             ConfirmedCommitEnd::Unknown if own.rollback_state.author().is_none() => {
                 own.rollback_state = RollbackState::Common
             }
@@ -217,9 +217,9 @@ impl SessionRole {
         }
     }
 
-    /// Handles a commit that changed nothing, because the candidate is equal to running on the
-    /// head. Discards the changes before the commit is answered. A named commit may have taken
-    /// place earlier: then changes that were made since stay in the candidate.
+    /// Handles a commit that changed nothing, because the candidate equals running on the head.
+    /// Discards the changes before the commit is answered. A commit with an idempotency key may
+    /// have been applied earlier: then the changes made since then stay in the candidate.
     pub(super) fn on_unchanged_commit(
         &mut self,
         ctx: &mut AgentContext,
@@ -285,8 +285,8 @@ impl SessionRole {
         Ok(())
     }
 
-    /// Handles the result of an edit that was evaluated on a thread of its own. The requests that
-    /// waited for it can continue.
+    /// Handles the result of an edit that was evaluated in the background. The requests that waited
+    /// for it can continue.
     pub(in crate::agent) fn on_candidate_edited(
         &mut self,
         ctx: &mut AgentContext,

@@ -1,4 +1,4 @@
-//! The operations of the cluster module, and the requests that the agent makes for the membership.
+//! Handles the operations of the cluster's YANG module, and the requests of nodes that want to join.
 
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::context::Core;
@@ -73,7 +73,7 @@ impl SessionRole {
         Ok(Control::Init { cluster_identity: ClusterIdentity { name, authority }, address })
     }
 
-    /// Returns the answer, unless it comes later.
+    /// Returns the answer, or `None` if it is sent later.
     #[expect(clippy::too_many_lines, reason = "one short arm for each operation")]
     fn dispatch_cluster_request(
         &mut self,
@@ -130,7 +130,7 @@ impl SessionRole {
             ClusterRequest::ReplaceCookieKey => {
                 Control::Logins(WebLoginChange::ReplaceKey(CookieSecret(entropy.random)))
             }
-            // A card replaces its former self when it joins again (G2).
+            // A card replaces its previous incarnation when it joins again (G2).
             ClusterRequest::FactoryReset
                 if ctx.peers.is_alone || ctx.pair.is_partner_absent(ctx, &ctx.peers) =>
             {
@@ -374,7 +374,7 @@ fn transfer_request(ctx: &AgentContext, to: Option<String>) -> Result<Control, R
     }
 }
 
-/// Begins a snapshot with everything that is applied, unless the newest one has that.
+/// Starts a snapshot of the applied state, unless the newest snapshot is up to date.
 fn take_snapshot(ctx: &mut AgentContext) -> Result<Answer, RequestError> {
     if ctx.state.revision == Revision(0) || ctx.is_diverged {
         return Err(fault::operation_failed(
@@ -428,7 +428,7 @@ fn transaction_outcome(
             if let Some(revision) = ctx.state.outcomes.get(&txid) {
                 return Ok(committed(*revision));
             }
-            // A change of the cluster makes no revision.
+            // A change of the cluster creates no revision.
             if ctx.state.applied_requests.contains(&txid) {
                 return Ok(other("committed"));
             }

@@ -1,4 +1,4 @@
-//! Answers the open requests when this node ends or leaves its cluster.
+//! Answers the open requests when this node shuts down or leaves its cluster.
 
 use crate::agent::asked::RequestContent;
 use crate::agent::effects::NextStart;
@@ -11,7 +11,7 @@ use quorate_model::base::advice::shell_operand;
 use quorate_model::base::time::Timestamp;
 
 impl SessionRole {
-    /// Ends this node because it was removed from the cluster. If a client of this node has
+    /// Stops this node because it was removed from the cluster. If a client of this node has
     /// requested the removal, answers it first.
     pub(in crate::agent) fn on_removed(&mut self, ctx: &mut AgentContext) {
         let own = Control::Remove(ctx.parameters.incarnation);
@@ -44,7 +44,7 @@ impl SessionRole {
         ));
     }
 
-    /// Ends the agent, so that the next start deletes all data.
+    /// Stops the agent, so that the next start deletes all data.
     pub(super) fn reset_to_factory(&mut self, ctx: &mut AgentContext) {
         self.stop_for_restart(
             ctx,
@@ -64,7 +64,7 @@ impl SessionRole {
         ctx.halt(format!("{what}: the next start of the agent completes it"));
     }
 
-    /// Answers all open requests, because this node learns of no further decisions.
+    /// Answers all open requests, because this node will receive no further decisions.
     pub(in crate::agent) fn answer_open_requests(&mut self, ctx: &mut AgentContext) {
         self.fail_pending_as_unknown(ctx);
         let error = fault::not_ready();

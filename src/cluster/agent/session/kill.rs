@@ -108,12 +108,12 @@ impl SessionRole {
     ) {
         let is_open = self.open.contains_key(&session.id);
         if is_open && session_key(ctx, session.id) != session {
-            // The question is about an earlier boot, because the log does not contain this boot
-            // yet. So the other member cannot name the open session.
+            // The query is about an earlier boot, because the log does not contain this boot yet.
+            // So the other member cannot refer to the open session.
             return;
         }
 
-        // This member could not store the entry that ends the session.
+        // The disk is full, so this member could not store the entry that ends the session.
         if is_open && ctx.node.lacks_space() {
             ctx.effects
                 .session_ends
@@ -172,7 +172,7 @@ impl SessionRole {
         }
     }
 
-    /// Returns when `expire_kills` has something to do.
+    /// Returns when the next query times out.
     pub(in crate::agent) fn kill_due(&self) -> Option<Timestamp> {
         self.kills.iter().map(|kill| kill.until).min()
     }

@@ -45,8 +45,8 @@ pub(super) struct SessionRole {
     reads: Reads,
     candidate: Option<NodeCandidate>,
     pending: BTreeMap<TxId, PendingRequest>,
-    /// Pending requests that change nothing. They wait until this node has applied the data with
-    /// which the leader has compared them.
+    /// Pending requests that change nothing. They wait until this node has applied the revision
+    /// that the leader compared them with.
     unchanged: Vec<TxId>,
     /// The last request whose client was told that the outcome is unknown, until the log closes it.
     abandoned: Option<AbandonedRequest>,
@@ -55,12 +55,12 @@ pub(super) struct SessionRole {
     token_secrets: BTreeMap<Digest, [u8; 16]>,
     /// Set if this member has requested its removal. The answer can come before the removal is applied here.
     leaving: Option<LeaveReason>,
-    /// The sessions in the published view, which are computed again if `is_changed`.
+    /// The sessions in the published view. They are rebuilt if `is_changed` is set.
     published: Arc<Vec<SessionState>>,
     is_changed: bool,
 }
 
-/// The purpose of a member's own removal.
+/// The reason why this member has requested its own removal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LeaveReason {
     Permanent,
@@ -111,12 +111,12 @@ impl SessionRole {
         self.candidate.as_ref()
     }
 
-    /// Returns all requests of this member without an outcome.
+    /// Returns the ids of all pending requests.
     pub(super) fn pending_ids(&self) -> Vec<TxId> {
         self.pending.keys().copied().collect()
     }
 
-    /// Returns the pending requests for whose content `is_match` returns true.
+    /// Returns the pending requests whose content satisfies `is_match`.
     pub(super) fn pending_matching(&self, is_match: impl Fn(&RequestContent) -> bool) -> Vec<TxId> {
         let found = self.pending.iter().filter(|(_, pending)| is_match(&pending.request.content));
         found.map(|(txid, _)| *txid).collect()

@@ -1,4 +1,4 @@
-//! The requests that this node makes without a session.
+//! The requests that the agent makes on its own behalf, without a client session.
 
 use crate::agent::asked::RequestContent;
 use crate::agent::context::Phase;
@@ -20,7 +20,7 @@ use smol_str::SmolStr;
 use std::sync::Arc;
 
 impl SessionRole {
-    /// Makes a request about the membership, for which no client waits.
+    /// Submits a membership request, for which no client waits.
     pub(in crate::agent) fn submit_control(&mut self, ctx: &mut AgentContext, body: Control) {
         let content = RequestContent::Control(Box::new(body));
         self.submit(ctx, NewRequest::for_task(ctx.now, AgentTask::Membership, content));
@@ -80,7 +80,7 @@ impl SessionRole {
         }
     }
 
-    /// Brings the setting `leads` of this member into the log.
+    /// Submits this member's setting `leads`, if the log has another value.
     pub(in crate::agent) fn submit_leads_setting(&mut self, ctx: &mut AgentContext) {
         let leads = ctx.parameters.may_lead;
         let is_report = |content: &RequestContent| matches!(content, RequestContent::Control(body) if matches!(**body, Control::Toggle(Toggle::Leads(_))));

@@ -1,5 +1,5 @@
-//! The requests of this node's sessions, and of the node itself, until the log or the leader
-//! states their outcome (PROTOCOL O2, O3, N3). `sending.rs` brings them to the leader.
+//! Tracks the requests of this node's sessions, and of the node itself, until the log or the leader
+//! reports their outcome (PROTOCOL O2, O3, N3). `forwarding.rs` sends them to the leader.
 
 use crate::agent::access::RequestSource;
 use crate::agent::asked::{Conclusion, LeaderRequest, RequestContent, RequestedChange};
@@ -34,7 +34,7 @@ pub(in crate::agent) struct PendingRequest {
     pub(in crate::agent) commits_candidate: bool,
     pub(in crate::agent) request: LeaderRequest,
     pub(super) source: Option<RequestSource>,
-    /// For a commit of a candidate: whether it confirms another one. This outlasts the content of `request`.
+    /// For a commit of a candidate: whether it confirms another one. The content of `request` may be dropped.
     pub(super) confirms: Option<bool>,
     /// The term of the leader to which the request was last sent, or 0 if it was never sent.
     pub(super) term: Term,
@@ -43,9 +43,9 @@ pub(in crate::agent) struct PendingRequest {
     pub(super) resend_ms: u64,
     pub(super) created_at: Timestamp,
     pub(super) stage: PendingStage,
-    /// True if the leader has reported that the other members show the change, before it was applied here.
+    /// True if the leader's ack arrived before the change was applied here.
     pub(super) is_acknowledged: bool,
-    /// The time since which this node knows that a leader has committed it, and not only this node (PROTOCOL ST).
+    /// When this node learned that a leader, and not only this node, has committed it (PROTOCOL ST).
     pub(super) leader_committed_at: Option<Timestamp>,
 }
 
@@ -55,13 +55,13 @@ pub(super) enum PendingStage {
     Undecided,
     /// The request changes nothing, and is finished when this entry is applied.
     Unchanged(LogIndex),
-    /// The request is applied here, at this index. Until this time, the node waits for the members
-    /// that the policy names.
+    /// The request is applied here, at this index. Until this deadline, the node waits for the
+    /// members that the policy requires.
     Applied(LogIndex, Timestamp),
 }
 
 impl SessionRole {
-    /// Returns a request of a session.
+    /// Builds a new request on behalf of a session.
     pub(super) fn session_request(
         &self,
         ctx: &AgentContext,
@@ -174,8 +174,8 @@ impl SessionRole {
         }
     }
 
-    /// Handles the conclusion of the leader of `term` about a request that is not in the log. It
-    /// counts only if the request was last sent to this leader (PROTOCOL O2).
+    /// Handles the conclusion of the leader of `term` about a request that is not in the log. It is
+    /// ignored unless the request was last sent to this leader (PROTOCOL O2).
     pub(in crate::agent) fn on_conclusion(
         &mut self,
         ctx: &mut AgentContext,
@@ -198,9 +198,9 @@ impl SessionRole {
         }
     }
 
-    /// Finishes the requests that change nothing, when this node has applied the data that they
-    /// were compared with. Their ok promises as much as the ok of a change: all members that the
-    /// policy names show these data too.
+    /// Finishes the requests that change nothing, once this node has applied the data that they
+    /// were compared with. Their ok guarantees the same as the ok of a change: all members that the
+    /// policy requires have these data too.
     pub(in crate::agent) fn finish_unchanged(&mut self, ctx: &mut AgentContext) {
         let applied = ctx.applied;
         for txid in std::mem::take(&mut self.unchanged) {
@@ -223,7 +223,7 @@ impl SessionRole {
         }
     }
 
-    /// Returns whether a session has asked to change the data that a provisional change can have.
+    /// Returns whether a session's request changes data that a provisional change can cover.
     fn changes_own_data(&self, ctx: &AgentContext, request: &LeaderRequest) -> bool {
         let Some(session) = request.session().filter(|_| !request.test_only) else { return false };
         ctx.state.running.layout().is_none() && request.content.change().is_some()
@@ -371,7 +371,7 @@ impl SessionRole {
         self.pending.values().any(ends)
     }
 
-    /// Returns a request for the leader on this node, unless it has its outcome.
+    /// Returns a copy of a request for the leader role on this node, unless it has an outcome.
     pub(in crate::agent) fn open_request(&self, txid: TxId) -> Option<LeaderRequest> {
         let pending = self.pending.get(&txid)?;
         (pending.stage == PendingStage::Undecided).then(|| pending.request.clone())

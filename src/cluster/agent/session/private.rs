@@ -1,4 +1,4 @@
-//! The requests of sessions that have a candidate of their own.
+//! Handles the requests of sessions that have a private candidate.
 
 use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent};
 use crate::agent::event::{Answer, ReplyTo, RequestSender};
@@ -19,7 +19,7 @@ use quorate_model::management::request::{
 use quorate_model::nacm::configuration::Nacm;
 
 impl SessionRole {
-    /// Checks or commits a candidate. For the leader, this is like a commit of the shared one.
+    /// Checks or commits a private candidate. The leader treats it like a commit of the shared one.
     pub(super) fn handle_private_transaction(
         &mut self,
         ctx: &mut AgentContext,
@@ -38,7 +38,7 @@ impl SessionRole {
             return self.submit(ctx, NewRequest { test_only: true, ..new_request });
         }
         if let Some(parameters) = commit.map(commit_parameters) {
-            // The leader knows a repeated commit by its name. It must not become a new one.
+            // The leader recognizes a retry by its idempotency key. It must not become a new commit.
             let confirms = self.is_key_applied(ctx, from.session)
                 || may_confirm(ctx, from.session, &parameters);
             let change =
@@ -113,7 +113,7 @@ impl SessionRole {
         id.filter(|_| is_own || is_admin && !has_edits)
     }
 
-    /// Notes whether the entry that has made the current revision undoes a confirmed commit.
+    /// Records whether the entry that created the current revision rolled back a confirmed commit.
     pub(in crate::agent) fn track_rollback(&mut self, ctx: &AgentContext, body: &Body) {
         self.undone.record(body, ctx.state.revision, ctx.state.confirmed.as_ref());
     }
@@ -143,7 +143,7 @@ impl SessionRole {
     }
 }
 
-/// Returns the answer to a successful change of a session, if there is more to say than ok.
+/// Returns the answer to a successful change of a session, if it contains more than ok.
 pub(super) fn transaction_answer(
     ctx: &AgentContext,
     PendingRequest { request, confirms, .. }: &PendingRequest,

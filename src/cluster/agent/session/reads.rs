@@ -1,4 +1,4 @@
-//! Linearizable reads. After a read arrives, the leader proves that it still leads, and names its
+//! Linearizable reads. After a read arrives, the leader proves that it still leads, and returns its
 //! commit index. The read is answered when this index is applied here (PROTOCOL M2, F43).
 
 use crate::agent::event::{Answer, ReplyTo};
@@ -39,7 +39,7 @@ impl SessionRole {
             .add_request(WaitingRead { reply, until: ctx.now.monotonic.plus_ms(wait_ms) });
     }
 
-    /// Asks for the read index that waiting reads need.
+    /// Requests the read index that waiting reads need.
     pub(in crate::agent) fn request_read_index(&mut self, ctx: &mut AgentContext) {
         let Some(query) = self.reads.unindexed.due_query(ctx.now.monotonic) else { return };
         if ctx.request_read_index(ReadIndexPurpose::Reads, query) {
@@ -49,8 +49,8 @@ impl SessionRole {
         }
     }
 
-    /// Handles a read index: everything up to `index` was committed at the time of the question,
-    /// and the leader was still the leader.
+    /// Handles a read index: everything up to `index` was committed at the time of the query, and
+    /// the leader was still the leader.
     pub(in crate::agent) fn on_read_index(
         &mut self,
         ctx: &mut AgentContext,
@@ -75,7 +75,7 @@ impl SessionRole {
         }
     }
 
-    /// Refuses the reads whose time is over, because no leader has proven which data are current.
+    /// Refuses the reads that have timed out, because no leader has proven which data are current.
     pub(in crate::agent) fn expire_reads(&mut self, ctx: &mut AgentContext) {
         self.refuse_reads_until(
             ctx,
@@ -84,7 +84,7 @@ impl SessionRole {
         );
     }
 
-    /// Refuses the reads whose waiting time is over at `end`.
+    /// Refuses the reads whose deadline is at or before `end`.
     pub(super) fn refuse_reads_until(&mut self, ctx: &mut AgentContext, end: Timestamp, why: &str) {
         let is_expired = |read: &WaitingRead| read.until <= end;
         let Reads { unindexed: new, indexed } = &mut self.reads;
@@ -95,15 +95,15 @@ impl SessionRole {
         }
     }
 
-    /// Returns when a read times out, or when a question must be asked again.
+    /// Returns when a read times out, or when a query must be sent again.
     pub(in crate::agent) fn reads_due(&self) -> Option<Timestamp> {
         let Reads { unindexed: new, indexed } = &self.reads;
         let open = new.waiting().chain(indexed.iter().map(|(_, read)| read));
         open.map(|read| read.until).chain(new.retry_deadline()).min()
     }
 
-    /// Makes this node ask for the read indexes again, because a new leader does not know the
-    /// earlier questions.
+    /// Makes this node request the read indexes again, because a new leader has not received the
+    /// earlier queries.
     pub(in crate::agent) fn reset_read_index_requests(&mut self) {
         self.reads.unindexed.leader_changed();
     }

@@ -41,7 +41,7 @@ impl SessionRole {
         self.dispatch_or_refuse(ctx, from, request);
     }
 
-    /// Handles a request that need not wait for the candidate.
+    /// Dispatches a request that need not wait for the candidate, and answers it if that fails.
     pub(super) fn dispatch_or_refuse(
         &mut self,
         ctx: &mut AgentContext,
@@ -166,7 +166,7 @@ impl SessionRole {
     }
 
     /// Requests a change of running that commits the whole candidate. The candidate is busy until
-    /// there is an outcome. If the change takes place, the candidate has no changes afterwards.
+    /// there is an outcome. If the change is committed, the candidate is unmodified afterwards.
     fn submit_candidate_commit(
         &mut self,
         ctx: &mut AgentContext,
@@ -187,8 +187,8 @@ impl SessionRole {
     ) -> Result<(), Vec<RequestError>> {
         let parameters = commit_parameters(commit);
         if self.is_key_applied(ctx, from.session) {
-            // The leader recognizes the commit by its name, so it does not matter what the
-            // candidate contains now, or which session uses it. `confirms` is true because the
+            // The leader recognizes the commit by its idempotency key, so it does not matter what
+            // the candidate contains now, or which session uses it. `confirms` is true because the
             // change may have been rolled back since it was committed. In that case, this request
             // must fail and not become an empty commit.
             let candidate = Box::new(Candidate::new(ctx.state.revision, &ctx.own_view()));
@@ -254,8 +254,8 @@ impl SessionRole {
         }
     }
 
-    /// Returns the content of a datastore in the view that the request is for, and the data that it
-    /// states.
+    /// Returns the content of a datastore in the view that the request is for, and which of its
+    /// nodes are set explicitly.
     fn source_tree(
         &self,
         ctx: &AgentContext,

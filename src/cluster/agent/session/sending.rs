@@ -1,4 +1,4 @@
-//! Sends pending requests to the leader, again and again until they have an outcome (PROTOCOL O1).
+//! Forwards pending requests to the leader, and resends them until they have an outcome (PROTOCOL O1).
 
 use crate::agent::asked::{
     Forwarding, LeaderRequest, LocalRunning, PendingAck, RequestContent, WireRequest, is_too_big,
@@ -43,7 +43,7 @@ impl SessionRole {
         }
 
         let is_new = pending.term == Term(0);
-        // Another node may be wrong about the disks, so it asks the leader.
+        // A follower's information about the disks may be stale, so it lets the leader decide.
         let is_stuck = leads && ctx.peers.stuck_since.is_some();
         let lacks_space = (is_stuck || ctx.node.lacks_space())
             && pending.request.needs_disk_space()
@@ -76,8 +76,8 @@ impl SessionRole {
         }
     }
 
-    /// Sends a request that was converted on a thread of its own. If there is another leader now,
-    /// the request is converted again, because the leader may need another form.
+    /// Sends a request that was encoded in the background. If the leader has changed, the request
+    /// is encoded again, because the new leader may need another form.
     pub(in crate::agent) fn on_request_encoded(
         &mut self,
         ctx: &mut AgentContext,
@@ -85,7 +85,7 @@ impl SessionRole {
         forwarding: Forwarding,
         outcome: Outcome,
     ) {
-        // If the evaluation has failed, the request is converted again when it is due.
+        // If the evaluation has failed, the request is encoded again at its next resend.
         let Outcome::WireRequest(message) = outcome else { return };
         if let Some(pending) = self.pending.get_mut(&txid) {
             (pending.sent_at, pending.resend_ms) =
@@ -158,8 +158,8 @@ impl SessionRole {
         }
     }
 
-    /// Sends requests again that may be lost. Answers requests that have waited too long for a
-    /// leader or for space on the disk.
+    /// Resends requests that may be lost. Fails requests that have waited too long for a leader or
+    /// for disk space.
     pub(in crate::agent) fn retry_or_expire_pending(&mut self, ctx: &mut AgentContext) {
         self.start_ack_timers(ctx);
 
@@ -192,7 +192,7 @@ impl SessionRole {
                     if waited(pending) && pending.reply.is_some() =>
                 {
                     let error = match pending.term {
-                        // A named request may have been sent before, and may still be committed.
+                        // With an idempotency key, an earlier attempt may still be committed.
                         Term(0) if full_since.is_some() && !has_idempotency_key(pending) => {
                             fault::storage_full()
                         }
@@ -228,7 +228,7 @@ impl SessionRole {
         self.close_abandoned(ctx);
     }
 
-    /// Returns when `retry_or_expire_pending` has something to do.
+    /// Returns when the next pending request must be resent or times out.
     pub(in crate::agent) fn pending_due(&self, ctx: &AgentContext) -> Option<Timestamp> {
         let alone = ctx.peers.is_alone;
         let due = |pending: &PendingRequest| match pending.stage {
@@ -248,7 +248,7 @@ impl SessionRole {
     }
 }
 
-/// Gives a long request of this node the form for the leader, unless that is being done.
+/// Encodes a large request for the leader in the background, unless that is in progress.
 fn encode_in_background(ctx: &mut AgentContext, forwarding: Forwarding, request: LeaderRequest) {
     let txid = request.txid();
     let is_same = |purpose: &EvaluationPurpose| matches!(purpose, EvaluationPurpose::EncodeRequest { txid: known, .. } if *known == txid);

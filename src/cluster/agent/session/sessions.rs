@@ -1,4 +1,4 @@
-//! The sessions of this node: how they open and end, and what their end releases.
+//! Opens and closes the sessions of this node, and assigns their session-ids.
 
 use crate::agent::access::RequestSource;
 use crate::agent::asked::RequestContent;
@@ -47,7 +47,7 @@ pub(in crate::agent) struct OpenSession {
     pub(super) scope: ViewScope,
     /// The transaction ids on which that request depends.
     pub(super) conditions: ChangeConditions,
-    /// The age of the last request, if it has a name.
+    /// The age of the last request, if it has an idempotency key.
     pub(in crate::agent) age: Option<RequestAge>,
 }
 
@@ -65,8 +65,8 @@ impl OpenSession {
     }
 }
 
-/// Returns the age of a named request: the age that its client states, counted from the time when
-/// the request began to arrive. The client counts whole seconds, so one second is added.
+/// Returns the age of a request with an idempotency key: the age that its client reports, counted
+/// from when the request began to arrive. The client counts whole seconds, so one second is added.
 fn idempotency_key_age(key: &IdempotencyKey) -> RequestAge {
     let ms = key.age_s.map_or(0, |age_s| (u64::from(age_s) + 1) * 1000);
     RequestAge { ms, in_transit_ms: 0, at: key.received_at }
@@ -123,8 +123,8 @@ impl SessionRole {
         }
     }
 
-    /// Returns whether a change with the name of the session's request has taken place, as far as
-    /// this member has applied the log.
+    /// Returns whether a change with the idempotency key of the session's request is in the log
+    /// that this member has applied.
     pub(super) fn is_key_applied(&self, ctx: &AgentContext, session: SessionKey) -> bool {
         let open = self.open.get(&session.id);
         let known = open.and_then(|open| {
@@ -162,7 +162,7 @@ impl SessionRole {
     }
 
     /// Returns the next session-id that the log does not mark as ended. Another member may have
-    /// ended an id that no session has used yet, while this member could not be asked.
+    /// ended an id that no session has used yet, while this member was unreachable.
     fn next_session_id(&mut self, ctx: &AgentContext) -> Option<SessionId> {
         let is_free = |id: &SessionId| ctx.state.is_alive(session_key(ctx, *id));
         let id = self.ids.clone().map(SessionId).find(is_free)?;
@@ -192,8 +192,8 @@ impl SessionRole {
                 && !ctx.state.has_ended(session)
         };
         let ids = early_session_ids(ctx.parameters.incarnation);
-        // Use the ids in turn, so that an id is not reused soon. Another member may still take it
-        // for the id of the ended session.
+        // Rotate through the ids, so that an id is not reused soon. Another member may still
+        // mistake it for the id of the ended session.
         let is_next = |id: &u32| *id > self.early_ids.last;
         let (next, earlier) = (ids.clone().filter(is_next), ids.filter(|id| !is_next(id)));
         let found = next.chain(earlier).map(SessionId).find(is_free);
@@ -264,7 +264,7 @@ impl SessionRole {
         }
     }
 
-    /// Takes no more requests of a session. Returns the identity of its client, if it was open.
+    /// Stops accepting requests of a session. Returns the identity of its client, if it was open.
     pub(in crate::agent) fn close_session(
         &mut self,
         ctx: &mut AgentContext,
@@ -301,7 +301,7 @@ impl SessionRole {
         self.take_session_ids(ctx);
     }
 
-    /// Records the operation, the message-id, the name and the age of the session's current request.
+    /// Records the operation, message-id, idempotency key and age of the session's current request.
     pub(in crate::agent) fn set_request_info(
         &mut self,
         session: SessionKey,
@@ -319,7 +319,7 @@ impl SessionRole {
         }
     }
 
-    /// Records the view that the next request of a session is for, and the ids on which it depends.
+    /// Records the view that the next request of a session is for, and its preconditions.
     pub(in crate::agent) fn set_request_scope(
         &mut self,
         session: SessionKey,

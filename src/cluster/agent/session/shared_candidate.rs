@@ -26,7 +26,7 @@ impl SessionRole {
         self.discard_stale_candidate(ctx);
         update_lost_edits(ctx, from.session, &request);
 
-        // A commit that has taken place is recognized by its name.
+        // A commit that was already applied is recognized by its idempotency key.
         let has_lost_lock = ctx.candidate_losses.ended_locks.contains(&from.session);
         if has_lost_lock && !self.is_key_applied(ctx, from.session) {
             answer_without_lock(ctx, from, &request)?;
@@ -39,7 +39,7 @@ impl SessionRole {
         Ok(Some(request))
     }
 
-    /// Sends a request on the candidate of the cluster to the leader. Returns the request if it takes the usual way.
+    /// Sends a request on the cluster's candidate to the leader. Returns it if it needs normal dispatch.
     fn submit_shared_request(
         &mut self,
         ctx: &mut AgentContext,
@@ -127,7 +127,7 @@ fn answer_without_lock(
     Ok(())
 }
 
-/// Lets a request end the loss that its own session has had.
+/// Updates the record of a session's lost edits, which an edit or a discard supersedes.
 fn update_lost_edits(ctx: &mut AgentContext, session: SessionKey, request: &Request) {
     let Some(lost) = ctx.candidate_losses.by_session.get_mut(&session) else { return };
     match request {

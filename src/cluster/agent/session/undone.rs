@@ -1,4 +1,4 @@
-//! The confirmed commits that were undone, so that private candidates get their changes back.
+//! Remembers rolled-back confirmed commits, so that private candidates get their changes back.
 
 use crate::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
 use crate::replication::entry::Body;
@@ -7,17 +7,17 @@ use quorate_model::base::ids::{LogIndex, Revision};
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// The last confirmed commits that this member has seen undone.
+/// The most recent confirmed commits whose rollback this member has applied.
 #[derive(Default)]
 pub(super) struct UndoneCommits {
     /// The generation and the base of the pending commit. The state forgets them when it ends.
     pending: Option<(LogIndex, Revision)>,
-    /// Each range has undone revisions, and ends at the revision that has undone them.
+    /// Each range holds rolled-back revisions, and ends at the revision of their rollback.
     undone: VecDeque<Range<u64>>,
 }
 
 impl UndoneCommits {
-    /// Notes the entry that has made `revision`, and the commit that is pending after it.
+    /// Records the entry that created `revision`, and the commit that is pending after it.
     pub(super) fn record(
         &mut self,
         body: &Body,
@@ -39,7 +39,7 @@ impl UndoneCommits {
         self.pending = pending.map(|commit| (commit.generation, commit.base_revision));
     }
 
-    /// Returns the revision that has undone this one, if there is one.
+    /// Returns the revision that rolled this one back, if there is one.
     pub(super) fn undone_by(&self, revision: u64) -> Option<Revision> {
         let range = self.undone.iter().rfind(|range| range.contains(&revision))?;
         Some(Revision(range.end))

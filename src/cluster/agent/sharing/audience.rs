@@ -1,9 +1,9 @@
-//! Decides which members must be told something that each of them should know.
+//! Tracks which members have yet to receive a message that is meant for all of them.
 
 use quorate_model::base::ids::Incarnation;
 use std::collections::BTreeSet;
 
-/// The members that have been told the present content.
+/// The members to which the current content was sent.
 #[derive(Debug, Default)]
 pub(super) struct Recipients {
     sent_to: BTreeSet<Incarnation>,
@@ -12,7 +12,7 @@ pub(super) struct Recipients {
 }
 
 impl Recipients {
-    /// Lets all members be told again, because the content has changed.
+    /// Schedules a send to all members, because the content has changed.
     pub(super) fn forget_all(&mut self) {
         self.sent_to.clear();
     }
@@ -21,15 +21,15 @@ impl Recipients {
         self.sent_to.remove(&member);
     }
 
-    /// Lets one member after the other be told again, because a message can be lost. So the idle traffic of
-    /// a member does not grow with the number of members (PROTOCOL G4).
+    /// Schedules a resend to the next member in rotation, because a message can be lost. So the
+    /// idle traffic of a member does not grow with the number of members (PROTOCOL G4).
     pub(super) fn resend_to_next(&mut self) {
         let next = self.sent_to.iter().find(|it| Some(**it) > self.last_resent);
         self.last_resent = next.or(self.sent_to.first()).copied();
         self.sent_to.retain(|it| Some(*it) != self.last_resent);
     }
 
-    /// Returns the connected members that must be told now. Afterwards, they count as told.
+    /// Returns the connected members that lack the content, and marks it as sent to them.
     pub(super) fn take_unsent(&mut self, connected: &BTreeSet<Incarnation>) -> Vec<Incarnation> {
         let unsent = connected.difference(&self.sent_to).copied().collect();
         self.sent_to.clone_from(connected);

@@ -59,7 +59,7 @@ impl Confirmations {
         self.held.retain(|(holder, _), _| *holder != member);
     }
 
-    /// Answers the pushes that a majority holds, and those whose time is over.
+    /// Answers the pushes that a majority holds, and those that have timed out.
     pub(super) fn answer_finished(&mut self, ctx: &mut ShareContext<'_>) {
         self.held
             .retain(|(holder, name), _| ctx.connected.contains(holder) && !ctx.was_removed(name.0));

@@ -32,8 +32,8 @@ pub(super) struct CopyStore {
     writers: BTreeMap<Incarnation, (SmolStr, Timestamp)>,
 }
 
-/// A copy for which this member has asked. It asks for each one only once at a time, so a slow member skips
-/// versions instead of filling a queue.
+/// A copy that this member has requested. It has only one request open for each copy, so a slow
+/// member skips versions instead of filling a queue.
 #[derive(Debug)]
 struct PendingFetch {
     holder: Incarnation,
@@ -158,7 +158,7 @@ impl CopyStore {
         !ctx.was_removed(name.0) && self.serials.get(name).is_none_or(|held| *held < serial)
     }
 
-    /// Handles the news that a member holds these copies.
+    /// Handles a member's announcement that it holds these copies.
     pub(super) fn on_holds(
         &mut self,
         ctx: &mut ShareContext<'_>,
@@ -225,8 +225,8 @@ impl CopyStore {
         self.send_inventory(ctx);
     }
 
-    /// Ends the waits that have lasted too long, drops the state of removed members, and tells one member what
-    /// this one holds.
+    /// Expires fetches and confirmations, drops the state of removed members, and resends the list
+    /// of copies to one member.
     pub(super) fn poll(&mut self, ctx: &mut ShareContext<'_>) {
         self.fetches.retain(|_, it| ctx.now < it.until);
         self.confirmations.answer_finished(ctx);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// The applications at one moment. A copy is cheap.
 #[derive(Debug, Clone, Default)]
 pub(in crate::agent) struct ApplicationReports {
-    /// This member, once it has stated its applications.
+    /// This member, once it has reported its applications.
     pub(super) own_member: Option<Incarnation>,
     pub(super) own: Arc<Vec<ApplicationReport>>,
     pub(super) others: Arc<BTreeMap<Incarnation, Vec<ApplicationReport>>>,
@@ -50,7 +50,7 @@ impl ApplicationReports {
         })
     }
 
-    /// Returns whether a required application of a member has just begun or ceased to have trouble.
+    /// Returns whether a required application of a member has just failed or just recovered.
     pub(in crate::agent) fn is_fitness_changing(&self, member: Incarnation) -> bool {
         self.for_member(member).any(|it| it.fitness == Fitness::Unfit)
     }

@@ -1,4 +1,4 @@
-//! Everything that members share outside the log: their problems, requests for each other, and the
+//! Everything that members share outside the log: health reports, relayed requests, and the
 //! replicated state of applications.
 //!
 //! The agent only carries these between the sessions of this node and the other members. None of it is
@@ -66,7 +66,7 @@ pub enum ShareRequest {
     NextRequest,
     /// The reply to a request from `Relayed`. The answer is `Ok`.
     Reply(RelayOrigin, RelayedReply),
-    /// This is the whole replicated state of the application with this name. The answer is `Pushed` or `Errors`.
+    /// Replaces the replicated state of the application with this name. The answer is `Pushed` or `Errors`.
     Push(SmolStr, #[serde(with = "serde_bytes")] Vec<u8>),
     /// The answer is `Ok` when a majority holds the version from `Pushed`, or else `Errors`.
     Confirm(SmolStr, Serial),
@@ -111,7 +111,7 @@ struct ShareContext<'a> {
     is_alone: bool,
     /// The least memory that a member has for the encoded state.
     capacity: usize,
-    /// True if it is time to repeat what a member may have missed.
+    /// True if it is time to resend what a member may have missed.
     should_resend: bool,
     conf: &'a ConfState,
     state: &'a State,
@@ -172,7 +172,7 @@ impl Sharing {
         self.copies.kept(now)
     }
 
-    /// Returns the problems of the members, for readers.
+    /// Returns the health reports of the members, for readers.
     pub(in crate::agent) fn reports(&self) -> KnownReports {
         self.reports.known()
     }
@@ -251,7 +251,7 @@ impl Sharing {
         self.copies.on_link_changed(ctx, member);
     }
 
-    /// Does the regular work. `waits` are the present waits of commits, each with the number of what it waits for.
+    /// Does the periodic work. `waits` are the current waits of commits, each with its call, slot or index.
     fn poll(&mut self, ctx: &mut ShareContext<'_>, waits: BTreeSet<(CommitWait, u64)>) {
         self.next_poll_at = ctx.now.plus_ms(SHARING_POLL_MS);
         if ctx.should_resend {

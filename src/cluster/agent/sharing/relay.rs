@@ -127,12 +127,12 @@ impl Relay {
         }
     }
 
-    /// Ends the waits for a member, because its request or its reply may have been lost.
+    /// Fails the open requests to a member, because a request or its reply may have been lost.
     pub(super) fn on_link_changed(&mut self, ctx: &mut ShareContext<'_>, member: Incarnation) {
         self.fail_matching(ctx, "has lost its connection to this member", |it| it.to == member);
     }
 
-    /// Ends the waits that have lasted too long, and forgets the members that were removed.
+    /// Fails the requests that have timed out, and forgets the members that were removed.
     pub(super) fn poll(&mut self, ctx: &mut ShareContext<'_>) {
         let (now, state) = (ctx.now, ctx.state);
         self.fail_matching(ctx, "has not answered in time", |it| it.until <= now);

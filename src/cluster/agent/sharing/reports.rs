@@ -1,4 +1,4 @@
-//! Tells the other members the problems of this one, and keeps theirs (PROTOCOL E1).
+//! Sends this member's health report to the other members, and keeps theirs (PROTOCOL E1).
 
 use super::ShareContext;
 use super::audience::Recipients;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub(super) struct HealthReports {
     known: KnownReports,
     applications: ApplicationReports,
-    /// The serial of the own report. `None` until this node has stated its alarms.
+    /// The serial of this member's report. `None` until this node has set its alarms.
     serial: Option<Serial>,
     recipients: Recipients,
 }
@@ -94,7 +94,7 @@ impl HealthReports {
         self.send_report(ctx);
     }
 
-    /// Sets the waits that this member knows of, and repeats its report to one member.
+    /// Sets the waits that this member knows of, and resends its report to one member.
     pub(super) fn poll(&mut self, ctx: &mut ShareContext<'_>, waits: Vec<CommitWait>) {
         if self.known.own.waits != waits {
             Arc::make_mut(&mut self.known.own).waits = waits;
@@ -109,7 +109,7 @@ impl HealthReports {
         self.send_report(ctx);
     }
 
-    /// Drops the reports that nobody keeps current any more.
+    /// Drops the reports of disconnected members, because they would become stale.
     fn forget_absent(&mut self, ctx: &mut ShareContext<'_>) {
         if !self.known.others.keys().all(|it| ctx.connected.contains(it)) {
             Arc::make_mut(&mut self.known.others).retain(|it, _| ctx.connected.contains(it));

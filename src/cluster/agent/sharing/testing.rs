@@ -1,4 +1,4 @@
-//! The surroundings for tests: the member `n1`, which is connected to `n2` and `n3`.
+//! The fixture for tests: the member `n1`, which is connected to `n2` and `n3`.
 
 use super::ShareContext;
 use crate::agent::effects::{Effects, ToPeer};

@@ -5,13 +5,13 @@ use quorate_model::base::ids::Incarnation;
 use quorate_model::base::report::{AwaitedStep, CommitWait};
 use std::collections::BTreeSet;
 
-/// The waits at the last look, each with the number of its vote or log entry.
+/// The waits at the last poll, each with the number of its validation or log entry.
 #[derive(Debug, Default)]
 pub(super) struct WaitWatch(BTreeSet<(CommitWait, u64)>);
 
 impl WaitWatch {
-    /// Returns those of the present waits that were there at the last look. Under load there is always some
-    /// wait, but not for the same vote or entry.
+    /// Returns the current waits that already existed at the last poll. Under load there is always
+    /// some wait, but not for the same validation or entry.
     pub(super) fn keep_persistent(
         &mut self,
         current: BTreeSet<(CommitWait, u64)>,

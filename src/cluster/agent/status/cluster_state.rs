@@ -129,7 +129,7 @@ fn node_phase(ctx: &AgentContext) -> NodePhase {
     }
 }
 
-/// The facts at one moment, from which the state of the cluster is computed. They are cheap to
+/// The values at one moment, from which the state of the cluster is computed. They are cheap to
 /// copy, because trees and maps are shared.
 struct StatusSnapshot {
     cluster_id: u128,

@@ -24,7 +24,7 @@ struct Run {
     order: Option<DryRunRequest>,
 }
 
-/// The facts on which the next run depends.
+/// The inputs on which the next run depends.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct DryRunInputs {
     pub(super) applied: LogIndex,

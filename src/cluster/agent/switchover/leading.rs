@@ -1,4 +1,4 @@
-//! The part of the leader in a switch to new models (PROTOCOL K2, K3, K5).
+//! The leader coordinates the switch to new models (PROTOCOL K2, K3, K5).
 
 use crate::agent::effects::{ModelSwitchRecord, ToPeer};
 use crate::agent::status::pending_commit;

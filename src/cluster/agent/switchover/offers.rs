@@ -8,13 +8,13 @@ use quorate_model::base::models::ModelOffer;
 use quorate_model::base::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The offers of the connected members, and who knows that of this one.
+/// The offers of the connected members, and the members that have got the offer of this one.
 #[derive(Debug, Default)]
 pub(super) struct OfferExchange {
     /// Each offer has the boot counter of its sender: after a restart, a member may have gone back.
     received: BTreeMap<Incarnation, (u64, ModelOffer)>,
     sent_to: BTreeSet<Incarnation>,
-    /// The time at which all are told again, because a message can be lost.
+    /// The time at which the offer is sent to all again, because a message can be lost.
     repeat_at: Timestamp,
 }
 

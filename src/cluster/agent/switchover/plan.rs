@@ -33,7 +33,7 @@ enum Stage {
     Leaving(Timestamp),
 }
 
-/// The facts on which a switch depends.
+/// The inputs on which a switch depends.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct SwitchInputs {
     /// True if the members offer the same models, none of them objects, and no confirmed commit is pending.
@@ -121,7 +121,7 @@ mod tests {
     };
     const BUSY: SwitchInputs = SwitchInputs { is_quiet: false, ..READY };
 
-    /// Each step has a time and its facts, and says whether requests wait and whether the switch is due.
+    /// Each step has a time and its inputs, and says whether requests wait and whether the switch is due.
     #[track_caller]
     fn check(steps: &[(u64, SwitchInputs, bool, bool)]) {
         let mut plan = SwitchPlan::default();

@@ -200,7 +200,7 @@ fn with_a_full_disk_changes_that_only_remove_data_are_accepted() {
     let edit = set(&world, None);
     world.ok(session, edit);
     assert_eq!(world.running(), "");
-    // The disk has room for a short change only.
+    // The disk has space for a short change only.
     world.agent.set_free_space(FreeSpace { change: 10, removal: 10, ..FreeSpace::ENOUGH });
     let edit = set(&world, Some("a value that is longer than that"));
     assert_eq!(world.error(session, edit).0, ErrorTag::ResourceDenied);

@@ -1,4 +1,4 @@
-//! The head of a snapshot, which has everything except the trees. Feature levels append parts to it.
+//! The header of a snapshot, which has everything except the trees. Feature levels append parts to it.
 
 use super::{SnapshotError, error};
 use crate::level::{FeatureLevel, ONE_CANDIDATE};
@@ -48,7 +48,7 @@ pub(super) struct StateHeader {
     pub(super) policy: Policy,
 }
 
-/// The part of the head that the feature level `HOLDERS` has added.
+/// The part of the header that the feature level `HOLDERS` has added.
 #[derive(Serialize, Deserialize, Default)]
 pub(super) struct HoldersPart {
     /// The users who hold `StateHeader::locks`.
@@ -56,7 +56,7 @@ pub(super) struct HoldersPart {
     pub(super) confirmed: Option<(SmolStr, WallTime)>,
 }
 
-/// The part of the head that the feature level `LOCAL_DATA` has added.
+/// The part of the header that the feature level `LOCAL_DATA` has added.
 #[derive(Serialize, Deserialize, Default)]
 pub(super) struct LocalPart {
     pub(super) running: LocalDifference,
@@ -66,7 +66,7 @@ pub(super) struct LocalPart {
     pub(super) kept: BTreeMap<Revision, Arc<LocalDifference>>,
 }
 
-/// The part of the head that the feature level `ROLES` has added.
+/// The part of the header that the feature level `ROLES` has added.
 #[derive(Serialize, Deserialize)]
 pub(super) struct RolesPart {
     /// The roles of `StateHeader::members`.
@@ -74,14 +74,14 @@ pub(super) struct RolesPart {
     pub(super) is_read_only: bool,
 }
 
-/// The part of the head that the feature level `ONE_DEVICE` has added.
+/// The part of the header that the feature level `ONE_DEVICE` has added.
 #[derive(Serialize, Deserialize, Default)]
 pub(super) struct DevicePart {
     pub(super) host_keys: Option<Arc<HostKeys>>,
     pub(super) candidate: Option<CandidateStep>,
 }
 
-/// The part of the head that the feature level `ONE_CANDIDATE` has added.
+/// The part of the header that the feature level `ONE_CANDIDATE` has added.
 #[derive(Serialize, Deserialize, Default)]
 pub(super) struct CandidatePart {
     pub(super) editors: Editors,
@@ -122,7 +122,7 @@ pub(super) struct StoredConfirmedCommit {
     pub(super) alive_boots: Vec<(Incarnation, u64)>,
 }
 
-/// Appends the parts that the feature levels have added to the head.
+/// Appends the parts that the feature levels have added to the header.
 pub(super) fn with_later_parts(
     mut header: Vec<u8>,
     state: &State,

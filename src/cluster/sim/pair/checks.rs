@@ -58,7 +58,7 @@ impl World {
         }
     }
 
-    /// Returns whether the standing of the card has changed.
+    /// Returns whether the status of the card has changed.
     fn record_status(&mut self, n: usize) -> bool {
         let node = &mut self.nodes[n];
         let Some(life) = &node.life else { return false };

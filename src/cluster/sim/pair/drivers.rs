@@ -168,7 +168,7 @@ impl World {
         self.move_while_programming(leader, DEADLINE_MS * MS - STEP_US)
     }
 
-    /// Does the same with a hook that misses its deadline (AO4).
+    /// Moves the leadership while a hook misses its deadline (AO4).
     pub(in crate::sim) fn move_during_hung_hook(&mut self, leader: usize) -> Result<(), Violation> {
         self.move_while_programming(leader, HUNG_HOOK_US)
     }

@@ -31,7 +31,7 @@ pub(super) use drivers::DRIVER;
 pub(super) const FENCE_AFTER_MS: u64 = 500;
 /// The longest time for which a pause, a cut or a stray message has an effect.
 const AFTERMATH_US: u64 = 3_000 * MS;
-/// The same for a disturbance of `quorate attend`.
+/// The longest time for which a disturbance of `quorate attend` has an effect.
 const DISTURBANCE_US: u64 = 7_000 * MS;
 
 /// The state of a run that concerns both cards.
@@ -72,7 +72,7 @@ pub(super) struct SimCard {
 }
 
 impl SimCard {
-    /// Notes that the new agent runs in the process of the last one.
+    /// Records that the new agent runs in the process of the last one.
     pub(super) fn stay_in_process(&mut self) {
         self.met_in += 1;
     }

@@ -115,7 +115,7 @@ impl World {
         self.await_armed()
     }
 
-    /// Lets an empty seed ask the leader for a place (G2). Returns whether it gets one.
+    /// Lets an empty seed ask the leader to admit it (G2). Returns whether it gets one.
     fn try_to_join(&mut self, name: &str) -> Result<bool, Violation> {
         let n = self.nodes.len();
         for _ in 0..JOIN_ATTEMPTS {

@@ -79,7 +79,7 @@ pub(super) fn write(
     write_long(disk, file, &|out| out.write_all(text), kept, for_log)
 }
 
-/// Does the same for a content that is not in memory.
+/// Writes a file like `write`, but from content that is not in memory.
 pub(super) fn write_long(
     disk: &dyn Disk,
     file: &str,

@@ -19,7 +19,7 @@ pub(super) struct StoredView<'a> {
 }
 
 impl StoredView<'_> {
-    /// Returns the whole text, if there is room for it and for its parsed form.
+    /// Returns the whole text, if there is space for it and for its parsed form.
     pub(super) fn text(self) -> Result<Vec<u8>, String> {
         let length = length_of(&|out| stream_document(self.schema, self.tree, out));
         growth::take(2 * length).map_err(|refusal| refusal.to_string())?;
@@ -28,7 +28,7 @@ impl StoredView<'_> {
 }
 
 impl ModelChange<'_> {
-    /// Parses the stored data. Only if pieces could contradict each other does it need the whole text.
+    /// Parses the stored data. Only if chunks could contradict each other does it need the whole text.
     pub(super) fn parse_stored(
         &self,
         stored: StoredView<'_>,
@@ -65,7 +65,7 @@ impl ModelChange<'_> {
     }
 
     /// Returns whether each node has the same kind, and each entry the same key values as before. Then no two
-    /// pieces contain the same value. The recursion is as deep as the schema.
+    /// chunks contain the same value. The recursion is as deep as the schema.
     fn keeps_keys(&self, from: &Schema, old: ContainerRef<'_>, new: ContainerRef<'_>) -> bool {
         new.iter().all(|(id, child)| {
             let earlier = old.iter().find(|(other, _)| {

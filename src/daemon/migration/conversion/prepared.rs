@@ -107,7 +107,7 @@ impl ModelChange<'_> {
 }
 
 impl PreparedConversion {
-    /// Checks that there is room for the log entry `Schema`, which a member cannot refuse.
+    /// Checks that there is space for the log entry `Schema`, which a member cannot refuse.
     pub(in crate::daemon) fn check_memory(&self, state: &State) -> Result<(), NoMemory> {
         growth::take(match &self.converted {
             // The bytes are in the entry, in its encoding, and on their way to the disk.
@@ -135,7 +135,7 @@ impl PreparedConversion {
         DryRunResult { loss: self.loss(), change_bytes }
     }
 
-    /// Returns the view of a member for its applications on trial. `state` is the input of the conversion.
+    /// Returns a member's view for applications with the offered models. `state` is the conversion's input.
     pub(in crate::daemon) fn copy_for(
         &self,
         member: &str,

@@ -119,7 +119,7 @@ impl ModelChange<'_> {
     }
 }
 
-/// Joins the misfits of all views, and adds the member to each reason.
+/// Joins the mismatches of all views, and adds the member to each reason.
 fn joined(
     mismatches_by_view: Vec<Vec<SchemaMismatch>>,
     views: &[(SmolStr, Tree)],

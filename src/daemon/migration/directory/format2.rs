@@ -201,7 +201,7 @@ fn take_tree(input: &mut &[u8], schema: &Schema, seed: Seed) -> anyhow::Result<T
     Ok(decoder.finish()?)
 }
 
-/// Takes pieces from `input`, up to an empty one.
+/// Takes chunks from `input`, up to an empty one.
 fn take_chunks<'a>(input: &mut &'a [u8]) -> anyhow::Result<Vec<&'a [u8]>> {
     std::iter::repeat_with(|| take_chunk(input)).take_while(|it| !matches!(it, Ok([]))).collect()
 }

@@ -15,7 +15,7 @@ use tonic::Status;
 /// The sending half of a [`ResponseBody`].
 pub(super) struct ResponseSender {
     chunks: mpsc::Sender<GrpcChunk>,
-    /// The status needs no place in the queue, so that a client which has stalled gets it too.
+    /// The status needs no slot in the queue, so that a client which has stalled gets it too.
     status: oneshot::Sender<Status>,
     stall_timeout: Duration,
 }
@@ -27,7 +27,7 @@ pub(super) struct ResponseBody {
 }
 
 struct GrpcChunk {
-    /// The length of the message that begins with this piece, if one does.
+    /// The length of the message that begins with this chunk, if one does.
     message_len: Option<u32>,
     bytes: Bytes,
 }
@@ -43,7 +43,7 @@ impl ResponseSender {
         (sender, body)
     }
 
-    /// Sends a piece. The first one of a message comes with the length of the whole message.
+    /// Sends a chunk. The first one of a message comes with the length of the whole message.
     pub(super) async fn send(
         &self,
         message_len: Option<usize>,
@@ -54,11 +54,11 @@ impl ResponseSender {
             .transpose()
             .map_err(|_overflow| Status::resource_exhausted("the response is too long"))?;
 
-        // The longer a piece is, the emptier the queue must be.
+        // The longer a chunk is, the emptier the queue must be.
         let free = (bytes.len() * GNMI_WAITING_MAX / UPDATE_CHUNK_BYTES).clamp(1, GNMI_WAITING_MAX);
         let permit = match unless_stalled(self.stall_timeout, self.chunks.reserve_many(free)).await
         {
-            // The piece takes only one of the places.
+            // The chunk takes only one of the slots.
             Some(Ok(mut permits)) => permits.next(),
             Some(Err(_)) | None => None,
         };

@@ -255,7 +255,7 @@ impl Payload<'_, '_> {
         Ok(())
     }
 
-    /// Skips the node with the error, and adds it to the misfits.
+    /// Skips the node with the error, and adds it to the mismatches.
     fn leave_out(
         &mut self,
         event: Event,
@@ -287,7 +287,7 @@ impl Payload<'_, '_> {
         Ok(())
     }
 
-    /// Adds a child of the innermost node to the misfits. `span` is its place in the text.
+    /// Adds a child of the innermost node to the mismatches. `span` is its range in the text.
     /// `unknown` is its name, if the YANG modules do not define it.
     fn set_aside(&mut self, span: Range<usize>, error: DataError, unknown: Option<&str>) {
         let (schema, around) = (self.schema, self.top.node);

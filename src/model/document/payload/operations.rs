@@ -8,7 +8,7 @@ use crate::management::server::Dialect;
 pub enum Operations {
     /// Both attributes are allowed, as in `edit-config`. The value is the default operation.
     Allowed(DefaultOperation),
-    /// The same, but the deletion of a leaf-list entry needs its value (RFC 7950, 7.7.9).
+    /// Like `Allowed`, but the deletion of a leaf-list entry needs its value (RFC 7950, 7.7.9).
     Strict(DefaultOperation),
     /// Both attributes are an `unknown-attribute`, as in `copy-config` and `validate`. The content
     /// is a whole configuration.

@@ -26,7 +26,7 @@ pub(super) fn alarms(state: &ClusterState, applications: &[ApplicationState]) ->
         member_validates && !is_released && !state.excused_applications.contains(&it.name)
     };
 
-    // Without a leader, no application can begin to vote. Nor is a switchover a fault.
+    // Without a leader, no application can begin to validate. A switchover is not an error either.
     let is_held_up = |application: &ApplicationState| {
         (state.leader.is_none() || application.is_taking_over)
             && application.presence == ApplicationPresence::Starting
@@ -57,7 +57,7 @@ fn awaited(name: &str) -> NodeAlarm {
     Minor.alarm(APPLICATION_AWAITED, name, cause, "Meanwhile, use a member on which it runs.")
 }
 
-/// Reports an application that takes no part. `member_validates` states whether changes need the vote of its member.
+/// Reports an application that takes no part. `member_validates` is true if changes need its member.
 fn away(
     state: &ClusterState,
     application: &ApplicationState,
@@ -123,7 +123,7 @@ fn with_release(state: &ClusterState, name: &str, remedy: String, stops_changes:
     format!("{remedy}\nTo change its data without it: {}", release_command(name))
 }
 
-/// Returns a sentence if changes pass an optional validator that cannot vote.
+/// Returns a sentence if changes pass an optional validator that cannot validate.
 fn bypass(state: &ClusterState, application: &ApplicationState) -> &'static str {
     match state.own_validator(&application.name) {
         Some(copy) if copy.is_released => {

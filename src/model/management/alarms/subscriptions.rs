@@ -4,7 +4,7 @@ use super::AlarmSeverity::{Info, Major, Minor};
 use super::NodeAlarm;
 
 const RESOURCE: &str = "subscriptions";
-/// The faults that an alarm names. The state in `/subscriptions` has all of them.
+/// The errors that an alarm names. The state in `/subscriptions` has all of them.
 const NAMED_MAX: usize = 8;
 
 /// The reasons why subscriptions and receivers get no messages. Each begins with the subscription.
@@ -17,7 +17,7 @@ pub struct SubscriptionErrors {
 }
 
 impl SubscriptionErrors {
-    /// Returns one alarm for each kind of fault that exists.
+    /// Returns one alarm for each kind of error that exists.
     pub fn alarms(&self) -> impl Iterator<Item = NodeAlarm> {
         let invalid = Major.alarm(
             "subscription-invalid",

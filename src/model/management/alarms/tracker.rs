@@ -1,5 +1,5 @@
 //! Decides when an alarm is raised and cleared, so that a short or flapping cause does not flood the
-//! log and the notifications (CLUSTER I1).
+//! log and the notifications.
 
 use super::{APPLICATION_MISSING, NodeAlarm};
 use crate::base::limits::{ALARM_CLEAR_MS, ALARM_RAISE_MS, ALARM_START_MS, REPORTED_ALARMS_MAX};
@@ -47,7 +47,7 @@ pub enum AlarmChange {
 }
 
 impl AlarmTracker {
-    /// Notes the alarms whose causes exist at `now`. Returns the changes that operators must learn.
+    /// Records the alarms whose causes exist at `now`. Returns the changes that operators must learn.
     pub fn observe(
         &mut self,
         now: Now,
@@ -88,7 +88,7 @@ impl AlarmTracker {
         let mut all = Vec::new();
         for alarm in alarms {
             let key = (alarm.id, alarm.resource.clone());
-            // Starting members must know at once who cannot vote in their place (PROTOCOL M8).
+            // Starting members must know at once which validators cannot stand in for them (PROTOCOL M8).
             let is_urgent = alarm.blocks_changes
                 || [APPLICATION_MISSING, "participant-failed"].contains(&alarm.id);
             if is_urgent {

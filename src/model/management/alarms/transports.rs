@@ -31,7 +31,7 @@ pub enum TransportSource {
     Configuration,
     /// The file of `[ssh] revoked-keys`.
     RevokedKeys,
-    /// The stored time for certificates. Its fault is that the clock is far behind it.
+    /// The stored time for certificates. Its error is that the clock is far behind it.
     StoredTime,
 }
 

@@ -29,7 +29,7 @@ fn is_missing(
     applications: &[ApplicationState],
     copy: &ValidatorState,
 ) -> bool {
-    // Without a leader, no application can begin to vote. A required one has an alarm of its own.
+    // Without a leader, no application can begin to validate. A required one has an alarm of its own.
     let is_needed = copy.is_known && !copy.is_released && state.leader.is_some();
     let is_reported = copy.is_required && is_running(state, &copy.member);
     is_needed && !is_reported && !can_validate(state, applications, &copy.name)
@@ -40,7 +40,7 @@ fn is_running(state: &ClusterState, member: &str) -> bool {
         || state.members.iter().any(|other| other.name == member && other.connected)
 }
 
-/// Returns whether some member has a copy that votes, or is about to.
+/// Returns whether some member has a copy that validates, or is about to.
 fn can_validate(state: &ClusterState, applications: &[ApplicationState], name: &str) -> bool {
     use ApplicationPresence::{Present, Starting};
     let own = applications.iter().find(|application| {

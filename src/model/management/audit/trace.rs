@@ -32,7 +32,7 @@ impl<'a> TraceText<'a> {
         trace.text.trim_start().to_owned()
     }
 
-    /// Adds pieces that contain no secret.
+    /// Adds texts that contain no secret.
     pub fn plain(&mut self, chunks: &[&str]) -> Option<()> {
         for chunk in chunks {
             let fitting = beginning(chunk, TRACE_BYTES_MAX - self.text.len());

@@ -1,4 +1,4 @@
-//! The parts of the operational datastore that a request can need (APPLICATIONS P13).
+//! The parts of the operational datastore that a request can need.
 
 use crate::base::steps::Steps;
 use crate::yang::path::{InstancePath, Selector};
@@ -48,7 +48,7 @@ impl Demand {
         demand
     }
 
-    /// Notes that the entries of `list` with these keys are needed.
+    /// Records that the entries of `list` with these keys are needed.
     pub(crate) fn visit(&mut self, list: NodeId, keys: KeyValues) {
         let common = self.keys.entry(list).or_insert_with(|| keys.clone());
         common.retain(|key, value| keys.get(key) == Some(value));
@@ -76,7 +76,7 @@ impl Demand {
         lists.filter_map(|list| self.keys.get(&list)).flat_map(Clone::clone).collect()
     }
 
-    /// Returns whether the request selects nothing but state inside these nodes (APPLICATIONS P15).
+    /// Returns whether the request selects nothing but state inside these nodes.
     pub fn is_confined_to(&self, schema: &Schema, nodes: &[NodeId]) -> bool {
         let is_lost = |id: NodeId| {
             nodes.iter().any(|node| is_inside(schema, id, *node)) && schema.has_state(id)

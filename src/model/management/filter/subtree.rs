@@ -366,7 +366,7 @@ impl<'s> Selection<'_, 's> {
         Ok(Container::union(own, below, self.tree.steps)?)
     }
 
-    /// Does the same for filters whose content matches hold, and that do not select all of `node`.
+    /// Selects children with filters whose content matches hold, and that do not select all of `node`.
     fn parts(
         &mut self,
         parent: Option<NodeId>,

@@ -169,7 +169,7 @@ impl<'a> Overlay<'a> {
         Ok((is_configured || !is_bare(content.as_ref()) || is_bare(reported)).then_some(content))
     }
 
-    /// Notes the origin of a leaf, a leaf-list or anydata.
+    /// Records the origin of a leaf, a leaf-list or anydata.
     fn value(
         &mut self,
         id: NodeId,

@@ -22,7 +22,7 @@ impl<'s> StateBuilder<'s> {
         Self::below(schema, None, module, name)
     }
 
-    /// Does the same for a child of `parent`.
+    /// Returns a builder for a child of `parent`.
     pub(super) fn below(
         schema: &'s Schema,
         parent: Option<NodeId>,
@@ -33,8 +33,7 @@ impl<'s> StateBuilder<'s> {
         Some(Self { schema, node, content: Container::default() })
     }
 
-    /// Does the same as `top`, but the container begins with the content that it already has in
-    /// `root`.
+    /// Returns a top-level container like `top`, beginning with the content that it already has in `root`.
     pub(super) fn top_of(
         schema: &'s Schema,
         module: &str,

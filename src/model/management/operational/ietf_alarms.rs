@@ -1,4 +1,4 @@
-//! The alarms of this node in the module ietf-alarms (RFC 8632), beside those of the device.
+//! The alarms of this node in the module ietf-alarms (RFC 8632), together with those of the device.
 
 use super::grow::StateBuilder;
 use crate::base::time::WallTime;

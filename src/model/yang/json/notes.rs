@@ -1,4 +1,4 @@
-//! The things that a text with state contains besides valid data: metadata (RFC 7952), and faults.
+//! The extras of a text with state, apart from its valid data: metadata (RFC 7952), and errors.
 
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::origin::{DataOrigin, DeviceMark};
@@ -12,7 +12,7 @@ pub struct StateExtras {
     pub marks: Vec<(InstancePath, DeviceMark)>,
     /// The leaf-lists with an empty array, for which a tree has no place.
     pub emptied: Vec<InstancePath>,
-    /// The number of invalid nodes that are left out, and the fault of the first one.
+    /// The number of invalid nodes that are left out, and the error of the first one.
     pub dropped: Option<(usize, Box<DataError>)>,
 }
 
@@ -35,7 +35,7 @@ impl StateExtras {
         self.dropped.get_or_insert_with(|| (0, Box::new(error))).0 += count;
     }
 
-    /// Adds the notes of the node at `path`.
+    /// Adds the extras of the node at `path`.
     pub fn add_below(&mut self, path: &InstancePath, inner: Self) {
         for (mut own, mark) in inner.marks {
             own.0.splice(..0, path.0.iter().cloned());

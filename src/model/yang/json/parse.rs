@@ -66,12 +66,12 @@ pub struct JsonParser<'s> {
     last_address: Cell<usize>,
     /// If it exists, a member with an error is skipped, and the error is added here with its address.
     skipped: Option<&'s SkippedMembers>,
-    /// The notes in the innermost open object. In the end, they are those of the text.
+    /// The extras in the innermost open object. In the end, they are those of the text.
     pub extras: RefCell<StateExtras>,
     loss: Cell<ErrorCost>,
 }
 
-/// The data that are lost with a fault.
+/// The data that are lost with an error.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ErrorCost {
     Everything,
@@ -175,7 +175,7 @@ impl<'s> JsonParser<'s> {
         self.run(text, Value { parser: self, node, data })
     }
 
-    /// Does the same, but leaves out invalid entries, and invalid members outside of lists. They are
+    /// Parses like `add`, but leaves out invalid entries, and invalid members outside of lists. They are
     /// counted in `extras`.
     pub fn add_valid(
         &self,
@@ -196,7 +196,7 @@ impl<'s> JsonParser<'s> {
         })
     }
 
-    /// Parses a part of the text. If it is not valid, it is noted instead of its marks.
+    /// Parses a part of the text. If it is not valid, the error is recorded instead of its marks.
     fn attempt(&self, loss: ErrorCost, parse: impl FnOnce() -> Result<(), DataError>) {
         let (outer, marks) = (self.loss.replace(loss), self.extras.borrow().marks.len());
         if let Err(error) = parse() {
@@ -394,7 +394,7 @@ impl Object<'_, '_> {
             .then_some(node)
     }
 
-    /// Notes the metadata of a member, or those of the object itself if `member` is empty.
+    /// Records the metadata of a member, or those of the object itself if `member` is empty.
     fn metadata(&self, member: &str, text: &str) -> Result<(), DataError> {
         let (node, path) = match self.node.filter(|_| member.is_empty()) {
             Some(own) => (own, InstancePath::default()),

@@ -30,7 +30,7 @@ impl JsonPrinter<'_> {
         self.members(owner, data, None)
     }
 
-    /// Does the same as `object`, and adds the children of `defaults` that the data lack.
+    /// Writes the data like `object`, and adds the children of `defaults` that the data lack.
     pub fn members(
         &mut self,
         owner: Option<NodeId>,

@@ -1,4 +1,4 @@
-//! Writes the tree of a reply as JSON (RFC 7951) in pieces, with its annotations as metadata (RFC 7952).
+//! Writes the tree of a reply as JSON (RFC 7951) in chunks, with its annotations as metadata (RFC 7952).
 
 use super::any_object::push_any;
 use super::print::push_value;

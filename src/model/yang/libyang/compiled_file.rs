@@ -1,7 +1,7 @@
 //! A file of compiled models: a schema, with all that it was made from.
 //!
 //! The file is the same on all processors. It has a mark, a checksum of the rest, a `FileHead`, the schema
-//! without its nodes, the distinct facts of the nodes, and a `StoredNode` for each node. Only the program
+//! without its nodes, the distinct `NodeInfo` values, and a `StoredNode` for each node. Only the program
 //! that has written a file reads it, so the format can change at any time.
 
 use super::TextChecksum;
@@ -166,7 +166,7 @@ fn append_schema(schema: &Schema, mut bytes: Vec<u8>) -> Result<Vec<u8>, EncodeE
         node_count: schema.nodes.len(),
     };
 
-    // Equal facts are shared, so their address identifies them.
+    // Equal `NodeInfo` values are shared, so their address identifies them.
     let (mut info, mut numbers) = (Vec::<&NodeInfo>::new(), BTreeMap::new());
     let mut nodes = Vec::new();
     for (own, node) in (0..).zip(&schema.nodes) {

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The beginning of the name of a stand-in whose `must` statements are added.
 pub(super) const ADDING: &str = "quorate--must-added-";
-/// The same for those that are deleted.
+/// The beginning of the name of a stand-in whose `must` statements are deleted.
 pub(super) const DELETING: &str = "quorate--must-deleted-";
 
 /// The extensions whose `uses` statements have no parent either.

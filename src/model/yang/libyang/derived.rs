@@ -158,7 +158,7 @@ pub(super) fn name_index(
     NameIndex { by_parent, starts, rpcs, notifications, namespaces }
 }
 
-/// Lets the nodes with equal facts share them.
+/// Lets the nodes with equal properties share one `NodeInfo`.
 pub(super) fn share_node_info(schema: &mut Schema) {
     let mut distinct = BTreeSet::new();
     for node in &mut schema.nodes {

@@ -1,7 +1,7 @@
 //! Finds what libyang drops when it compiles: the extensions of RFC 8341 on statements that are not
 //! schema nodes, those of ConfD, `status`, and the nodes that a feature or a deviation removes.
 //!
-//! The statements of the modules are followed beside the compiled tree. libyang has accepted them,
+//! The statements of the modules are followed along with the compiled tree. libyang has accepted them,
 //! so groupings are not circular, and the recursion is as deep as its own.
 
 use super::CompileError;
@@ -113,7 +113,7 @@ impl<'a> LexicalScope<'a> {
 }
 
 impl<'a> CompiledPosition<'a> {
-    /// Returns the same place with other children.
+    /// Returns the same position with other children.
     fn with(&self, children: Vec<NodeView<'a>>) -> Self {
         let named = |it: NodeView<'a>| Some(((it.module()?.address(), it.name()), it));
         Self { children: children.into_iter().filter_map(named).collect(), ..*self }

@@ -22,7 +22,7 @@ pub fn read_library(path: &Path) -> Result<Vec<ListedModule>, CompileError> {
         .map_err(|(line, reason)| CompileError::at(&path.display().to_string(), line, &reason))
 }
 
-/// Does the same for the text of a file, which can be the record of a session.
+/// Returns the modules in the text of a file, which can be the record of a session.
 ///
 /// # Errors
 /// The line and the reason.
@@ -36,7 +36,7 @@ pub fn library_in(text: &str) -> Result<Vec<ListedModule>, (usize, String)> {
     parse_library(text).or_else(|error| of_hello().ok_or(error))
 }
 
-/// Does the same for one document. An error has the line and the reason.
+/// Returns the modules in one document. An error has the line and the reason.
 pub(crate) fn parse_library(text: &str) -> Result<Vec<ListedModule>, (usize, String)> {
     let root = if text.trim_start().starts_with('{') {
         element_from_json(

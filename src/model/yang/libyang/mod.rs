@@ -123,7 +123,7 @@ pub struct CompileOptions {
     /// Exists only for the agent of a mock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mock: Option<MockTolerances>,
-    /// Notes the files that are read with these options and their copies.
+    /// Records the files that are read with these options and their copies.
     #[serde(skip)]
     pub readings: Option<InputLog>,
 }

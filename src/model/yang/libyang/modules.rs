@@ -6,10 +6,10 @@ use super::sources::Sources;
 use super::{CompileError, CompileOptions, crashes, grouping_copies};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The number of faults that are tolerated. Each needs another compilation.
+/// The number of errors that are tolerated. Each needs another compilation.
 const TOLERATED_MAX: usize = 64;
 
-/// Returns a compiled context with the modules that `options` name, and the tolerated faults.
+/// Returns a compiled context with the modules that `options` name, and the tolerated errors.
 /// `*` enables those features of a
 /// module whose `if-feature` holds.
 pub(super) fn load(

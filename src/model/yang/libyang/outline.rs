@@ -39,12 +39,12 @@ impl OutlineStatement {
         Self::read(text, &|keyword, _| is_kept(keyword))
     }
 
-    /// Does the same for all statements except documentation.
+    /// Returns all statements except documentation.
     pub(super) fn parse_all(text: &str) -> Option<Self> {
         Self::read(text, &|keyword, _| !matches!(keyword, "description" | "reference" | "contact"))
     }
 
-    /// Does the same for the statements whose keyword and depth pass `keeps`. The module has depth 0.
+    /// Returns the statements whose keyword and depth pass `keeps`. The module has depth 0.
     pub(super) fn read(text: &str, keeps: &dyn Fn(&str, usize) -> bool) -> Option<Self> {
         let mut lexer = Lexer::new(text);
         let mut open = vec![Self::default()];

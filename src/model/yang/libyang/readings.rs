@@ -1,4 +1,4 @@
-//! Notes what a compilation has read, so that a later start can see whether anything has changed.
+//! Records what a compilation has read, so that a later start can see whether anything has changed.
 //!
 //! Only the content counts. Firmware images often set the times of all files to zero, and are built
 //! in another place than the one where they run.
@@ -50,7 +50,7 @@ impl InputLog {
         self.recorded().all.insert(Reading { input, path: path.to_owned(), digest });
     }
 
-    /// Notes the content of a file, or that it cannot be read.
+    /// Records the content of a file, or that it cannot be read.
     pub(super) fn record_file(&self, path: &Path, bytes: Option<&[u8]>) {
         let is_new =
             |bytes| self.recorded().hashed.insert((path.to_owned(), crc32fast::hash(bytes)));

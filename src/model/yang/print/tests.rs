@@ -2,7 +2,7 @@ use super::{PrintProgress, Printer};
 use crate::yang::libyang::compile_for_test;
 use crate::yang::tree::{Seed, Tree};
 
-/// A reply is sent in pieces, so that a large one does not take much memory.
+/// A reply is sent in chunks, so that a large one does not take much memory.
 #[test]
 fn long_lists_are_written_in_chunks_of_the_requested_length() {
     const LENGTH: usize = 1000;

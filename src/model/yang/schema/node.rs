@@ -64,7 +64,7 @@ pub struct NodeInfo {
 pub(in crate::yang) const TELEMETRY_ATOMIC: &str = "telemetry-atomic";
 
 impl SchemaNode {
-    /// Returns the facts for a change, which concerns no other node.
+    /// Returns the properties for a change, which concerns no other node.
     pub(in crate::yang) fn info_mut(&mut self) -> &mut NodeInfo {
         Arc::make_mut(&mut self.info)
     }

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 /// The mark of a path in `secret-paths` that cancels a guess.
 pub(crate) const CANCEL: char = '!';
 
-/// Endings of the names of secrets, beside `SECRET_ENDINGS`.
+/// Endings of the names of secrets, in addition to `SECRET_ENDINGS`.
 pub(super) const FURTHER_ENDINGS: [&str; 11] = [
     "api-key",
     "auth-key",

@@ -21,7 +21,7 @@ impl Schema {
         path_text::print(self, &InstancePath(steps.collect()))
     }
 
-    /// Does the same for the text of a path in a message. A path that these models lack loses all keys.
+    /// Masks the secret keys of a path in a message. A path that these models lack loses all keys.
     pub fn masked_path_text(&self, text: &str) -> String {
         let Some(path) = path_text::parse(self, text) else {
             return with_masked_keys(text, |_, _| true);

@@ -53,7 +53,7 @@ impl SecretValues {
         masked(text, self.iter())
     }
 
-    /// Does the same for a whole file, in which a very short value would match by chance.
+    /// Removes these values from a whole file, in which a very short value would match by chance.
     pub fn removed_from_file(&self, text: &str) -> String {
         masked(text, self.iter().filter(|value| value.len() >= DISTINCT_BYTES_MIN))
     }

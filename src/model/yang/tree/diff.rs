@@ -31,7 +31,7 @@ pub(crate) enum NodeChange {
         old: Option<Text>,
         new: Option<Text>,
     },
-    /// The same for anydata and anyxml.
+    /// An anydata or anyxml node was set or deleted, as for `Leaf`.
     Any {
         old: Option<Arc<str>>,
         new: Option<Arc<str>>,

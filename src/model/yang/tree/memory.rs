@@ -8,7 +8,7 @@ use std::ptr;
 
 /// Bytes of an allocation besides its content: the counters, and the rounding of its size.
 pub(super) const ALLOCATION_BYTES: usize = 24;
-/// Beside a list that is so many times longer, all pages of a list count as its own.
+/// Compared with a list that is so many times longer, all pages of a list count as its own.
 const SIMILAR_LENGTHS: usize = 32;
 
 impl Tree {

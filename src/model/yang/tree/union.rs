@@ -31,7 +31,7 @@ impl Container {
 }
 
 impl Child {
-    /// Does the same for two parts of one child. Entries that only `other` has come last.
+    /// Joins two parts of one child. Entries that only `other` has come last.
     pub(crate) fn union(
         own: Option<Self>,
         other: Option<Self>,

@@ -131,7 +131,7 @@ enum Strictness {
     New,
     /// All patterns apply, but a spelling remains if the data decide about it.
     Written,
-    /// The same, but only with the patterns that all stored values match.
+    /// Like `Written`, but only with the patterns that all stored values match.
     Stored,
 }
 

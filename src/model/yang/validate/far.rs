@@ -51,7 +51,7 @@ pub(super) struct TrailFollower<'a> {
     pub(super) found: BTreeSet<(RuleId, Vec<u8>)>,
     /// The searches that had results, by the address of their trail.
     searched: BTreeSet<(usize, Vec<u8>, Vec<RowDemand>)>,
-    /// Whether the result of a shared part has changed, by its address and the keys of its base.
+    /// Says whether the result of a shared part has changed, by its address and the keys of its base.
     shared: BTreeMap<(usize, Vec<u8>), bool>,
 }
 
@@ -61,7 +61,7 @@ struct Ancestry<'a> {
     keys: Vec<u8>,
 }
 
-/// A walk to those instances of the node of a trail that lie at or below `place`.
+/// A walk to those instances of the node of a trail that lie at or below `location`.
 struct TrailWalk<'w> {
     read: &'w FarRead,
     trail: &'w Trail,
@@ -85,7 +85,7 @@ impl<'a> TrailFollower<'a> {
         Self { schema, trees, steps, found, searched, shared }
     }
 
-    /// Finds the readers of the nodes at or below `place`, all of which have changed.
+    /// Finds the readers of the nodes at or below `location`, all of which have changed.
     pub(super) fn changed(&mut self, read: &FarRead, location: &[NodeStep]) -> Result<(), Stopped> {
         if self.is_unused(&read.trail) || self.found.contains(&(read.rule, Vec::new())) {
             return Ok(());

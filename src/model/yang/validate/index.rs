@@ -56,7 +56,7 @@ impl Index {
         updated.unwrap_or_else(|Stopped| Self::empty(tree.seed))
     }
 
-    /// Does the same as `at`, but counts its steps.
+    /// Returns the index of another tree like `at`, but counts its steps.
     ///
     /// # Errors
     /// Returns `Stopped` if the steps are used up.

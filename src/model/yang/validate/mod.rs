@@ -144,7 +144,7 @@ pub(crate) fn false_whens(
     Ok(found)
 }
 
-/// Does the same as `settle`, but with the limits in `limit`.
+/// Settles a tree like `settle`, but with the limits in `limit`.
 fn settle_within(
     schema: &Schema,
     before: TreeBefore<'_>,

@@ -38,7 +38,7 @@ impl CompiledExpression {
         self.reads_anchored(schema, context, context)
     }
 
-    /// Does the same for a context node that was reached within `anchor`.
+    /// Returns the nodes that the expression reads, for a context node that was reached within `anchor`.
     pub(super) fn reads_anchored(
         &self,
         schema: &Schema,
@@ -48,8 +48,8 @@ impl CompiledExpression {
         self.reads_by(Analysis::new(schema), AnchoredNodes::from([(context, anchor)]))
     }
 
-    /// Does the same for a filter, with a much lower limit, so that the analysis does not delay
-    /// other sessions.
+    /// Returns the nodes that a filter reads. The limit is much lower, so that the analysis does not
+    /// delay other sessions.
     pub(crate) fn reads_as_filter(&self, schema: &Schema) -> Option<ReadSet> {
         let max = FILTER_ANALYSIS_NODES_MAX;
         let visits_left = Cell::new(FILTER_ANALYSIS_VISITS_MAX);

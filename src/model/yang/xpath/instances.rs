@@ -215,7 +215,7 @@ impl<'a> Evaluator<'a> {
         }
     }
 
-    /// Gives the node another value, and does the same as `refers_to_something`.
+    /// Gives the node another value, and then calls `refers_to_something`.
     pub(crate) fn would_refer(
         &mut self,
         node: XpathNode,

@@ -1,13 +1,13 @@
-//! Repairs two faults of published modules that libyang tolerates: no space after an operator, as in
+//! Repairs two errors of published modules that libyang tolerates: no space after an operator, as in
 //! `"a or" + "b"`, and a character in a pattern that should be escaped, or should not.
 
 use super::lexer::{OPERATOR_NAMES, XpathLexer, XpathToken};
 use crate::yang::xsd_regex;
 
-/// The number of faults that are repaired in one expression.
+/// The number of errors that are repaired in one expression.
 const REPAIRS_MAX: usize = 256;
 
-/// Returns the expression without these faults, unless it has other tokens that are not valid.
+/// Returns the expression without these errors, unless it has other tokens that are not valid.
 pub(super) fn repaired(text: &str) -> Option<String> {
     let mut text = text.to_owned();
     for _ in 0..REPAIRS_MAX {

@@ -71,7 +71,7 @@ pub enum RetrievalMode {
     Explicit,
     /// The stored data and the defaults in use.
     ReportAll,
-    /// The same, but the defaults have the attribute `default`.
+    /// Like `ReportAll`, but the defaults have the attribute `default`.
     ReportAllTagged,
     /// The stored data that differ from their defaults.
     Trim,

@@ -23,7 +23,7 @@ pub(crate) struct Expressions {
     /// Expressions that libyang accepts, but that cannot be parsed here, for example because of a
     /// limit.
     pub(crate) refused: BTreeMap<Box<str>, SyntaxError>,
-    /// Expressions with a fault that libyang tolerates, too.
+    /// Expressions with an error that libyang tolerates, too.
     pub(crate) repaired: BTreeMap<Box<str>, SyntaxError>,
 }
 

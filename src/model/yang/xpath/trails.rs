@@ -264,7 +264,7 @@ impl<'a> Tracer<'a> {
         Some(nodes)
     }
 
-    /// Does the same as `expr` where an evaluation needs each of the nodes, and not just their number.
+    /// Traces like `expr` where an evaluation needs each of the nodes, and not just their number.
     fn all_nodes(
         &mut self,
         frame: TracedFrame<'_>,
@@ -278,7 +278,7 @@ impl<'a> Tracer<'a> {
         }
     }
 
-    /// Does the same as `expr`, and reads the nodes with everything below them.
+    /// Traces like `expr`, and reads the nodes with everything below them.
     fn value(
         &mut self,
         frame: TracedFrame<'_>,

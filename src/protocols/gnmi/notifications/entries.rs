@@ -7,7 +7,7 @@ use crate::gnmi::wire::{self, put_map_entry};
 use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::{ContainerRef, Key, ListRef};
 
-/// Changed entries of a list that are looked up again for each piece. If there are more, all
+/// Changed entries of a list that are looked up again for each chunk. If there are more, all
 /// entries are visited.
 const UNSHARED_ENTRIES_MAX: usize = 1_024;
 
@@ -94,7 +94,7 @@ impl UpdateWalk<'_> {
         })
     }
 
-    /// Visits one entry. A position may clone a key, so `here` makes it only when the piece is full.
+    /// Visits one entry. A position may clone a key, so `here` makes it only when the chunk is full.
     fn entry(
         &mut self,
         list: VisitedList<'_>,

@@ -1,4 +1,4 @@
-//! Divides the notifications for one path into pieces.
+//! Divides the notifications for one path into chunks.
 
 use super::{BeforeAfter, DataFilter, Extent, UpdateWalk, WalkPosition, timestamp};
 use crate::gnmi::proto::{Notification, Path};
@@ -17,14 +17,14 @@ use quorate_model::yang::tree::{Child, ChildRef, ContainerRef};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Prints the notifications for one query. For a Subscribe, each piece is a response. For a Get,
-/// all pieces together are one `Notification`.
+/// Prints the notifications for one query. For a Subscribe, each chunk is a response. For a Get,
+/// all chunks together are one `Notification`.
 pub struct NotificationPrinter {
     query: Arc<Query>,
     schema: Arc<Schema>,
     update: Arc<DataUpdate>,
     extent: Extent,
-    /// The fields with which the next piece begins.
+    /// The fields with which the next chunk begins.
     head: Vec<u8>,
     /// Each pattern of the path takes one walk in each pass.
     finished_walks: usize,
@@ -38,7 +38,7 @@ struct Pass<'a> {
     roots: BeforeAfter<ContainerRef<'a>>,
 }
 
-/// The state of a walk between two pieces.
+/// The state of a walk between two chunks.
 #[derive(Default)]
 pub(super) struct WalkProgress {
     /// The position in each open loop, the outermost last.
@@ -59,7 +59,7 @@ pub(super) struct NotificationBody {
     pub(super) fields: Vec<u8>,
 }
 
-/// A value that takes several pieces.
+/// A value that takes several chunks.
 #[derive(Clone)]
 pub(super) struct LongJson {
     node: JsonNode,
@@ -162,7 +162,7 @@ impl UpdatePrinter for NotificationPrinter {
             return Ok(None);
         };
 
-        // A Get has only one notification, so only its first piece has the head.
+        // A Get has only one notification, so only its first chunk has the head.
         if self.extent == Extent::Get {
             return Ok(Some([std::mem::take(&mut self.head), fields].concat()));
         }
@@ -193,7 +193,7 @@ impl UpdatePrinter for NotificationPrinter {
 }
 
 impl WalkProgress {
-    /// Lets a value follow the current piece. Returns its bytes, which the wire needs first.
+    /// Lets a value follow the current chunk. Returns its bytes, which the wire needs first.
     pub(super) fn begin_long(
         &mut self,
         json: LongJson,

@@ -94,7 +94,7 @@ impl NodeSearch<'_> {
         result
     }
 
-    /// Returns the child with this name. Below a wildcard, it is no error if there is none.
+    /// Returns the child with this name. Below a wildcard, it is not an error if there is none.
     fn child_named(&self, text: &str) -> Result<Option<NodeId>, Status> {
         let schema = self.schema;
         let parent = self.current_node();
@@ -167,7 +167,7 @@ fn parse_key(schema: &Schema, key: NodeId, text: &str) -> Result<Text, Status> {
     })
 }
 
-/// A wildcard also leads to nodes that the rest of the path does not fit. That is no error, so only
+/// A wildcard also leads to nodes that the rest of the path does not fit. That is not an error, so only
 /// a lack of steps ends the search.
 fn ignore_mismatch(result: Result<(), Status>) -> Result<(), Status> {
     match result {

@@ -1,13 +1,13 @@
 //! The payload of a message that is being received.
 
-/// The size of a piece in bytes.
+/// The size of a block in bytes.
 const BLOCK_BYTES: usize = 1 << 20;
 
 /// A byte buffer that grows without copying its content. A growing vector needs up to three times
-/// its length while it copies itself. This buffer needs its length and at most one more piece.
+/// its length while it copies itself. This buffer needs its length and at most one more block.
 #[derive(Debug, Default)]
 pub(crate) struct BlockBuffer {
-    /// The complete pieces. Each has `BLOCK_BYTES` bytes.
+    /// The complete blocks. Each has `BLOCK_BYTES` bytes.
     full: Vec<Vec<u8>>,
     last: Vec<u8>,
 }
@@ -30,7 +30,7 @@ impl BlockBuffer {
         }
     }
 
-    /// Returns the bytes as one vector. If there are several pieces, they are copied, and each is
+    /// Returns the bytes as one vector. If there are several blocks, they are copied, and each is
     /// freed as soon as it has been copied.
     pub(crate) fn into_bytes(self) -> Vec<u8> {
         let length = self.len();
@@ -57,7 +57,7 @@ impl BlockBuffer {
         self.last.truncate(self.last.len().saturating_sub(count));
     }
 
-    /// Removes all bytes, and returns the first piece.
+    /// Removes all bytes, and returns the first block.
     pub(super) fn take_beginning(&mut self) -> Vec<u8> {
         let Self { full, last } = std::mem::take(self);
         full.into_iter().next().unwrap_or(last)

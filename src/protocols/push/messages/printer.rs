@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// The bytes by which an edit can grow when it is not the first: a comma, and a longer `edit-id`.
 const EDIT_ID_BYTES: usize = 8;
 
-/// Prints the data of one notification, piece by piece.
+/// Prints the data of one notification, chunk by chunk.
 pub struct PushPrinter {
     encoding: PushEncoding,
     schema: Arc<Schema>,

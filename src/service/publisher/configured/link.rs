@@ -1,4 +1,4 @@
-//! The way to one receiver, over either transport.
+//! The link to one receiver, over either transport.
 
 use super::delivery::Delivery;
 use super::receiver::Order;

@@ -85,7 +85,7 @@ impl Order {
             && self.options.announced().content == other.options.announced().content
     }
 
-    /// Returns whether the stream for `other` can go on with these terms.
+    /// Returns whether the stream for `other` can go on with these options.
     pub(super) fn has_stream_of(&self, other: &Self) -> bool {
         (&self.owner, self.share, &self.receiver) == (&other.owner, other.share, &other.receiver)
             && self.options.encoding == other.options.encoding

@@ -47,7 +47,7 @@ impl UdpLink {
         self.segmentation.message_bytes_max()
     }
 
-    /// Sends one message. Only one piece of it is in memory at a time.
+    /// Sends one message. Only one chunk of it is in memory at a time.
     pub(super) async fn send(
         &mut self,
         session: &ClientSession,

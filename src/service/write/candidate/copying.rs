@@ -51,7 +51,7 @@ impl PrivateCandidate<'_> {
     }
 }
 
-/// Returns the edit that creates an entry beside the one at `from`, with its `content` and other keys.
+/// Returns the edit that creates a sibling of the entry at `from`, with its `content` and other keys.
 fn creation_like(
     schema: &Schema,
     from: &InstancePath,

@@ -19,7 +19,7 @@ pub(crate) struct LoadedText {
     pub(crate) bytes: Vec<u8>,
     /// A file can declare its encoding, but must not be decoded twice.
     pub(crate) decode: fn(&[u8]) -> Result<Cow<'_, str>, TextError>,
-    /// The place at which commands and braces begin.
+    /// The path at which commands and braces begin.
     pub(crate) level: InstancePath,
     pub(crate) mode: LoadMode,
     pub(crate) part: LoadedPart,

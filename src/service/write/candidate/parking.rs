@@ -9,7 +9,7 @@ use quorate_model::datastore::candidate::Candidate;
 use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 
-/// The place of the content of a private candidate.
+/// Where the content of a private candidate is kept.
 #[derive(Default)]
 pub(super) enum Parking {
     /// It is in `PrivateCandidate::candidate`.
@@ -99,7 +99,7 @@ impl PrivateCandidate<'_> {
         self.session.service.retention.retain(candidate, holding)
     }
 
-    /// Checks that so many bytes of edits fit beside those of the other sessions.
+    /// Checks that so many bytes of edits fit, together with those of the other sessions.
     pub(super) fn check_share(&self, bytes: usize) -> Result<(), RequestError> {
         // Small changes and an undo must be possible whatever others keep.
         if bytes <= SMALL_CANDIDATE_BYTES.max(self.rollback_bytes).max(self.bytes)

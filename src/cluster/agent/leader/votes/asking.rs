@@ -1,5 +1,5 @@
-//! The vote of participants on a change, on this member and on others (PROTOCOL L5, L6, F13 to
-//! F17). `placement.rs` opens the slot for it, and `ending.rs` closes it.
+//! Collects the verdicts of participants on a change, on this member and on others (PROTOCOL L5,
+//! L6, F13 to F17). `scheduling.rs` opens the slot for it, and `closing.rs` closes it.
 //!
 //! The leader first asks the participants that may amend the change, one after the other in
 //! ascending priority. Then it asks all members with participants on the changed paths at the same
@@ -56,7 +56,7 @@ impl Slot {
 }
 
 impl Validations {
-    /// Begins the vote on a change.
+    /// Begins the validation of a change.
     pub(super) fn open_slot(
         &mut self,
         ctx: &mut AgentContext,
@@ -78,19 +78,19 @@ impl Validations {
         None
     }
 
-    /// Asks the next participants, or ends the vote.
+    /// Asks the next participants, or ends the validation.
     pub(in crate::agent::leader) fn advance_slot(
         &mut self,
         ctx: &mut AgentContext,
         number: u64,
     ) -> Option<ValidationEnd> {
-        // The end of another vote may have closed this slot.
+        // The end of another validation may have closed this slot.
         let slot = self.open.get(&number).filter(|slot| !slot.is_evaluating)?;
         let changed = &slot.evaluated.difference.paths;
         match &slot.stage {
             SlotStage::Amendments { awaited: Some((awaited, _)), .. } => {
                 // If the participant is starting again, its member does not answer. Then begin the
-                // vote again (PROTOCOL F13).
+                // validation again (PROTOCOL F13).
                 if !self.validators(ctx, changed).contains(awaited) {
                     self.restart_slot(ctx, number);
                 }
@@ -111,7 +111,7 @@ impl Validations {
         None
     }
 
-    /// Ends a vote that nobody has refused, unless a starting application has no stand-in
+    /// Ends a validation that nobody has refused, unless a starting application has no stand-in
     /// (PROTOCOL M8).
     fn finish_slot(&mut self, ctx: &mut AgentContext, number: u64) -> Option<ValidationEnd> {
         let required_validators = &self.slot(number).required_validators;
@@ -127,14 +127,14 @@ impl Validations {
         self.advance_slot(ctx, number)
     }
 
-    /// Asks the next participant that may amend the change. If none is left, begins the vote.
+    /// Asks the next participant that may amend the change. If none is left, requests the verdicts.
     fn request_next_amendment(
         &mut self,
         ctx: &mut AgentContext,
         number: u64,
     ) -> Option<ValidationEnd> {
         let slot = self.slot(number);
-        // An amendment can concern further voters. Their open votes must give way.
+        // An amendment can concern further validators. Their open validations must give way.
         let validators = Arc::new(self.validators(ctx, &slot.evaluated.difference.paths));
         let overlapping = self.slot_numbers(|other| !other.validators.is_disjoint(&validators));
         for other_slot in overlapping.into_iter().rev().filter(|other_slot| *other_slot != number) {
@@ -153,7 +153,7 @@ impl Validations {
                 return Some(ValidationEnd::Invalid(number));
             }
 
-            // The amendments may have left no voter. Then no answer would end the vote.
+            // The amendments may have left no validator. Then no verdict would end the validation.
             let has_no_validators = slot.validators.is_empty();
             self.request_verdicts(ctx, number);
             return if has_no_validators { self.advance_slot(ctx, number) } else { None };
@@ -174,7 +174,7 @@ impl Validations {
             slot.validators.iter().map(|validator| validator.member).collect();
         let validation_ms =
             members.iter().map(|member| ctx.head.validation_timeout_ms(*member)).max();
-        // The voters answer for the changes below this one first.
+        // The validators answer for the changes below this one first.
         let all_ms = validation_ms.unwrap_or(0).saturating_mul(u64::try_from(height).unwrap_or(1));
         let until = ctx.now.monotonic.plus_ms(all_ms.saturating_add(PREPARE_TIMEOUT_MS));
         slot.stage = SlotStage::Verdicts { missing: members.clone(), until };
@@ -185,7 +185,7 @@ impl Validations {
         }
     }
 
-    /// Sends a question to one member, which may be this one.
+    /// Sends a validation request to one member, which may be this one.
     fn send_request(
         &mut self,
         ctx: &mut AgentContext,
@@ -234,7 +234,7 @@ impl Validations {
         ctx.effects.sends.push(ToPeer { to, message });
     }
 
-    /// Counts the answer of the participants of a member. Returns whether a slot may move on now.
+    /// Records the verdict of the participants of a member. Returns whether a slot may move on now.
     pub(in crate::agent::leader) fn record_verdict(
         &mut self,
         ctx: &mut AgentContext,
@@ -255,7 +255,7 @@ impl Validations {
                 };
                 waits_for.take_if(|(awaited, _)| is_awaited(awaited)).is_some()
             }
-            // A member can withdraw its agreement.
+            // A member can withdraw its verdict.
             (SlotStage::Verdicts { missing, .. }, PrepareKind::Validate | PrepareKind::Prepare) => {
                 missing.remove(&member) || verdict == Verdict::Stale
             }
@@ -375,8 +375,8 @@ impl Validations {
         }
     }
 
-    /// Begins the votes again that wait for this member. The connection to the member is new or
-    /// lost, so the question or the answer may be lost too.
+    /// Restarts the validations that wait for this member. The connection to the member is new or
+    /// lost, so the request or the verdict may be lost too.
     pub(in crate::agent::leader) fn restart_waiting_for(
         &mut self,
         ctx: &mut AgentContext,
@@ -392,9 +392,9 @@ impl Validations {
         waiting.into_iter().rev().for_each(|number| self.restart_slot(ctx, number));
     }
 
-    /// With `fully-synchronous`, a missing answer counts as a refusal. Otherwise the change goes on
-    /// if a majority of the voters has agreed or was not asked (PROTOCOL F17). But it does not pass
-    /// the required application of a member that is alive, and only late (M7).
+    /// With `fully-synchronous`, a missing verdict counts as a refusal. Otherwise the change goes
+    /// on if a majority of Raft's voters has accepted or was not asked (PROTOCOL F17). But it does
+    /// not pass the required application of a member that is alive, and only late (M7).
     pub(in crate::agent::leader) fn time_out(&mut self, ctx: &mut AgentContext, number: u64) {
         let slot = self.slot_mut(number);
         match &mut slot.stage {
@@ -434,7 +434,7 @@ impl Validations {
         }
     }
 
-    /// Records a refusal. The changes on top of the slot are voted on again.
+    /// Records a refusal. The changes on top of the slot are validated again.
     fn refuse_slot(
         &mut self,
         ctx: &mut AgentContext,

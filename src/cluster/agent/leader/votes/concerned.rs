@@ -13,8 +13,8 @@ use quorate_model::yang::path_text::parse_schema_path;
 use quorate_model::yang::schema::{NodeId, Schema};
 use std::collections::BTreeSet;
 
-/// A participant that votes on changes, because it has started according to the log. After a
-/// restart of its member, it counts as another voter.
+/// A participant that validates changes, because it has started according to the log. After a
+/// restart of its member, it counts as another validator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::agent::leader) struct Validator {
     priority: i32,
@@ -25,7 +25,7 @@ pub(in crate::agent::leader) struct Validator {
     pub(in crate::agent::leader) is_requirement: bool,
 }
 
-/// The voters on a change, by priority.
+/// The validators of a change, by priority.
 pub(in crate::agent::leader) type ValidatorSet = BTreeSet<Validator>;
 
 impl Validator {
@@ -34,7 +34,7 @@ impl Validator {
         self.rewrites && (change.violations.is_empty() || self.is_application())
     }
 
-    /// Returns whether it is an application or votes like one: it can have prepared several changes at once.
+    /// Returns whether it is an application or acts like one: it can have prepared several changes at once.
     pub(in crate::agent::leader) fn is_application(&self) -> bool {
         self.participant >= FIRST_APPLICATION
     }
@@ -81,7 +81,7 @@ fn affected_participants<'a>(
 }
 
 impl AffectedParticipant<'_> {
-    /// Returns the participant as a voter, if it has started.
+    /// Returns the participant as a validator, if it has started.
     pub(in crate::agent::leader) fn validator(&self) -> Option<Validator> {
         let (member, boot) = (self.member.incarnation, self.member.boot.counter);
         let RegisteredParticipant { number, priority, rewrites, has_started, .. } =
@@ -119,9 +119,9 @@ impl Validations {
             .collect()
     }
 
-    /// Returns whether the participants have changed since the vote began: one has started that was
-    /// not asked, or one whose member has not voted yet is not registered any more (PROTOCOL L6,
-    /// F13).
+    /// Returns whether the participants have changed since the slot opened: one has started that
+    /// was not asked, or one whose member has not answered yet is not registered any more (PROTOCOL
+    /// L6, F13).
     pub(super) fn have_validators_changed(
         &self,
         ctx: &AgentContext,
@@ -144,8 +144,8 @@ impl Validations {
                 && !ctx.peers.has_diverged(member)
     }
 
-    /// Lets votes wait a moment for a member with applications whose connection was lost. Otherwise
-    /// changes would pass them while the member only reconnects (PROTOCOL M7).
+    /// Lets validations wait a moment for a member with applications whose connection was lost.
+    /// Otherwise changes would pass them while the member only reconnects (PROTOCOL M7).
     pub(in crate::agent::leader) fn expect_reconnect(
         &mut self,
         ctx: &AgentContext,

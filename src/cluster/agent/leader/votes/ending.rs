@@ -1,8 +1,8 @@
-//! The end of a vote: the change is decided, refused, or voted on again (PROTOCOL L6, L13).
+//! The end of a validation: the change is decided, refused, or validated again (PROTOCOL L6, L13).
 //!
-//! Other changes may have been decided during the vote. Then the change is merged with the head and
-//! validated again. The vote stands only if its voters cannot see a difference, neither before nor
-//! after the change.
+//! Other changes may have been decided while the slot was open. Then the change is merged with the
+//! head and checked again. The verdicts still count only if the validators cannot see a difference,
+//! neither before nor after the change.
 
 use crate::agent::asked::LeaderRequest;
 use crate::agent::effects::ToPeer;
@@ -25,7 +25,7 @@ use quorate_model::management::error::RequestError;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A change to which the voters have agreed.
+/// A change that the validators have accepted.
 pub(in crate::agent::leader) struct AcceptedChange {
     pub(in crate::agent::leader) request: LeaderRequest,
     pub(in crate::agent::leader) evaluated: Arc<EvaluatedChange>,
@@ -43,7 +43,7 @@ pub(in crate::agent::leader) struct ClosedSlot {
 }
 
 impl Validations {
-    /// Evaluates the change in a slot again, because the head has moved during its vote.
+    /// Evaluates the change in a slot again, because the head has moved during its validation.
     pub(in crate::agent::leader) fn merge_slot(
         &mut self,
         ctx: &mut AgentContext,
@@ -95,7 +95,7 @@ impl Validations {
         None
     }
 
-    /// Returns whether `merged` is the same change to the voters as the one that they have accepted.
+    /// Returns whether the validators cannot tell the merged change from the one that they have accepted.
     fn are_verdicts_reusable(
         &self,
         ctx: &AgentContext,
@@ -140,21 +140,21 @@ impl Validations {
         }
     }
 
-    /// Releases an agreed change that was not proposed. The changes on top of it are voted on again.
+    /// Releases an accepted change that was not proposed. The changes on top of it are validated again.
     pub(in crate::agent::leader) fn on_dropped(
         &mut self,
         ctx: &mut AgentContext,
         closed: ClosedSlot,
     ) {
-        // A new vote on the dropped change may have restarted them already.
+        // A new validation of the dropped change may have restarted them already.
         if let Some(above) = closed.child.filter(|above| self.open.contains_key(above)) {
             self.restart_slot(ctx, above);
         }
         self.release(ctx, closed.number, &closed.contacted);
     }
 
-    /// Tells the members to release a change that they have prepared, because the vote has ended
-    /// without a decision.
+    /// Tells the members to release a change that they have prepared, because the validation has
+    /// ended without a decision.
     pub(super) fn release(
         &mut self,
         ctx: &mut AgentContext,
@@ -173,14 +173,14 @@ impl Validations {
         }
     }
 
-    /// Ends a vote, and those on top of it, because its conditions have changed. `process_queue`
+    /// Ends a validation, and those on top of it, because its conditions have changed. `process_queue`
     /// evaluates the changes again.
     pub(in crate::agent::leader) fn restart_slot(&mut self, ctx: &mut AgentContext, number: u64) {
         self.restart_stacked(ctx, number);
         self.requeue(ctx, number);
     }
 
-    /// Ends the votes on top of a slot, newest first.
+    /// Ends the validations on top of a slot, newest first.
     pub(super) fn restart_stacked(&mut self, ctx: &mut AgentContext, number: u64) {
         let above: Vec<u64> = self.stacked_on(number).collect();
         above.into_iter().rev().for_each(|above| self.requeue(ctx, above));
@@ -193,7 +193,7 @@ impl Validations {
         self.blocked.push_front(blocked);
     }
 
-    /// Ends a vote with an error for the client.
+    /// Ends a validation with an error for the client.
     pub(in crate::agent::leader) fn fail_slot(
         &mut self,
         ctx: &mut AgentContext,
@@ -203,7 +203,7 @@ impl Validations {
         ValidationEnd::Failed { txid: self.abort_slot(ctx, number).request.txid(), errors }
     }
 
-    /// Ends a vote without a decision, and returns its change.
+    /// Ends a validation without a decision, and returns its change.
     pub(in crate::agent::leader) fn abort_slot(
         &mut self,
         ctx: &mut AgentContext,
@@ -215,7 +215,7 @@ impl Validations {
         slot.attempt
     }
 
-    /// Ends the votes that began before `revision`, which undoes a confirmed commit and is applied
+    /// Ends the validations that began before `revision`, which undoes a confirmed commit and is applied
     /// now. Participants release what they have prepared before they get the revision (PROTOCOL N1).
     pub(in crate::agent::leader) fn restart_before(
         &mut self,

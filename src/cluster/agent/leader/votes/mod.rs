@@ -1,7 +1,7 @@
-//! The votes of participants on changes (PROTOCOL L5, L6, L13).
+//! The validation of changes by participants (PROTOCOL L5, L6, L13).
 //!
-//! Each vote has a slot. `placement.rs` decides when a slot opens, `asking.rs` collects the answers,
-//! and `ending.rs` closes the slot. Votes decide nothing: they return a [`ValidationEnd`] to the leader.
+//! Each validation has a slot. `scheduling.rs` decides when a slot opens, `verdicts.rs` collects the
+//! answers, and `closing.rs` closes it. They propose nothing, but return a [`ValidationEnd`] to the leader.
 
 mod asking;
 pub(super) mod concerned;
@@ -28,28 +28,28 @@ use std::sync::Arc;
 
 /// The open slots, and the requests that wait for them.
 ///
-/// Invariant: two open slots have no voter in common, or they belong to one stack.
+/// Invariant: two open slots have no validator in common, or they belong to one stack.
 #[derive(Default)]
 pub(super) struct Validations {
     open: BTreeMap<u64, Slot>,
     /// The final attempt to evaluate a change on a thread of its own. No other change is decided
     /// until it ends (PROTOCOL L11).
     exclusive_evaluation: Option<EvaluationId>,
-    /// The slot during whose vote no other change is decided.
+    /// The slot during whose validation no other change is decided.
     exclusive_slot: Option<u64>,
-    /// The requests that wait for the end of some votes, oldest first.
+    /// The requests that wait for the end of some validations, oldest first.
     blocked: VecDeque<BlockedRequest>,
     /// The number of the newest slot. No number is used twice in a boot.
     last_number: u64,
-    /// The members with applications whose connection was lost, and until when votes wait for them.
+    /// The members with applications whose connection was lost, and until when validations wait for them.
     reconnecting: BTreeMap<Incarnation, Timestamp>,
 }
 
-/// The end of a vote, on which the leader must act.
+/// The end of a validation, on which the leader must act.
 #[derive(Debug, PartialEq)]
 pub(super) enum ValidationEnd {
     /// Nobody has refused the change in this slot. The slot stays open until the leader takes the
-    /// change, merges it with the head, or restarts the vote.
+    /// change, merges it with the head, or restarts the validation.
     Accepted(u64),
     /// The amendments have not made the change in this slot valid. The slot stays open.
     Invalid(u64),
@@ -57,7 +57,7 @@ pub(super) enum ValidationEnd {
     Failed { txid: TxId, errors: Vec<RequestError> },
 }
 
-/// A change that waits for the votes of participants.
+/// A change that waits for the verdicts of participants.
 struct Slot {
     attempt: Attempt,
     evaluated: Arc<EvaluatedChange>,
@@ -70,14 +70,14 @@ struct Slot {
     amendments: Vec<Arc<Edit>>,
     /// True while an amendment, or the merge with the head, is being evaluated.
     is_evaluating: bool,
-    /// The members that were asked. They must be told if the vote ends without a decision.
+    /// The members that were asked. They must be told if the validation ends without a decision.
     contacted: BTreeSet<Incarnation>,
-    /// The required applications of the members that have agreed.
+    /// The required applications of the members that have accepted.
     required_validators: BTreeMap<Incarnation, RequiredValidators>,
     participation: Participation,
 }
 
-/// The names of the applications that have taken part in a vote on some member.
+/// The names of the applications that have taken part in a validation on some member.
 #[derive(Default)]
 pub(super) struct Participation {
     pub(super) validated: BTreeSet<String>,
@@ -96,22 +96,22 @@ impl Participation {
     }
 }
 
-/// The stage of a vote.
+/// The stage of a validation.
 enum SlotStage {
-    /// Participants may amend the change, one after the other. `asked` are those that were asked.
-    /// `waits_for` is the one that has not answered yet, with its deadline.
+    /// Participants may amend the change, one after the other. `contacted` are those that were
+    /// asked. `awaited` is the one that has not answered yet, with its deadline.
     Amendments { contacted: ValidatorSet, awaited: Option<(Validator, Timestamp)> },
-    /// The voters vote, until the deadline `until`. `missing` are the members that have not
+    /// The verdicts are awaited until the deadline `until`. `missing` are the members that have not
     /// answered.
     Verdicts { missing: BTreeSet<Incarnation>, until: Timestamp },
     /// The change was refused. This is final only when the changes below it are decided.
     Refused(Box<RequestError>),
 }
 
-/// A request that waits for the end of the votes with which it has a voter in common.
+/// A request that waits for the end of the validations with which it has a validator in common.
 pub(super) struct BlockedRequest {
     pub(super) attempt: Attempt,
-    /// `None` for a lock, which waits for all votes.
+    /// `None` for a lock, which waits for all validations.
     pub(super) validators: Option<Arc<ValidatorSet>>,
 }
 
@@ -127,7 +127,7 @@ impl Slot {
 }
 
 impl Validations {
-    /// Returns the members whose votes are missing, each with the number of the slot.
+    /// Returns the members whose verdicts are missing, each with the number of the slot.
     pub(super) fn awaited(&self) -> impl Iterator<Item = (Incarnation, u64)> {
         self.open.iter().flat_map(|(number, slot)| {
             let members: Vec<Incarnation> = match &slot.stage {
@@ -172,7 +172,7 @@ impl Validations {
         self.open.values().filter(|other| Arc::ptr_eq(&other.validators, &slot.validators)).count()
     }
 
-    /// Returns whether a blocked request has a voter in common with these.
+    /// Returns whether a blocked request has a validator in common with these.
     fn is_claimed(&self, validators: &ValidatorSet) -> bool {
         let mut blocked = self.blocked.iter();
         blocked.any(|request| {
@@ -193,13 +193,13 @@ impl Validations {
         self.exclusive_evaluation.take_if(|alone| *alone == id).is_some()
     }
 
-    /// Returns when an open vote, or the wait for a member, times out.
+    /// Returns when an open validation, or the wait for a member, times out.
     pub(super) fn deadline(&self) -> Option<Timestamp> {
         let bottom_slots = self.open.values().filter(|slot| slot.parent.is_none());
         bottom_slots.filter_map(Slot::deadline).chain(self.reconnecting.values().copied()).min()
     }
 
-    /// Forgets all votes, because this node does not lead any more.
+    /// Forgets all validations, because this node does not lead any more.
     pub(super) fn end_term(&mut self) {
         self.open.clear();
         self.blocked.clear();
@@ -207,7 +207,7 @@ impl Validations {
         self.exclusive_slot = None;
     }
 
-    /// Returns whether no vote is open, and no request waits for one.
+    /// Returns whether no validation is open, and no request waits for one.
     pub(super) fn is_idle(&self) -> bool {
         self.open.is_empty() && self.blocked.is_empty()
     }
@@ -216,7 +216,7 @@ impl Validations {
         self.open.len()
     }
 
-    /// Returns the first slot of each stack, oldest first.
+    /// Returns the bottom slot of each stack, oldest first.
     pub(super) fn bottom_slots(&self) -> Vec<u64> {
         self.slot_numbers(|slot| slot.parent.is_none())
     }

@@ -1,8 +1,8 @@
-//! Decides when the vote on a change begins (PROTOCOL L13).
+//! Decides when the validation of a change begins (PROTOCOL L13).
 //!
-//! A change without voters is decided at once. A change that has no voter in common with an open
-//! slot gets a slot of its own. A change with the same voters as an open slot is stacked on it: it
-//! is evaluated on the result of that slot. Every other change waits for its voters.
+//! A change without validators is decided at once. A change that has no validator in common with an
+//! open slot gets a slot of its own. A change with the same validators as an open slot is stacked
+//! on it: it is evaluated on the result of that slot. Every other change waits for its validators.
 
 use crate::agent::asked::LeaderRequest;
 use crate::agent::evaluated::EvaluatedChange;
@@ -21,15 +21,15 @@ use quorate_model::base::policy::Policy;
 use quorate_model::base::steps::Steps;
 use std::sync::Arc;
 
-/// The result of placing a change that has voters.
+/// The result of scheduling a change that has validators.
 pub(in crate::agent::leader) enum Placement {
-    /// Its vote has begun, and may have ended at once.
+    /// Its validation has begun, and may have ended at once.
     Opened(Option<ValidationEnd>),
-    /// It must wait for its voters.
+    /// It must wait for its validators.
     Blocked(Box<BlockedRequest>),
 }
 
-/// The place of a change among the open slots.
+/// The position of a change among the open slots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SlotPosition {
     Free,
@@ -39,7 +39,7 @@ enum SlotPosition {
 }
 
 impl Validations {
-    /// Begins the vote on a change, unless it must wait for its voters.
+    /// Begins the validation of a change, unless it must wait for its validators.
     pub(in crate::agent::leader) fn open_or_block(
         &mut self,
         ctx: &mut AgentContext,
@@ -68,9 +68,9 @@ impl Validations {
         Placement::Blocked(Box::new(BlockedRequest { attempt, validators: Some(validators) }))
     }
 
-    /// Returns a change as it is on the newest open slot, and the number of this slot, if that is its
-    /// place. Most changes have the same voters as the one before, so this spares them the evaluation on
-    /// the head.
+    /// Returns a change as it is on the newest open slot, and the number of this slot, if it
+    /// belongs there. Most changes have the same validators as the one before, so this spares them
+    /// the evaluation on the head.
     pub(in crate::agent::leader) fn evaluate_on_newest_stack(
         &self,
         ctx: &AgentContext,
@@ -89,7 +89,7 @@ impl Validations {
         has_space_for(ctx, &attempt.request, &stacked, None).then_some((stacked, number))
     }
 
-    /// Begins the vote on a change that was evaluated on the result of the slot `below`.
+    /// Begins the validation of a change that was evaluated on the result of the slot `below`.
     pub(in crate::agent::leader) fn open_stacked(
         &mut self,
         ctx: &mut AgentContext,
@@ -102,7 +102,7 @@ impl Validations {
         assert!(end.is_none(), "a stacked vote ends after the one below it");
     }
 
-    /// Returns the place of a change, which must not pass the requests that wait for its voters.
+    /// Returns the position of a change, which must not pass the requests that wait for its validators.
     fn fair_position(
         &self,
         ctx: &AgentContext,
@@ -123,7 +123,7 @@ impl Validations {
         let Some((number, top)) = top.filter(|_| ctx.rules.hold(Rule::VotesInOrder)) else {
             return SlotPosition::Free;
         };
-        // A linked participant without a pipeline prepares one change at a time, and an amendment can add voters.
+        // A linked participant without a pipeline prepares one change at a time. Amending may add validators.
         let may_stack =
             validators.iter().all(|validator| validator.is_application() && !validator.rewrites)
                 && attempt.may_stack
@@ -149,8 +149,8 @@ impl Validations {
         height < VALIDATIONS_STACKED_MAX && expected == Some(top.evaluated.base.0)
     }
 
-    /// Evaluates a change on the result of an open slot. Returns `None` unless it is valid there and
-    /// has the same voters. Errors are not reported, because that slot may be refused.
+    /// Evaluates a change on the result of an open slot. Returns `None` unless it is valid there
+    /// and has the same validators. Errors are not reported, because that slot may be refused.
     fn evaluate_on_slot(
         &self,
         ctx: &AgentContext,

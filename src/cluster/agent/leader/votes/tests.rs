@@ -1,4 +1,4 @@
-//! Tests of votes alone. The leader is `n1`, and the test answers for the applications on `n2` and `n3`.
+//! Tests of validations alone. The leader is `n1`. The test answers for the applications on `n2` and `n3`.
 
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::effects::ToPeer;
@@ -31,7 +31,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// `n2` votes on the leafs `both` and `second`, and `n3` on `both` and `third`.
+    /// `n2` validates the leafs `both` and `second`, and `n3` validates `both` and `third`.
     fn new() -> Self {
         let schema = quorate_model::yang::libyang::compile_for_test(&[("m", MODEL)]);
         let mut ctx = AgentContext::new(AgentStart::for_test(&schema, 1, &[1, 2, 3])).unwrap();
@@ -43,7 +43,7 @@ impl Fixture {
         ctx.state.level = NEWEST;
         ctx.core.head.begin(ctx.core.state.clone());
 
-        // The creation of the container would concern all voters.
+        // The creation of the container would concern all validators.
         let (_, first) = evaluate(&mut ctx, "both");
         ctx.state.running = first.result.clone();
         ctx.core.head.begin(ctx.core.state.clone());
@@ -54,7 +54,7 @@ impl Fixture {
         Self { validations: Validations::default(), ctx }
     }
 
-    /// Begins the vote on a new value of a leaf. Returns false if the change must wait.
+    /// Begins the validation of a new value of a leaf. Returns false if the change must wait.
     fn open(&mut self, leaf: &str) -> bool {
         let ctx = &mut self.ctx;
         let (request, evaluated) = evaluate(ctx, leaf);
@@ -76,14 +76,14 @@ impl Fixture {
         }
     }
 
-    /// Counts an answer, and returns the votes that end by it.
+    /// Counts an answer, and returns the validations that end by it.
     fn answer(&mut self, member: u64, slot: u64, verdict: Verdict) -> Vec<ValidationEnd> {
         let id = ValidationId { term: self.ctx.node.term(), slot, kind: PrepareKind::Prepare };
         self.validations.record_verdict(&mut self.ctx, Incarnation(member), id, verdict);
         self.ends()
     }
 
-    /// Lets the next deadline pass, and returns the votes that end by it.
+    /// Lets the next deadline pass, and returns the validations that end by it.
     fn wait(&mut self) -> Vec<ValidationEnd> {
         self.ctx.now.monotonic = self.validations.deadline().unwrap();
         let slot = self.validations.overdue(self.ctx.now.monotonic).unwrap();

@@ -11,26 +11,26 @@ use quorate_model::base::limits::{ADDRESS_GONE_MS, ADDRESS_PERMIT_MS};
 use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// Milliseconds from a proof until the kernel has removed the addresses that it permits.
+/// Milliseconds from a proof of leadership until the kernel has removed the addresses that it permits.
 pub(super) const UNGATED_MS: u64 = with_clock_drift(ADDRESS_PERMIT_MS + ADDRESS_GONE_MS);
 
-/// Milliseconds from a proof until the gate has muted them.
+/// Milliseconds from a proof of leadership until the gate has muted these addresses.
 const GATED_MS: u64 = with_clock_drift(ADDRESS_PERMIT_MS + GATE_CLOSED_MS);
 
-/// The expiry of the addresses that this member has supported, by a permit or as part of a proof.
+/// The expiry of the addresses that this member has enabled, by a permit or by confirming a leader.
 #[derive(Debug, Default)]
 pub(super) struct AddressExpiry {
     /// The last term with such addresses, and their expiry.
     latest: Option<(Term, Timestamp)>,
     /// The expiry for all terms before that one.
     earlier: Timestamp,
-    /// The last start or change of the members. The two times may miss addresses from before it.
+    /// The last start or change of the members. The two expiries may not cover addresses from before it.
     unknown_before: Option<Timestamp>,
     /// The last time at which this member has promised a gate.
     promised_at: Option<Timestamp>,
     /// The expiry of its own addresses without a gate.
     ungated_until: Timestamp,
-    /// The expiry that each voter has stated for the terms before the given one.
+    /// The expiry that each voter has reported for the terms before the given one.
     answers: BTreeMap<Incarnation, (Term, Timestamp)>,
 }
 
@@ -156,7 +156,7 @@ impl Peers {
         self.virtual_ip.expiry.answers.insert(from, (term, expiry));
     }
 
-    /// Asks the voters that have not answered in this term.
+    /// Queries the voters that have not answered in this term.
     pub(super) fn query_expiry(&mut self, core: &mut Core, term: Term) {
         for to in core.node.conf_state().voters {
             let has_answered = self.virtual_ip.expiry.answer_of(to, term).is_some();

@@ -1,4 +1,4 @@
-//! Applications that vote, and come and go (PROTOCOL M7).
+//! Applications that validate changes, and come and go (PROTOCOL M7).
 
 use super::*;
 use crate::agent::question::RequiredData;
@@ -74,7 +74,7 @@ impl Cluster {
         connection
     }
 
-    /// Attaches a voter for one leaf, with the name of the leaf, and checks that it votes.
+    /// Attaches a validator for one leaf, with the name of the leaf, and checks that it is asked.
     #[track_caller]
     pub(super) fn attach(&mut self, id: u64, leaf: &str) -> Connection {
         let connection = self.connect_validator(id, self.validator(leaf, &[leaf]));
@@ -94,7 +94,7 @@ impl Cluster {
         self.begin(at, self.set(Datastore::Running, leaf, Some(value)))
     }
 
-    /// Does the same as `change`, but the question to the third node is lost.
+    /// Sends an edit on the leader, and loses the validation request to the third node.
     fn change_unheard(&mut self, leaf: &str, value: &str) -> ReplyTo {
         self.cut.push([self.leader(), 3]);
         let reply = self.change(leaf, value);
@@ -356,7 +356,7 @@ fn a_repeated_validation_replaces_the_first_one_even_if_the_abort_is_lost() {
     let (slow, old) = (cluster.attach(cluster.leader(), "a"), cluster.attach(id, "a"));
     cluster.change("a", "x");
     cluster.accepts(old, "prepare - > a=x");
-    // With another priority, the application counts as another voter.
+    // With another priority, the application counts as another validator.
     let present = ValidatorEvent::Present(ApplicationRegistration {
         priority: 1,
         ..cluster.validator("a", &["a"])

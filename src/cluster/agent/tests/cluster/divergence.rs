@@ -98,7 +98,7 @@ fn a_diverged_leader_transfers_leadership_and_gets_the_data_of_the_others() {
     // A change that was evaluated on the wrong data has no effect, or was decided again on the
     // right data.
     assert!(!cluster.running(leader).contains("wrong"));
-    // The former leader has the data of the others now. It does not diverge when they repeat the
+    // The previous leader has the data of the others now. It does not diverge when they repeat the
     // digest of the data that they continued with.
     let follower = *cluster.nodes.keys().find(|id| **id != leader).unwrap();
     let DivergedData { index, found, .. } =

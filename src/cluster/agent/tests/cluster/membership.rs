@@ -354,7 +354,7 @@ fn the_token_of_a_node_that_was_removed_before_its_start_is_invalid() {
     assert_eq!(cluster.nodes[&at.0].agent.ctx.state.tokens, []);
 }
 
-/// The member has not applied the entry with the new seat yet.
+/// The member has not applied the entry with the new membership yet.
 #[test]
 fn a_node_that_has_just_joined_is_not_told_that_it_was_removed() {
     let mut cluster = Cluster::new(3);

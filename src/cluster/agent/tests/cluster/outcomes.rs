@@ -1,4 +1,4 @@
-//! Outcomes of transactions, and named changes, which take effect only once (PROTOCOL O4).
+//! Outcomes of transactions, and changes with idempotency keys, which take effect only once (PROTOCOL O4).
 
 use super::*;
 use crate::limits::{ACK_TIMEOUT_MS, CLOSING_PAUSE_MS, NO_LEADER_WAIT_MS, RESEND_MS};
@@ -112,7 +112,7 @@ fn idempotency_key(name: &str, age_s: Option<u32>) -> Option<IdempotencyKey> {
     Some(IdempotencyKey { name, age_s, received_at: came, request })
 }
 
-/// Returns the same as `named`, but with the digest of another request.
+/// Returns an idempotency key with the digest of another request.
 fn key_with_other_digest(name: &str) -> Option<IdempotencyKey> {
     Some(IdempotencyKey { request: RequestDigest([1; 8]), ..idempotency_key(name, None)? })
 }
@@ -410,7 +410,7 @@ fn a_change_with_a_key_that_was_delayed_for_a_long_time_has_no_effect() {
     assert_eq!(late_change(&mut cluster), "a=x b=1");
 }
 
-/// Delivers a named change only after its name is forgotten. Returns the running datastore of the
+/// Delivers a change only after its idempotency key is forgotten. Returns the running datastore of the
 /// leader after that.
 fn late_change(cluster: &mut Cluster) -> String {
     let (leader, origin) = (cluster.leader(), cluster.follower());

@@ -1,4 +1,4 @@
-//! Votes of participants on several members (PROTOCOL L5, M1).
+//! Validation by participants on several members (PROTOCOL L5, M1).
 
 use super::*;
 use crate::agent::question::ValidationRequest;
@@ -144,7 +144,7 @@ fn a_validate_proves_leadership_while_participants_check_it_but_not_before() {
             others.iter().for_each(|id| cluster.answer_call(*id, HookAnswer::Yes));
         }
 
-        // No message arrives after the last vote.
+        // No message arrives after the last verdict.
         cluster.cut = links;
         cluster.answer_call(leader, HookAnswer::Yes);
         assert_eq!(cluster.answer(leader, reply), (!is_cut_off_before).then_some(Answer::Ok));

@@ -1,11 +1,11 @@
-//! Several votes at once (PROTOCOL L13).
+//! Several validations at once (PROTOCOL L13).
 
 use super::applications::Connection;
 use super::*;
 use crate::limits::{VALIDATIONS_OVERTAKEN_MAX, VALIDATIONS_STACKED_MAX, VALIDATOR_QUICK_MS};
 use quorate_model::api::hook::ApplicationRegistration;
 
-/// Returns a cluster with a voter for `a` on each node. They have accepted `a=0` quickly.
+/// Returns a cluster with a validator for `a` on each node. They have accepted `a=0` quickly.
 fn with_validators(count: u64) -> (Cluster, Vec<Connection>) {
     let mut cluster = Cluster::for_applications(count);
     let validators: Vec<Connection> = (1..=count).map(|id| cluster.attach(id, "a")).collect();
@@ -54,7 +54,7 @@ fn a_change_is_validated_again_if_others_have_altered_its_effect() {
     );
     let validator = cluster.connect_validator(1, cluster.validator("v", &["a", "bound"]));
     cluster.change("a", "x");
-    // After other changes, nothing is stacked on the open vote.
+    // After other changes, nothing is stacked on the open validation.
     for (leaf, value) in [("twin", "1"), ("twin", "0"), ("b", "1")] {
         assert_eq!(cluster.write(leaf, value), Some(Answer::Ok));
     }

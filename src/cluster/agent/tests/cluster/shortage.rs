@@ -1,4 +1,4 @@
-//! A member whose disk has no room for the entries that the leader sends (PROTOCOL M5).
+//! A member whose disk has no space for the entries that the leader sends (PROTOCOL M5).
 
 use super::*;
 use crate::limits::NO_LEADER_WAIT_MS;

@@ -1,4 +1,4 @@
-//! Members that start: slow participants, and votes that are open during the start.
+//! Members that start: slow participants, and validations that are open during the start.
 
 use super::*;
 use crate::level;
@@ -96,7 +96,7 @@ fn with_fully_synchronous_a_starting_participant_counts_as_a_refusal() {
     assert_eq!((cluster.answer(1, reply), cluster.new_calls().last()), (None, Some(&"validate")));
 }
 
-/// The participant finishes its start after the vote began, and before the vote ends.
+/// The participant finishes its start after the validation began, and before it ends.
 #[test]
 fn a_participant_that_starts_during_a_validation_is_asked_before_the_change_is_decided() {
     let (mut cluster, at) = Cluster::with_slow_participant(vec![registration(0, 1)]);

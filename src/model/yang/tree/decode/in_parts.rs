@@ -28,7 +28,7 @@ pub fn apply_encoded(
     apply_in_parts(bytes, DIFF_PART_BYTES, names, base)
 }
 
-/// Does the same, and takes a step for each byte.
+/// Applies an encoded diff like `apply_encoded`, and takes a step for each byte.
 ///
 /// # Errors
 /// If the steps are used up.

@@ -71,7 +71,7 @@ fn remove(schema: &Schema, root: &mut Container, path: &InstancePath) -> bool {
     super::remove(schema, root, &path.0.iter().map(place).collect::<Vec<_>>())
 }
 
-/// Does the same as `settle`, but validates with libyang.
+/// Settles a tree like `settle`, but validates with libyang.
 fn settle_with_libyang(
     schema: &Arc<Schema>,
     before: &Tree,

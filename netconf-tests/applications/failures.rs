@@ -19,7 +19,7 @@
 //! | The YANG modules change. | `long::check_other_modules` |
 //!
 //! A single node has no other leader, is never cut off, and has no member from which it could be
-//! rebuilt. The participants of a diverged member are tested in `src/cluster/agent/tests/cluster/divergence.rs`.
+//! rebuilt. The participants of a diverged member are tested in `src/cluster/agent/tests/cluster/failures/divergence.rs`.
 
 mod long;
 

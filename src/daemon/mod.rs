@@ -33,7 +33,7 @@ use crate::runtime::descriptors;
 use crate::runtime::tasks::boxed;
 use quorate_cluster::agent::UNFOUNDED;
 use quorate_cluster::agent::event::SessionEvent;
-use quorate_cluster::agent::statements::no_alarm_name;
+use quorate_cluster::agent::setting_names::no_alarm_name;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::timeout;

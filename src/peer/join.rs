@@ -22,7 +22,7 @@ use crate::runtime::rare_line::LogRateLimit;
 use crate::runtime::{clock, random};
 use quorate_cluster::agent::effects::MemberList;
 use quorate_cluster::agent::event::{Admission, Answer, JoinRequest, SessionEvent};
-use quorate_cluster::agent::statements::compared_datastores;
+use quorate_cluster::agent::setting_names::compared_datastores;
 use quorate_cluster::level::{FeatureLevel, NEWEST, OLDEST, OLDEST_RELEASE};
 use quorate_cluster::replication::limits::REVISION_JUMP;
 use quorate_cluster::storage::MemberIdentity;

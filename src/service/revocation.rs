@@ -10,7 +10,7 @@ use crate::runtime::handle::NotCaughtUp;
 use crate::runtime::{clock, lock};
 use crate::service::read::consistency::disk_full;
 use quorate_cluster::agent::event::EndCause;
-use quorate_cluster::agent::takeover::with_takeover_advice;
+use quorate_cluster::agent::recovery::takeover::with_takeover_advice;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::access::{check_operation, operation_denied};

@@ -3,8 +3,8 @@
 
 use crate::agent::effects::ModelSwitchRecord;
 use crate::agent::event::{ReplyTo, SessionEvent};
+use crate::agent::member::model_conversion::Conversion;
 use crate::agent::member::overload::Measurement;
-use crate::agent::member::start::Conversion;
 use crate::agent::peers::Peers;
 use crate::agent::{Agent, Parameters};
 use crate::raft::{RaftConfig, ReadyNumber, RecoveredLog, SnapshotDelivery, SnapshotMeta};

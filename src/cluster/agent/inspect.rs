@@ -1,7 +1,7 @@
 //! Shows the simulator the state of an agent.
 
 use crate::agent::Agent;
-use crate::agent::leader::duties::rollback_deadline;
+use crate::agent::leader::timeouts::rollback_deadline;
 use crate::logging;
 use crate::raft::{ConfState, EntryPayload, LogPosition};
 use crate::replication::state::State;

@@ -9,77 +9,58 @@
 //! candidate at once. The leader evaluates all others on its `head`, the state after everything
 //! proposed. These requests are answered when their log entry is applied.
 
+mod dispatch;
 pub mod effects;
 pub mod event;
+pub mod recovery;
+mod request;
+mod tracking;
 
-mod access;
-mod applying;
-mod asked;
-mod candidate_losses;
-mod candidate_memory;
-mod capacity;
-mod clients;
 mod context;
-mod disk;
-mod evaluated;
+mod core;
+mod errors;
 pub mod evaluation;
-mod fault;
-mod head;
 pub mod input;
 #[cfg(any(test, feature = "sim"))]
 pub(crate) mod inspect;
 mod leader;
-mod leadership;
 pub mod member;
-mod messages;
-mod notice;
-mod origin;
 mod pair;
 mod parameters;
 mod peers;
-mod question;
-mod read_index;
 pub mod recording;
-pub mod replay;
-mod routing;
+mod role_event;
 mod session;
+pub mod setting_names;
 pub mod sharing;
-mod split;
-mod starting;
-pub mod statements;
 mod status;
-mod surroundings;
 mod switchover;
-pub mod takeover;
-mod validators;
-mod views;
-mod witness;
 
 #[cfg(test)]
 mod tests;
 
+use crate::agent::context::AgentContext;
 use crate::agent::effects::{Effects, Persist};
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::input::AgentStart;
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::duties::rollback_deadline;
+use crate::agent::leader::timeouts::rollback_deadline;
 use crate::agent::member::MemberRole;
+use crate::agent::member::log_writes::is_long_write;
 use crate::agent::member::participants::Participants;
-use crate::agent::member::writes::is_long_write;
-use crate::agent::question::RequiredData;
+use crate::agent::request::validation::RequiredData;
 use crate::agent::session::SessionRole;
 use crate::agent::sharing::{ShareEvent, Sharing};
-use crate::agent::surroundings::AgentContext;
 use crate::raft::{RaftStartError, Ready};
-pub use fault::UNFOUNDED;
+pub use errors::UNFOUNDED;
 pub use parameters::{KeptAcrossSwitch, ModelParameters, Parameters, SeedParameters};
 use quorate_model::base::ids::{Incarnation, Term};
 use quorate_model::base::steps::Stopped;
 use quorate_model::base::time::{Now, Timestamp};
 use std::sync::Arc;
-pub use validators::OwnValidators;
+pub use tracking::validators::OwnValidators;
 
 /// The agent. It passes each input to the roles that it concerns, in a fixed order. After a step of
 /// a role that can queue a `RoleEvent`, it calls `route_events`.
@@ -377,7 +358,7 @@ impl Agent {
         // If there is no outcome, the evaluation has failed, or its session has ended and needs no
         // answer.
         let outcome = outcome.unwrap_or_else(|Stopped| {
-            Outcome::Errors(vec![fault::operation_failed("the evaluation of the change failed")])
+            Outcome::Errors(vec![errors::operation_failed("the evaluation of the change failed")])
         });
 
         match self.ctx.core.evaluations.end(&mut self.ctx.core.effects, id) {

@@ -12,7 +12,7 @@ use super::oracle::{Violation, ensure};
 use super::plans::Action;
 use super::world::{MS, World};
 use crate::agent::effects::NextStart;
-use crate::agent::takeover::{first_snapshot, fork_point};
+use crate::agent::recovery::takeover::{first_snapshot, fork_point};
 use crate::level::OLDEST;
 use crate::limits::{PEER_SILENCE_MS, TAKEOVER_WAIT_MS};
 use crate::raft::{LogPosition, RecoveredLog};

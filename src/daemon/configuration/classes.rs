@@ -1,7 +1,7 @@
 //! Finds the values that members compare, by the classes in `classes.toml`.
 
 use super::{CommonSettings, fingerprint};
-use quorate_cluster::agent::statements::no_alarm_name;
+use quorate_cluster::agent::setting_names::no_alarm_name;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! The settings that all members of a cluster should have in common.
 
 use super::{CommonSettings, Settings, fingerprint};
-use quorate_cluster::agent::statements::{
+use quorate_cluster::agent::setting_names::{
     DATASTORES, NO_ALARM_PREFIX, encode_member_info, no_alarm_name,
 };
 use quorate_model::management::member_facts::MemberInfo;

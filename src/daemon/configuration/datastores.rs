@@ -2,7 +2,7 @@
 
 use super::file;
 use super::value::RunningAccessChoice;
-use quorate_cluster::agent::statements::CLUSTER_SCOPE;
+use quorate_cluster::agent::setting_names::CLUSTER_SCOPE;
 use serde::Deserialize;
 
 /// The datastores that clients can use, and the access to running.

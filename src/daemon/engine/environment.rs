@@ -11,7 +11,7 @@ use quorate_cluster::agent::effects::{
 use quorate_cluster::agent::evaluation::queue::EvaluationId;
 use quorate_cluster::agent::event::{Answer, ReplyTo, SessionClose};
 use quorate_cluster::agent::input::Input;
-use quorate_cluster::agent::takeover::takeover_advice;
+use quorate_cluster::agent::recovery::takeover::takeover_advice;
 use quorate_cluster::notification::event::StreamEvent;
 use quorate_cluster::notification::feed::FeedItem;
 use quorate_cluster::raft::{LogPosition, ReadyNumber};

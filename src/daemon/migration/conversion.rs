@@ -35,8 +35,8 @@ use crate::limits::{
 };
 use crate::runtime::memory;
 use crate::service::auth::hashing;
-use quorate_cluster::agent::member::start::Conversion;
-use quorate_cluster::agent::replay::replay;
+use quorate_cluster::agent::member::model_conversion::Conversion;
+use quorate_cluster::agent::recovery::log_replay::replay;
 use quorate_cluster::limits::LOG_ENTRY_BYTES_MAX;
 use quorate_cluster::misfits::find_mismatches;
 use quorate_cluster::raft::RecoveredLog;

@@ -19,7 +19,7 @@ use crate::runtime::progress_line;
 use crate::service::write::startup::STARTUP_FILE;
 use anyhow::Context;
 use quorate_cluster::agent::effects::NextStart;
-use quorate_cluster::agent::member::start::MISMATCH_ADVICE;
+use quorate_cluster::agent::member::model_conversion::MISMATCH_ADVICE;
 use quorate_cluster::level::FeatureLevel;
 use quorate_cluster::misfits::find_mismatches;
 use quorate_cluster::misfits::find_mismatches_in_text;

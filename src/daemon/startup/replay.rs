@@ -1,7 +1,7 @@
 //! Computes the replicated state from the snapshot and the log of a data directory.
 
-use quorate_cluster::agent::member::start::MISMATCH_ADVICE;
-use quorate_cluster::agent::replay::replay;
+use quorate_cluster::agent::member::model_conversion::MISMATCH_ADVICE;
+use quorate_cluster::agent::recovery::log_replay::replay;
 use quorate_cluster::raft::RecoveredLog;
 use quorate_cluster::replication::snapshot::{SnapshotDecoder, SnapshotError};
 use quorate_cluster::replication::state::State;

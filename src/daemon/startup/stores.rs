@@ -8,7 +8,7 @@ use crate::runtime::plain_files::PlainFiles;
 use crate::service::auth::hashing;
 use crate::service::write::startup::{STARTUP_FILE, STARTUP_NEEDS_SINGLE, Startup, StartupFile};
 use anyhow::{Context, anyhow, ensure};
-use quorate_cluster::agent::replay::replay;
+use quorate_cluster::agent::recovery::log_replay::replay;
 use quorate_cluster::raft::RecoveredLog;
 use quorate_cluster::replication::state::State;
 use quorate_model::base::growth;

@@ -5,7 +5,7 @@ use crate::runtime::clock;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::tasks::spawn_blocking;
 use crate::service::SessionService;
-use quorate_cluster::agent::statements::TAKEN_ADDRESSES;
+use quorate_cluster::agent::setting_names::TAKEN_ADDRESSES;
 use quorate_model::management::member_facts::MemberInfo;
 use std::path::PathBuf;
 

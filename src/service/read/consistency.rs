@@ -4,7 +4,7 @@ use crate::limits::{READ_WAITS_FOR_ELECTION, READ_WAITS_FOR_LEADER};
 use crate::runtime::handle::{AgentHandle, MaybeStale};
 use crate::service::{ClientSession, MinorityReads, ReadPolicy, SessionService};
 use quorate_cluster::agent::UNFOUNDED;
-use quorate_cluster::agent::takeover::{advises_takeover, with_takeover_advice};
+use quorate_cluster::agent::recovery::takeover::{advises_takeover, with_takeover_advice};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
 use quorate_model::management::health::{expects_leader, has_ready_leader};
 use quorate_model::management::read::Consistency;

@@ -8,7 +8,7 @@ use crate::service::access::Authorized;
 use crate::service::write::draft::ExpectedDifference;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::{conflict, is_conflict};
-use quorate_cluster::agent::takeover::advises_takeover;
+use quorate_cluster::agent::recovery::takeover::advises_takeover;
 use quorate_model::base::compact::Compact;
 use quorate_model::base::ids::Digest;
 use quorate_model::base::limits::FOOTPRINT_ROOTS_MAX;

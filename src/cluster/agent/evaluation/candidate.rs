@@ -1,7 +1,7 @@
 //! Evaluates an edit of the candidate of a node or of the cluster.
 
 use super::{CandidateEdit, Evaluation};
-use crate::agent::fault;
+use crate::agent::errors;
 use quorate_model::base::growth::NoMemory;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::candidate::Candidate;
@@ -34,7 +34,7 @@ impl Evaluation {
         let mut candidate = (**unedited).clone();
         let edited = candidate.edit(&self.schema, edit);
         if let Err(error) = edited.and_then(|()| candidate.check_memory(unedited, *bytes_max)) {
-            return Ok(Err(fault::from_data_errors(vec![error])));
+            return Ok(Err(errors::from_data_errors(vec![error])));
         }
         if let Some(rights) = limits
             && let Err(denied) =
@@ -46,7 +46,7 @@ impl Evaluation {
         if let Some(bytes_max) = request.unconfirmed_bytes_max
             && candidate.changes_exceed(bytes_max)
         {
-            return Ok(Err(vec![fault::too_many_unconfirmed_edits(bytes_max)]));
+            return Ok(Err(vec![errors::too_many_unconfirmed_edits(bytes_max)]));
         }
 
         // A `when` can be false only because of a node that the commit will remove. So a candidate
@@ -55,7 +55,7 @@ impl Evaluation {
         if *is_tested || !false_whens.is_empty() {
             let explicit = || Ok(candidate.explicit().clone());
             if let Err(errors) = self.settle_tree(running, candidate.tree(), &explicit, steps)? {
-                return Ok(Err(fault::from_data_errors(if *is_tested {
+                return Ok(Err(errors::from_data_errors(if *is_tested {
                     errors
                 } else {
                     false_whens

@@ -1,8 +1,8 @@
 //! Says which evaluations a shortage of memory may end.
 
 use super::{Evaluation, EvaluationKind, Outcome};
-use crate::agent::asked::{RequestedChange, WireRequest};
-use crate::agent::capacity::forwarded_bytes;
+use crate::agent::request::leader_request::{RequestedChange, WireRequest};
+use crate::agent::tracking::memory_capacity::forwarded_bytes;
 use crate::replication::message::RequestBody;
 use quorate_model::base::growth::NoMemory;
 use quorate_model::yang::build::order;

@@ -5,20 +5,24 @@
 //! caller limits its steps.
 
 mod candidate;
+pub(super) mod member_views;
 mod memory;
-pub(super) mod owners;
 pub(super) mod purpose;
 pub mod queue;
+pub(super) mod results;
+pub(super) mod subscription_owners;
 
-use crate::agent::access::{Requester, check_change_operation};
-use crate::agent::asked::{
+use crate::agent::errors;
+use crate::agent::evaluation::member_views::{ChangeView, EffectOnViews, Indexes, OtherViews};
+use crate::agent::evaluation::results::{
+    DecodedEntry, EncodedChange, EvaluatedChange, ReceivedEntries,
+};
+use crate::agent::evaluation::subscription_owners::ChangeAuthor;
+use crate::agent::request::access_control::{Requester, check_change_operation};
+use crate::agent::request::leader_request::{
     Forwarding, LeaderRequest, LocalRunning, RequestContent, RequestedChange, WireRequest,
     decode_body,
 };
-use crate::agent::evaluated::{DecodedEntry, EncodedChange, EvaluatedChange, ReceivedEntries};
-use crate::agent::evaluation::owners::ChangeAuthor;
-use crate::agent::fault;
-use crate::agent::views::{ChangeView, EffectOnViews, Indexes, OtherViews};
 use crate::limits::NACM_RULES_MAX;
 use crate::replication::message::RequestBody;
 use crate::replication::revisions::RevisionHandle;
@@ -176,7 +180,7 @@ impl Evaluation {
                     edit.count(steps)?;
                     amended = apply_edit(&self.schema, after, edit)
                         .map(|edited| (edited.tree, None))
-                        .map_err(|error| fault::from_data_errors(vec![error]));
+                        .map_err(|error| errors::from_data_errors(vec![error]));
                 }
                 let amended = amended.map(|tree| self.with_owners(tree, limits));
                 self.validate(&before, amended, steps)?
@@ -329,7 +333,7 @@ impl Evaluation {
             .map_or(0, |changed| changed.rule_count());
         if rules > NACM_RULES_MAX {
             let message = format!("/nacm can have at most {NACM_RULES_MAX} rules and rule-lists");
-            return Ok(Err(vec![fault::resource_denied("quorate:too-many-rules", message)]));
+            return Ok(Err(vec![errors::resource_denied("quorate:too-many-rules", message)]));
         }
         Ok(requested)
     }
@@ -351,7 +355,7 @@ impl Evaluation {
                     Ok(Edited { tree, footprint, has_preconditions }) => {
                         (tree, (!has_preconditions && !is_initial).then_some(footprint))
                     }
-                    Err(error) => return Ok(Err(fault::from_data_errors(vec![error]))),
+                    Err(error) => return Ok(Err(errors::from_data_errors(vec![error]))),
                 }
             }
             RequestedChange::Replace(tree, _) => (tree.clone(), Some(Footprint::everything())),
@@ -362,7 +366,7 @@ impl Evaluation {
             RequestedChange::Candidate { candidate, .. } => {
                 match candidate.rebase_within(schema, self.base, before, steps)? {
                     Ok(tree) => (tree, Some(candidate.footprint().clone())),
-                    Err(conflicts) => return Ok(Err(fault::conflicts(conflicts))),
+                    Err(conflicts) => return Ok(Err(errors::conflicts(conflicts))),
                 }
             }
             RequestedChange::Restore(_) => {
@@ -370,14 +374,14 @@ impl Evaluation {
                     EvaluationKind::Change { restored: Some((recall, member)), .. } => {
                         match recall.load(schema, steps)? {
                             Ok(running) => running.view(member),
-                            Err(why) => return Ok(Err(vec![fault::operation_failed(why)])),
+                            Err(why) => return Ok(Err(vec![errors::operation_failed(why)])),
                         }
                     }
                     _ => before.clone(),
                 };
                 // The models may have changed since then.
                 if let Err(error) = check_values(schema, restored.root.as_ref(), steps)? {
-                    return Ok(Err(fault::from_data_errors(vec![error])));
+                    return Ok(Err(errors::from_data_errors(vec![error])));
                 }
                 (restored, Some(Footprint::everything()))
             }
@@ -408,9 +412,9 @@ impl Evaluation {
                 after: requested,
                 index: self.index().clone(),
                 footprint: None,
-                violations: fault::from_data_errors(violations),
+                violations: errors::from_data_errors(violations),
             }),
-            Err(violations) => Err(fault::from_data_errors(violations)),
+            Err(violations) => Err(errors::from_data_errors(violations)),
         })
     }
 

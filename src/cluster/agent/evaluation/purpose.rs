@@ -1,8 +1,8 @@
 //! The purposes of evaluations that run on threads of their own.
 
-use crate::agent::asked::{ForwardedRequest, Forwarding, LeaderRequest};
-use crate::agent::evaluated::EvaluatedChange;
+use crate::agent::evaluation::results::EvaluatedChange;
 use crate::agent::event::{ReplyTo, RequestSender};
+use crate::agent::request::leader_request::{ForwardedRequest, Forwarding, LeaderRequest};
 use crate::limits::BACKGROUND_ATTEMPTS_MAX;
 use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
 use quorate_model::base::time::Timestamp;

@@ -1,12 +1,12 @@
 //! Runs long evaluations on threads of their own, so that nobody else has to wait for them.
 
-use crate::agent::context::Core;
+use crate::agent::core::Core;
 use crate::agent::effects::{Effects, StartedEvaluation};
+use crate::agent::errors;
+use crate::agent::evaluation::member_views::ChangeView;
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::{Evaluation, EvaluationKind, Outcome};
-use crate::agent::fault;
-use crate::agent::notice::RoleEvent;
-use crate::agent::views::ChangeView;
+use crate::agent::role_event::RoleEvent;
 use crate::limits::{EVALUATIONS_MAX, TX_QUEUE_MAX};
 use quorate_model::base::ids::{Revision, SessionKey};
 use serde::{Deserialize, Serialize};
@@ -125,7 +125,7 @@ impl Evaluations {
 
 /// Returns the outcome of an evaluation that `Evaluations::start` has refused.
 pub(in crate::agent) fn queue_full_outcome() -> Outcome {
-    Outcome::Errors(vec![fault::queue_full()])
+    Outcome::Errors(vec![errors::queue_full()])
 }
 
 impl Core {

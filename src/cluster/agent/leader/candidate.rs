@@ -1,17 +1,19 @@
 //! Decides the requests on the candidate of the cluster, one after the other (PROTOCOL Q1 to Q8).
 
-use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange, ValidatedContent};
-use crate::agent::candidate_memory::{MonitoredCandidate, OldBaseMonitor};
-use crate::agent::fault;
-use crate::agent::head::ProposalError;
+use crate::agent::context::AgentContext;
+use crate::agent::errors;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::candidate_edits::EditStart;
-use crate::agent::leader::conditions::holds_its_locks;
+use crate::agent::leader::changes::evaluation_input::rollback_change;
+use crate::agent::leader::changes::preconditions::holds_its_locks;
+use crate::agent::leader::changes::transactions::{ProposalResult, propose_decision};
 use crate::agent::leader::proposals::propose;
-use crate::agent::leader::subjects::rollback_change;
-use crate::agent::leader::transactions::{ProposalResult, propose_decision};
+use crate::agent::request::leader_request::{
+    LeaderRequest, RequestContent, RequestedChange, ValidatedContent,
+};
 use crate::agent::status::lock_holder;
-use crate::agent::surroundings::AgentContext;
+use crate::agent::tracking::candidate_memory::{MonitoredCandidate, OldBaseMonitor};
+use crate::agent::tracking::head::ProposalError;
 use crate::level::{FeatureLevel, ONE_CANDIDATE};
 use crate::limits::TX_QUEUE_MAX;
 use crate::logging;
@@ -91,14 +93,14 @@ pub(super) fn check_candidate_access(
     request: &LeaderRequest,
 ) -> Result<(), RequestError> {
     if !request.session().is_some_and(|session| head.is_alive(session)) {
-        return Err(fault::operation_failed("the session is over"));
+        return Err(errors::operation_failed("the session is over"));
     }
     if !holds_its_locks(head, request) {
-        return Err(fault::lock_lost());
+        return Err(errors::lock_lost());
     }
     let foreign =
         head.lock(LockTarget::Candidate).filter(|lock| Some(lock.session) != request.session());
-    foreign.map_or(Ok(()), |lock| Err(fault::locked_by("candidate", &lock_holder(head, lock))))
+    foreign.map_or(Ok(()), |lock| Err(errors::locked_by("candidate", &lock_holder(head, lock))))
 }
 
 /// Returns whether the request is for a logged candidate that has gone out of use since it was sent.
@@ -190,7 +192,7 @@ impl LeaderRole {
                 permission?;
             }
             report_loss(ctx);
-            return Err(fault::candidate_discarded(cause));
+            return Err(errors::candidate_discarded(cause));
         }
 
         match content {
@@ -204,7 +206,7 @@ impl LeaderRole {
                 self.propose_discard(ctx, &request);
             }
             _ if is_out_of_use(head) => {
-                return Err(fault::candidate_discarded(LossCause::Replaced));
+                return Err(errors::candidate_discarded(LossCause::Replaced));
             }
             CandidateRequest::Lock => self.handle_lock(ctx, &request, LockTarget::Candidate),
             CandidateRequest::Edit { .. } => {

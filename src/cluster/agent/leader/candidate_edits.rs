@@ -1,15 +1,15 @@
 //! Evaluates an edit of the candidate of the cluster, and proposes its result (PROTOCOL Q1, Q4, Q5).
 
-use crate::agent::asked::{LeaderRequest, RequestContent};
-use crate::agent::candidate_memory::limit_on_unconfirmed_base;
-use crate::agent::capacity::{check_replicated_size, smallest_capacity};
+use crate::agent::context::AgentContext;
+use crate::agent::errors;
+use crate::agent::evaluation::member_views::ChangeView;
 use crate::agent::evaluation::purpose::LeaderPurpose;
 use crate::agent::evaluation::{CandidateEdit, EvaluationKind, Outcome};
-use crate::agent::fault;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::candidate::{candidate_for, check_candidate_access, is_out_of_use};
-use crate::agent::surroundings::AgentContext;
-use crate::agent::views::ChangeView;
+use crate::agent::request::leader_request::{LeaderRequest, RequestContent};
+use crate::agent::tracking::candidate_memory::limit_on_unconfirmed_base;
+use crate::agent::tracking::memory_capacity::{check_replicated_size, smallest_capacity};
 use crate::level::ONE_CANDIDATE;
 use crate::replication::candidate::{CandidateRequest, CandidateUpdate, SharedCandidate};
 use crate::replication::candidate_step::{CandidateStep, ExplicitForm, StepBase};
@@ -72,7 +72,7 @@ fn candidate_to_edit(
     let shared = candidate_for(ctx, head, request);
     let is_foreign = shared.member != request.view_owner(head);
     match local.filter(|_| is_foreign && ctx.rules.hold(Rule::EditStaysLocal)) {
-        Some(path) => Err(fault::other_local_changes(&shared.member, &path)),
+        Some(path) => Err(errors::other_local_changes(&shared.member, &path)),
         None => Ok(shared),
     }
 }
@@ -125,14 +125,14 @@ fn entry_for_edit(
     let step = Box::new(CandidateStep::between(base, &edited));
 
     check_replicated_size(ctx, head, step.weight(base, &edited))
-        .map_err(|error| fault::not_proposed(&error))?;
+        .map_err(|error| errors::not_proposed(&error))?;
     if edited.candidate.explicit_exceeds(smallest_capacity(ctx, head).0) {
         return Err(NoMemory.into());
     }
     let bytes = u64::try_from(step.bytes()).unwrap_or(u64::MAX);
     if !ctx.peers.has_quorum_space(ctx, |space: FreeSpace| bytes < space.change.max(space.removal))
     {
-        return Err(fault::storage_full());
+        return Err(errors::storage_full());
     }
 
     ctx.free_space = ctx.free_space.after_entry(step.bytes());
@@ -210,7 +210,7 @@ impl LeaderRole {
             return self.abort(ctx, txid, vec![error]);
         }
         if is_out_of_use(head) {
-            return self.abort(ctx, txid, vec![fault::candidate_discarded(LossCause::Replaced)]);
+            return self.abort(ctx, txid, vec![errors::candidate_discarded(LossCause::Replaced)]);
         }
         if self.candidate_queue().edit_start.is_outdated(head) {
             return self.evaluate_candidate_edit(ctx, request.clone());

@@ -1,12 +1,12 @@
 //! Decides which data are node-local (PROTOCOL D2, D6).
 
-use crate::agent::asked::LeaderRequest;
-use crate::agent::fault;
+use crate::agent::context::AgentContext;
+use crate::agent::errors;
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::conditions::{absent_member, check_not_blocked};
+use crate::agent::leader::changes::preconditions::{absent_member, check_not_blocked};
 use crate::agent::leader::proposals::propose;
+use crate::agent::request::leader_request::LeaderRequest;
 use crate::agent::status::pending_commit;
-use crate::agent::surroundings::AgentContext;
 use crate::replication::entry::{AgentTask, Author, Body, LayoutChange};
 use crate::replication::state::State;
 use quorate_model::datastore::layout::{Layout, LayoutPaths, initial_paths};
@@ -62,14 +62,14 @@ pub(super) fn adopt_initial_layout(ctx: &mut AgentContext) -> Result<(), Request
 
     // The end of an unconfirmed commit would restore the earlier layout.
     if let Some(pending) = pending_commit(head) {
-        return Err(fault::in_use(fault::pending_commit_message(&pending, None)));
+        return Err(errors::in_use(errors::pending_commit_message(&pending, None)));
     }
 
     let author = Author::Agent(AgentTask::Membership);
     let request = ctx.core.next_request_header(author, SmolStr::default(), ctx.core.now.wall);
     match propose(ctx, Body::Layout { request, change: LayoutChange::Paths(paths) }) {
         Ok(_) => Ok(()),
-        Err(error) => Err(fault::not_proposed(&error)),
+        Err(error) => Err(errors::not_proposed(&error)),
     }
 }
 
@@ -79,7 +79,7 @@ pub(super) fn layout_change(
     request: &LeaderRequest,
     change: LayoutChange,
 ) -> Result<Option<LayoutChange>, RequestError> {
-    let head = ctx.head.state().ok_or_else(fault::no_leader)?;
+    let head = ctx.head.state().ok_or_else(errors::no_leader)?;
     // The end of an unconfirmed commit would restore the earlier layout.
     check_not_blocked(head, request.session())?;
     match change {
@@ -87,11 +87,11 @@ pub(super) fn layout_change(
             Ok(changed_layout(ctx, head, &paths)?.map(LayoutChange::Paths))
         }
         LayoutChange::Forget(name) if head.member_named(&name).is_some() => Err(
-            fault::invalid_value(format!("{name} is a member, so its node-local data are in use")),
+            errors::invalid_value(format!("{name} is a member, so its node-local data are in use")),
         ),
         LayoutChange::Forget(name) if head.has_view(&name) => Ok(Some(LayoutChange::Forget(name))),
         LayoutChange::Forget(name) => {
-            Err(fault::invalid_value(format!("the cluster has no node-local data of {name}")))
+            Err(errors::invalid_value(format!("the cluster has no node-local data of {name}")))
         }
     }
 }
@@ -102,7 +102,7 @@ fn changed_layout(
     changes: &LayoutPaths,
 ) -> Result<Option<LayoutPaths>, RequestError> {
     let layout = Layout::changed(&ctx.schema, head.running.layout(), changes)
-        .map_err(fault::invalid_value)?;
+        .map_err(errors::invalid_value)?;
     let paths = layout.paths().clone();
     if paths == head.running.layout_paths() {
         return Ok(None);
@@ -112,7 +112,7 @@ fn changed_layout(
         let footprint = shared.candidate.footprint();
         let mut layouts = head.running.layout().into_iter().chain([&layout]);
         if layouts.any(|one| one.has_local_data_in(&ctx.schema, footprint)) {
-            return Err(fault::in_use(shared.editors.changes_at(ctx.now.wall).lock_refusal()));
+            return Err(errors::in_use(shared.editors.changes_at(ctx.now.wall).lock_refusal()));
         }
     }
     // A member that is away may be using provisional data.
@@ -126,10 +126,10 @@ fn changed_layout(
             "the layout can change only while all members are there, but {} {why}",
             member.name
         );
-        return Err(fault::resource_denied("quorate:member-unreachable", message));
+        return Err(errors::resource_denied("quorate:member-unreachable", message));
     }
     head.running
         .with_layout(&ctx.schema, layout, &head.member_names())
-        .map_err(fault::operation_failed)?;
+        .map_err(errors::operation_failed)?;
     Ok(Some(paths))
 }

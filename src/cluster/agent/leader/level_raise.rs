@@ -1,9 +1,9 @@
 //! Raises stored data to the oldest feature level that this program serves (PROTOCOL M6).
 
+use crate::agent::context::AgentContext;
 use crate::agent::leader::candidate::candidate_at_level_raise;
-use crate::agent::leader::duties::roll_back;
 use crate::agent::leader::proposals::propose;
-use crate::agent::surroundings::AgentContext;
+use crate::agent::leader::timeouts::roll_back;
 use crate::level::OLDEST;
 use crate::logging;
 use crate::replication::confirmed::{ConfirmedStep, RollbackCause};

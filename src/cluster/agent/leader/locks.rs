@@ -1,11 +1,11 @@
 //! Decides on locks (RFC 6241, 7.5 and 7.6; RFC 5717).
 
-use crate::agent::asked::LeaderRequest;
-use crate::agent::fault;
+use crate::agent::context::AgentContext;
+use crate::agent::errors;
 use crate::agent::leader::proposals::decision_state;
-use crate::agent::leader::{LeaderRole, partial};
+use crate::agent::leader::{LeaderRole, partial_locks};
+use crate::agent::request::leader_request::LeaderRequest;
 use crate::agent::status::{lock_holder, pending_commit};
-use crate::agent::surroundings::AgentContext;
 use crate::replication::entry::Body;
 use crate::replication::state::{LockTarget, State};
 use quorate_model::base::ids::SessionKey;
@@ -37,7 +37,7 @@ impl LeaderRole {
     ) {
         let held = decision_state(ctx).and_then(|head| head.lock(target));
         if held.is_none_or(|lock| Some(lock.session) != request.session()) {
-            let error = fault::operation_failed("this session does not hold the lock");
+            let error = errors::operation_failed("this session does not hold the lock");
             return self.abort(ctx, request.txid(), vec![error]);
         }
         let body = Body::Unlock { request: request.header.clone(), target };
@@ -54,9 +54,9 @@ impl LeaderRole {
             PartialStep::Lock(_) => locking_session(ctx, request),
             PartialStep::Unlock(_) => live_session(ctx, request),
         };
-        match session_check
-            .and_then(|(head, session)| partial::resolve_step(&ctx.schema, head, session, step))
-        {
+        match session_check.and_then(|(head, session)| {
+            partial_locks::resolve_step(&ctx.schema, head, session, step)
+        }) {
             Ok(step) => self.propose_or_abort(
                 ctx,
                 request,
@@ -72,9 +72,9 @@ fn live_session<'a>(
     ctx: &'a AgentContext,
     request: &LeaderRequest,
 ) -> Result<(&'a State, SessionKey), RequestError> {
-    let Some(head) = decision_state(ctx) else { return Err(fault::no_leader()) };
+    let Some(head) = decision_state(ctx) else { return Err(errors::no_leader()) };
     let Some(session) = request.session().filter(|session| head.is_alive(*session)) else {
-        return Err(fault::operation_failed("the session is over"));
+        return Err(errors::operation_failed("the session is over"));
     };
     Ok((head, session))
 }
@@ -86,12 +86,12 @@ fn locking_session<'a>(
 ) -> Result<(&'a State, SessionKey), RequestError> {
     let (head, session) = live_session(ctx, request)?;
     if !head.is_up(session) {
-        return Err(fault::not_ready());
+        return Err(errors::not_ready());
     }
     // Space for removals is enough, because a client may lock the datastore before it removes
     // data.
     if !ctx.peers.has_quorum_space(ctx, |space| space.removal > 0) {
-        return Err(fault::storage_full());
+        return Err(errors::storage_full());
     }
     Ok((head, session))
 }
@@ -108,29 +108,29 @@ fn check_lock(
         let message = if lock.session == session {
             "this session already holds the lock".to_owned()
         } else {
-            fault::lock_message(target.name(), &lock_holder(head, lock))
+            errors::lock_message(target.name(), &lock_holder(head, lock))
         };
-        return Err(fault::lock_denied(lock.session.id.0, message));
+        return Err(errors::lock_denied(lock.session.id.0, message));
     }
     let shared = head.candidate.as_ref().filter(|_| is_candidate);
     if let Some(shared) =
         shared.filter(|edited| edited.rollback.is_modified(&edited.candidate, Some(session)))
     {
         let changes = shared.changes_at(&ctx.schema, head, ctx.now.wall);
-        return Err(fault::candidate_has_changes(&changes));
+        return Err(errors::candidate_has_changes(&changes));
     }
     if target != LockTarget::Running {
         return Ok(());
     }
-    partial::check_no_partial_lock(head, None)?;
+    partial_locks::check_no_partial_lock(head, None)?;
     match &head.confirmed {
         Some(pending) if pending.owner != session => {
             // 0 stands for no session: the session that started a persistent confirmed commit
             // may have ended.
             let owner = if is_open(ctx, pending.owner) { pending.owner.id.0 } else { 0 };
             let why = pending_commit(head)
-                .map(|pending| fault::pending_commit_message(&pending, Some(session)));
-            let error = fault::lock_denied(owner, why.unwrap_or_default());
+                .map(|pending| errors::pending_commit_message(&pending, Some(session)));
+            let error = errors::lock_denied(owner, why.unwrap_or_default());
             Err(error.tagged(AppTag::ConfirmedCommitPending))
         }
         Some(_) | None => Ok(()),

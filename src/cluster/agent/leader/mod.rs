@@ -1,34 +1,23 @@
 //! The decisions of the leader. Every member keeps this state, and uses it when it is elected.
 
-mod absences;
 pub(super) mod candidate;
 mod candidate_edits;
-mod conditions;
-mod decisions;
-pub(super) mod duties;
-mod evaluations;
+mod changes;
+mod control_requests;
 mod layout;
-mod learners;
 pub(super) mod level_raise;
 mod locks;
-mod membership;
-mod memory;
-mod named;
-pub(super) mod pair;
-mod partial;
+pub(super) mod members;
+mod partial_locks;
 pub(super) mod proposals;
 mod queue;
-mod silence;
-mod stuck;
-mod subjects;
-mod transactions;
-mod unchecked;
-mod vote_ends;
-mod votes;
+mod requests;
+pub(super) mod timeouts;
+mod validation;
 
-use crate::agent::asked::PendingAck;
-use crate::agent::leader::decisions::TermState;
-use crate::agent::leader::votes::Validations;
+use crate::agent::leader::requests::TermState;
+use crate::agent::leader::validation::Validations;
+use crate::agent::request::leader_request::PendingAck;
 use quorate_model::base::ids::{Incarnation, TxId};
 use quorate_model::base::time::Timestamp;
 
@@ -38,15 +27,15 @@ pub(super) struct LeaderRole {
     /// The state of the current term of leadership.
     term_state: TermState,
     validations: Validations,
-    silent_members: silence::SilentMembers,
-    pairing: Option<pair::ProposedPairing>,
-    handover: stuck::Handover,
+    silent_members: members::silent::SilentMembers,
+    pairing: Option<members::pair::ProposedPairing>,
+    handover: members::handover::Handover,
 }
 
 impl LeaderRole {
     /// Records that this node was elected.
     pub(super) fn on_elected(&mut self) {
-        self.silent_members = silence::SilentMembers::default();
+        self.silent_members = members::silent::SilentMembers::default();
         self.pairing = None;
     }
 

@@ -1,10 +1,10 @@
 //! Proposes log entries, and advances the head (PROTOCOL L7, F8).
 
-use crate::agent::capacity::check_replicated_size;
-use crate::agent::head::{InFlight, ProposalError};
+use crate::agent::context::AgentContext;
+use crate::agent::leader::changes::memory_limit::check_memory;
 use crate::agent::leader::level_raise::may_precede_raise;
-use crate::agent::leader::memory::check_memory;
-use crate::agent::surroundings::AgentContext;
+use crate::agent::tracking::head::{InFlight, ProposalError};
+use crate::agent::tracking::memory_capacity::check_replicated_size;
 use crate::level::OLDEST;
 use crate::limits::LOG_ENTRY_BYTES_MAX;
 use crate::raft::{MembershipChange, MembershipError, ProposeError, RaftNode};

@@ -1,18 +1,18 @@
 //! The order in which the leader evaluates changes and locks (PROTOCOL L11, L13).
 
-use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
-use crate::agent::evaluated::EvaluatedChange;
+use crate::agent::context::AgentContext;
+use crate::agent::errors;
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::purpose::Attempt;
-use crate::agent::fault;
+use crate::agent::evaluation::results::EvaluatedChange;
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::conditions::{check_partial_locks, has_space_for};
-use crate::agent::leader::unchecked::missing_validators;
-use crate::agent::leader::votes::concerned::{AffectedParticipant, ValidatorSet};
-use crate::agent::leader::votes::placement::Placement;
-use crate::agent::leader::votes::{BlockedRequest, Participation};
-use crate::agent::surroundings::AgentContext;
-use crate::agent::validators::ValidatorInstance;
+use crate::agent::leader::changes::missing_validators::missing_validators;
+use crate::agent::leader::changes::preconditions::{check_partial_locks, has_space_for};
+use crate::agent::leader::validation::scheduling::Placement;
+use crate::agent::leader::validation::validators::{AffectedParticipant, ValidatorSet};
+use crate::agent::leader::validation::{BlockedRequest, Participation};
+use crate::agent::request::leader_request::{LeaderRequest, RequestContent, RequestedChange};
+use crate::agent::tracking::validators::ValidatorInstance;
 use crate::limits::TX_QUEUE_MAX;
 use crate::replication::confirmed::ConfirmedStep;
 use quorate_model::base::ids::SessionKey;
@@ -44,7 +44,7 @@ impl LeaderRole {
         }
 
         if self.queue_length() >= TX_QUEUE_MAX {
-            return self.abort(ctx, request.txid(), vec![fault::queue_full()]);
+            return self.abort(ctx, request.txid(), vec![errors::queue_full()]);
         }
         self.term_state.queue.push_back(QueuedRequest::New(request));
     }
@@ -83,7 +83,7 @@ impl LeaderRole {
             // last one.
             let is_newer = ctx.info.snapshot_index < ctx.applied;
             ctx.effects.snapshot_wanted |= is_newer && !ctx.free_space.is_full();
-            return self.abort(ctx, request.txid(), vec![fault::storage_full()]);
+            return self.abort(ctx, request.txid(), vec![errors::storage_full()]);
         }
 
         if let Err(error) = check_partial_locks(ctx, request, &evaluated) {
@@ -102,7 +102,7 @@ impl LeaderRole {
             && head.policy == Policy::FullySynchronous
         {
             let reason = "it is starting, and the policy requires every participant";
-            let error = fault::refused(&member.name, &participant.name, reason);
+            let error = errors::refused(&member.name, &participant.name, reason);
             return self.abort(ctx, request.txid(), vec![error]);
         }
 
@@ -143,7 +143,7 @@ impl LeaderRole {
     fn block(&mut self, ctx: &mut AgentContext, request: BlockedRequest) {
         let attempt = &request.attempt;
         if !attempt.has_waited && self.queue_length() >= TX_QUEUE_MAX {
-            return self.abort(ctx, attempt.request.txid(), vec![fault::queue_full()]);
+            return self.abort(ctx, attempt.request.txid(), vec![errors::queue_full()]);
         }
         self.validations.push_blocked(request);
     }
@@ -176,7 +176,7 @@ impl LeaderRole {
     /// Drops the undecided changes of a session that has ended.
     pub(in crate::agent) fn drop_undecided(&mut self, ctx: &mut AgentContext, session: SessionKey) {
         let is_of_session = |request: &LeaderRequest| request.session() == Some(session);
-        let session_over = || fault::operation_failed("the session is over");
+        let session_over = || errors::operation_failed("the session is over");
         for number in self.validations.slots_of(session).into_iter().rev() {
             let end = self.validations.fail_slot(ctx, number, vec![session_over()]);
             self.finish_validation(ctx, Some(end));

@@ -1,10 +1,10 @@
 //! Applies committed entries and snapshots to the replicated state (PROTOCOL N1).
 
-use crate::agent::evaluated::{DecodedEntry, PrecomputedResult};
+use crate::agent::context::AgentContext;
+use crate::agent::evaluation::results::{DecodedEntry, PrecomputedResult};
 use crate::agent::member::MemberRole;
 use crate::agent::member::feed::append_to_feed;
-use crate::agent::member::start::unreadable_entry_error;
-use crate::agent::surroundings::AgentContext;
+use crate::agent::member::model_conversion::unreadable_entry_error;
 use crate::raft::SnapshotMeta;
 use crate::replication::apply::{Applied, ApplyContext, Effect, Position, apply};
 use crate::replication::entry::{Body, Entry};

@@ -4,8 +4,8 @@
 //! written, the newest commit index is only in memory. Then a member that starts without the others
 //! would not know that its last entries are committed.
 
+use crate::agent::context::AgentContext;
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::AgentContext;
 use crate::limits::COMMIT_INDEX_MS;
 use crate::raft::{LogPosition, LogWrite, WaitForSync};
 use crate::rules::Rule;

@@ -14,11 +14,11 @@
 //! requested a snapshot acknowledges nothing until it comes, and the others may need this member to
 //! commit that entry.
 
+use crate::agent::context::AgentContext;
 use crate::agent::effects::{DivergedData, ToPeer};
 use crate::agent::member::MemberRole;
-use crate::agent::notice::RoleEvent;
-use crate::agent::peers::claims::{DivergenceReport, ReceivedDivergence};
-use crate::agent::surroundings::AgentContext;
+use crate::agent::peers::divergence_reports::{DivergenceReport, ReceivedDivergence};
+use crate::agent::role_event::RoleEvent;
 use crate::limits::{DIVERGED_REPEAT_MS, DIVERGED_TTL_MS, RESYNC_PAUSE_MS};
 use crate::logging;
 use crate::raft::{CommittedEntry, EntryToApply};

@@ -4,8 +4,8 @@
 //! each member gives its participants the earlier configuration by itself. It writes nothing: the
 //! next revision ends the fallback, and after a restart, `startup.rs` leaves the commit out again.
 
+use crate::agent::context::AgentContext;
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::AgentContext;
 use crate::limits::FALL_BACK_GRACE_MS;
 use crate::logging;
 use crate::replication::confirmed::ConfirmedCommit;

@@ -1,6 +1,6 @@
 //! The feed of commits (PROTOCOL N4). The agent only copies pointers and short diffs for it.
 
-use crate::agent::surroundings::AgentContext;
+use crate::agent::context::AgentContext;
 use crate::limits::EVENT_QUEUE_MAX;
 use crate::notification::feed::{ConfirmEvent, DataChange, FeedEntry, FeedItem};
 use crate::replication::confirmed::{ConfirmedStep, RollbackCause};

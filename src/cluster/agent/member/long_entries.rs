@@ -4,11 +4,11 @@
 //!
 //! Raft frames that follow on the same connection wait for it. For Raft, the frames are just late.
 
-use crate::agent::evaluated::{DecodedEntry, ReceivedEntries};
+use crate::agent::context::AgentContext;
 use crate::agent::evaluation::purpose::EvaluationPurpose;
+use crate::agent::evaluation::results::{DecodedEntry, ReceivedEntries};
 use crate::agent::evaluation::{EvaluationKind, Outcome};
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::AgentContext;
 use crate::limits::{LONG_ENTRIES_READ_MAX, RAFT_WAITING_BYTES_MAX};
 use crate::logging;
 use crate::raft::EntryPayload;

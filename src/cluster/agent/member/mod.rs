@@ -1,43 +1,37 @@
 //! The role that every member has: it applies the log, calls its participants, and keeps contact
 //! with the other members.
 
-mod active_only;
-mod applications;
 pub(super) mod applied;
-mod awaited;
-mod calls;
 mod commit_index;
-mod departure;
 pub(in crate::agent) mod divergence;
 mod fallback;
 pub(super) mod feed;
+mod leader_removal;
+pub(super) mod log_writes;
 pub(in crate::agent) mod long_entries;
-pub(in crate::agent) mod opening;
+mod low_disk_space;
+pub mod model_conversion;
 pub mod overload;
-mod own_data;
 pub mod participants;
 pub(super) mod previews;
+mod provisional;
 pub(super) mod quarantine;
-mod questions;
-mod refusal;
-mod releases;
-mod shortage;
-pub mod start;
-pub(super) mod writes;
+mod raft_frames;
+pub(in crate::agent) mod startup;
 
-use crate::agent::evaluated::DecodedEntry;
+use crate::agent::evaluation::results::DecodedEntry;
 use crate::agent::event::ReplyTo;
 use crate::agent::input::SnapshotContent;
-use crate::agent::member::active_only::ActiveOnly;
 use crate::agent::member::commit_index::CommitIndex;
 use crate::agent::member::divergence::Divergence;
+use crate::agent::member::log_writes::LogWrites;
 use crate::agent::member::long_entries::LongEntries;
+use crate::agent::member::model_conversion::Conversion;
 use crate::agent::member::overload::Overload;
-use crate::agent::member::own_data::LocalData;
 use crate::agent::member::participants::Participants;
-use crate::agent::member::start::Conversion;
-use crate::agent::member::writes::LogWrites;
-use crate::agent::peers::claims::DivergenceReport;
+use crate::agent::member::participants::active_only::ActiveOnly;
+use crate::agent::member::provisional::LocalData;
+use crate::agent::peers::divergence_reports::DivergenceReport;
 use crate::limits::RAFT_LARGE_BYTES;
 use crate::raft::{EntryPayload, EntryToApply};
 use crate::replication::entry::Entry;
@@ -160,7 +154,7 @@ impl MemberRole {
             .applications
             .attached
             .values()
-            .any(|it| it.status == applications::ApplicationStatus::Joining)
+            .any(|it| it.status == participants::applications::ApplicationStatus::Joining)
     }
 
     /// Returns the applications for whose verdict a change waits, each with its oldest call.

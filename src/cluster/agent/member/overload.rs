@@ -9,9 +9,9 @@
 //! A node that is shutting down transfers leadership too. So a planned restart does not make
 //! writers wait for an election.
 
+use crate::agent::context::AgentContext;
 use crate::agent::member::MemberRole;
 use crate::agent::peers::MemberCondition;
-use crate::agent::surroundings::AgentContext;
 use crate::limits::{KEEPALIVE_MS, LEAD_AT_LEAST_MS, THROTTLED_ELECTION_TICKS, THROTTLED_HOLD_MS};
 use crate::logging;
 use quorate_model::base::limits::{SLOW_DISK_MS, SLOW_THREAD_MS};

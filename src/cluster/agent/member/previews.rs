@@ -4,10 +4,10 @@
 //! the digest that it contains. Otherwise a leader with damaged memory could answer ok for a change that
 //! has no effect on the others. The result is kept, so each entry is still applied only once.
 
-use crate::agent::access::is_access_data;
-use crate::agent::head::InFlight;
+use crate::agent::context::AgentContext;
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::AgentContext;
+use crate::agent::request::access_control::is_access_data;
+use crate::agent::tracking::head::InFlight;
 use crate::limits::{PREVIEWS_MAX, RAFT_LARGE_BYTES};
 use crate::raft::EntryKind;
 use crate::replication::apply::{Applied, ApplyContext, Position, apply};

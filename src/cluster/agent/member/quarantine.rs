@@ -10,10 +10,10 @@
 //!
 //! A member that may have committed changes of its own is removed too, but joins only by a command.
 
-use crate::agent::context::Phase;
+use crate::agent::context::AgentContext;
+use crate::agent::core::Phase;
 use crate::agent::effects::{Rejoin, ToPeer};
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::AgentContext;
 use crate::limits::{QUARANTINED_REPEAT_MS, REJOIN_PAUSE_MS};
 use crate::logging;
 use crate::replication::message::PeerMessage;

@@ -1,6 +1,6 @@
 //! Decides whether a card may fence its partner (PROTOCOL P2, P7).
 
-use crate::agent::context::Core;
+use crate::agent::core::Core;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
 use crate::limits::SWITCH_SILENCE_MS;

@@ -1,6 +1,6 @@
 //! A card fences its silent partner, and continues alone (PROTOCOL P3, P4).
 
-use crate::agent::context::Core;
+use crate::agent::core::Core;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::limits::{

@@ -1,6 +1,6 @@
 //! Tracks the runs of the fence program, which `quorate attend` executes (PROTOCOL P3).
 
-use crate::agent::context::Core;
+use crate::agent::core::Core;
 use crate::agent::pair::Pairing;
 use crate::limits::FENCE_RESULT_MS;
 use crate::replication::pair::FenceHealth;

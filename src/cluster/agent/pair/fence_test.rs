@@ -3,9 +3,9 @@
 //! The partner gives up its vote before the fence runs. So writes continue, and a fence that
 //! falsely reports success does no harm.
 
-use crate::agent::context::Core;
+use crate::agent::core::Core;
+use crate::agent::errors;
 use crate::agent::event::{Answer, ReplyTo};
-use crate::agent::fault;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
 use crate::limits::FENCE_TEST_VOTE_MS;
@@ -42,19 +42,19 @@ impl Pairing {
         reply: ReplyTo,
     ) -> Result<(), RequestError> {
         if !core.parameters.seeds.is_pair() {
-            return Err(fault::operation_failed("this node does not have the setting `pair`"));
+            return Err(errors::operation_failed("this node does not have the setting `pair`"));
         }
         let Some(partner) = self.partner_card(core, peers) else {
-            return Err(fault::operation_failed(
+            return Err(errors::operation_failed(
                 "the test needs a connected partner with the setting `pair`",
             ));
         };
 
         if self.fence_test.is_some() || partner.tests_fence || self.failover.is_in_progress() {
-            return Err(fault::in_use("a fence runs already".to_owned()));
+            return Err(errors::in_use("a fence runs already".to_owned()));
         }
         if !self.fence.can_run() {
-            return Err(fault::operation_failed(
+            return Err(errors::operation_failed(
                 "this card has no fence: run `quorate attend` with QUORATE_FENCE",
             ));
         }
@@ -70,7 +70,7 @@ impl Pairing {
         match self.next_test_stage(core, peers, stage) {
             Ok(FenceTestStage::Passed) => core.answer(reply, Answer::Ok),
             Ok(stage) => self.fence_test = Some(FenceTest { reply, stage }),
-            Err(why) => core.answer(reply, Answer::Errors(vec![fault::operation_failed(why)])),
+            Err(why) => core.answer(reply, Answer::Errors(vec![errors::operation_failed(why)])),
         }
     }
 

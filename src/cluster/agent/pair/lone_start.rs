@@ -1,10 +1,10 @@
 //! Lets a card start alone if its partner does not appear (PROTOCOL P10).
 
-use crate::agent::context::{Core, Phase};
+use crate::agent::core::{Core, Phase};
 use crate::agent::pair::fence::Fence;
 use crate::agent::pair::{Pairing, other_member};
 use crate::agent::peers::Peers;
-use crate::agent::split::state_after_log;
+use crate::agent::recovery::split_brain::state_after_log;
 use crate::limits::{ABSENCE_CHECK_PAUSE_MS, KEEPALIVE_MS, TAKEOVER_WAIT_MS};
 use crate::logging;
 use crate::raft::EntryKind;

@@ -13,11 +13,11 @@ mod lone_start;
 mod reports;
 mod slow_disk;
 mod status;
-mod votes;
+mod vote_yielding;
 
 pub(crate) use arming::KeptArming;
 
-use crate::agent::context::Core;
+use crate::agent::core::Core;
 use crate::agent::pair::arming::Arming;
 use crate::agent::pair::back_off::VoteBackOff;
 use crate::agent::pair::failover::Failover;

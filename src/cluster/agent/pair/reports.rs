@@ -1,6 +1,6 @@
 //! The messages between the two cards, and what they show about a fence (PROTOCOL P3, P8).
 
-use crate::agent::context::{Core, Phase};
+use crate::agent::core::{Core, Phase};
 use crate::agent::effects::ToPeer;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;

@@ -1,6 +1,6 @@
 //! The state of the pair for readers.
 
-use crate::agent::context::Core;
+use crate::agent::core::Core;
 use crate::agent::pair::Pairing;
 use crate::agent::pair::other_member;
 use crate::agent::peers::Peers;

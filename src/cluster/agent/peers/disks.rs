@@ -1,7 +1,7 @@
 //! The disks of the members. A change needs space on the disk of the leader, and on the disks of a
 //! majority of the voters.
 
-use crate::agent::context::Core;
+use crate::agent::core::Core;
 use crate::agent::peers::FollowerState;
 use crate::agent::peers::Peers;
 use crate::replication::message::FreeSpace;

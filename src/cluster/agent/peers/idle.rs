@@ -1,6 +1,6 @@
 //! Lets an idle member sleep between two heartbeats (PROTOCOL M11).
 
-use crate::agent::context::{Core, Phase};
+use crate::agent::core::{Core, Phase};
 use crate::agent::pair::Pairing;
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::limits::{IDLE_HEARTBEAT_TICKS, IDLE_REPEAT_MS, TICKS_AT_ONCE};

@@ -5,7 +5,7 @@
 //! after Q. So no other leader was elected before Q. After its election, each leader waits for
 //! `LEASE_MS` before it assumes that a member without contact answers no reads.
 
-use crate::agent::context::{Core, Phase};
+use crate::agent::core::{Core, Phase};
 use crate::agent::effects::{Lease, ToPeer};
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::limits::{KEEPALIVE_MS, LEASE_MS};

@@ -2,11 +2,11 @@
 //! leader would refuse all requests for as long as the link is broken, and a new node would never
 //! get its data. So the members report whom they reach, and the best connected voter leads.
 
-use crate::agent::context::{Core, Phase};
+use crate::agent::core::{Core, Phase};
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::settings::{ABSENT_CAPACITY, CAPACITY, STATE_CAPACITY};
 use crate::agent::peers::{MemberCondition, Peers};
-use crate::agent::statements::{ADDRESSES, decode_member_info, encode_member_info};
+use crate::agent::setting_names::{ADDRESSES, decode_member_info, encode_member_info};
 use crate::limits::{
     BROKEN_LINK_MS, IDLE_LINKS_DELAY_MS, LINKS_REPORT_MS, LINKS_REPORT_TTL_MS, LOG_REPORT_AFTER_MS,
     UNSTEADY_LINK_MS,

@@ -4,7 +4,7 @@
 //! answer no read before it has applied them. The leader then need not wait for `Applied`. A member
 //! with clients gives no receipts, because their reads would have to wait for each commit.
 
-use crate::agent::context::{Core, Phase};
+use crate::agent::core::{Core, Phase};
 use crate::agent::effects::{Lease, ToPeer};
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::limits::{COMMIT_DEFERRED_MS, RECEIPT_PAUSE_MS};

@@ -1,8 +1,8 @@
 //! Compares the settings of this member with those of the others (PROTOCOL G5).
 
-use crate::agent::context::{Core, Phase};
+use crate::agent::core::{Core, Phase};
 use crate::agent::effects::ToPeer;
-use crate::agent::statements::{
+use crate::agent::setting_names::{
     DATASTORES, INFO_PREFIX, NO_ALARM_PREFIX, compared_datastores, decode_member_info,
 };
 use crate::level::FeatureLevel;

@@ -1,6 +1,6 @@
 //! The choice of the next leader (PROTOCOL L20).
 
-use crate::agent::context::Core;
+use crate::agent::core::Core;
 use crate::agent::peers::Peers;
 use crate::limits::KEEPALIVE_MS;
 use quorate_model::base::ids::Incarnation;

@@ -1,7 +1,7 @@
 //! Decides whether this member is active (PROTOCOL AO1).
 
-use super::address::{address_permit_ms, is_permit_denied};
-use crate::agent::context::Core;
+use super::virtual_ip::{address_permit_ms, is_permit_denied};
+use crate::agent::core::Core;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
 use crate::limits::ATTEND_REPORT_MS;

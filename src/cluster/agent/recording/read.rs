@@ -1,10 +1,10 @@
 //! Reads recordings.
 
 use super::{CandidateRecord, ConversionRecord, LENGTH_BYTES, MAGIC, Record, StartRecord};
-use crate::agent::asked::decode_tree;
 use crate::agent::event::SessionEvent;
 use crate::agent::input::{AgentStart, Input};
-use crate::agent::member::start::Conversion;
+use crate::agent::member::model_conversion::Conversion;
+use crate::agent::request::leader_request::decode_tree;
 use crate::replication::message::PeerMessage;
 use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
 use crate::replication::state::State;

@@ -1,10 +1,10 @@
 //! Closes the requests that this node has abandoned, so that their outcome becomes known (PROTOCOL O1).
 
-use crate::agent::asked::RequestContent;
-use crate::agent::context::Phase;
-use crate::agent::origin::NewRequest;
+use crate::agent::context::AgentContext;
+use crate::agent::core::Phase;
+use crate::agent::request::leader_request::RequestContent;
+use crate::agent::request::origin::NewRequest;
 use crate::agent::session::SessionRole;
-use crate::agent::surroundings::AgentContext;
 use crate::limits::CLOSING_PAUSE_MS;
 use crate::replication::entry::AgentTask;
 use quorate_model::base::ids::{SessionId, SessionKey, TxId};

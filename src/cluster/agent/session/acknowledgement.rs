@@ -1,13 +1,13 @@
 //! Delays the reply to a committed request until the other members have applied it (PROTOCOL N3, ACK).
 
-use crate::agent::asked::{PendingAck, RequestContent};
+use crate::agent::context::AgentContext;
 use crate::agent::effects::ToPeer;
-use crate::agent::fault;
-use crate::agent::notice::RoleEvent;
+use crate::agent::errors;
+use crate::agent::request::leader_request::{PendingAck, RequestContent};
+use crate::agent::role_event::RoleEvent;
 use crate::agent::session::SessionRole;
-use crate::agent::session::candidate::ConfirmedCommitEnd;
+use crate::agent::session::node_candidate::ConfirmedCommitEnd;
 use crate::agent::session::pending::{PendingRequest, PendingStage};
-use crate::agent::surroundings::AgentContext;
 use crate::limits::{ACK_REPORT_MS, ACK_TIMEOUT_MS, NO_LEADER_WAIT_MS};
 use crate::logging;
 use crate::replication::message::PeerMessage;
@@ -85,7 +85,7 @@ impl SessionRole {
         let is_affected = |pending: &PendingRequest| matches!(pending.stage, PendingStage::Applied(applied, _) if applied >= index);
         let affected = self.pending.iter().filter(|(_, own)| is_affected(own));
         for txid in affected.map(|(txid, _)| *txid).collect::<Vec<TxId>>() {
-            self.finish_with_errors(ctx, txid, vec![fault::outcome_unknown(txid)]);
+            self.finish_with_errors(ctx, txid, vec![errors::outcome_unknown(txid)]);
         }
     }
 
@@ -143,7 +143,7 @@ impl SessionRole {
             report_degraded_ack(ctx, txid, missing);
             self.finish_ok(ctx, txid);
         } else if missing.is_none() {
-            self.finish_with_errors(ctx, txid, vec![fault::outcome_unknown(txid)]);
+            self.finish_with_errors(ctx, txid, vec![errors::outcome_unknown(txid)]);
         }
     }
 

@@ -1,9 +1,9 @@
 //! Writes the audit line for each committed change.
 
-use crate::agent::access::UnloggedChange;
-use crate::agent::context::Phase;
+use crate::agent::context::AgentContext;
+use crate::agent::core::Phase;
+use crate::agent::request::access_control::UnloggedChange;
 use crate::agent::session::SessionRole;
-use crate::agent::surroundings::AgentContext;
 use crate::limits::{PASSWORD_SEARCH_STEPS, UNLOGGED_CHANGES_MAX};
 use crate::logging;
 use crate::replication::entry::Body;

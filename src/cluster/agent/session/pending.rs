@@ -1,15 +1,17 @@
 //! Tracks the requests of this node's sessions, and of the node itself, until the log or the leader
 //! reports their outcome (PROTOCOL O2, O3, N3). `forwarding.rs` sends them to the leader.
 
-use crate::agent::access::RequestSource;
-use crate::agent::asked::{Conclusion, LeaderRequest, RequestContent, RequestedChange};
+use crate::agent::context::AgentContext;
+use crate::agent::errors;
 use crate::agent::event::{Answer, ReplyTo, RequestSender};
-use crate::agent::fault;
-use crate::agent::notice::RoleEvent;
-use crate::agent::origin::NewRequest;
+use crate::agent::request::access_control::RequestSource;
+use crate::agent::request::leader_request::{
+    Conclusion, LeaderRequest, RequestContent, RequestedChange,
+};
+use crate::agent::request::origin::NewRequest;
+use crate::agent::role_event::RoleEvent;
 use crate::agent::session::SessionRole;
-use crate::agent::session::private::transaction_answer;
-use crate::agent::surroundings::AgentContext;
+use crate::agent::session::private_candidate::transaction_answer;
 use crate::limits::RESEND_MS;
 use crate::logging;
 use crate::replication::candidate::CandidateRequest;
@@ -309,7 +311,7 @@ impl SessionRole {
     pub(in crate::agent) fn fail_pending_as_unknown(&mut self, ctx: &mut AgentContext) {
         let open = self.pending.iter().filter(|(_, pending)| pending.reply.is_some());
         for txid in open.map(|(txid, _)| *txid).collect::<Vec<TxId>>() {
-            self.finish_with_errors(ctx, txid, vec![fault::outcome_unknown(txid)]);
+            self.finish_with_errors(ctx, txid, vec![errors::outcome_unknown(txid)]);
         }
     }
 
@@ -337,9 +339,9 @@ impl SessionRole {
                 )
             });
             let error = if closed {
-                fault::operation_failed("the session is over")
+                errors::operation_failed("the session is over")
             } else {
-                fault::outcome_unknown(txid)
+                errors::outcome_unknown(txid)
             };
             self.finish_with_errors(ctx, txid, vec![error]);
         }

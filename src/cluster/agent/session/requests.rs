@@ -1,13 +1,13 @@
 //! Passes each NETCONF operation to the part of the agent that handles it.
 
-use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent};
-use crate::agent::context::Phase;
+use crate::agent::context::AgentContext;
+use crate::agent::core::Phase;
+use crate::agent::errors;
 use crate::agent::event::{Answer, RequestSender};
-use crate::agent::fault;
-use crate::agent::notice::RoleEvent;
+use crate::agent::request::leader_request::{RequestContent, RequestedChange, ValidatedContent};
+use crate::agent::role_event::RoleEvent;
 use crate::agent::session::SessionRole;
 use crate::agent::session::shared_candidate::check_no_lost_edits;
-use crate::agent::surroundings::AgentContext;
 use crate::replication::confirmed::{CommitParameters, commit_step};
 use crate::replication::message::Control;
 use crate::replication::state::LockTarget;
@@ -28,7 +28,7 @@ impl SessionRole {
         request: Request,
     ) {
         if !self.open.contains_key(&from.session.id) {
-            let error = fault::operation_failed("the session is over");
+            let error = errors::operation_failed("the session is over");
             return ctx.answer(from.reply, Answer::Errors(vec![error]));
         }
         if !ctx.is_serving && request != Request::CloseSession {
@@ -140,7 +140,7 @@ impl SessionRole {
                 let message = format!(
                     "this edit may change only node-local data, but it touches shared data at {path}"
                 );
-                return Err(vec![fault::invalid_value(message)]);
+                return Err(vec![errors::invalid_value(message)]);
             }
         }
         let is_alone = ctx.leaderless_since.is_some() && !ctx.is_diverged;
@@ -216,7 +216,7 @@ impl SessionRole {
         target: Datastore,
     ) -> Result<(), Vec<RequestError>> {
         if source == target {
-            return Err(vec![fault::invalid_value("source and target are the same datastore")]);
+            return Err(vec![errors::invalid_value("source and target are the same datastore")]);
         }
         match target {
             Datastore::Candidate if source == Datastore::Running => self.discard_changes(ctx, from),
@@ -243,7 +243,8 @@ impl SessionRole {
                 if ctx.state.confirmed.is_some() {
                     let message = "running cannot be saved while a confirmed commit is pending: confirm it, and it is durable";
                     return Err(vec![
-                        fault::operation_failed(message).tagged("quorate:confirmed-commit-pending"),
+                        errors::operation_failed(message)
+                            .tagged("quorate:confirmed-commit-pending"),
                     ]);
                 }
                 ctx.answer(from.reply, Answer::Ok);
@@ -329,14 +330,14 @@ impl SessionRole {
 
 /// Returns the error for requests that arrive before this node is ready.
 pub(super) fn not_ready_error(ctx: &AgentContext) -> RequestError {
-    if ctx.phase == Phase::Unfounded { fault::unfounded() } else { fault::not_ready() }
+    if ctx.phase == Phase::Unfounded { errors::unfounded() } else { errors::not_ready() }
 }
 
 pub(super) fn check_running_writable(ctx: &AgentContext) -> Result<(), Vec<RequestError>> {
     if ctx.parameters.datastores.writable_running() {
         return Ok(());
     }
-    Err(vec![fault::not_supported("running can only be changed through the candidate")])
+    Err(vec![errors::not_supported("running can only be changed through the candidate")])
 }
 
 pub(super) fn may_confirm(
@@ -359,7 +360,7 @@ fn replicated_lock_target(target: Datastore) -> Option<LockTarget> {
 
 /// Returns the error for a request with a URL. Sessions read and write the files themselves.
 fn no_files() -> Vec<RequestError> {
-    vec![fault::not_supported("the agent has no access to files")]
+    vec![errors::not_supported("the agent has no access to files")]
 }
 
 pub(super) fn commit_parameters(commit: Commit) -> CommitParameters {
@@ -371,7 +372,7 @@ pub(super) fn commit_parameters(commit: Commit) -> CommitParameters {
 
 /// Returns the error for operations on startup. If there is such a datastore, sessions carry them out.
 fn no_startup() -> Vec<RequestError> {
-    vec![fault::not_supported("there is no startup datastore: running is durable")]
+    vec![errors::not_supported("there is no startup datastore: running is durable")]
 }
 
 /// Returns the error for `<delete-config>`. Running cannot be deleted (RFC 6241, 7.4), and
@@ -382,5 +383,5 @@ fn delete_refused(target: Datastore) -> RequestError {
         Datastore::Candidate => "candidate",
         Datastore::Startup => "startup",
     };
-    fault::not_supported(format!("{name} cannot be deleted"))
+    errors::not_supported(format!("{name} cannot be deleted"))
 }

@@ -1,12 +1,12 @@
 //! Sends the requests on the candidate of the cluster to the leader (PROTOCOL Q1, Q8).
 
-use crate::agent::asked::RequestContent;
+use crate::agent::context::AgentContext;
+use crate::agent::errors;
 use crate::agent::event::{Answer, RequestSender};
-use crate::agent::fault;
-use crate::agent::origin::NewRequest;
+use crate::agent::request::leader_request::RequestContent;
+use crate::agent::request::origin::NewRequest;
 use crate::agent::session::SessionRole;
 use crate::agent::session::requests::{check_running_writable, commit_parameters, may_confirm};
-use crate::agent::surroundings::AgentContext;
 use crate::replication::candidate::CandidateRequest;
 use quorate_model::base::ids::SessionKey;
 use quorate_model::datastore::store::Datastore;
@@ -113,14 +113,14 @@ fn answer_without_lock(
         let logged = ctx.candidate_losses.logged_losses(&ctx.state).cause();
         let cause = ctx.candidate_losses.own_edits.cause().or(logged);
         return Err(vec![
-            cause.map_or_else(fault::candidate_lock_ended, fault::candidate_discarded_with_lock),
+            cause.map_or_else(errors::candidate_lock_ended, errors::candidate_discarded_with_lock),
         ]);
     }
 
     match request {
         Request::Unlock { .. } => drop(ctx.candidate_losses.ended_locks.remove(&from.session)),
         Request::DiscardChanges => {}
-        _ => return Err(vec![fault::candidate_lock_ended()]),
+        _ => return Err(vec![errors::candidate_lock_ended()]),
     }
     ctx.candidate_losses.own_edits.forget();
     ctx.answer(from.reply, Answer::Ok);
@@ -156,7 +156,7 @@ pub(super) fn check_no_lost_edits(
 
     ctx.candidate_losses.own_edits.mark_noticed();
     match ctx.candidate_losses.own_edits.cause().or(session_cause) {
-        Some(cause) => Err(vec![fault::candidate_discarded(cause)]),
+        Some(cause) => Err(vec![errors::candidate_discarded(cause)]),
         None => Ok(()),
     }
 }

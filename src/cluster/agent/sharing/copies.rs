@@ -2,8 +2,8 @@
 
 mod adoption;
 
-use super::audience::Recipients;
 use super::confirmations::Confirmations;
+use super::recipients::Recipients;
 use super::{ShareAnswer, ShareContext};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::limits::{COPIES_BYTES_MAX, COPIES_MAX, COPY_ORPHAN_MS, COPY_RETRY_MS};

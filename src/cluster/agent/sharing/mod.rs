@@ -4,29 +4,29 @@
 //! The agent only carries these between the sessions of this node and the other members. None of it is
 //! durable, and none of it has an influence on the replicated state.
 
-mod audience;
+mod application_reports;
+mod commit_waits;
 mod confirmations;
 mod copies;
-mod devices;
+mod health_reports;
+mod recipients;
 mod relay;
-mod reports;
 #[cfg(test)]
 mod testing;
-mod waits;
 
-pub(in crate::agent) use self::devices::ApplicationReports;
-pub(in crate::agent) use self::reports::KnownReports;
+pub(in crate::agent) use self::application_reports::ApplicationReports;
+pub(in crate::agent) use self::health_reports::KnownReports;
 
 pub(crate) use self::copies::KeptCopy;
 
 use crate::agent::Agent;
-use crate::agent::capacity::smallest_state_capacity;
 use crate::agent::effects::{Effects, ToPeer};
 use crate::agent::event::{Answer, ReplyTo};
+use crate::agent::sharing::commit_waits::WaitWatch;
 use crate::agent::sharing::copies::CopyStore;
+use crate::agent::sharing::health_reports::HealthReports;
 use crate::agent::sharing::relay::Relay;
-use crate::agent::sharing::reports::HealthReports;
-use crate::agent::sharing::waits::WaitWatch;
+use crate::agent::tracking::memory_capacity::smallest_state_capacity;
 use crate::limits::SHARING_POLL_MS;
 use crate::raft::ConfState;
 use crate::replication::message::PeerMessage;
@@ -281,7 +281,7 @@ impl Agent {
             ShareEvent::Message(_, message) => message.is_report(),
             ShareEvent::LinkChanged(_) | ShareEvent::Tick => true,
         };
-        let waits = if is_tick { waits::current_waits(self) } else { BTreeSet::new() };
+        let waits = if is_tick { commit_waits::current_waits(self) } else { BTreeSet::new() };
         let ctx = &mut ShareContext {
             now: self.ctx.now.monotonic,
             own: self.ctx.parameters.incarnation,

@@ -1,13 +1,13 @@
 //! The state of the cluster for operators. It is computed only when somebody reads it.
 
 use super::{StatusInfo, pending_commit};
-use crate::agent::access::enforcement;
-use crate::agent::context::Phase;
+use crate::agent::context::AgentContext;
+use crate::agent::core::Phase;
 use crate::agent::member::overload::Slowness;
 use crate::agent::peers::Peers;
 use crate::agent::peers::settings::SettingDifferences;
+use crate::agent::request::access_control::enforcement;
 use crate::agent::sharing::{ApplicationReports, KnownReports};
-use crate::agent::surroundings::AgentContext;
 use crate::agent::{Agent, OwnValidators};
 use crate::limits::{EMPTY_MEMBER_MS, HISTORY_SHOWN_MAX, KEEPALIVE_MS};
 use crate::raft::{PeerState, RaftStatus, Role};

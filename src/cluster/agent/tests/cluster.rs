@@ -4,31 +4,10 @@
 //! The tests check the result of each operation for the clients of all nodes. Faults are the task
 //! of the simulator (`src/cluster/sim`).
 
-mod alone;
-mod answers;
-mod applications;
-mod changes;
-mod confirmed;
-mod divergence;
-mod evaluations;
-mod kill;
-mod late;
-mod long_writes;
-mod membership;
-mod outcomes;
-mod participants;
-mod quarantine;
-mod reads;
-mod receipts;
-mod recovery;
-mod separate_votes;
-mod shortage;
-mod split;
-mod starting;
-mod transfers;
-mod upgrade;
-mod votes;
-mod waiting;
+mod failures;
+mod reconfiguration;
+mod requests;
+mod validators;
 
 use super::*;
 use crate::agent::effects::{DivergedData, Lease, Persist, Rejoin, ToPeer};

@@ -1,11 +1,11 @@
 //! Single steps of the roles, which tests take without the input that leads to them.
 
 use crate::agent::Agent;
-use crate::agent::head::ProposalError;
 use crate::agent::leader::proposals::propose;
 use crate::agent::member::overload::Measurement;
 use crate::agent::peers::Peers;
-use crate::agent::question::ValidationRequest;
+use crate::agent::request::validation::ValidationRequest;
+use crate::agent::tracking::head::ProposalError;
 use crate::raft::ReadyNumber;
 use crate::replication::entry::Body;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision};

@@ -7,7 +7,7 @@ use crate::application::delivery::Version;
 use crate::daemon::migration::set_aside::write_parts;
 use crate::device::delivery::trial::ConvertedCopy;
 use crate::limits::{LOSS_PART_CHARS_MAX, LOSS_PARTS_MAX};
-use quorate_cluster::agent::member::start::Conversion;
+use quorate_cluster::agent::member::model_conversion::Conversion;
 use quorate_cluster::replication::state::State;
 use quorate_model::base::growth::{self, NoMemory};
 use quorate_model::base::ids::{Digest, Revision};

@@ -1,8 +1,8 @@
 //! Passes the replicated state of a dead member to an application of this one (PROTOCOL E4).
 
 use super::{CopyStore, announce};
+use crate::agent::errors;
 use crate::agent::event::ReplyTo;
-use crate::agent::fault;
 use crate::agent::sharing::{ShareAnswer, ShareContext, outcome_unknown};
 use crate::replication::shared::{CopyName, Serial};
 use quorate_model::management::copies::StateCopy;
@@ -23,7 +23,7 @@ impl CopyStore {
     ) -> Result<ShareAnswer, RequestError> {
         ctx.check_data()?;
         let writer = ctx.state.member_named(member);
-        let writer = writer.ok_or_else(|| fault::no_member(member, ctx.state))?.incarnation;
+        let writer = writer.ok_or_else(|| errors::no_member(member, ctx.state))?.incarnation;
         if writer == ctx.own || ctx.connected.contains(&writer) {
             let message = format!("{member} runs, so its state cannot be adopted");
             return Err(RequestError::new(ErrorType::Application, ErrorTag::InUse, message));

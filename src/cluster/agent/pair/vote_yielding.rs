@@ -1,0 +1,99 @@
+//! Decides which card gives up its vote (PROTOCOL P1).
+
+use crate::agent::core::Core;
+use crate::agent::pair::Pairing;
+use crate::agent::peers::Peers;
+use crate::limits::DISK_SHORTAGE_MS;
+use crate::replication::pair::YieldReason;
+use quorate_model::base::ids::Incarnation;
+
+impl Pairing {
+    /// Returns why this card wants to give up its vote.
+    pub(in crate::agent) fn yield_reason(&self, core: &Core, peers: &Peers) -> Option<YieldReason> {
+        self.partner_in_pair(core)?;
+
+        // A disk that is nearly full must not move the vote with each change.
+        let is_full =
+            self.full_at.is_some_and(|at| core.now.monotonic.ms_since(at) < DISK_SHORTAGE_MS);
+        if self.is_stopping {
+            Some(YieldReason::Stop)
+        } else if is_full || self.disk_speed.is_slow() {
+            Some(YieldReason::Disk)
+        } else {
+            self.partner_card(core, peers)?.tests_fence.then_some(YieldReason::FenceTest)
+        }
+    }
+
+    /// Returns whether the partner of this leader should have no vote.
+    pub(in crate::agent) fn partner_yields(&self, core: &Core, peers: &Peers) -> bool {
+        let reason = self.partner_card(core, peers).and_then(|card| card.yield_reason);
+
+        // If both stop, the leader keeps its vote, and can start without its partner.
+        reason == Some(YieldReason::Stop) || reason > self.yield_reason(core, peers)
+    }
+
+    /// Returns whether a learner must wait for its vote, although it has caught up.
+    pub(in crate::agent) fn withholds_vote(&self, core: &Core, peers: &Peers) -> bool {
+        // Before its first flush, a card does not know whether its disk is slow.
+        let is_unproven = self.partner_card(core, peers).is_some_and(|card| !card.is_healthy);
+
+        // A card that must give up its own vote has no better successor.
+        let backs_off =
+            self.back_off.is_active(core.now.monotonic) && self.yield_reason(core, peers).is_none();
+        is_unproven || backs_off || self.partner_yields(core, peers) || self.fence_test.is_some()
+    }
+
+    /// Returns the partner, if this leader must hand over to it in order to give up its vote. That
+    /// holds even for a partner that is slow, or whose health check fails.
+    pub(in crate::agent) fn successor(&self, core: &Core, peers: &Peers) -> Option<Incarnation> {
+        let partner = self.partner_in_pair(core).filter(|partner| peers.reaches(core, *partner))?;
+        let reason = self.partner_card(core, peers).and_then(|card| card.yield_reason);
+        let can_lead = !peers.has_diverged(partner) && !core.state.role_of(partner).stays_learner;
+        (self.yield_reason(core, peers) > reason && can_lead && !self.is_split()).then_some(partner)
+    }
+
+    /// Returns whether the successor is about to get its vote, or does not know of it yet. It would
+    /// ignore a transfer of leadership.
+    pub(in crate::agent) fn awaits_successor(&self, core: &Core, peers: &Peers) -> bool {
+        self.successor(core, peers).is_some()
+            && (core.node.is_only_voter()
+                || self.partner_card(core, peers).is_some_and(|card| !card.is_armed))
+    }
+
+    /// Returns whether a card that stops should wait, because its partner would be left without a leader.
+    pub(in crate::agent) fn must_yield_before_stop(&self, core: &Core, peers: &Peers) -> bool {
+        let is_connected =
+            self.partner_in_pair(core).is_some_and(|partner| peers.reaches(core, partner));
+        if !is_connected || !core.is_operating() {
+            return false;
+        }
+
+        // The partner may have given a learner its vote a moment ago.
+        if !core.node.is_voter() {
+            return self.partner_card(core, peers).is_some_and(|card| !card.lets_partner_stop);
+        }
+
+        !core.node.is_only_voter() || self.successor(core, peers).is_some()
+    }
+
+    pub(super) fn lets_partner_stop(&self, core: &Core, peers: &Peers) -> bool {
+        let stops = self
+            .partner_card(core, peers)
+            .is_some_and(|card| card.yield_reason == Some(YieldReason::Stop));
+        stops && Self::leads_alone(core) && !core.node.has_pending_membership()
+    }
+
+    /// Handles the end of a connection. The locks of a card that has stopped need not wait for the
+    /// session lease.
+    pub(in crate::agent) fn on_peer_disconnected(
+        &mut self,
+        core: &Core,
+        peers: &Peers,
+        peer: Incarnation,
+    ) {
+        if self.partner == Some(peer) && self.lets_partner_stop(core, peers) {
+            self.failover.ended_boot =
+                self.reports.received.map(|report| (peer, report.serial.boot));
+        }
+    }
+}

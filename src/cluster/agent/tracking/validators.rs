@@ -1,0 +1,202 @@
+//! The validators as this node knows them: its own from its memory, and the others from the log
+//! (PROTOCOL L19, L21).
+
+use crate::agent::context::AgentContext;
+use crate::agent::effects::ToPeer;
+use crate::agent::errors;
+use crate::agent::role_event::RoleEvent;
+use crate::level::KNOWN_VALIDATORS;
+use crate::replication::message::{PeerMessage, ValidatorStatus};
+use crate::replication::state::{Member, State};
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::validators::{KnownValidators, ValidatorOptions, ValidatorState};
+use quorate_model::management::error::RequestError;
+use quorate_model::management::operational::cluster::NAMESPACE;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The validators of this node. Its data directory remembers them, and the log has a copy.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct OwnValidators {
+    pub known: KnownValidators,
+    /// The releases of a single node below the feature level `KNOWN_VALIDATORS`.
+    pub unlogged_releases: BTreeSet<String>,
+    /// The names whose absence stops no change, on whichever member they were known.
+    pub retired: BTreeSet<String>,
+}
+
+/// The instance of a known validator on one member.
+pub(in crate::agent) struct ValidatorInstance<'a> {
+    pub(in crate::agent) member: &'a Member,
+    pub(in crate::agent) name: &'a str,
+    pub(in crate::agent) options: &'a ValidatorOptions,
+}
+
+impl OwnValidators {
+    /// Returns the validators of a member. `own` is this node.
+    fn known_on<'a>(
+        &'a self,
+        state: &'a State,
+        own: Incarnation,
+        member: Incarnation,
+    ) -> impl Iterator<Item = (&'a String, &'a ValidatorOptions)> {
+        let known =
+            if member == own { &self.known } else { &state.validators.on_member(member).known };
+        known.iter().filter(|(name, _)| !self.retired.contains(*name))
+    }
+
+    /// Returns the released applications of a member. `own` is this node.
+    fn released_on<'a>(
+        &'a self,
+        state: &'a State,
+        own: Incarnation,
+        member: Incarnation,
+    ) -> impl Iterator<Item = &'a String> {
+        let unlogged = self.unlogged_releases.iter().filter(move |_| member == own);
+        state.validators.on_member(member).released.keys().chain(unlogged)
+    }
+
+    /// Returns the known and the released applications of all members, for operators.
+    pub(in crate::agent) fn states(&self, state: &State, own: Incarnation) -> Vec<ValidatorState> {
+        let mut states = Vec::new();
+        for Member { incarnation, name: member, participants, .. } in &state.members {
+            let known = self.known_on(state, own, *incarnation).map(|(name, _)| name);
+            let known = BTreeSet::from_iter(known);
+            let released = BTreeSet::from_iter(self.released_on(state, own, *incarnation));
+
+            states.extend(known.union(&released).map(|name| ValidatorState {
+                member: member.to_string(),
+                name: (*name).clone(),
+                is_known: known.contains(name),
+                is_required:
+                    participants.iter().any(|participant| {
+                        participant.is_requirement() && participant.name == **name
+                    }),
+                is_released: released.contains(name),
+            }));
+        }
+        states
+    }
+}
+
+impl AgentContext {
+    /// Returns whether absent validators stop changes in this state, and can be released.
+    pub(in crate::agent) fn tracks_validators(&self, state: &State) -> bool {
+        state.level >= KNOWN_VALIDATORS || self.peers.is_alone
+    }
+
+    /// Adds a validator of this node, or withdraws it if there are no options.
+    pub(in crate::agent) fn set_validator(
+        &mut self,
+        name: String,
+        options: Option<ValidatorOptions>,
+    ) {
+        let known = &mut Arc::make_mut(&mut self.parameters.validators).known;
+        match options {
+            Some(options) => known.insert(name, options),
+            None => known.remove(&name),
+        };
+    }
+
+    /// Returns the known validators of all members.
+    pub(in crate::agent) fn validator_instances<'a>(
+        &'a self,
+        state: &'a State,
+    ) -> impl Iterator<Item = ValidatorInstance<'a>> {
+        let own = self.parameters.incarnation;
+        let members = state.members.iter().filter(|_| self.tracks_validators(state));
+        members.flat_map(move |member| {
+            let known = self.parameters.validators.known_on(state, own, member.incarnation);
+            known.map(move |(name, options)| ValidatorInstance { member, name, options })
+        })
+    }
+
+    pub(in crate::agent) fn is_released(
+        &self,
+        state: &State,
+        member: Incarnation,
+        name: &str,
+    ) -> bool {
+        let own = self.parameters.incarnation;
+        self.parameters.validators.released_on(state, own, member).any(|other| other == name)
+    }
+
+    /// Returns whether a participant that has failed would also stop the next change, and can be released.
+    pub(in crate::agent) fn needs_release(&self, state: &State, name: &str) -> bool {
+        let mut participants = state.members.iter().flat_map(|member| member.participants.iter());
+        let is_needed = participants.any(|participant| {
+            participant.name == name && (participant.is_linked() || participant.is_requirement())
+        });
+        self.tracks_validators(state)
+            && (is_needed || self.validator_instances(state).any(|instance| instance.name == name))
+    }
+
+    pub(in crate::agent) fn is_released_here(&self, name: &str) -> bool {
+        self.is_released(&self.state, self.parameters.incarnation, name)
+    }
+
+    /// Checks that an application can stop changes, and that the user may release it.
+    pub(in crate::agent) fn check_release(
+        &self,
+        state: &State,
+        name: &str,
+        may_release_required: bool,
+    ) -> Result<(), RequestError> {
+        let participants = state.members.iter().flat_map(|member| member.participants.iter());
+        let matching = Vec::from_iter(participants.filter(|participant| participant.name == name));
+        if matching.is_empty()
+            && self.validator_instances(state).all(|instance| instance.name != name)
+        {
+            return Err(errors::nothing_to_release(name));
+        }
+
+        if !may_release_required && matching.iter().any(|participant| participant.is_requirement())
+        {
+            let rpc = self.schema.rpc(Some(NAMESPACE), "release-application").found();
+            return Err(errors::release_of_required(rpc));
+        }
+        Ok(())
+    }
+
+    /// Releases an application of a single node whose log cannot hold that yet.
+    pub(in crate::agent) fn release_unlogged(
+        &mut self,
+        name: String,
+        may_release_required: bool,
+    ) -> Result<(), RequestError> {
+        if !self.peers.is_alone {
+            return Err(errors::not_upgraded("release of applications"));
+        }
+        self.check_release(&self.state, &name, may_release_required)?;
+
+        Arc::make_mut(&mut self.parameters.validators).unlogged_releases.insert(name);
+        self.role_events.push(RoleEvent::ReleasedUnlogged);
+        Ok(())
+    }
+
+    /// Returns whether the log has the options of an application of this node, as far as it can.
+    pub(in crate::agent) fn is_logged_validator(&self, name: &str) -> bool {
+        let logged = &self.state.validators.on_member(self.parameters.incarnation).known;
+        let options = self.parameters.validators.known.get(name);
+        self.state.level < KNOWN_VALIDATORS || options.is_none() || options == logged.get(name)
+    }
+
+    /// Tells the leader that a validator of this node is back, or has missed a deadline.
+    pub(in crate::agent) fn report_validator(&mut self, name: &str, is_back: bool) {
+        if !self.parameters.validators.known.contains_key(name) {
+            return;
+        }
+
+        let status = ValidatorStatus { name: name.to_owned(), is_back };
+        match self.node.leader() {
+            Some(leader) if leader == self.parameters.incarnation => {
+                self.own_validator_statuses.push(status)
+            }
+            Some(to) if self.state.level >= KNOWN_VALIDATORS => {
+                self.effects.sends.push(ToPeer { to, message: PeerMessage::Validator(status) });
+            }
+            Some(_) | None => {}
+        }
+    }
+}

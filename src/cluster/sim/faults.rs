@@ -1,7 +1,7 @@
 //! Random faults, and their end.
 
-use super::node::{Boundary, Death, Node, PlannedCrash};
-use super::oracle::Violation;
+use super::checks::oracle::Violation;
+use super::environment::node::{Boundary, Death, Node, PlannedCrash};
 use super::world::{MS, World, WorldEvent, WorldPhase};
 use crate::agent::effects::KINDS;
 use crate::limits::{BROKEN_LINK_MS, SESSION_LEASE_S, UNSTEADY_LINK_MS};

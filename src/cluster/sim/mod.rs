@@ -13,67 +13,30 @@
     reason = "the simulator stops at the first error, and is never shipped"
 )]
 
-mod address;
-mod alone;
-mod applications;
-mod clients;
-mod confirmed;
-mod devices;
-mod disaster;
-mod effects;
-mod electorate;
-mod engine;
+mod checks;
+mod environment;
 mod faults;
-mod feed;
-mod flushes;
-mod founding;
-mod habits;
-mod history;
-mod journal;
-mod managers;
-mod members;
+mod final_phase;
+mod membership;
 mod model;
-mod network;
-mod node;
-mod one_device;
-mod oracle;
-mod overtaking;
-mod own_edits;
 mod pair;
-mod partial_locks;
-mod participants;
-mod plans;
-mod reads;
-mod roles;
-mod scenarios;
-mod seeds;
-mod separation;
-mod serial_candidate;
-mod sharing;
-mod small_members;
-mod stand_ins;
-mod status;
-mod stored;
-mod successors;
+mod run_profile;
+mod scripted;
 mod trace;
-mod upgrade;
-mod validators;
-mod views;
-mod watch;
-mod web_logins;
+mod workload;
 mod world;
 
 #[cfg(test)]
 mod tests;
 
+pub use checks::oracle::{Counts, Violation};
 pub use model::Model;
-pub use oracle::{Counts, Violation};
 pub use trace::Sink;
 
 use crate::rules::{Rule, Rules};
-use node::Node;
-use oracle::ensure;
-use scenarios::{SCENARIOS, Scenario};
+use checks::oracle::ensure;
+use environment::node::Node;
+use scripted::scenarios::{SCENARIOS, Scenario};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::{MS, World, WorldEvent, WorldPhase};
 
@@ -252,7 +215,7 @@ impl World {
     /// Runs the scenarios that the seed has chosen for a cluster that is whole again.
     fn play_endings(&mut self) -> Result<(), Violation> {
         if self.has_seeds() {
-            founding::check(&mut self.chance, self.founders, self.rules)?;
+            membership::founding::check(&mut self.chance, self.founders, self.rules)?;
             self.scale()?;
             self.rejoin_after_flip()?;
             self.loop_as_leader()?;
@@ -305,7 +268,7 @@ impl World {
     }
 
     /// Lets a client carry out a plan at a node, and waits until all clients are done.
-    fn run_plan(&mut self, n: usize, plan: Vec<plans::Action>) -> Result<(), Violation> {
+    fn run_plan(&mut self, n: usize, plan: Vec<workload::plans::Action>) -> Result<(), Violation> {
         self.wait_for_clients()?;
         self.send_client(0, n, plan);
         self.wait_for_clients()
@@ -357,12 +320,13 @@ impl World {
         for n in self.members() {
             let (before, end) = (self.oracle.counts, self.time + PROBE_US);
             let revision = self.oracle.acknowledged;
-            let done = |oracle::Oracle { counts, acknowledged, .. }: &oracle::Oracle| {
-                // The edit, and closing the session.
-                counts.acknowledged >= before.acknowledged + 2
-                    && *acknowledged > revision
-                    && counts.reads > before.reads
-            };
+            let done =
+                |checks::oracle::Oracle { counts, acknowledged, .. }: &checks::oracle::Oracle| {
+                    // The edit, and closing the session.
+                    counts.acknowledged >= before.acknowledged + 2
+                        && *acknowledged > revision
+                        && counts.reads > before.reads
+                };
             while !done(&self.oracle) {
                 ensure("V4", self.time < end, || {
                     format!("no write and read have succeeded at {n}")

@@ -72,7 +72,7 @@ fn applications_come_and_go_while_several_validations_are_open() {
 fn linked_participants_prepare_several_changes_at_once() {
     let mut sum = Counts::default();
     let end = if std::env::var_os("QUORATE_TEST_LONG").is_some() { 8_000 } else { 2_100 };
-    for seed in (2_000..end).filter(|seed| super::participants::have_pipelines(*seed)) {
+    for seed in (2_000..end).filter(|seed| super::workload::participants::have_pipelines(*seed)) {
         sum += check(3, seed..seed + 1);
     }
     assert!(sum.stacked > 0, "{sum}");

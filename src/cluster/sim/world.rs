@@ -1,23 +1,23 @@
 //! The state of a run: virtual time, scheduled events, nodes, network and clients.
 
-use super::address::SimAttendant;
-use super::applications::{ApplicationEvent, ApplicationMix};
-use super::clients::SimClient;
+use super::checks::oracle::{Oracle, Violation};
+use super::environment::network::{Network, NetworkQuality, Packet, Stray};
+use super::environment::node::{Clock, Node, NodeInput, PublishedView};
 use super::faults::Faults;
-use super::habits::{
+use super::membership::members::{JoiningNode, first_state};
+use super::membership::roles::has_roles;
+use super::membership::separation::LinkValue;
+use super::model::{Model, SPOTS, Spot};
+use super::pair::{PairEvent, SimCard, SimPair};
+use super::run_profile::{
     RunProfile, first_level, steps_at_once, stored_level, wire, with_applications,
 };
-use super::members::{JoiningNode, first_state};
-use super::model::{Model, SPOTS, Spot};
-use super::network::{Network, NetworkQuality, Packet, Stray};
-use super::node::{Clock, Node, NodeInput, PublishedView};
-use super::oracle::{Oracle, Violation};
-use super::pair::{PairEvent, SimCard, SimPair};
-use super::reads::LinearizableReads;
-use super::roles::has_roles;
-use super::separation::LinkValue;
+use super::scripted::virtual_ip::SimAttendant;
 use super::trace::{Sink, Trace};
-use super::views::has_views;
+use super::workload::applications::{ApplicationEvent, ApplicationMix};
+use super::workload::clients::SimClient;
+use super::workload::node_local_data::has_views;
+use super::workload::reads::LinearizableReads;
 use crate::agent::effects::StartedEvaluation;
 use crate::agent::event::ReplyTo;
 use crate::raft::{LogEntry, LogPosition, ReadyNumber, SplitMix64};
@@ -115,7 +115,7 @@ pub(super) enum WorldEvent {
         node: usize,
         life: u64,
     },
-    DryRun(super::upgrade::SimDryRun),
+    DryRun(super::final_phase::upgrade::SimDryRun),
     Deliver(Packet),
     Stray(Stray),
     Connect(usize, usize),
@@ -164,8 +164,8 @@ pub(super) struct World {
     pub(super) nodes: Vec<Node>,
     /// The number of nodes that were members at the beginning.
     pub(super) founders: usize,
-    pub(super) device: super::one_device::OneDevice,
-    pub(super) sharing: super::sharing::SimSharing,
+    pub(super) device: super::final_phase::one_device::OneDevice,
+    pub(super) sharing: super::final_phase::sharing::SimSharing,
     pub(super) applicants: BTreeMap<ReplyTo, JoiningNode>,
     pub(super) tokens_used: u8,
     pub(super) network: Network,
@@ -188,9 +188,9 @@ pub(super) struct World {
     pub(super) oracle: Oracle,
     pub(super) phase: WorldPhase,
     pub(super) seed: u64,
-    /// The value that the links between the nodes need, while that is tested (see `separation.rs`).
+    /// The value that the links between the nodes need, while that is tested (see `membership/separation.rs`).
     pub(super) link_value: Option<LinkValue>,
-    /// The process `quorate attend` of each node, if the run has a virtual address (see `address.rs`).
+    /// The process `quorate attend` of each node, if the run has a virtual address (see `scripted/virtual_ip.rs`).
     pub(super) attendants: Vec<SimAttendant>,
     pub(super) last_holder: Option<usize>,
     pub(super) pair: SimPair,
@@ -270,7 +270,7 @@ impl World {
             faults,
             nodes,
             founders: size,
-            sharing: super::sharing::SimSharing::default(),
+            sharing: super::final_phase::sharing::SimSharing::default(),
             applicants: BTreeMap::new(),
             device: Default::default(),
             tokens_used: 0,
@@ -505,7 +505,7 @@ pub(super) fn new_node(incarnation: Incarnation, name: String, chance: &mut Spli
         card: SimCard::default(),
         disk: SimulatedDisk::new(),
         clock,
-        journal: super::journal::Journal::default(),
+        journal: super::environment::journal::Journal::default(),
         life: None,
         lives: 0,
         applied: LogIndex(0),

@@ -3,7 +3,7 @@
 use crate::agent::effects::Effects;
 use crate::raft::{EntryKind, LogEntry, LogPosition, MembershipChange};
 use crate::replication::entry::{Body, Entry, MemberChange};
-use crate::sim::oracle::{Violation, ensure};
+use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::world::{MS, World, WorldPhase};
 use quorate_model::base::ids::Term;
 

@@ -2,9 +2,9 @@
 
 use crate::limits::ATTEND_REPORT_MS;
 use crate::sim::QUIET_US;
-use crate::sim::node::NodeInput;
-use crate::sim::oracle::{Violation, ensure};
-use crate::sim::plans::Action;
+use crate::sim::checks::oracle::{Violation, ensure};
+use crate::sim::environment::node::NodeInput;
+use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World, WorldPhase};
 use quorate_model::api::hook::{
     ApplicationRegistration, Hook, ParticipantId, RoleStep, ValidatorEvent,

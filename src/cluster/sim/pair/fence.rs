@@ -3,8 +3,8 @@
 use super::PairEvent;
 use crate::limits::FENCE_RESULT_MS;
 use crate::rules::Rule;
-use crate::sim::node::Death;
-use crate::sim::oracle::{Violation, ensure};
+use crate::sim::checks::oracle::{Violation, ensure};
+use crate::sim::environment::node::Death;
 use crate::sim::world::{MS, World, WorldEvent, WorldPhase};
 use quorate_model::attend::fence::{FenceCommand, FenceId, FenceReport, FenceResult};
 

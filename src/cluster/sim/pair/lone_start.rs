@@ -3,10 +3,10 @@
 use super::fence::TIMEOUT_MS;
 use crate::agent::effects::NextStart;
 use crate::limits::{ABSENCE_CHECK_PAUSE_MS, TAKEOVER_WAIT_MS};
+use crate::sim::checks::oracle::{Violation, ensure};
+use crate::sim::environment::node::Death;
 use crate::sim::model::Spot;
-use crate::sim::node::Death;
-use crate::sim::oracle::{Violation, ensure};
-use crate::sim::plans::Action;
+use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World};
 use crate::sim::{HEALED_US, QUIET_US};
 use crate::storage::simulated_disk::Unsynced;

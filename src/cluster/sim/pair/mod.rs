@@ -10,11 +10,11 @@ mod lone_start;
 mod scripts;
 mod steps;
 
-use super::address::SimAttendant;
-use super::applications::ApplicationMix;
-use super::network::NetworkQuality;
-use super::node::{Death, NodeInput};
-use super::oracle::Violation;
+use super::checks::oracle::Violation;
+use super::environment::network::NetworkQuality;
+use super::environment::node::{Death, NodeInput};
+use super::scripted::virtual_ip::SimAttendant;
+use super::workload::applications::ApplicationMix;
 use super::world::{MS, World, WorldEvent, WorldPhase};
 use super::{CALM_US, QUIET_US};
 use crate::limits::GIVE_UP_VOTE_MS;

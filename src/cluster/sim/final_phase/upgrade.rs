@@ -1,0 +1,291 @@
+//! New models (PROTOCOL K1 to K5). In the end of some runs, the members get them one after the other while clients
+//! work. One of them goes back in between, and one may miss the switch. In half of these runs, some data do not fit.
+
+use crate::agent::effects::ModelSwitchRecord;
+use crate::agent::member::model_conversion::Conversion;
+use crate::agent::recovery::log_replay::replay;
+use crate::agent::{KeptAcrossSwitch, ModelParameters};
+use crate::raft::RecoveredLog;
+use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
+use crate::replication::state::State;
+use crate::rules::Rule;
+use crate::shelf::SpillConfig;
+use crate::sim::checks::oracle::{Violation, ensure};
+use crate::sim::environment::node::{Death, NodeInput};
+use crate::sim::workload::applications::ApplicationMix;
+use crate::sim::workload::plans::Action;
+use crate::sim::world::{MS, World, WorldEvent, WorldPhase};
+use crate::storage::simulated_disk::Unsynced;
+use crate::storage::write_commit_index;
+use quorate_model::base::models::{DryRunResult, ModelOffer, OnLoss};
+use quorate_model::management::request::ClusterRequest;
+use quorate_model::yang::schema::Schema;
+use std::sync::Arc;
+
+/// The time for a member to be ready after its start, and for a switch.
+const STEP_US: u64 = 8_000 * MS;
+const COMMANDS_MAX: usize = 6;
+const CLOSING_US: u64 = 40 * MS;
+const REBOOT_US: u64 = 1_500 * MS;
+
+/// The models of one node.
+#[derive(Default)]
+pub(in crate::sim) struct SimModels {
+    /// True if its files have the new ones.
+    pub(in crate::sim) is_upgraded: bool,
+    note: Option<ModelSwitchRecord>,
+    /// True if the operator has accepted a loss.
+    may_lose: bool,
+    /// True if its agent ends for a start with other models.
+    pub(in crate::sim) resumes: bool,
+    /// The memory of a card between its two agents.
+    pub(in crate::sim) kept: KeptAcrossSwitch,
+}
+
+/// A dry run in progress.
+pub(in crate::sim) struct SimDryRun {
+    node: usize,
+    life: u64,
+    result: DryRunResult,
+}
+
+impl World {
+    fn has_strict_models(&self) -> bool {
+        self.seed % 28 > 14 && !self.pair.is_on
+    }
+
+    /// Returns whether the new models would lose some of these data. Each commit can change the answer.
+    fn would_lose(&self, state: &State) -> bool {
+        self.has_strict_models() && state.running.digest(&self.model.schema).0[0] < 80
+    }
+
+    pub(in crate::sim) fn begin_dry_run(&mut self, n: usize, state: &State) {
+        let loss = self.would_lose(state).then(|| "/m:c".to_owned());
+        let result = DryRunResult { loss, change_bytes: 0 };
+        let takes = self.chance.below(100 * MS);
+        self.for_life(n, takes, |node, life| WorldEvent::DryRun(SimDryRun { node, life, result }));
+    }
+
+    pub(in crate::sim) fn end_dry_run(&mut self, run: SimDryRun) -> Result<(), Violation> {
+        if self.lives(run.node, run.life) {
+            self.give(run.node, NodeInput::DryRun(run.result));
+        }
+        Ok(())
+    }
+
+    pub(in crate::sim) fn has_upgrade(&self) -> bool {
+        let habits = &self.profile;
+        self.seed % 7 == 3
+            && self.founders > 2
+            && !(habits.has_roles
+                || habits.has_views
+                || habits.is_wired
+                || habits.cast != ApplicationMix::Nobody)
+            && !self.has_disaster()
+            && !self.has_seeds()
+    }
+
+    /// Returns the models that a node serves, or will serve after its start.
+    pub(in crate::sim) fn schema_of(&self, n: usize) -> &Arc<Schema> {
+        let next = &self.model.next_schema;
+        let is_next =
+            self.nodes[n].models.note.is_some_and(|it| it.models.schema_id == next.schema_id);
+        if is_next { next } else { &self.model.schema }
+    }
+
+    /// Returns whether a node has ended, or is about to end, for a start with the new models.
+    pub(in crate::sim) fn has_switched(&self, n: usize) -> bool {
+        self.schema_of(n).schema_id == self.model.next_schema.schema_id
+    }
+
+    /// Decodes the state from a snapshot, as a node does.
+    pub(in crate::sim) fn state_of(&self, n: usize, bytes: &[u8]) -> Result<State, SnapshotError> {
+        let earlier = self.schema_of(n).earlier_models();
+        let mut decoder =
+            SnapshotDecoder::new(self.schema_of(n), &earlier).with_spill(shelving_of(n));
+        decoder.push(bytes)?;
+        decoder.finish()
+    }
+
+    pub(in crate::sim) fn model_parameters(&self, n: usize) -> ModelParameters {
+        let SimModels { is_upgraded, note, .. } = self.nodes[n].models;
+        let schema_id =
+            if is_upgraded { &self.model.next_schema } else { &self.model.schema }.schema_id;
+        let offer = (schema_id != self.schema_of(n).schema_id).then(|| ModelOffer {
+            schema_id,
+            modules: "m".to_owned(),
+            prospect: None,
+        });
+        let kept = self.nodes[n].models.kept.clone();
+        ModelParameters { offer, switch_record: note, kept, ..ModelParameters::default() }
+    }
+
+    /// Returns the conversion of a node that has switched. All data fit both models.
+    pub(in crate::sim) fn conversion(
+        &self,
+        n: usize,
+        state: &State,
+        log: &RecoveredLog,
+    ) -> Option<Conversion> {
+        let schema = self.nodes[n].models.note.map(|_| self.schema_of(n))?;
+        let last = replay(state.clone(), &log.entries, schema).ok()?;
+        Some(Conversion { source_digest: last.running.digest(last.models(schema)), data: None })
+    }
+
+    /// Stores the note of a node. If it has ordered a switch, checks that all members have the models, and
+    /// that nothing is lost (S33).
+    pub(in crate::sim) fn store_models_note(
+        &mut self,
+        n: usize,
+        note: ModelSwitchRecord,
+    ) -> Result<(), Violation> {
+        self.say(format_args!("{n} will start with {note:?}"));
+        (self.nodes[n].models.note, self.nodes[n].models.resumes) = (Some(note), true);
+        if !note.was_leader {
+            return Ok(());
+        }
+        let members = self.members();
+        let lacking = members.iter().find(|it| !self.nodes[**it].models.is_upgraded);
+        ensure("S33", lacking.is_none(), || format!("{n} switches without {lacking:?}"))?;
+        let life = self.nodes[n].life.as_ref();
+        let loses = life.is_some_and(|life| self.would_lose(life.agent.inspect().state));
+        ensure("S33", !loses || self.nodes[n].models.may_lose, || {
+            format!("{n} switches and loses data")
+        })?;
+        let other = members[self.chance.index_below(members.len())];
+        if other != n && self.chance.below(2) == 0 {
+            self.disconnect(n, other, false);
+        }
+        Ok(())
+    }
+
+    pub(in crate::sim) fn resume_soon(&mut self, n: usize) {
+        let takes = self.chance.below(CLOSING_US);
+        self.close_after(n, takes);
+    }
+
+    /// Lets the last messages of an agent travel before its connections end.
+    pub(in crate::sim) fn close_after(&mut self, n: usize, takes: u64) {
+        self.nodes[n].paused_until = self.time + takes + 1;
+        self.for_life(n, takes, |node, life| WorldEvent::Resume { node, life });
+    }
+
+    pub(in crate::sim) fn resume(&mut self, n: usize, life: u64) -> Result<(), Violation> {
+        // The conversion on a card often takes longer than its partner would wait.
+        let down_us = if self.pair.is_on { self.chance.below(2 * REBOOT_US) } else { 50 * MS };
+        let death = Death { unsynced: Unsynced::Kept, power: false, down_us };
+        if !self.lives(n, life) {
+            return Ok(());
+        }
+
+        let kept = self.end_for_switch(n);
+        self.kill(n, death)?;
+        self.nodes[n].models.kept = kept;
+        Ok(())
+    }
+
+    /// Ends the agent of a card as the engine does, and returns what stays in its process.
+    fn end_for_switch(&mut self, n: usize) -> KeptAcrossSwitch {
+        let node = &mut self.nodes[n];
+        let Some(life) = node.life.as_mut().filter(|_| self.pair.is_on && node.models.resumes)
+        else {
+            return KeptAcrossSwitch::default();
+        };
+
+        let applied = life.agent.inspect().applied;
+        write_commit_index(&node.disk, applied).unwrap_or_default();
+
+        let arming = life.agent.kept_across_switch(node.clock.now(self.time).monotonic).arming;
+        KeptAcrossSwitch { arming, ..KeptAcrossSwitch::default() }
+    }
+
+    /// Returns whether two running nodes serve the same models. If not, the one that must yield learns of that.
+    pub(in crate::sim) fn compare_models(&mut self, a: usize, b: usize) -> bool {
+        let is_same = self.schema_of(a).schema_id == self.schema_of(b).schema_id;
+        let resumes = self.nodes[a].models.resumes || self.nodes[b].models.resumes;
+        for (n, other) in [(a, b), (b, a)].into_iter().filter(|_| !is_same) {
+            let shown = self.nodes[other].life.as_ref().and_then(|life| life.published.as_ref());
+            if let Some(shown) = shown.filter(|_| self.rules.hold(Rule::SwitchIsFollowed)) {
+                self.give(n, NodeInput::OtherModels(shown.view.cluster.served_models));
+            }
+        }
+        is_same && !resumes
+    }
+
+    pub(in crate::sim) fn upgrade(&mut self) -> Result<(), Violation> {
+        let mut members = self.members();
+        if members.len() < 3 {
+            return Ok(());
+        }
+        let turn = self.chance.index_below(members.len());
+        members.rotate_left(turn);
+        self.heal()?;
+        self.phase = WorldPhase::Healed;
+        (0..self.clients.len()).for_each(|c| self.act_soon(c, MS));
+        let (first, last) = (members[0], members[members.len() - 1]);
+        for n in members.iter().copied().filter(|n| *n != last) {
+            self.reboot(n, true, REBOOT_US)?;
+            self.await_models(&[n], false)?;
+        }
+        // The first member is away to go back, while the last one comes with the new models.
+        self.reboot(first, false, 3 * REBOOT_US)?;
+        self.reboot(last, true, REBOOT_US)?;
+        self.await_models(&members, false)?;
+        self.reboot(first, true, REBOOT_US)?;
+        self.run_until(self.time + REBOOT_US + 1_000 * MS)?;
+        self.come_to_rest()?;
+        if self.has_strict_models() {
+            // If the order of the leader is lost, the switch is taken back (K4), and the operator tries again.
+            for _ in 0..COMMANDS_MAX {
+                self.accept_loss(first)?;
+                self.run_until(self.time + REBOOT_US)?;
+            }
+        }
+        self.await_models(&members, true)?;
+        self.probe_all()?;
+        self.converge()?;
+        self.oracle.conclude()
+    }
+
+    /// Sends the command to switch through this member, if its data do not fit.
+    fn accept_loss(&mut self, n: usize) -> Result<(), Violation> {
+        let state = self.nodes[n].life.as_ref().map(|life| life.agent.inspect().state);
+        let is_old = self.schema_of(n).schema_id == self.model.schema.schema_id;
+        if !is_old || !state.is_some_and(|state| self.would_lose(state)) {
+            return Ok(());
+        }
+
+        self.nodes.iter_mut().for_each(|node| node.models.may_lose = true);
+        let request = ClusterRequest::SwitchModels { on_loss: OnLoss::Accept };
+        self.run_plan(n, vec![Action::Operate(request)])
+    }
+
+    fn reboot(&mut self, n: usize, is_upgraded: bool, down_us: u64) -> Result<(), Violation> {
+        self.nodes[n].models.is_upgraded = is_upgraded;
+        self.kill(n, Death { unsynced: Unsynced::Kept, power: false, down_us })
+    }
+
+    /// Waits until these nodes are ready, and have the new or the old models in force (V14).
+    fn await_models(&mut self, nodes: &[usize], are_new: bool) -> Result<(), Violation> {
+        let wanted = if are_new { &self.model.next_schema } else { &self.model.schema }.schema_id;
+        let end = self.time + 3 * REBOOT_US + STEP_US;
+        for n in nodes {
+            let serves = |world: &Self| {
+                let life = world.nodes[*n].life.as_ref();
+                life.is_some_and(|it| it.ready && it.agent.inspect().state.schema_id == wanted)
+            };
+            while !serves(self) {
+                ensure("V14", self.time < end, || {
+                    format!("{n} does not serve the models in force")
+                })?;
+                self.run_until(self.time + 50 * MS)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Gives every other node no memory for earlier revisions, so that members differ in that.
+pub(in crate::sim) fn shelving_of(n: usize) -> Option<Arc<SpillConfig>> {
+    (n % 2 == 1).then(|| SpillConfig::simulated(0))
+}

@@ -1,0 +1,256 @@
+//! Runs in which a virtual address changes its holder again and again (PROTOCOL VA). Each node has a
+//! simulated `quorate attend`, and a kernel that mutes and removes an address that is not renewed.
+
+use crate::agent::event::{Answer, ReplyTo, SessionEvent};
+use crate::limits::{ATTEND_REPORT_MS, GATE_CLOSED_MS};
+use crate::sim::checks::oracle::{Violation, ensure};
+use crate::sim::environment::node::NodeInput;
+use crate::sim::faults::Faults;
+use crate::sim::world::{MS, World, WorldEvent};
+use quorate_model::attend::fence::PartnerProgram;
+use quorate_model::attend::gate::opening_ms;
+use quorate_model::attend::holder::{AddressHolder, AddressStep};
+use quorate_model::attend::{HelperProblem, HelperReport};
+use quorate_model::base::limits::{ADDRESS_GONE_MS, ADDRESS_LIFETIME_S, GATE_STEP_MS};
+use quorate_model::base::time::Timestamp;
+
+/// The disturbances of one run.
+const DISTURBANCES: usize = 100;
+
+/// The time after a disturbance in which some node must have the address again (V11).
+const RETURN_US: u64 = 30_000 * MS;
+
+/// The process `quorate attend` of a node, and the address in its kernel.
+#[derive(Default)]
+pub(in crate::sim) struct SimAttendant {
+    holder: AddressHolder,
+    /// The process of the agent to which it is connected.
+    life: Option<u64>,
+    /// The report that it has sent, with the time of its clock.
+    open_request: Option<(ReplyTo, Timestamp)>,
+    /// True if that report has promised a gate.
+    promised_gate: bool,
+    /// The answer, until it is read.
+    permit_ms: Option<u64>,
+    trouble: Option<HelperProblem>,
+    trouble_until: u64,
+    /// The time until which it is paused or dead.
+    away_until: u64,
+    /// The time at which the kernel removes the address.
+    pub(in crate::sim) gone_at: u64,
+    /// True if the kernel has no gate, or the program is too old for it.
+    lacks_gate: bool,
+    /// The time at which the gate closes, if there is one.
+    muted_at: Option<u64>,
+}
+
+impl SimAttendant {
+    fn answers_at(&self, time: u64) -> bool {
+        time < self.gone_at && self.muted_at.is_none_or(|muted_at| time < muted_at)
+    }
+}
+
+impl World {
+    /// Disturbs the holder of the address again and again.
+    pub(in crate::sim) fn live_attended(&mut self) -> Result<(), Violation> {
+        (self.profile.is_wired, self.profile.has_roles) = (false, false);
+        self.faults =
+            Faults { sync_errors: false, full_disks: false, hunts_leader: true, ..self.faults };
+        self.attendants.resize_with(self.nodes.len(), SimAttendant::default);
+        for n in 0..self.nodes.len() {
+            self.after(0, WorldEvent::Start(n));
+            self.after(0, WorldEvent::Attend(n));
+        }
+        for _ in 0..DISTURBANCES {
+            let holder = self.wait_for_holder()?;
+            self.disturb(holder)?;
+            let wait = 60 * MS + self.chance.below(200 * MS);
+            self.run_until(self.time + wait)?;
+        }
+        self.wait_for_holder().map(drop)
+    }
+
+    pub(in crate::sim) fn wait_for_holder(&mut self) -> Result<usize, Violation> {
+        let end = self.time + RETURN_US;
+        loop {
+            let works = |it: &SimAttendant| it.holder.holds() && it.away_until <= self.time;
+            if let Some(n) = self.attendants.iter().position(works) {
+                return Ok(n);
+            }
+            ensure("V11", self.time < end, || "no node has the address".to_owned())?;
+            self.run_until(self.time + ATTEND_REPORT_MS * MS)?;
+        }
+    }
+
+    pub(in crate::sim) fn disturb(&mut self, holder: usize) -> Result<(), Violation> {
+        let changed = self.chance.index_below(self.attendants.len());
+        self.attendants[changed].lacks_gate = self.chance.below(4) == 0;
+
+        let (kind, until) = (self.chance.below(22), self.time + self.chance.below(4_000 * MS));
+        let attendant = &mut self.attendants[holder];
+        match kind {
+            0..4 => return self.cause_fault(),
+            4 => {
+                // The agent sleeps through an election, and hears nothing of it afterwards.
+                let others = (0..self.nodes.len()).filter(|other| *other != holder);
+                let ways: Vec<_> =
+                    others.flat_map(|other| [(holder, other), (other, holder)]).collect();
+                self.nodes[holder].paused_until = until + 2_000 * MS;
+                self.cut(&ways, 6_500 * MS, false);
+            }
+            5 => attendant.away_until = until,
+            6 => {
+                // The process is killed. The next one waits until the address is gone.
+                let (gone_at, away_until) = (attendant.gone_at, until.max(attendant.gone_at));
+                *attendant = SimAttendant {
+                    gone_at,
+                    away_until,
+                    muted_at: attendant.muted_at,
+                    ..SimAttendant::default()
+                };
+                self.send_report(holder, None);
+            }
+            20.. => return self.freeze_after_cut(holder),
+            _ => {
+                let trouble =
+                    if kind < 12 { HelperProblem::Absent } else { HelperProblem::CheckFails };
+                (attendant.trouble, attendant.trouble_until) =
+                    (Some(trouble), self.time + 150 * MS);
+            }
+        }
+        Ok(())
+    }
+
+    /// Pauses both processes of the holder, after one member has lost contact with it. That member
+    /// does not know of the last proofs, and may be elected.
+    fn freeze_after_cut(&mut self, holder: usize) -> Result<(), Violation> {
+        let other = self.chance.index_below(self.nodes.len());
+        if other != holder {
+            self.cut(&[(holder, other), (other, holder)], 2_000 * MS, false);
+        }
+
+        self.run_until(self.time + 600 * MS)?;
+        self.nodes[holder].paused_until = self.time + 4_000 * MS;
+        self.attendants[holder].away_until = self.time + 4_000 * MS;
+        Ok(())
+    }
+
+    /// Lets the process of a node act, and send its next report.
+    pub(in crate::sim) fn attend(&mut self, n: usize) -> Result<(), Violation> {
+        self.after(ATTEND_REPORT_MS * MS, WorldEvent::Attend(n));
+        self.drive(n)?;
+        if self.attendants[n].away_until > self.time {
+            return Ok(());
+        }
+        let life = self.nodes[n].life.as_ref().map(|life| life.number);
+        let attendant = &mut self.attendants[n];
+        if std::mem::replace(&mut attendant.life, life) != life {
+            attendant.holder.revoke();
+            (attendant.open_request, attendant.permit_ms) = (None, None);
+        }
+        self.change_address(n)?;
+        let attendant = &mut self.attendants[n];
+        if life.is_some() && attendant.open_request.is_none() {
+            let trouble = attendant.trouble.filter(|_| self.time < attendant.trouble_until);
+            let held = attendant.holder.report().then(String::new);
+            let has_gate = attendant.holder.has_gate();
+            attendant.promised_gate = has_gate;
+            let report = HelperReport {
+                held,
+                trouble,
+                configured: None,
+                fence: self.fence_report(n),
+                has_gate,
+                takes_addresses: false,
+                absence: self.absence_report(n),
+            };
+            let reply = self.send_report(n, Some(report));
+            self.attendants[n].open_request =
+                Some((reply, self.nodes[n].clock.now(self.time).monotonic));
+        }
+        Ok(())
+    }
+
+    fn send_report(&mut self, n: usize, report: Option<HelperReport>) -> ReplyTo {
+        self.next_reply += 1;
+        let reply = ReplyTo(self.next_reply);
+        self.give(n, NodeInput::Request(reply, SessionEvent::VipReport(report)));
+        reply
+    }
+
+    /// Passes the answer of an agent to its process. Returns false if it is for somebody else.
+    pub(in crate::sim) fn report_answered(
+        &mut self,
+        n: usize,
+        reply: ReplyTo,
+        answer: &Answer,
+    ) -> Result<bool, Violation> {
+        let Answer::VipPermit(permit_ms, order) = answer else { return Ok(false) };
+        match order {
+            Some(order) if order.program == PartnerProgram::Fence => self.begin_fence(n, order)?,
+            Some(order) => self.check_absence(n, order),
+            None => {}
+        }
+
+        let attendant = &mut self.attendants[n];
+        if attendant.open_request.is_some_and(|(open_request, _)| open_request == reply) {
+            attendant.permit_ms = Some(*permit_ms);
+            if attendant.away_until <= self.time {
+                self.change_address(n)?;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Carries out the steps that are due, and checks that no other node has the address (S30).
+    fn change_address(&mut self, n: usize) -> Result<(), Violation> {
+        let (now, attendant) = (self.nodes[n].clock.now(self.time), &mut self.attendants[n]);
+        if let Some(permit_ms) = attendant.permit_ms.take()
+            && let Some((_, sent)) = attendant.open_request.take()
+        {
+            attendant.holder.permit(sent, permit_ms, attendant.promised_gate);
+        }
+        while let Some(step) = self.attendants[n].holder.next_step(now.monotonic) {
+            match step {
+                AddressStep::OpenGate(end) => self.open_gate(n, end)?,
+                AddressStep::Set => self.set_address(n)?,
+                AddressStep::Remove => self.attendants[n].gone_at = 0,
+                AddressStep::Announce => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn open_gate(&mut self, n: usize, end: Timestamp) -> Result<(), Violation> {
+        let clock = self.nodes[n].clock;
+        let now = clock.now(self.time).monotonic;
+        let delay_ms = self.chance.below(GATE_CLOSED_MS - GATE_STEP_MS);
+        let muted_at = clock.when(now.plus_ms(opening_ms(end.ms_since(now)) + delay_ms));
+
+        let attendant = &mut self.attendants[n];
+        attendant.muted_at = (!attendant.lacks_gate).then_some(muted_at);
+        attendant.holder.gate_opened(!attendant.lacks_gate);
+        self.check_only_holder(n)
+    }
+
+    fn check_only_holder(&self, n: usize) -> Result<(), Violation> {
+        for (other, attendant) in self.attendants.iter().enumerate() {
+            let is_alone = other == n || !attendant.answers_at(self.time) || self.has_lying_fence();
+            ensure("S30", is_alone, || format!("{n} sets the address while {other} has it"))?;
+        }
+        Ok(())
+    }
+
+    fn set_address(&mut self, n: usize) -> Result<(), Violation> {
+        self.check_only_holder(n)?;
+        if self.last_holder.replace(n) != Some(n) {
+            self.oracle.counts.address_changes += 1;
+            self.say(format_args!("{n} has the address"));
+        }
+        let lifetime_ms = u64::from(ADDRESS_LIFETIME_S) * 1000;
+        let gone_ms = lifetime_ms + self.chance.below(ADDRESS_GONE_MS - lifetime_ms);
+        let clock = self.nodes[n].clock;
+        self.attendants[n].gone_at = clock.when(clock.now(self.time).monotonic.plus_ms(gone_ms));
+        Ok(())
+    }
+}

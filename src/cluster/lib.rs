@@ -18,7 +18,6 @@ pub mod agent;
 pub mod level;
 pub mod limits;
 mod logging;
-pub mod misfits;
 pub mod notification;
 #[deny(clippy::wildcard_enum_match_arm)]
 pub mod raft;
@@ -27,7 +26,8 @@ pub mod replay;
 #[deny(clippy::wildcard_enum_match_arm)]
 pub mod replication;
 pub mod rules;
-pub mod shelf;
+pub mod schema_mismatch;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim;
+pub mod spill;
 pub mod storage;

@@ -2,7 +2,7 @@
 
 use crate::limits::{OPERATOR_FILE_BYTES_MAX, PREVIOUS_LINEAGES_MAX};
 use quorate_cluster::agent::effects::PeerAddress;
-use quorate_cluster::replication::fork::Fork;
+use quorate_cluster::replication::lineage::fork::Fork;
 use quorate_cluster::storage::{Disk, DiskError, Reserve, read_file, replace_file};
 use serde::{Deserialize, Serialize};
 

@@ -6,8 +6,10 @@ use super::greeting::{ConnectionPurpose, OpeningFrame};
 use quorate_cluster::agent::effects::MemberList;
 use quorate_cluster::raft::{LogPosition, MembershipChange};
 use quorate_cluster::replication::entry::Entry;
+use quorate_cluster::replication::message::shared::{
+    RelayedReply, RelayedRequest, Serial, SharedMessage,
+};
 use quorate_cluster::replication::message::{Lane, PeerMessage};
-use quorate_cluster::replication::shared::{RelayedReply, RelayedRequest, Serial, SharedMessage};
 use quorate_model::base::ids::{
     Boot, Digest, Incarnation, LogIndex, SessionId, SessionKey, Term, TxId,
 };

@@ -5,7 +5,7 @@ use super::authority::MemberName;
 use crate::limits::LOGGED_NAME_CHARS_MAX;
 use quorate_cluster::agent::effects::{MemberList, PeerAddress};
 use quorate_cluster::level::{FeatureLevel, NEWEST, OLDEST, OLDEST_RELEASE};
-use quorate_cluster::replication::fork::Fork;
+use quorate_cluster::replication::lineage::fork::Fork;
 use quorate_cluster::replication::message::Lane;
 use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
 use quorate_model::base::models::ServedModels;

@@ -10,7 +10,7 @@ use crate::runtime::clock;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::boxed;
 use quorate_cluster::agent::effects::PeerAddress;
-use quorate_cluster::replication::fork::Fork;
+use quorate_cluster::replication::lineage::fork::Fork;
 use quorate_model::management::split::{ClusterSummary, OtherCluster};
 use std::sync::Arc;
 use tokio::net::TcpStream;

@@ -54,7 +54,7 @@ use crate::runtime::member_clocks::MemberClocks;
 use quorate_cluster::agent::effects::{MemberList, SendSnapshot, ToPeer};
 use quorate_cluster::limits::PEER_SILENCE_MS;
 use quorate_cluster::raft::SnapshotDelivery;
-use quorate_cluster::replication::fork::Fork;
+use quorate_cluster::replication::lineage::fork::Fork;
 use quorate_cluster::replication::message::{Lane, PeerMessage};
 use quorate_cluster::replication::state::Authority;
 use quorate_model::base::ids::{Incarnation, LogIndex};

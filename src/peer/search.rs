@@ -8,7 +8,7 @@ use crate::limits::{PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN};
 use crate::runtime::tasks::{boxed, spawn};
 use crate::runtime::{connection, random};
 use anyhow::{Context, bail};
-use quorate_cluster::replication::founding::{Founding, SeedState};
+use quorate_cluster::replication::lineage::founding::{Founding, SeedState};
 use quorate_cluster::rules::Rules;
 use quorate_model::base::ids::{ClusterId, Incarnation, Lineage};
 use quorate_model::base::limits::PEER_UNAUTHENTICATED_MAX;

@@ -3,7 +3,7 @@
 
 use crate::runtime::clock;
 use quorate_cluster::replication::message::PeerMessage;
-use quorate_cluster::replication::shared::SharedMessage;
+use quorate_cluster::replication::message::shared::SharedMessage;
 use quorate_model::base::time::WallTime;
 
 /// Follows the timestamp. No report ends like this, because its texts are UTF-8.

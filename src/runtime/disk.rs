@@ -6,7 +6,7 @@ mod shelf;
 
 use crate::limits::HISTORY_DISK_DIVISOR;
 use crate::runtime::{memory, pace};
-use quorate_cluster::shelf::SpillConfig;
+use quorate_cluster::spill::SpillConfig;
 use quorate_cluster::storage::{Cipher, Disk, DiskError};
 use quorate_model::base::advice::shell_operand;
 use rustix::fs::{Advice, FallocateFlags, FlockOperation, OFlags};

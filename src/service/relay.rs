@@ -9,7 +9,7 @@ use crate::runtime::login::Login;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_cluster::agent::sharing::{RelayOrigin, ShareAnswer, ShareRequest};
 use quorate_cluster::limits::RELAY_MS;
-use quorate_cluster::replication::shared::{RelayedReply, RelayedRequest};
+use quorate_cluster::replication::message::shared::{RelayedReply, RelayedRequest};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
 use quorate_model::management::view::Transport;
 use std::time::Duration;

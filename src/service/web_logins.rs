@@ -5,7 +5,7 @@ use crate::runtime::{clock, lock, random};
 use crate::service::write::requests::first_error;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_cluster::replication::limits::SIGN_OUTS;
-use quorate_cluster::replication::web_logins::WebLoginChange;
+use quorate_cluster::replication::state::web_logins::WebLoginChange;
 use quorate_model::base::time::WallTime;
 use quorate_model::base::web_logins::{CookieKeyState, CookieSecret, WebLoginId};
 use quorate_model::management::error::RequestError;

@@ -1,8 +1,8 @@
 //! Errors that the agent returns to clients (RFC 6241, 7 and appendix A).
 
 use crate::agent::tracking::head::ProposalError;
-use crate::replication::confirmed::ConfirmError;
-use crate::replication::lost_edits::LossCause;
+use crate::replication::candidate::lost_edits::LossCause;
+use crate::replication::confirmed_commit::ConfirmError;
 use crate::replication::state::State;
 use quorate_model::base::ids::{SessionId, SessionKey, TxId};
 use quorate_model::base::validators::release_command;

@@ -8,7 +8,7 @@ use crate::agent::member::overload::Measurement;
 use crate::agent::peers::Peers;
 use crate::agent::{Agent, Parameters};
 use crate::raft::{RaftConfig, ReadyNumber, RecoveredLog, SnapshotDelivery, SnapshotMeta};
-use crate::replication::fork::Fork;
+use crate::replication::lineage::fork::Fork;
 use crate::replication::message::{FreeSpace, PeerMessage};
 use crate::replication::state::State;
 use crate::rules::Rules;
@@ -204,7 +204,7 @@ impl AgentStart {
             state: State::new(Tree::empty(Seed(1))),
             free_space: FreeSpace::ENOUGH,
             conversion: None,
-            find_mismatches: crate::misfits::find_mismatches,
+            find_mismatches: crate::schema_mismatch::find_mismatches,
             rules: Rules::default(),
         }
     }

@@ -4,7 +4,7 @@
 //! whose disk was wiped or restored is not a correct peer. Therefore, everything that would make
 //! the crate panic is rejected here.
 
-use crate::raft::matching::{OwnChecksum, check_matching, matches_at_index};
+use crate::raft::log_matching::{OwnChecksum, check_matching, matches_at_index};
 use crate::raft::node::EntryCheck;
 use crate::raft::{ConfState, EntryPayload, LogPosition, MembershipChange, large};
 use quorate_model::base::ids::{Incarnation, LogIndex, Term};

@@ -4,13 +4,14 @@
 //! I/O: a `Ready` says what must be written, sent and applied, and in which order. The types here
 //! and the tests beside them enforce this order.
 
-mod alone;
 mod batch;
 mod election;
 mod entry;
+mod follower_commit;
+mod forced_change;
 mod large;
+mod log_matching;
 mod logger;
-mod matching;
 mod membership;
 mod message;
 mod node;
@@ -18,30 +19,23 @@ mod ready;
 mod start;
 mod status;
 mod store;
-mod stored;
 mod transfer;
 mod witnesses;
 
 #[cfg(test)]
 mod fuzz;
 #[cfg(test)]
-mod history_tests;
-#[cfg(test)]
-mod node_tests;
-#[cfg(test)]
-mod snapshot_request_tests;
-#[cfg(test)]
 mod test_cluster;
 #[cfg(test)]
-mod trap_tests;
+mod tests;
 
-pub(crate) use alone::is_leader_frame;
 #[cfg(any(test, feature = "sim", feature = "testing"))]
 pub(crate) use election::SplitMix64;
 pub(crate) use entry::HardState;
 pub use entry::{
     EntryKind, EntryPayload, LogEntry, LogPosition, LogWrite, RecoveredLog, SnapshotMeta,
 };
+pub(crate) use forced_change::is_leader_frame;
 pub use membership::{ConfState, MembershipChange};
 pub(crate) use membership::{MembershipError, RoleChange};
 pub(crate) use message::{MessageKind, Outgoing, StepError};

@@ -2,13 +2,13 @@
 
 use crate::limits::RAFT_UNCOMMITTED_BYTES_MAX;
 use crate::raft::election::ElectionTimeouts;
+use crate::raft::follower_commit::Announcements;
 use crate::raft::large::{self, LargeEntries};
 use crate::raft::logger::logger;
 use crate::raft::message::{self, ReceiverState};
 use crate::raft::ready::{OutstandingReady, ReadyNumber};
 use crate::raft::start::{RaftConfig, RaftStartError, check_recovered, crate_config};
 use crate::raft::store::RaftStorage;
-use crate::raft::stored::Announcements;
 use crate::raft::witnesses::Witnesses;
 use crate::raft::{
     ConfState, EntryPayload, LogPosition, MembershipChange, MembershipError, RecoveredLog,

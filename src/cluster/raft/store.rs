@@ -1,7 +1,7 @@
 //! The log in memory, in the form in which the `raft` crate reads it.
 
 use crate::raft::large;
-use crate::raft::matching::{Checksum, checksum};
+use crate::raft::log_matching::{Checksum, checksum};
 use crate::raft::{
     ConfState, EntryKind, EntryPayload, HardState, LogEntry, LogPosition, RecoveredLog,
     SnapshotMeta,

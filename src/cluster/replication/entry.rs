@@ -1,14 +1,14 @@
 //! Log entries. Everything that must last longer than a request is in one of them.
 
+use super::candidate::step::CandidateStep;
 use super::candidate::{CandidateAtRaise, CandidateUpdate};
-use super::candidate_step::CandidateStep;
 use super::limits::LONG_UNDO_BYTES;
+use super::state::validators::ValidatorChange;
+use super::state::web_logins::WebLoginChange;
 use super::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
-use super::validators::ValidatorChange;
-use super::web_logins::WebLoginChange;
 use crate::level::{self, FeatureLevel};
 use crate::raft::EntryPayload;
-use crate::replication::confirmed::ConfirmedStep;
+use crate::replication::confirmed_commit::ConfirmedStep;
 use crate::rules::Rules;
 use bytes::Bytes;
 use quorate_model::base::binary::DecodeError;

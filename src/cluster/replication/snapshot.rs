@@ -6,26 +6,26 @@
 //! data nodes have names instead of schema numbers, so that a snapshot can be read when the numbers
 //! have changed. These trees are the shared data. The header has the node-local data for each of them.
 
-mod head;
+mod header;
 
-use self::head::{
+use self::header::{
     CandidatePart, DevicePart, HoldersPart, LocalPart, RolesPart, StateHeader,
     StoredConfirmedCommit, with_later_parts,
 };
 use super::candidate::SharedCandidate;
-use super::candidate_step::StoredRollbackState;
-use super::names::IdempotencyKeys;
-use super::revisions::{ReverseDiff, RevisionsBuilder};
+use super::candidate::step::StoredRollbackState;
 use super::state::State;
-use super::validators::Validators;
-use super::voting_site::VotingSite;
+use super::state::idempotency::IdempotencyKeys;
+use super::state::revisions::{ReverseDiff, RevisionsBuilder};
+use super::state::validators::Validators;
+use super::state::voting_site::VotingSite;
 use crate::level::{self, FeatureLevel};
-use crate::replication::confirmed::ConfirmedCommit;
+use crate::replication::confirmed_commit::ConfirmedCommit;
 use crate::replication::state::Member;
 use crate::replication::stored_levels::{
     HOLDERS, LOCAL_DATA, ONE_DEVICE, PARTIAL_LOCKS, ROLES, SEEDS, WEB_LOGINS,
 };
-use crate::shelf::SpillConfig;
+use crate::spill::SpillConfig;
 use quorate_model::base::ids::Digest;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::EventTime;

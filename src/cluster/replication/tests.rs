@@ -10,7 +10,7 @@ use super::entry::{
 use super::snapshot;
 use super::state::{FIRST_EARLY_ID, LockTarget, Member, State, Token, early_session_ids};
 use crate::level;
-use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
+use crate::replication::confirmed_commit::{ConfirmedStep, RollbackCause};
 use crate::replication::limits::{EARLY_SESSION_MEMBERS, HISTORY_MAX, SESSION_ID_BLOCK};
 use crate::rules::Rules;
 use quorate_model::base::ids::{

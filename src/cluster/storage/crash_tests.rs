@@ -2,9 +2,9 @@
 
 use super::identity::IdentityError;
 use super::log::prepare_spare;
-use super::log_tests::{OPTIONS, entries, entry, hard_state, open};
+use super::log::segment::segment_file;
+use super::log::tests::{OPTIONS, entries, entry, hard_state, open};
 use super::recovery::RecoveryError;
-use super::segment::segment_file;
 use super::simulated_disk::{SimulatedDisk, Unsynced};
 use super::snapshot::SnapshotFileError;
 use super::{

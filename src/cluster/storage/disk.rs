@@ -1,8 +1,8 @@
 //! The interface between the storage module and the disk.
 
-use super::cipher::Cipher;
-use super::secret_files::{is_secret, stored_file};
-use crate::shelf::SpillConfig;
+use super::encryption::cipher::Cipher;
+use super::encryption::secret_files::{is_secret, stored_file};
+use crate::spill::SpillConfig;
 use std::io;
 use std::sync::Arc;
 

@@ -7,8 +7,8 @@
 //! short, it deletes its oldest records. If it cannot write, the records wait in memory, up to a limit. A reader
 //! sees from the numbers whether records are missing.
 
-use super::cipher::{Cipher, RecordLocation};
 use super::disk::replace_stored;
+use super::encryption::cipher::{Cipher, RecordLocation};
 use super::reserve::Reserve;
 use super::{Disk, DiskError, is_zero, take_u32, take_u64, u64_of, usize_of};
 use crate::limits::{

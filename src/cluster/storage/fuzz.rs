@@ -1,10 +1,10 @@
 //! Fuzzes the recovery of damaged logs. Recovery must return the state after one of the writes to
 //! the log, or an error.
 
-use super::cipher::{RecordLocation, StorageKey};
-use super::log_tests::{entries, hard_state, model, open, sample};
+use super::encryption::cipher::{RecordLocation, StorageKey};
+use super::log::segment::segment_number;
+use super::log::tests::{entries, hard_state, model, open, sample};
 use super::recovery::verify;
-use super::segment::segment_number;
 use super::simulated_disk::SimulatedDisk;
 use super::{Cipher, Disk};
 use crate::raft::RecoveredLog;

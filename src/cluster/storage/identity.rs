@@ -9,8 +9,8 @@
 //! Each start writes the identity. The file is not replaced, because that would need space, and the
 //! disk may be full.
 
-use super::cipher::{Cipher, RecordLocation};
 use super::disk::{Disk, DiskError};
+use super::encryption::cipher::{Cipher, RecordLocation};
 use super::recovery::{begin_log, has_data, remove_unfinished};
 use super::reserve::Reserve;
 use super::{take, take_u32, temporary, usize_of};

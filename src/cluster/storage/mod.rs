@@ -14,30 +14,20 @@
 //! After a crash at any point, `recover` returns everything that was durable. If durable data is
 //! damaged, it returns an error, and never a shorter log.
 
-mod cipher;
-mod codec;
 mod commit_index;
 mod disk;
 mod encryption;
 mod identity;
 mod log;
-mod long_record;
-mod record;
 mod recovery;
 mod reserve;
-mod secret_files;
-mod segment;
 mod snapshot;
 
 #[cfg(test)]
 mod crash_tests;
-#[cfg(test)]
-mod encryption_tests;
 mod events;
 #[cfg(test)]
 mod fuzz;
-#[cfg(test)]
-mod log_tests;
 #[cfg(any(test, feature = "sim", feature = "testing"))]
 #[cfg_attr(
     not(test),
@@ -45,19 +35,19 @@ mod log_tests;
 )]
 pub mod simulated_disk;
 
-pub use cipher::{Cipher, StorageKey};
 pub use commit_index::{create_commit_index, write_commit_index, write_commit_index_unsynced};
 pub use disk::{Disk, DiskError, FileContent, replace_file, replace_long_file};
+pub use encryption::cipher::{Cipher, StorageKey};
+pub use encryption::secret_files::{read_file, undecryptable_files};
 pub use encryption::{FILE as ENCRYPTION_FILE, apply_key};
 pub use events::{EventCursor, EventFiles, EventLog, EventRecord, verify_events};
 pub use identity::{FILE as IDENTITY_FILE, IdentityError, MemberIdentity};
+pub use log::long_record::{LongRecord, WrittenLongRecord};
 pub use log::{Log, LogError, LogOptions, UnsyncedRecord, prepare_spare};
-pub use long_record::{LongRecord, WrittenLongRecord};
 #[cfg(any(test, feature = "sim"))]
 pub(crate) use recovery::RecoveryError;
 pub use recovery::{Recovered, Verified, empty_log, erase, recover, verify};
 pub use reserve::Reserve;
-pub use secret_files::{read_file, undecryptable_files};
 #[cfg(any(test, feature = "sim"))]
 pub(crate) use snapshot::SnapshotFileError;
 pub use snapshot::{

@@ -1,14 +1,14 @@
 //! Recovery at the start of a member: returns everything that was durable, or an error.
 
-use super::cipher::{Cipher, RecordLocation};
-use super::codec::decode;
 use super::commit_index::{self, read_commit_index};
 use super::disk::{Disk, DiskError, replace_file};
+use super::encryption::cipher::{Cipher, RecordLocation};
 use super::identity;
+use super::log::codec::decode;
+use super::log::record::{FoundRecord, RecordId, find};
+use super::log::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, segment_file, segment_number};
 use super::log::{Log, LogEnd, LogOptions, LogState, SPARE, Segment};
-use super::record::{FoundRecord, RecordId, find};
 use super::reserve::Reserve;
-use super::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, segment_file, segment_number};
 use super::snapshot::{SnapshotFileError, snapshot_index, verify_snapshot};
 use super::{u64_of, usize_of};
 use crate::raft::{HardState, LogEntry, LogPosition, LogWrite, RecoveredLog, SnapshotMeta};

@@ -3,8 +3,8 @@
 //! A clone refers to the same disk. Tests request faults at numbered operations, so that a run can
 //! be repeated. After a crash, every operation fails until `restart`.
 
-use super::cipher::Cipher;
 use super::disk::{Disk, DiskError};
+use super::encryption::cipher::Cipher;
 use crate::raft::SplitMix64;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

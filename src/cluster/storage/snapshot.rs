@@ -22,8 +22,8 @@
 //! With a key, the data of each chunk are encrypted. Lengths and checksums are those of the stored
 //! bytes, so `quorate backup` can check its copy without the key.
 
-use super::cipher::{CIPHER_CHUNK_BYTES, RecordLocation, encrypted_len};
 use super::disk::{Disk, DiskError};
+use super::encryption::cipher::{CIPHER_CHUNK_BYTES, RecordLocation, encrypted_len};
 use super::recovery::NOT_AUTHENTIC;
 use super::{take_u32, temporary, u64_of, usize_of};
 use crate::raft::SnapshotMeta;

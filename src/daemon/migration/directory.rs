@@ -19,9 +19,9 @@ use crate::daemon::startup::start::FOUNDER;
 use anyhow::Context;
 use quorate_cluster::agent::input::SnapshotContent;
 use quorate_cluster::level::FIRST_STORED;
-use quorate_cluster::misfits::find_mismatches;
 use quorate_cluster::raft::{ConfState, LogPosition, RecoveredLog, SnapshotMeta};
 use quorate_cluster::replication::state::State;
+use quorate_cluster::schema_mismatch::find_mismatches;
 use quorate_cluster::storage::{
     Disk, IDENTITY_FILE, IdentityError, MemberIdentity, SnapshotReader, verify,
 };

@@ -24,9 +24,9 @@ use quorate_cluster::agent::recovery::log_replay::replay;
 use quorate_cluster::agent::recovery::takeover::{first_snapshot, fork_point};
 use quorate_cluster::level::NEWEST;
 use quorate_cluster::raft::{RecoveredLog, SnapshotMeta};
-use quorate_cluster::replication::history_marks::takeover_comment;
+use quorate_cluster::replication::lineage::takeover::Takeover;
 use quorate_cluster::replication::state::State;
-use quorate_cluster::replication::takeover::Takeover;
+use quorate_cluster::replication::state::history_marks::takeover_comment;
 use quorate_cluster::rules::Rules;
 use quorate_cluster::storage::{
     Disk, LogOptions, MemberIdentity, apply_key, erase, recover, snapshot_index, verify,

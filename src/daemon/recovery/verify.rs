@@ -21,10 +21,10 @@ use anyhow::Context;
 use quorate_cluster::agent::effects::NextStart;
 use quorate_cluster::agent::member::model_conversion::MISMATCH_ADVICE;
 use quorate_cluster::level::FeatureLevel;
-use quorate_cluster::misfits::find_mismatches;
-use quorate_cluster::misfits::find_mismatches_in_text;
-use quorate_cluster::replication::models::renumbered;
+use quorate_cluster::replication::apply::models::renumbered;
 use quorate_cluster::replication::state::State;
+use quorate_cluster::schema_mismatch::find_mismatches;
+use quorate_cluster::schema_mismatch::find_mismatches_in_text;
 use quorate_cluster::storage::{
     Disk, MemberIdentity, SnapshotReader, Verified, undecryptable_files, verify as verify_storage,
     verify_events,

@@ -18,7 +18,7 @@ use crate::runtime::memory;
 use crate::runtime::storage_keys::StorageKeys;
 use anyhow::Context;
 use anyhow::{anyhow, ensure};
-use quorate_cluster::misfits::find_mismatches;
+use quorate_cluster::schema_mismatch::find_mismatches;
 use quorate_cluster::storage::{Disk, IDENTITY_FILE};
 use quorate_model::base::encoding::decode_file;
 use quorate_model::base::validators::release_command;

@@ -7,7 +7,7 @@ use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
 use crate::runtime::progress_line;
 use anyhow::{Context, ensure};
-use quorate_cluster::misfits::find_mismatches_in_text;
+use quorate_cluster::schema_mismatch::find_mismatches_in_text;
 use quorate_model::base::encoding::decode_file;
 use quorate_model::base::text::decode_lossy;
 use quorate_model::yang::libyang::CompileError;

@@ -10,7 +10,7 @@ use crate::runtime::computations::Computations;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::memory;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
-use quorate_cluster::replication::revisions;
+use quorate_cluster::replication::state::revisions;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::running::Running;

@@ -6,7 +6,7 @@ use crate::application::attach::Attach;
 use crate::application::delivery::{Event, FullConfig, NewRevision, Version};
 use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{lock, memory};
-use quorate_cluster::replication::models::renumbered;
+use quorate_cluster::replication::apply::models::renumbered;
 use quorate_model::api::hook::ProposedChange;
 use quorate_model::base::growth;
 use quorate_model::yang::schema::Schema;

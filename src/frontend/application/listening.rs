@@ -7,7 +7,7 @@ use crate::device::link::ApplicationLink;
 use crate::service::ClientSession;
 use crate::service::subscribers::SubscriberWatch;
 use crate::service::subscription::{Notice, SubscriptionFailed, SubscriptionStart};
-use quorate_cluster::notification::shown::VisibleEvent;
+use quorate_cluster::notification::delivery::VisibleEvent;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::filter::demand::Demand;
 use quorate_model::management::streams::{EventPattern, EventSelection};

@@ -3,7 +3,7 @@
 use super::NetconfConnection;
 use crate::frontend::ending::SessionEndReason;
 use crate::service::subscription::Notice;
-use quorate_cluster::notification::shown::VisibleEvent;
+use quorate_cluster::notification::delivery::VisibleEvent;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::notification::Subscribe;
 use quorate_model::yang::print::print_all;

@@ -6,7 +6,7 @@
 use super::FILE_MODE;
 use crate::limits::{SPILL_FILE_BYTES_MAX, SPILL_SHORT_BYTES};
 use crate::runtime::{lock, memory, random};
-use quorate_cluster::shelf::{SpillStore, SpilledBytes};
+use quorate_cluster::spill::{SpillStore, SpilledBytes};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use std::borrow::Cow;
 use std::fs::{File, OpenOptions};

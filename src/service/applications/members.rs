@@ -7,7 +7,7 @@ use crate::service::SessionService;
 use crate::service::relay::RelayedMessage;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_cluster::agent::sharing::{ShareAnswer, ShareRequest};
-use quorate_cluster::replication::shared::RelayedRequest;
+use quorate_cluster::replication::message::shared::RelayedRequest;
 use quorate_model::base::ids::Revision;
 use quorate_model::management::error::{RequestError, not_ready};
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@
 pub(crate) const CRATES: &[&str] = &["model", "cluster", "protocols"];
 
 /// Small modules that any other one may use, if its crate has access to them.
-pub(crate) const COMMON: &[&str] = &["level", "limits", "logging", "rules", "shelf"];
+pub(crate) const COMMON: &[&str] = &["level", "limits", "logging", "rules", "spill"];
 
 /// The kind of a module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,8 +48,8 @@ pub(crate) const MODULES: &[Module] = &[
     pure("limits", &["base"]),
     pure("logging", &[]),
     pure("rules", &["datastore"]),
-    pure("shelf", &[]),
-    pure("misfits", &["base", "yang", "datastore", "document", "api"]),
+    pure("spill", &[]),
+    pure("schema_mismatch", &["base", "yang", "datastore", "document", "api"]),
     pure("raft", &["base"]),
     pure("replication", &["base", "yang", "datastore", "nacm", "management", "raft"]),
     pure("notification", &["base", "yang", "datastore", "nacm", "management", "replication"]),
@@ -242,7 +242,7 @@ pub(crate) const MODULES: &[Module] = &[
             "runtime",
             "peer",
             "service",
-            "misfits",
+            "schema_mismatch",
             "transport",
             "frontend",
             "credentials",

@@ -11,7 +11,7 @@ use crate::agent::session::node_candidate::ConfirmedCommitEnd;
 use crate::logging;
 use crate::raft::{CommittedEntry, EntryToApply, MembershipChange, SnapshotMeta};
 use crate::replication::apply::{Effect, Position};
-use crate::replication::confirmed::ConfirmedStep;
+use crate::replication::confirmed_commit::ConfirmedStep;
 use crate::replication::entry::{Body, Entry, MemberChange};
 use crate::rules::Rule;
 use quorate_model::base::ids::{Incarnation, Revision};

@@ -14,7 +14,7 @@ use crate::level::OLDEST;
 use crate::replication::entry::{AgentTask, Body};
 use crate::replication::message::Control;
 use crate::replication::state::RegisteredParticipant;
-use crate::replication::validators::ValidatorChange;
+use crate::replication::state::validators::ValidatorChange;
 use quorate_model::base::ids::{Revision, TxId};
 use quorate_model::base::time::Now;
 use quorate_model::datastore::apply::tree_of;

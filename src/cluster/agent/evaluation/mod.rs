@@ -25,7 +25,7 @@ use crate::agent::request::leader_request::{
 };
 use crate::limits::NACM_RULES_MAX;
 use crate::replication::message::RequestBody;
-use crate::replication::revisions::RevisionHandle;
+use crate::replication::state::revisions::RevisionHandle;
 use crate::rules::{Rule, Rules};
 use quorate_model::base::growth::NoMemory;
 use quorate_model::base::ids::Revision;

@@ -17,11 +17,11 @@ use crate::agent::tracking::head::ProposalError;
 use crate::level::{FeatureLevel, ONE_CANDIDATE};
 use crate::limits::TX_QUEUE_MAX;
 use crate::logging;
+use crate::replication::candidate::lost_edits::{LossCause, LostEdits};
 use crate::replication::candidate::{
     CandidateAtRaise, CandidateRequest, CandidateUpdate, SharedCandidate,
 };
 use crate::replication::entry::{AgentTask, Author, Body};
-use crate::replication::lost_edits::{LossCause, LostEdits};
 use crate::replication::state::{LockTarget, State};
 use crate::rules::Rule;
 use quorate_model::base::ids::TxId;

@@ -6,7 +6,7 @@ use crate::agent::leader::proposals::propose;
 use crate::agent::leader::timeouts::roll_back;
 use crate::level::OLDEST;
 use crate::logging;
-use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
+use crate::replication::confirmed_commit::{ConfirmedStep, RollbackCause};
 use crate::replication::entry::{AgentTask, Author, Body};
 use crate::rules::Rule;
 use smol_str::SmolStr;

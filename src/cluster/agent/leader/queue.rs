@@ -14,7 +14,7 @@ use crate::agent::leader::validation::{BlockedRequest, Participation};
 use crate::agent::request::leader_request::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::tracking::validators::ValidatorInstance;
 use crate::limits::TX_QUEUE_MAX;
-use crate::replication::confirmed::ConfirmedStep;
+use crate::replication::confirmed_commit::ConfirmedStep;
 use quorate_model::base::ids::SessionKey;
 use quorate_model::base::policy::Policy;
 use std::sync::Arc;

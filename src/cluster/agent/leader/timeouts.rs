@@ -9,7 +9,7 @@ use crate::agent::leader::proposals::propose;
 use crate::agent::request::leader_request::{LeaderRequest, RequestedChange};
 use crate::limits::START_WAIT_MS;
 use crate::logging;
-use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
+use crate::replication::confirmed_commit::{ConfirmedStep, RollbackCause};
 use crate::replication::entry::{AgentTask, Body};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;

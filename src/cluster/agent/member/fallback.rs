@@ -8,7 +8,7 @@ use crate::agent::context::AgentContext;
 use crate::agent::member::MemberRole;
 use crate::limits::FALL_BACK_GRACE_MS;
 use crate::logging;
-use crate::replication::confirmed::ConfirmedCommit;
+use crate::replication::confirmed_commit::ConfirmedCommit;
 use crate::rules::Rule;
 use quorate_model::api::hook::ProposedChange;
 use quorate_model::base::ids::Revision;

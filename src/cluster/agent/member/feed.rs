@@ -3,7 +3,7 @@
 use crate::agent::context::AgentContext;
 use crate::limits::EVENT_QUEUE_MAX;
 use crate::notification::feed::{ConfirmEvent, DataChange, FeedEntry, FeedItem};
-use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
+use crate::replication::confirmed_commit::{ConfirmedStep, RollbackCause};
 use crate::replication::entry::{Body, Decision};
 use crate::replication::state::State;
 use quorate_model::base::ids::LogIndex;

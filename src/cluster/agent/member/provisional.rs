@@ -17,7 +17,7 @@ use crate::agent::request::origin::NewRequest;
 use crate::agent::role_event::RoleEvent;
 use crate::limits::OWN_DATA_RETRY_MS;
 use crate::logging;
-use crate::replication::confirmed::CommitParameters;
+use crate::replication::confirmed_commit::CommitParameters;
 use crate::replication::entry::AgentTask;
 use crate::rules::Rule;
 use quorate_model::api::hook::ProposedChange;

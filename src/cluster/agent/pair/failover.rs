@@ -9,7 +9,7 @@ use crate::limits::{
 use crate::logging;
 use crate::raft::{MembershipChange, RoleChange};
 use crate::replication::entry::{AgentTask, Author, Body, Entry, MemberChange};
-use crate::replication::pair::FenceHealth;
+use crate::replication::message::pair::FenceHealth;
 use crate::rules::Rule;
 use quorate_model::base::ids::{Incarnation, LogIndex, Term};
 use quorate_model::base::limits::TICK_MS;

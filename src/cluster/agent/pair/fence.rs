@@ -3,7 +3,7 @@
 use crate::agent::core::Core;
 use crate::agent::pair::Pairing;
 use crate::limits::FENCE_RESULT_MS;
-use crate::replication::pair::FenceHealth;
+use crate::replication::message::pair::FenceHealth;
 use quorate_model::attend::HelperReport;
 use quorate_model::attend::fence::{FenceCommand, FenceId, FenceReport, PartnerProgram};
 use quorate_model::base::ids::Incarnation;

@@ -5,7 +5,7 @@ use crate::agent::pair::Pairing;
 use crate::agent::pair::other_member;
 use crate::agent::peers::Peers;
 use crate::limits::PAIRED_RETRY_MS;
-use crate::replication::pair::{CardState, FenceHealth, YieldReason};
+use crate::replication::message::pair::{CardState, FenceHealth, YieldReason};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::policy::Policy;
 use quorate_model::management::pair::{CardRole, FailoverObstacle, PairState};

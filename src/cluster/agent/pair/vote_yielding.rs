@@ -4,7 +4,7 @@ use crate::agent::core::Core;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
 use crate::limits::DISK_SHORTAGE_MS;
-use crate::replication::pair::YieldReason;
+use crate::replication::message::pair::YieldReason;
 use quorate_model::base::ids::Incarnation;
 
 impl Pairing {

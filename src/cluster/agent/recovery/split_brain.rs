@@ -8,7 +8,7 @@ use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::recovery::log_replay::replay;
 use crate::agent::{Agent, Parameters, errors};
 use crate::limits::{COMPARED_TAIL_BYTES_MAX, FOREIGN_MEMBER_MS, OTHER_CLUSTER_TTL_MS};
-use crate::replication::fork::{Fork, is_ahead};
+use crate::replication::lineage::fork::{Fork, is_ahead};
 use crate::replication::state::State;
 use crate::rules::Rule;
 use quorate_model::base::advice::superseded;

@@ -6,14 +6,14 @@ use crate::agent::tracking::head::Head;
 use crate::agent::tracking::memory_capacity::check_forwarded_size;
 use crate::limits::LOG_ENTRY_BYTES_MAX;
 use crate::replication::candidate::CandidateRequest;
-use crate::replication::confirmed::{CommitParameters, ConfirmedStep};
+use crate::replication::confirmed_commit::{CommitParameters, ConfirmedStep};
 use crate::replication::entry::{AgentTask, Author, RequestHeader};
 use crate::replication::message::{
     CandidateChange, Control, ExplicitNodes, RequestAge, RequestBody, TxRequest,
 };
+use crate::replication::state::validators::ValidatorChange;
+use crate::replication::state::web_logins::WebLoginChange;
 use crate::replication::state::{LockTarget, State};
-use crate::replication::validators::ValidatorChange;
-use crate::replication::web_logins::WebLoginChange;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term, TxId};
 use quorate_model::base::limits::EVALUATION_STEPS_AT_ONCE;

@@ -7,7 +7,7 @@ use crate::agent::session::SessionRole;
 use crate::limits::{PASSWORD_SEARCH_STEPS, UNLOGGED_CHANGES_MAX};
 use crate::logging;
 use crate::replication::entry::Body;
-use crate::replication::history_marks;
+use crate::replication::state::history_marks;
 use quorate_model::base::advice::shell_operand;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, TxId};
 use quorate_model::base::steps::{Steps, Stopped};

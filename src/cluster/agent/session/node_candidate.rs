@@ -12,9 +12,9 @@ use crate::agent::tracking::candidate_memory::{
     MonitoredCandidate, OldBaseMonitor, limit_on_unconfirmed_base,
 };
 use crate::logging;
-use crate::replication::editors::{Editor, Editors};
-use crate::replication::footing::{PendingCommitId, RollbackState, UndoneCommit};
-use crate::replication::lost_edits::{LossCause, LostEdits};
+use crate::replication::candidate::editors::{Editor, Editors};
+use crate::replication::candidate::lost_edits::{LossCause, LostEdits};
+use crate::replication::candidate::rollback::{PendingCommitId, RollbackState, UndoneCommit};
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::WallTime;

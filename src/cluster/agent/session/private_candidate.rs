@@ -9,9 +9,9 @@ use crate::agent::session::SessionRole;
 use crate::agent::session::pending::PendingRequest;
 use crate::agent::session::requests::{commit_parameters, may_confirm};
 use crate::agent::status::pending_commit;
-use crate::replication::confirmed::{CommitParameters, ConfirmError};
+use crate::replication::confirmed_commit::{CommitParameters, ConfirmError};
 use crate::replication::entry::Body;
-use crate::replication::history_marks;
+use crate::replication::state::history_marks;
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::management::request::{
     MayEnd, RevisionName, Transaction, TransactionKind, family_of,

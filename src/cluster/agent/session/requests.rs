@@ -8,7 +8,7 @@ use crate::agent::request::leader_request::{RequestContent, RequestedChange, Val
 use crate::agent::role_event::RoleEvent;
 use crate::agent::session::SessionRole;
 use crate::agent::session::shared_candidate::check_no_lost_edits;
-use crate::replication::confirmed::{CommitParameters, commit_step};
+use crate::replication::confirmed_commit::{CommitParameters, commit_step};
 use crate::replication::message::Control;
 use crate::replication::state::LockTarget;
 use quorate_model::base::ids::SessionKey;

@@ -1,6 +1,6 @@
 //! Remembers rolled-back confirmed commits, so that private candidates get their changes back.
 
-use crate::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
+use crate::replication::confirmed_commit::{ConfirmedCommit, ConfirmedStep};
 use crate::replication::entry::Body;
 use crate::replication::limits::HISTORY_MAX;
 use quorate_model::base::ids::{LogIndex, Revision};

@@ -3,7 +3,7 @@
 use super::{ShareContext, outcome_unknown};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::limits::COPY_CONFIRMED_MS;
-use crate::replication::shared::{CopyName, Serial};
+use crate::replication::message::shared::{CopyName, Serial};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;

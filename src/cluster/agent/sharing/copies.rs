@@ -7,7 +7,7 @@ use super::recipients::Recipients;
 use super::{ShareAnswer, ShareContext};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::limits::{COPIES_BYTES_MAX, COPIES_MAX, COPY_ORPHAN_MS, COPY_RETRY_MS};
-use crate::replication::shared::{CopyName, Serial, SharedMessage};
+use crate::replication::message::shared::{CopyName, Serial, SharedMessage};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;

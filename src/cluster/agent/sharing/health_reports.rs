@@ -3,7 +3,7 @@
 use super::ShareContext;
 use super::application_reports::ApplicationReports;
 use super::recipients::Recipients;
-use crate::replication::shared::{Serial, SharedMessage};
+use crate::replication::message::shared::{Serial, SharedMessage};
 use crate::replication::state::State;
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;

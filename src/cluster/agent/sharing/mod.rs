@@ -30,7 +30,9 @@ use crate::agent::tracking::memory_capacity::smallest_state_capacity;
 use crate::limits::SHARING_POLL_MS;
 use crate::raft::ConfState;
 use crate::replication::message::PeerMessage;
-use crate::replication::shared::{CopyName, RelayedReply, RelayedRequest, Serial, SharedMessage};
+use crate::replication::message::shared::{
+    CopyName, RelayedReply, RelayedRequest, Serial, SharedMessage,
+};
 use crate::replication::state::State;
 use crate::rules::Rules;
 use quorate_model::base::ids::Incarnation;

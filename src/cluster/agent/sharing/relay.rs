@@ -3,7 +3,7 @@
 use super::{RelayOrigin, ShareAnswer, ShareContext, denied, outcome_unknown};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::limits::{RELAY_MS, RELAYS_MAX};
-use crate::replication::shared::{RelayedReply, RelayedRequest, Serial, SharedMessage};
+use crate::replication::message::shared::{RelayedReply, RelayedRequest, Serial, SharedMessage};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;

@@ -5,7 +5,7 @@ use crate::agent::effects::{Effects, ToPeer};
 use crate::agent::event::Answer;
 use crate::raft::ConfState;
 use crate::replication::message::PeerMessage;
-use crate::replication::shared::SharedMessage;
+use crate::replication::message::shared::SharedMessage;
 use crate::replication::state::{Member, State};
 use crate::rules::Rules;
 use quorate_model::base::ids::Incarnation;

@@ -3,9 +3,9 @@
 
 use crate::agent::core::Core;
 use crate::level::ONE_CANDIDATE;
-use crate::replication::editors::Editors;
+use crate::replication::candidate::editors::Editors;
+use crate::replication::candidate::lost_edits::{LossCause, LostEdits};
 use crate::replication::entry::Body;
-use crate::replication::lost_edits::{LossCause, LostEdits};
 use crate::replication::state::{LockTarget, State};
 use quorate_model::base::ids::SessionKey;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,7 +2,7 @@
 
 use crate::agent::context::AgentContext;
 use crate::agent::tracking::memory_capacity::smallest_capacity;
-use crate::replication::footing::{PendingCommitId, RollbackState};
+use crate::replication::candidate::rollback::{PendingCommitId, RollbackState};
 use crate::replication::state::State;
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::candidate::Candidate;

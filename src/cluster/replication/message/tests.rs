@@ -3,7 +3,7 @@
 use super::{Control, PeerMessage, RequestBody, Verdict};
 use crate::replication::candidate::CandidateRequest;
 use crate::replication::entry::{Body, MemberChange};
-use crate::replication::shared::SharedMessage;
+use crate::replication::message::shared::SharedMessage;
 use serde::de::DeserializeOwned;
 use serde::de::value::{Error, StrDeserializer};
 

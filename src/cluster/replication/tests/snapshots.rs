@@ -165,8 +165,8 @@ fn a_revision_on_the_disk_can_be_computed_from_a_later_one() {
     }
 }
 
-fn spill_without_memory(memory_max: usize) -> std::sync::Arc<crate::shelf::SpillConfig> {
-    let mut spill = crate::shelf::SpillConfig::simulated(memory_max);
+fn spill_without_memory(memory_max: usize) -> std::sync::Arc<crate::spill::SpillConfig> {
+    let mut spill = crate::spill::SpillConfig::simulated(memory_max);
     std::sync::Arc::get_mut(&mut spill).unwrap().has_room_for = |_| false;
     spill
 }

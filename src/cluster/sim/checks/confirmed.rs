@@ -1,7 +1,7 @@
 //! Checks confirmed commits: each of them ends once, as RFC 6241, 8.4 says.
 
 use super::oracle::{Violation, ensure};
-use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
+use crate::replication::confirmed_commit::{ConfirmedStep, RollbackCause};
 use crate::replication::entry::{Body, MemberChange};
 use crate::replication::state::State;
 use quorate_model::base::ids::{LogIndex, SessionKey};

@@ -7,7 +7,7 @@ use super::electorate::Electorate;
 use super::oracle::{Violation, ensure};
 use crate::raft::{EntryKind, LogEntry, LogPosition, MembershipChange, RoleChange};
 use crate::replication::apply::{Applied, ApplyContext, Position, apply};
-use crate::replication::confirmed::ConfirmedStep;
+use crate::replication::confirmed_commit::ConfirmedStep;
 use crate::replication::entry::{Body, Decision, Entry, MemberChange, RequestHeader};
 use crate::replication::state::{LockTarget, State};
 use crate::rules::Rules;

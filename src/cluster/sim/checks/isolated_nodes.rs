@@ -9,7 +9,7 @@ use super::oracle::{Violation, ensure};
 use crate::agent::effects::Effects;
 use crate::limits::START_WAIT_MS;
 use crate::raft::{EntryKind, HardState};
-use crate::replication::confirmed::ConfirmedStep;
+use crate::replication::confirmed_commit::ConfirmedStep;
 use crate::replication::entry::{Body, Entry};
 use crate::sim::environment::node::{Life, Node};
 use crate::sim::world::{MS, World};

@@ -9,7 +9,7 @@ use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::event::{ReplyTo, SessionEvent};
 use crate::agent::input::{Input, SnapshotContent};
 use crate::raft::{ReadyNumber, SnapshotDelivery, SnapshotMeta};
-use crate::replication::fork::Fork;
+use crate::replication::lineage::fork::Fork;
 use crate::replication::message::PeerMessage;
 use crate::replication::state::State;
 use crate::sim::checks::isolated_nodes::Unconfirmed;

@@ -4,7 +4,7 @@
 use crate::agent::event::{Answer, ReplyTo, SessionEvent};
 use crate::agent::sharing::{ShareAnswer, ShareRequest};
 use crate::limits::{COPY_RETRY_MS, IDLE_REPEAT_MS};
-use crate::replication::shared::{CopyName, RelayedReply, RelayedRequest, Serial};
+use crate::replication::message::shared::{CopyName, RelayedReply, RelayedRequest, Serial};
 use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::environment::node::{Death, NodeInput};
 use crate::sim::world::{MS, World};

@@ -2,7 +2,7 @@
 
 use super::sharing::{STRAY, settle_us};
 use crate::agent::sharing::ShareRequest;
-use crate::replication::history_marks::unchecked;
+use crate::replication::state::history_marks::unchecked;
 use crate::sim::checks::oracle::{Fate, Violation, ensure};
 use crate::sim::world::{MS, World};
 use quorate_model::base::ids::Revision;

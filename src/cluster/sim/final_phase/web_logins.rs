@@ -2,7 +2,7 @@
 
 use crate::agent::event::{Answer, SessionEvent};
 use crate::replication::limits::SIGN_OUTS;
-use crate::replication::web_logins::WebLoginChange;
+use crate::replication::state::web_logins::WebLoginChange;
 use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::workload::plans::Action;
 use crate::sim::world::World;

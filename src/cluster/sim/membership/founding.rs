@@ -1,7 +1,7 @@
 //! Seeds that stop, start and lose their disks at any step of a search (PROTOCOL G1). No agent runs yet.
 
 use crate::raft::SplitMix64;
-use crate::replication::founding::{Founding, SeedState};
+use crate::replication::lineage::founding::{Founding, SeedState};
 use crate::rules::Rules;
 use crate::sim::checks::oracle::{Violation, ensure};
 

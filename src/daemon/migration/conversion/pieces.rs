@@ -2,7 +2,7 @@
 
 use super::files::length_of;
 use super::{ModelChange, ParsedConfiguration};
-use quorate_cluster::misfits::{CHUNK_BYTES, find_case_conflict};
+use quorate_cluster::schema_mismatch::{CHUNK_BYTES, find_case_conflict};
 use quorate_model::base::growth;
 use quorate_model::document::{stream_document, write_document};
 use quorate_model::yang::pieces::each_chunk;

@@ -3,7 +3,7 @@
 use super::files::{PreviousData, length_of};
 use super::pieces::StoredView;
 use super::{ConversionMethod, FittedConfiguration, ModelChange, data_to_convert};
-use quorate_cluster::replication::models::all_renumbered;
+use quorate_cluster::replication::apply::models::all_renumbered;
 use quorate_cluster::replication::state::State;
 use quorate_model::base::growth::{self, NoMemory};
 use quorate_model::datastore::edit::Edit;

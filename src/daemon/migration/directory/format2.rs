@@ -8,11 +8,11 @@ use anyhow::Context;
 use quorate_cluster::level::FIRST_STORED;
 use quorate_cluster::raft::{EntryKind, LogEntry, MembershipChange};
 use quorate_cluster::replication::apply::{Applied, ApplyContext, Position, apply};
-use quorate_cluster::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
+use quorate_cluster::replication::confirmed_commit::{ConfirmedCommit, ConfirmedStep};
 use quorate_cluster::replication::entry::{
     AgentTask, Author, Body, Decision, Entry, KeyedRequest, MemberChange, RequestHeader,
 };
-use quorate_cluster::replication::revisions::ReverseDiff;
+use quorate_cluster::replication::state::revisions::ReverseDiff;
 use quorate_cluster::replication::state::{
     ClusterIdentity, HistoryRecord, Lock, LockTarget, Member, State, Token,
 };

@@ -6,7 +6,7 @@ use crate::runtime::login::{Login, LoginCheck, LoginChecking};
 use crate::service::access::Authorized;
 use crate::service::auth::accounts::{Accounts, DefinedIn};
 use crate::service::{ClientSession, SessionService};
-use quorate_cluster::replication::web_logins::WebLoginChange;
+use quorate_cluster::replication::state::web_logins::WebLoginChange;
 use quorate_model::base::identity::{EXTERNAL_MARK, Identity};
 use quorate_model::management::subscriptions::owner::{ChangeKind, Owner, OwnerKind, OwnerWriter};
 use quorate_model::management::view::Transport;

@@ -5,7 +5,7 @@ use crate::agent::context::AgentContext;
 use crate::agent::errors;
 use crate::agent::request::leader_request::LeaderRequest;
 use crate::agent::status::pending_commit;
-use crate::replication::confirmed::{ConfirmError, ConfirmedCommit};
+use crate::replication::confirmed_commit::{ConfirmError, ConfirmedCommit};
 use crate::replication::message::RequestAge;
 use crate::rules::Rule;
 use quorate_model::base::ids::{Revision, SessionKey};

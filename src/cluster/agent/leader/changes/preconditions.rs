@@ -7,7 +7,7 @@ use crate::agent::leader::partial_locks;
 use crate::agent::leader::proposals::decision_state;
 use crate::agent::request::leader_request::{LeaderRequest, RequestedChange};
 use crate::agent::status::{lock_holder, pending_commit};
-use crate::replication::confirmed::{ConfirmError, ConfirmedStep, cancel_step, commit_step};
+use crate::replication::confirmed_commit::{ConfirmError, ConfirmedStep, cancel_step, commit_step};
 use crate::replication::entry::Author;
 use crate::replication::message::FreeSpace;
 use crate::replication::state::{LockTarget, Member, State};

@@ -22,10 +22,10 @@ use crate::agent::request::leader_request::{LeaderRequest, RequestContent, Reque
 use crate::agent::role_event::RoleEvent;
 use crate::agent::tracking::head::ProposalError;
 use crate::logging;
-use crate::replication::confirmed::ConfirmedStep;
+use crate::replication::confirmed_commit::ConfirmedStep;
 use crate::replication::entry::{Body, Decision};
-use crate::replication::history_marks::with_unchecked;
 use crate::replication::state::State;
+use crate::replication::state::history_marks::with_unchecked;
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::management::error::RequestError;

@@ -18,7 +18,7 @@ use crate::agent::evaluation::results::EvaluatedChange;
 use crate::agent::leader::validation::validators::{Validator, ValidatorSet};
 use crate::agent::request::leader_request::LeaderRequest;
 use crate::agent::tracking::validators::ValidatorInstance;
-use crate::replication::turnout::RequiredValidators;
+use crate::replication::required_validators::RequiredValidators;
 use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
 use quorate_model::base::time::Timestamp;
 use quorate_model::datastore::edit::Edit;

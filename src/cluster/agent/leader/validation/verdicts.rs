@@ -25,7 +25,7 @@ use crate::logging;
 use crate::replication::message::{
     DetailedRefusal, PeerMessage, Prepare, PrepareKind, ValidationScope, Verdict,
 };
-use crate::replication::turnout::find_without_stand_in;
+use crate::replication::required_validators::find_without_stand_in;
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::policy::Policy;

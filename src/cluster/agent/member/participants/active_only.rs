@@ -4,7 +4,7 @@ use crate::agent::context::AgentContext;
 use crate::agent::member::MemberRole;
 use crate::agent::peers::tenure::Tenure;
 use crate::limits::{KEEPALIVE_MS, PARTICIPANTS_MAX, PERMIT_STEP_MS};
-use crate::replication::activity::HookState;
+use crate::replication::message::active_only::HookState;
 use crate::rules::Rule;
 use quorate_model::api::hook::{
     ApplicationRegistration, Hook, HookCall, ParticipantId, RoleCommand, RoleStep,

@@ -4,7 +4,7 @@ use crate::agent::context::AgentContext;
 use crate::agent::member::MemberRole;
 use crate::agent::request::validation::{RequiredData, ValidationRequest};
 use crate::agent::sharing::KnownReports;
-use crate::replication::turnout::stand_ins;
+use crate::replication::required_validators::stand_ins;
 use crate::rules::Rule;
 use quorate_model::base::policy::Policy;
 use quorate_model::management::alarms::APPLICATION_MISSING;

@@ -20,8 +20,8 @@ use crate::agent::request::validation::{
 };
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use crate::replication::message::{PrepareKind, Verdict};
+use crate::replication::required_validators::RequiredValidators;
 use crate::replication::state::{FIRST_PIPELINED, RegisteredParticipant};
-use crate::replication::turnout::RequiredValidators;
 use crate::rules::Rule;
 use quorate_model::api::hook::{CallId, Hook, HookCall, ParticipantId, ProposedChange};
 use quorate_model::base::ids::{Incarnation, Revision, Term, TxId};

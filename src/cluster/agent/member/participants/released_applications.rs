@@ -7,7 +7,7 @@ use crate::agent::member::participants::applications::ApplicationStatus;
 use crate::agent::member::participants::{SlotId, Validation};
 use crate::level::KNOWN_VALIDATORS;
 use crate::limits::{PROBATION_MS, TX_QUEUE_MAX};
-use crate::replication::validators::ValidatorUpdate;
+use crate::replication::state::validators::ValidatorUpdate;
 use crate::rules::Rule;
 use quorate_model::base::ids::TxId;
 use quorate_model::base::time::Timestamp;

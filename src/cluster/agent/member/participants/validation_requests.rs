@@ -9,7 +9,7 @@ use crate::agent::request::validation::{ReceivedValidation, ValidationId, Valida
 use crate::limits::{PREPARE_LEASE_MS, TX_QUEUE_MAX};
 use crate::logging;
 use crate::replication::message::{PeerMessage, Prepare, PrepareKind, Verdict};
-use crate::replication::turnout::RequiredValidators;
+use crate::replication::required_validators::RequiredValidators;
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::policy::Policy;

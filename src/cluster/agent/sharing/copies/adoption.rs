@@ -4,7 +4,7 @@ use super::{CopyStore, announce};
 use crate::agent::errors;
 use crate::agent::event::ReplyTo;
 use crate::agent::sharing::{ShareAnswer, ShareContext, outcome_unknown};
-use crate::replication::shared::{CopyName, Serial};
+use crate::replication::message::shared::{CopyName, Serial};
 use quorate_model::management::copies::StateCopy;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use smol_str::SmolStr;

@@ -3,7 +3,7 @@
 use crate::agent::input::Input;
 use crate::agent::tests::cluster::*;
 use crate::limits::TAKEOVER_WAIT_MS;
-use crate::replication::fork::{Fork, content_digest};
+use crate::replication::lineage::fork::{Fork, content_digest};
 use quorate_model::management::split::OtherCluster;
 
 /// Returns the fork of a takeover by this member.

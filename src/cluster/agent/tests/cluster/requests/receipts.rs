@@ -3,7 +3,7 @@
 use crate::agent::input::Input;
 use crate::agent::tests::cluster::*;
 use crate::limits::{RAFT_LARGE_BYTES, RECEIPT_PAUSE_MS};
-use crate::replication::web_logins::WebLoginChange;
+use crate::replication::state::web_logins::WebLoginChange;
 
 /// Returns a cluster, a session on its leader, and a follower.
 fn start() -> (Cluster, At, u64) {

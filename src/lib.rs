@@ -32,7 +32,7 @@ pub use quorate_model::api::participant::{Alarm, Participant, Refusal, Registrat
 #[cfg(feature = "measure")]
 pub use quorate_model::measure;
 #[doc(hidden)]
-pub use runtime::allocator::Allocator;
+pub use runtime::memory::allocator::Allocator;
 
 /// Lets the tests compile the example in the manual.
 #[cfg(doctest)]

@@ -8,7 +8,7 @@ use crate::daemon::configuration::value::NodeName;
 use crate::daemon::configuration::{DEFAULT_SOCKET, Overrides, Settings};
 use crate::daemon::recovery::backup::{is_encrypted, write_backup};
 use crate::daemon::recovery::takeover::{RestoredNode, restore};
-use crate::runtime::pace::Throttle;
+use crate::runtime::disk::throttle::Throttle;
 use crate::runtime::progress_line::{self, ProgressLine};
 use anyhow::Context;
 use clap::Args;

@@ -3,7 +3,7 @@
 use super::file::read_text;
 use super::shell::run_script;
 use crate::daemon::configuration::DEFAULT_SOCKET;
-use crate::runtime::connection::ShellEnd;
+use crate::runtime::network::connection::ShellEnd;
 use crate::runtime::progress_line::{self, ProgressLine, SharedOutput, size_text};
 use clap::Args;
 use quorate_model::management::export_mark::ExportMarks;

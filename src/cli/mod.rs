@@ -123,7 +123,7 @@ pub fn definition() -> clap::Command {
 
 /// Runs the command that the arguments of the process name, and returns its exit status.
 pub fn main() -> ExitCode {
-    crate::runtime::plugin_files::ignore_plugin_files();
+    crate::runtime::libyang_plugins::ignore_plugin_files();
 
     let arguments = Arguments::parse();
     let done = match arguments.command {

@@ -1,7 +1,7 @@
 //! `quorate cli`: connects this terminal to the command line of the agent.
 
 use crate::daemon::configuration::{DEFAULT_SOCKET, sibling_socket_path};
-use crate::runtime::connection::{ShellEnd, ShellRequest};
+use crate::runtime::network::connection::{ShellEnd, ShellRequest};
 use anyhow::Context;
 use clap::Args;
 use quorate_model::base::screen::ScreenSize;

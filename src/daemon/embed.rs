@@ -118,7 +118,7 @@ impl Agent {
             "audit.syslog needs `Agent::run`: after `Agent::start`, the subscriber of the program \
              gets the audit lines, with the target quorate::audit"
         );
-        crate::runtime::audit::trace_users(&program.settings.audit.trace_users);
+        crate::runtime::log_output::audit::trace_users(&program.settings.audit.trace_users);
 
         let mut node = program.start()?;
         while let Err(error) = node.next_stage(std::future::pending::<()>()) {

@@ -5,7 +5,7 @@ use super::linked::server::LinkedSocket;
 use super::startup::listeners;
 use crate::device::delivery::registry::Registry;
 use crate::frontend::application::ApplicationService;
-use crate::runtime::admission::AdmissionControl;
+use crate::runtime::network::admission::AdmissionControl;
 use crate::runtime::shutdown::{self, ShutdownSender};
 use crate::runtime::tasks::boxed;
 use crate::service::SessionService;

@@ -170,7 +170,7 @@ fn reload(settings: &Settings, node: &RunningNode, log: &LogControl) {
     let reloaded = settings.read_again().map_err(anyhow::Error::from).and_then(|settings| {
         node.replace_users(&settings.users)?;
         restate_users(&settings, node);
-        crate::runtime::audit::trace_users(&settings.audit.trace_users);
+        crate::runtime::log_output::audit::trace_users(&settings.audit.trace_users);
         log.set_level(settings.log.level)
     });
     match reloaded {

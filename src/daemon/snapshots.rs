@@ -2,9 +2,9 @@
 
 use super::space::DiskBudget;
 use crate::limits::{SNAPSHOT_BYTES_PER_ENTRY, SNAPSHOT_ENTRIES};
-use crate::peer::snapshot_files::{ensure_space, write_snapshot};
+use crate::peer::snapshot::files::{ensure_space, write_snapshot};
+use crate::runtime::disk::throttle::Throttle;
 use crate::runtime::memory;
-use crate::runtime::pace::Throttle;
 use quorate_cluster::raft::SnapshotMeta;
 use quorate_cluster::replication::snapshot::forget_revisions_beyond;
 use quorate_cluster::replication::state::State;

@@ -3,7 +3,7 @@
 use super::readiness::Supervisor;
 use crate::runtime::clock;
 use crate::runtime::handle::AgentHandle;
-use crate::runtime::progress::ThreadProgress;
+use crate::runtime::thread_progress::ThreadProgress;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 

@@ -5,7 +5,7 @@ use super::output::QueuedMessage;
 use super::progress::Progress;
 use crate::application::message::{self, ResponseChunk};
 use crate::limits::{REPLY_TRANSPORT_MS, REPLY_WAIT_S};
-use crate::runtime::fair_queue::QueuePermit;
+use crate::runtime::computations::fair_queue::QueuePermit;
 use crate::runtime::lock;
 use quorate_model::api::hook::CallId;
 use quorate_model::management::error::RequestError;

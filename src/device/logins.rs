@@ -3,7 +3,7 @@
 use super::link::ApplicationLink;
 use crate::application::message::{ResponseChunk, printable};
 use crate::limits::{APPLICATION_LOGINS_MAX, LOGIN_GROUPS_MAX, LOGIN_NAME_BYTES_MAX};
-use crate::runtime::fair_queue::FairQueue;
+use crate::runtime::computations::fair_queue::FairQueue;
 use serde::Deserialize;
 use serde_json::json;
 use smol_str::SmolStr;

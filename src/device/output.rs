@@ -4,7 +4,7 @@
 use super::traces::Tap;
 use crate::application::changes::ChunkSink;
 use crate::limits::{APPLICATION_WRITE_STALL_S, SHORT_FILTER_STEPS};
-use crate::runtime::priority;
+use crate::runtime::computations::priority;
 use quorate_model::base::steps::{Steps, Stopped};
 use std::io;
 use std::time::Duration;

@@ -7,10 +7,11 @@ use crate::limits::{
     VIP_CLOSE_MARGIN_MS, VIP_FOLLOWER_DELAY_MS, VIP_FRESH_PERMIT_MS, VIP_HOLDER_DELAY_MS,
     VIP_MESSAGE_BYTES_MAX, VIP_SILENCE_MS,
 };
-use crate::runtime::connection::{Connection, Service, SessionRefusal};
+use crate::runtime::clock;
+use crate::runtime::files::lone_start;
+use crate::runtime::network::connection::{Connection, Service, SessionRefusal};
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::spawn_blocking;
-use crate::runtime::{clock, lone_start};
 use crate::service::SessionService;
 use quorate_cluster::agent::event::EndCause;
 use quorate_model::attend::FINAL_REPORT_TIMEOUT;

@@ -17,7 +17,7 @@ mod tests;
 pub(crate) use self::http::web_service;
 pub(crate) use self::relayed::serve_relayed;
 
-use crate::runtime::connection::{Connection, Service, SessionRefusal};
+use crate::runtime::network::connection::{Connection, Service, SessionRefusal};
 use crate::service::ClientSession;
 use crate::service::SessionService;
 use crate::service::relay::RelayedMessage;
@@ -61,7 +61,7 @@ async fn relayed_reply(session: &ClientSession, message: Vec<u8>) -> RelayedMess
 pub(crate) fn web_service(
     _: &SessionService,
     _: &std::sync::Arc<crate::service::auth::accounts::Accounts>,
-    _: &crate::runtime::admission::AdmissionControl,
-) -> std::io::Result<Option<crate::runtime::connection::WebService>> {
+    _: &crate::runtime::network::admission::AdmissionControl,
+) -> std::io::Result<Option<crate::runtime::network::connection::WebService>> {
     Ok(None)
 }

@@ -1,7 +1,7 @@
 //! A front end without NETCONF, on a real node. It needs nothing but `ClientSession`.
 
 use crate::policy::incoming::Incoming;
-use crate::runtime::connection::AuthenticatedClient;
+use crate::runtime::network::connection::AuthenticatedClient;
 use crate::service::subscription::{Notice, Subscription};
 use crate::service::write::requests::{Accepted, NotAccepted};
 use crate::service::{ClientSession, SessionService};

@@ -1,21 +1,22 @@
 //! Connects to other members, and connects again when a connection was lost.
 
-use super::authority::MemberName;
-use super::doubt::{is_removal_proved, query_removal};
 use super::frame::{self, FrameError};
 use super::greeting::{
     ConnectionPurpose, Greeting, OpeningFrame, PeerMismatch, TAKEN_OVER, sanitize_line,
 };
 use super::link::{LinkIdentity, LinkStage};
-use super::meeting::TakeoverInfo;
+use super::membership::confirmation::{is_removal_proved, query_removal};
+use super::security::authority::MemberName;
+use super::security::tls::certificate_key;
 use super::server::PeerContext;
-use super::tls::certificate_key;
-use super::{PeerEvent, meeting, models};
+use super::takeover::foreign_cluster;
+use super::takeover::foreign_cluster::TakeoverInfo;
+use super::{PeerEvent, model_sync};
 use crate::limits::{
     PEER_HANDSHAKE_MS, PEER_OPENING_BYTES_MAX, PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN, PEER_YIELD_MS,
 };
-use crate::runtime::lookup::Lookup;
-use crate::runtime::outgoing::{Dialer, timeout_error};
+use crate::runtime::network::dialer::{Dialer, timeout_error};
+use crate::runtime::network::dns::Lookup;
 use crate::runtime::random;
 use crate::runtime::shutdown::Shutdown;
 use quorate_cluster::agent::effects::PeerAddress;
@@ -257,7 +258,7 @@ async fn handle_refusal(shared: &Arc<PeerContext>, peer: &PeerAddress, error: Di
     if let DialError::TakenOver(takeover) = &error
         && (shared.links.is_confirmed(member, peer.key).await
             || shared.links.is_undisputed(member, peer.key)
-                && meeting::has_other_lineage(shared, &peer.address).await)
+                && foreign_cluster::has_other_lineage(shared, &peer.address).await)
     {
         let TakeoverInfo { fork, side } = **takeover;
         shared.events.send(PeerEvent::TakenOver { by: member, fork, side }).await;
@@ -267,7 +268,7 @@ async fn handle_refusal(shared: &Arc<PeerContext>, peer: &PeerAddress, error: Di
         shared.events.send(PeerEvent::Message { from, message, memory_permit: None }).await;
     }
     if let DialError::OtherModels(served, _, mut stream) = error
-        && let Err(error) = models::fetch_if_preferred(shared, &mut stream, served).await
+        && let Err(error) = model_sync::fetch_if_preferred(shared, &mut stream, served).await
     {
         shared.log_error(
             member,
@@ -386,7 +387,7 @@ async fn exchange_greetings(
             Ok((stream, greeting))
         }
         Some(OpeningFrame::Refused(why)) if why == TAKEN_OVER => {
-            let takeover = meeting::query_survivor(shared, &mut stream).await?;
+            let takeover = foreign_cluster::query_survivor(shared, &mut stream).await?;
             Err(DialError::TakenOver(Box::new(takeover)))
         }
         Some(OpeningFrame::Refused(why)) => Err(DialError::Refused(sanitize_line(&why))),

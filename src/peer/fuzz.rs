@@ -66,8 +66,8 @@ fn check(runtime: &Runtime, input: &[u8], chance: &mut Chance) -> bool {
         }
         // Any result is correct, but there must be no panic.
         drop(MembershipChange::decode(frame));
-        drop(postcard::from_bytes::<super::seeds::SeedRequest>(frame));
-        drop(postcard::from_bytes::<super::seeds::SeedReply>(frame));
+        drop(postcard::from_bytes::<super::discovery::seeds::SeedRequest>(frame));
+        drop(postcard::from_bytes::<super::discovery::seeds::SeedReply>(frame));
     }
     good
 }
@@ -122,7 +122,7 @@ fn corpus() -> Vec<Vec<u8>> {
 fn peer() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let own = super::greeting::LocalMember {
-        name: super::authority::MemberName {
+        name: super::security::authority::MemberName {
             cluster: quorate_model::base::ids::ClusterId(1),
             lineage: quorate_model::base::ids::Lineage(2),
             incarnation: Incarnation(3),

@@ -1,7 +1,7 @@
 //! The first frame in each direction: the greeting. It names the sender and the intended receiver,
 //! and shows whether the two can work together.
 
-use super::authority::MemberName;
+use super::security::authority::MemberName;
 use crate::limits::LOGGED_NAME_CHARS_MAX;
 use quorate_cluster::agent::effects::{MemberList, PeerAddress};
 use quorate_cluster::level::{FeatureLevel, NEWEST, OLDEST, OLDEST_RELEASE};
@@ -258,7 +258,7 @@ mod tests {
     use super::{
         ConnectionPurpose, Greeting, LocalMember, OpeningFrame, PeerMismatch, sanitize_line,
     };
-    use crate::peer::authority::MemberName;
+    use crate::peer::security::authority::MemberName;
     use quorate_cluster::agent::effects::MemberList;
     use quorate_cluster::level::{FIRST_STORED, FeatureLevel, NEWEST, OLDEST};
     use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage, LogIndex};

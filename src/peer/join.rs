@@ -8,17 +8,19 @@
 //! admits the node proves that it has read the secret. The mask and the proof are only valid for
 //! one connection, so a node between the two cannot use them.
 
-use super::authority::{AuthorityError, Credentials, MemberKey, key_digest, sign};
-use super::capacity::MemoryCapacity;
+pub(crate) mod capacity;
+
+use self::capacity::MemoryCapacity;
 use super::connect::{DIALER, set_socket_options};
 use super::frame::{self, FrameError};
 use super::greeting::{LocalMember, sanitize_line, sanitize_name};
-use super::tls::{TlsError, join_client};
+use super::security::authority::{AuthorityError, Credentials, MemberKey, key_digest, sign};
+use super::security::tls::{TlsError, join_client};
 use crate::limits::{JOIN_TIMEOUT_S, PEER_OPENING_BYTES_MAX};
 use crate::runtime::handle::AgentHandle;
-use crate::runtime::lookup::Lookup;
-use crate::runtime::outgoing::{Dialer, timeout_error};
-use crate::runtime::rare_line::LogRateLimit;
+use crate::runtime::log_output::rate_limit::LogRateLimit;
+use crate::runtime::network::dialer::{Dialer, timeout_error};
+use crate::runtime::network::dns::Lookup;
 use crate::runtime::{clock, random};
 use quorate_cluster::agent::effects::MemberList;
 use quorate_cluster::agent::event::{Admission, Answer, JoinRequest, SessionEvent};
@@ -410,7 +412,7 @@ pub(crate) struct JoinOptions {
     /// See `JoinSettings::datastores`.
     pub(crate) datastores: String,
     /// Without it, only tokens admit nodes.
-    pub(crate) secret: Option<super::seeds::ClusterSecret>,
+    pub(crate) secret: Option<super::discovery::seeds::ClusterSecret>,
 }
 
 /// The data of the member that answers a join request.

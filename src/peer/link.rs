@@ -1,26 +1,30 @@
 //! The link to a member: a prompt connection and a bulk connection. If one of them is lost, the
 //! link is closed.
 
+pub(super) mod idle;
 mod reader;
+pub(super) mod send_queue;
+pub(super) mod sender;
+pub(super) mod timestamp;
 
+use self::idle::{IdleLinks, Pings};
 use self::reader::LaneReader;
-use super::copies::DiskClones;
+use self::send_queue::EncodedMessage;
+use self::sender::{COPY_BYTES_MAX, LaneSender, OpenWriter};
+use super::agent_activity::AgentActivity;
 use super::frame::{self, FrameError};
 use super::greeting::{Greeting, sanitize_name};
-use super::outlet::{COPY_BYTES_MAX, LaneSender, OpenWriter};
-use super::queue::EncodedMessage;
-use super::rest::{IdleLinks, Pings};
-use super::roster::Roster;
-use super::work::AgentActivity;
-use super::{PeerEvent, PeerEventSender, time_stamp};
+use super::membership::disk_clones::DiskClones;
+use super::membership::roster::Roster;
+use super::{PeerEvent, PeerEventSender};
 use crate::limits::{
     COMPUTING_MS_MAX, PEER_BULK_BYTES_MAX, PEER_CLOSE_MS, PEER_HANDSHAKE_MS, PEER_PING_MS,
     PEER_PROMPT_BYTES_MAX, PEER_PROMPT_QUEUE_BYTES, PEER_WRITE_STALL_MS,
 };
-use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
 use crate::runtime::member_clocks::MemberClocks;
 use crate::runtime::memory;
+use crate::runtime::network::admission::MemoryAccount;
 use crate::runtime::tasks::Tasks;
 use quorate_cluster::agent::effects::{MemberList, ToPeer};
 use quorate_cluster::replication::message::{Lane, MessageError, PeerMessage};
@@ -238,8 +242,8 @@ impl Links {
         for ToPeer { to, message } in messages {
             match message.encode() {
                 Ok(mut bytes) if bytes.len() <= PEER_BULK_BYTES_MAX => {
-                    if time_stamp::has_timestamp(message) {
-                        time_stamp::append(&mut bytes);
+                    if timestamp::has_timestamp(message) {
+                        timestamp::append(&mut bytes);
                     }
                     let is_prompt =
                         bytes.len() <= PEER_PROMPT_BYTES_MAX && message.lane() == Lane::Urgent;
@@ -438,7 +442,7 @@ impl Links {
                 Err(error) => return error,
             };
             if let Some(sent) =
-                input.sent_at.filter(|_| time_stamp::has_timestamp(&message) && !link.is_closed())
+                input.sent_at.filter(|_| timestamp::has_timestamp(&message) && !link.is_closed())
             {
                 self.clocks.record_sample(from, sent);
             }

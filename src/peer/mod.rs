@@ -6,49 +6,34 @@
 //! because it always knows the older one. Delivery is not guaranteed: a message that cannot be sent
 //! now is dropped, and the protocol sends it again.
 
-mod addresses;
-pub(crate) mod authority;
-pub(crate) mod capacity;
+mod agent_activity;
 mod connect;
-mod copies;
-mod credentials;
-mod doubt;
-pub(crate) mod forks;
+pub(crate) mod discovery;
 mod frame;
 mod greeting;
 pub(crate) mod join;
+mod last_errors;
 mod link;
-mod lost_members;
-mod meeting;
-mod models;
-mod notes;
-mod outlet;
-mod queue;
-mod rest;
-mod roster;
-pub(crate) mod search;
-pub(crate) mod seeds;
+mod membership;
+mod model_sync;
+pub(crate) mod security;
 mod server;
-mod snapshot;
-pub(crate) mod snapshot_files;
-mod time_stamp;
-mod tls;
-mod transfers;
-mod work;
+pub(crate) mod snapshot;
+pub(crate) mod takeover;
 
 #[cfg(test)]
 mod fuzz;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use credentials::{read_credentials, write_credentials};
 pub(crate) use greeting::LocalMember;
+pub(crate) use security::credentials_file::{read_credentials, write_credentials};
 pub(crate) use server::{PeerServer, PeerSettings, open};
 pub(crate) use snapshot::ReceivedSnapshot;
 
+use self::agent_activity::AgentActivity;
 use self::link::Links;
-use self::roster::Roster;
-use self::work::AgentActivity;
+use self::membership::roster::Roster;
 use crate::limits::PEER_LONG_MESSAGE_BYTES;
 use crate::runtime::member_clocks::MemberClocks;
 use quorate_cluster::agent::effects::{MemberList, SendSnapshot, ToPeer};

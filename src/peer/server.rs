@@ -1,28 +1,28 @@
 //! Accepts connections from other members, and connects to them.
 
-use super::addresses::AddressCache;
-use super::authority::{MemberName, MemberProof};
 use super::connect::{
     HANDSHAKE_TIMEOUT, keep_connected, peer_key, read_opening, set_socket_options, write_opening,
 };
-use super::credentials::wait_for_certificate;
-use super::forks::StoredFork;
+use super::discovery::address_cache::AddressCache;
 use super::greeting::{ConnectionPurpose, Greeting, LocalMember, OpeningFrame, PeerMismatch};
+use super::last_errors::LastErrors;
 use super::link::{Link, LinkIdentity, LinkRefusal, Links};
-use super::lost_members::{answer_survivor, watch_lost_members};
-use super::meeting::{announce_takeover, watch_seeds};
-use super::notes::LastErrors;
-use super::roster::{MemberStatus, Roster};
-use super::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, SEED_PROTOCOL, Tls, is_certificate_of};
-use super::transfers::{ReceiveSlot, receive_snapshot, send_snapshot};
+use super::membership::roster::{MemberStatus, Roster};
+use super::security::authority::{MemberName, MemberProof};
+use super::security::credentials_file::wait_for_certificate;
+use super::security::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, SEED_PROTOCOL, Tls, is_certificate_of};
+use super::snapshot::transfers::{ReceiveSlot, receive_snapshot, send_snapshot};
+use super::takeover::foreign_cluster::{announce_takeover, watch_seeds};
+use super::takeover::forks::StoredFork;
+use super::takeover::lost_members::{answer_survivor, watch_lost_members};
 use super::{PeerEvent, PeerEventSender, PeerEvents, PeerHandle, SentSnapshots, join};
 use crate::limits::{PEER_BULK_EVENTS_MAX, PEER_PROMPT_EVENTS_MAX, PEER_SNAPSHOTS_MAX};
-use crate::runtime::admission::{AdmissionControl, ConnectionPermit};
 use crate::runtime::clock;
-use crate::runtime::connection::bind;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::lock;
-use crate::runtime::rare_line::LogRateLimit;
+use crate::runtime::log_output::rate_limit::LogRateLimit;
+use crate::runtime::network::admission::{AdmissionControl, ConnectionPermit};
+use crate::runtime::network::connection::bind;
 use crate::runtime::shutdown;
 use crate::runtime::shutdown::{Shutdown, ShutdownSender};
 use crate::runtime::tasks;
@@ -150,7 +150,7 @@ impl PeerServer {
         let (tasks, running) = tasks::channel();
         let shared = Arc::new(PeerContext {
             addresses: AddressCache::load(&*disk),
-            forks: super::forks::read(&*disk),
+            forks: super::takeover::forks::read(&*disk),
             own,
             tree_seed,
             tls,
@@ -411,7 +411,7 @@ impl PeerContext {
         } else if protocol == Some(JOIN_PROTOCOL) {
             join::admit(stream, request, &self.agent).await;
         } else if protocol == Some(SEED_PROTOCOL) {
-            super::seeds::serve(stream, request, self).await;
+            super::discovery::seeds::serve(stream, request, self).await;
         } else {
             tracing::debug!(%source, "closing a connection with an unknown protocol");
         }
@@ -528,7 +528,7 @@ impl PeerContext {
             self.events.send(PeerEvent::UnknownNode(from)).await;
         }
         if is_known && matches!(mismatch, PeerMismatch::Schema { .. }) {
-            return super::models::refuse(self, stream, text).await;
+            return super::model_sync::refuse(self, stream, text).await;
         }
         let refusal = if let PeerMismatch::Removed { .. } = mismatch {
             OpeningFrame::Removed(text)

@@ -1,18 +1,18 @@
 //! Tests the connections between several members in one process, over the loopback interface.
 
-use super::authority::{
-    Credentials, MemberKey, MemberName, MemberProof, create, fingerprint, sign,
-};
 use super::frame;
 use super::greeting::{ConnectionPurpose, LocalMember, OpeningFrame};
 use super::join::{JoinError, JoinSettings, join};
-use super::tls::{PEER_PROTOCOL, Tls, join_client};
+use super::security::authority::{
+    Credentials, MemberKey, MemberName, MemberProof, create, fingerprint, sign,
+};
+use super::security::tls::{PEER_PROTOCOL, Tls, join_client};
 use super::{PeerEvent, PeerEvents, PeerHandle, PeerSettings, ReceivedSnapshot, open};
 use crate::limits::{PEER_CONFIRMATION_MS, PEER_LARGE_BYTES_MAX};
-use crate::runtime::admission::AdmissionControl;
-use crate::runtime::connection::bind;
 use crate::runtime::disk::RealDisk;
 use crate::runtime::handle::{AgentHandle, AgentRequest};
+use crate::runtime::network::admission::AdmissionControl;
+use crate::runtime::network::connection::bind;
 use crate::runtime::shutdown;
 use crate::runtime::shutdown::ShutdownSender;
 use portable_atomic::{AtomicU64, Ordering};
@@ -39,9 +39,9 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_rustls::{TlsConnector, TlsStream};
 
-mod door;
 mod joining;
 mod keys;
+mod refusals;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// How often a test may try to stay within a short time, which a busy machine can miss.

@@ -7,15 +7,17 @@
 //! filters. So a filter only waits for filters that take about as long as itself, and the number of
 //! threads limits how many filters use memory at the same time.
 
-use super::fair_queue::{FairQueue, QueueFull, QueuePermit};
+pub(crate) mod fair_queue;
+pub(crate) mod priority;
+
+use self::fair_queue::{FairQueue, QueueFull, QueuePermit};
 use crate::limits::{
     COMPUTATION_STACK_BYTES, COSTLY_FILTERS_MAX, FILTER_CLOCK_BUDGETS, FILTER_CLOCK_MS_MIN,
     FILTERS_WAITING_MAX, MEDIUM_FILTER_MS, MESSAGES_PARSED_MAX, SHORT_FILTER_STEPS,
 };
-use crate::runtime::admission::MemoryReservation;
 use crate::runtime::clock;
 use crate::runtime::memory;
-use crate::runtime::priority;
+use crate::runtime::network::admission::MemoryReservation;
 use quorate_model::base::growth::{self, NoMemory};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};

@@ -2,10 +2,12 @@
 
 pub(crate) mod backup;
 pub(crate) mod read_only;
-mod shelf;
+mod spill;
+pub(crate) mod storage_keys;
+pub(crate) mod throttle;
 
 use crate::limits::HISTORY_DISK_DIVISOR;
-use crate::runtime::{memory, pace};
+use crate::runtime::memory;
 use quorate_cluster::spill::SpillConfig;
 use quorate_cluster::storage::{Cipher, Disk, DiskError};
 use quorate_model::base::advice::shell_operand;
@@ -205,7 +207,7 @@ fn begin_writeback(file: &File, offset: u64, length: usize) {
 impl Disk for RealDisk {
     fn spill(&self) -> Option<Arc<SpillConfig>> {
         let bytes_max = self.total_bytes() / HISTORY_DISK_DIVISOR;
-        let store = Box::new(shelf::FileSpillStore::new(self.directory.clone(), bytes_max));
+        let store = Box::new(spill::FileSpillStore::new(self.directory.clone(), bytes_max));
         Some(Arc::new(SpillConfig {
             store,
             memory_max: memory::shares().history(),
@@ -238,7 +240,7 @@ impl Disk for RealDisk {
     }
 
     fn read(&self, file: &str, offset: u64, length: usize) -> Result<Vec<u8>, DiskError> {
-        pace::pause_if_due();
+        throttle::pause_if_due();
         let read = || {
             let open = self.file(file)?;
             let mut bytes = vec![0; length];
@@ -249,7 +251,7 @@ impl Disk for RealDisk {
     }
 
     fn write(&self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        pace::pause_if_due();
+        throttle::pause_if_due();
         let written = self.file(file).and_then(|open| {
             open.write_all_at(bytes, offset)?;
             begin_writeback(&open, offset, bytes.len());

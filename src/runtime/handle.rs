@@ -5,10 +5,10 @@ mod catch_up;
 
 use self::catch_up::Freshness;
 pub(crate) use self::catch_up::NotCaughtUp;
-use super::admission::MemoryReservation;
 use super::clock;
-use super::progress::ThreadProgress;
+use super::network::admission::MemoryReservation;
 use super::shutdown::Shutdown;
+use super::thread_progress::ThreadProgress;
 use crate::limits::{HANG_MS, PUSH_QUEUE_MAX};
 use portable_atomic::{AtomicBool, AtomicU64, Ordering};
 use quorate_cluster::agent::effects::Lease;

@@ -7,12 +7,12 @@ use crate::limits::{DENIALS_LOGGED, SHORT_FILTER_STEPS};
 use crate::policy::operations::{
     CandidateKind, RuleAge, hinders_writers, implied_operation, may_use_persist_id, module_of,
 };
-use crate::runtime::audit::LOST_BY_LIMIT;
 use crate::runtime::clock;
 use crate::runtime::computations::memory_shortage;
 use crate::runtime::lock;
+use crate::runtime::log_output::audit::LOST_BY_LIMIT;
+use crate::runtime::log_output::rate_limit::LogRateLimit;
 use crate::runtime::memory;
-use crate::runtime::rare_line::LogRateLimit;
 use crate::service::write::resources::for_writer;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::steps::{Steps, Stopped};

@@ -3,7 +3,7 @@
 
 use super::SessionService;
 use crate::limits::{ALARM_POLL_MS, REPORT_POLL_MS};
-use crate::runtime::audit::syslog_alarms;
+use crate::runtime::log_output::audit::syslog_alarms;
 use crate::runtime::member_clocks::MemberClocks;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::{clock, lock};

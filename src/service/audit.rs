@@ -3,7 +3,7 @@
 
 use super::ClientSession;
 use crate::policy::operations::names_file;
-use crate::runtime::audit::is_traced;
+use crate::runtime::log_output::audit::is_traced;
 use crate::service::write::requests::{Accepted, NotAccepted};
 use quorate_cluster::agent::event::EndCause;
 use quorate_model::base::limits::AUDIT_TEXT_BYTES_MAX;

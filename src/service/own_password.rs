@@ -8,7 +8,7 @@ use super::write::resources::plain_commit;
 use crate::limits::{HTTP_READ_TIMEOUT_S, PRIVATE_CANDIDATE_BYTES_MAX};
 use crate::policy::incoming::Incoming;
 use crate::policy::startup::Save;
-use crate::runtime::login::Login;
+use crate::runtime::network::login::Login;
 use crate::runtime::tasks::spawn;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_cluster::agent::event::EndCause;

@@ -4,7 +4,7 @@
 use super::SessionService;
 use crate::limits::ALARM_POLL_MS;
 use crate::runtime::clock;
-use crate::runtime::plain_files::PlainFiles;
+use crate::runtime::files::plain_files::PlainFiles;
 use crate::runtime::tasks::spawn_blocking;
 use quorate_model::yang::schema::Schema;
 use std::path::{Path, PathBuf};

@@ -3,9 +3,9 @@
 
 use super::watched_relay::watch_on;
 use super::{ClientSession, SessionService};
-use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::handle::AgentHandle;
-use crate::runtime::login::Login;
+use crate::runtime::network::connection::AuthenticatedClient;
+use crate::runtime::network::login::Login;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_cluster::agent::sharing::{RelayOrigin, ShareAnswer, ShareRequest};
 use quorate_cluster::limits::RELAY_MS;

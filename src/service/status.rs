@@ -1,7 +1,7 @@
 //! The state of this node, for monitors and prompts. None of it is configuration data.
 
 use super::{SessionService, process_metrics};
-use crate::runtime::audit::{LOST_BY_LIMIT, LOST_BY_STDERR, LOST_BY_SYSLOG};
+use crate::runtime::log_output::audit::{LOST_BY_LIMIT, LOST_BY_STDERR, LOST_BY_SYSLOG};
 use crate::runtime::tasks::spawn_blocking;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_model::attend::HelperReport;

@@ -4,7 +4,7 @@ use super::events::reader::SharedRecord;
 use super::{ClientSession, SessionService};
 use crate::application::message::invalid;
 use crate::limits::DIRECT_EVENTS_MAX;
-use crate::runtime::connection::AuthenticatedClient;
+use crate::runtime::network::connection::AuthenticatedClient;
 use portable_atomic::{AtomicU64, Ordering};
 use quorate_model::base::ids::SessionId;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};

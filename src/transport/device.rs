@@ -1,7 +1,7 @@
 //! Ties sockets to a network device or a VRF.
 
-use crate::runtime::lookup::Lookup;
-use crate::runtime::outgoing::{self, Dialer};
+use crate::runtime::network::dialer::{self, Dialer};
+use crate::runtime::network::dns::Lookup;
 use serde::Deserialize;
 use std::io;
 use std::net::SocketAddr;
@@ -32,7 +32,7 @@ impl TryFrom<String> for NetworkDevice {
 impl NetworkDevice {
     /// Returns a socket for the family of `address`.
     pub(super) fn socket(&self, address: SocketAddr) -> io::Result<TcpSocket> {
-        outgoing::socket(address, self.0.as_deref())
+        dialer::socket(address, self.0.as_deref())
     }
 
     /// Connects to `host:port` through this device. Each address has `connect_timeout`.

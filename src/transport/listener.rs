@@ -2,7 +2,7 @@
 
 use super::device::NetworkDevice;
 use super::stream::Stream;
-use crate::runtime::admission::AdmissionControl;
+use crate::runtime::network::admission::AdmissionControl;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::Tasks;
 use quorate_model::admission::connections::Listener;
@@ -43,7 +43,7 @@ pub(crate) fn bind(
         // `[::]` would also occupy the port for IPv4.
         rustix::net::sockopt::set_ipv6_v6only(&socket, true)?;
     }
-    crate::runtime::connection::bind_socket(socket, address)
+    crate::runtime::network::connection::bind_socket(socket, address)
 }
 
 /// The things that all listeners and calls of a server need.

@@ -4,8 +4,8 @@
 //! the local socket. The header line of the client names a user, too, but proves nothing.
 
 use crate::limits::{TCP_HEADER_BYTES_MAX, TCP_HEADER_TIMEOUT_S, TCP_WAITING_MAX};
-use crate::runtime::admission::AdmissionControl;
-use crate::runtime::connection::{AuthenticatedClient, Connection, Service};
+use crate::runtime::network::admission::AdmissionControl;
+use crate::runtime::network::connection::{AuthenticatedClient, Connection, Service};
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
 use crate::runtime::tasks::spawn_blocking;

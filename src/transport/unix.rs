@@ -1,7 +1,7 @@
 //! A local socket. The operating system tells which user the client runs as.
 
-use crate::runtime::admission::AdmissionControl;
-use crate::runtime::connection::{AuthenticatedClient, Connection, Service};
+use crate::runtime::network::admission::AdmissionControl;
+use crate::runtime::network::connection::{AuthenticatedClient, Connection, Service};
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
 use crate::service::auth::local_accounts::{LocalAccounts, group_id};
@@ -232,8 +232,10 @@ fn remove(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::{UnixError, UnixServer};
-    use crate::runtime::admission::AdmissionControl;
-    use crate::runtime::connection::{AuthenticatedClient, Connection, Service, SessionRefusal};
+    use crate::runtime::network::admission::AdmissionControl;
+    use crate::runtime::network::connection::{
+        AuthenticatedClient, Connection, Service, SessionRefusal,
+    };
     use crate::runtime::shutdown;
     use crate::service::auth::local_accounts::identity_of;
     use quorate_cluster::agent::event::EndCause;

@@ -9,7 +9,7 @@ use crate::daemon::startup::folder::SETTINGS_FILE;
 use crate::kit::mock::merging::merged;
 use crate::kit::mock::{MockData, TopNode};
 use crate::limits::{MOCK_FILES_MAX, MOCK_REPAIRS_MAX};
-use crate::runtime::allocator;
+use crate::runtime::memory::allocator;
 use quorate_client::protocol::{Connection, RequestError};
 use quorate_client::{Edit, Failure, Position};
 use quorate_model::yang::schema::Schema;

@@ -6,7 +6,7 @@ use super::value::{
 };
 use crate::application::home_target::HomeTransport;
 use crate::limits::MEMORY_MIB_MIN;
-use crate::runtime::storage_keys::StorageKeys;
+use crate::runtime::disk::storage_keys::StorageKeys;
 use crate::service::MinorityReads;
 use crate::transport::device::NetworkDevice;
 use quorate_model::base::limits::ROUND_TRIP_MS;

@@ -33,8 +33,8 @@ use crate::limits::{
     DATA_CONVERTER_TIMEOUT_S, FILTER_BUDGET_MS, HELLO_TIMEOUT_S, SSH_AUTH_ATTEMPTS_MAX,
     SSH_AUTH_TIMEOUT_S,
 };
-use crate::peer::authority::fingerprint;
-use crate::runtime::storage_keys::StorageKeys;
+use crate::peer::security::authority::fingerprint;
+use crate::runtime::disk::storage_keys::StorageKeys;
 use crate::service::MinorityReads;
 use crate::service::write::startup::STARTUP_NEEDS_SINGLE;
 use quorate_cluster::replication::message::CommonSettings;
@@ -528,5 +528,5 @@ fn list<T>(flags: Vec<T>, file: Option<Vec<T>>) -> Vec<T> {
 }
 
 fn read(path: &Path) -> io::Result<String> {
-    crate::runtime::operator_file::read(std::fs::File::open(path)?)
+    crate::runtime::files::operator_file::read(std::fs::File::open(path)?)
 }

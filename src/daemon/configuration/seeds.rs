@@ -2,10 +2,10 @@
 
 use super::{Overrides, file, list};
 use crate::limits::{LEARNER_TIMEOUT_S, SEED_SECRET_BYTES_MIN};
-use crate::peer::authority::fingerprint;
-use crate::peer::seeds::ClusterSecret;
+use crate::peer::discovery::seeds::ClusterSecret;
+use crate::peer::security::authority::fingerprint;
+use crate::runtime::files::{key_material, operator_file};
 use crate::runtime::host::has_dual_stack;
-use crate::runtime::{key_material, operator_file};
 use anyhow::Context;
 use quorate_model::base::limits::MEMBERS_MAX;
 use quorate_model::management::input::cluster::is_cluster_name;

@@ -2,7 +2,7 @@
 
 use super::value::ListenList;
 use crate::credentials::x509::names::{CertToName, MapType};
-use crate::runtime::storage_keys::StorageKeys;
+use crate::runtime::disk::storage_keys::StorageKeys;
 use crate::transport::device::NetworkDevice;
 use crate::transport::tls::files::TlsFileNames;
 use crate::transport::tls::{TlsUse, TlsVersion};

@@ -2,7 +2,7 @@
 
 use crate::credentials::authorized_keys;
 use crate::credentials::password::{PasswordHash, PasswordHashError};
-use crate::runtime::lookup::numeric_address;
+use crate::runtime::network::dns::numeric_address;
 use quorate_model::base::limits::NODE_NAME_BYTES_MAX;
 use quorate_model::base::zones::split_zone;
 use serde::{Deserialize, Serialize};

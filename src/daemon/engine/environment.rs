@@ -3,7 +3,7 @@
 use super::{Engine, EngineError, now, u64_of};
 use crate::daemon::migration::set_aside::forget_served_again;
 use crate::daemon::recovery::{diverged, rejoin};
-use crate::runtime::lone_start;
+use crate::runtime::files::lone_start;
 use quorate_cluster::agent::effects::{
     DivergedData, Environment, Lease, MemberList, ModelSwitchRecord, NextStart, Persist, Rejoin,
     SendSnapshot, SnapshotPurpose, StartedEvaluation, ToPeer,

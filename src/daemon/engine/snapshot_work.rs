@@ -3,7 +3,7 @@
 use super::{Engine, EngineError, now};
 use crate::daemon::snapshots::{self, CleanUp};
 use crate::limits::RESUME_LOG_BYTES;
-use crate::runtime::memory_turns::IMPORT_LOCK;
+use crate::runtime::memory::import_lock::IMPORT_LOCK;
 use crate::runtime::{clock, memory};
 use quorate_cluster::agent::effects::SnapshotPurpose;
 use quorate_cluster::agent::input::Input;

@@ -3,7 +3,7 @@
 use super::Connector;
 use crate::frontend::application::ApplicationService;
 use crate::limits::APPLICATION_CONNECTIONS_MAX;
-use crate::runtime::connection::{AuthenticatedClient, Connection, Service};
+use crate::runtime::network::connection::{AuthenticatedClient, Connection, Service};
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::{boxed, spawn_blocking};
 use crate::service::auth::local_accounts::identity_of;

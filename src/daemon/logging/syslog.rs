@@ -5,7 +5,7 @@ use crate::limits::{
     SYSLOG_BATCH_BYTES, SYSLOG_FLUSH_MS, SYSLOG_LINE_BYTES_MAX, SYSLOG_QUEUE_MAX,
     SYSLOG_REPEATED_BYTES_MAX, SYSLOG_RETRY_MS, SYSLOG_SENDS_MAX,
 };
-use crate::runtime::audit::{LOST_BY_SYSLOG, SYSLOG_ERRORS};
+use crate::runtime::log_output::audit::{LOST_BY_SYSLOG, SYSLOG_ERRORS};
 use crate::runtime::{clock, host, lock};
 use crate::transport::syslog::{SyslogAddress, SyslogConnection};
 use portable_atomic::{AtomicU64, Ordering};

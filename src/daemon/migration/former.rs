@@ -8,7 +8,7 @@
 use crate::daemon::startup::compiled;
 use crate::daemon::startup::memory_need::InsufficientMemory;
 use crate::daemon::startup::previous::PreviousModels;
-use crate::runtime::allocator;
+use crate::runtime::memory::allocator;
 use quorate_cluster::replication::entry::{Body, Entry};
 use quorate_cluster::replication::snapshot::peek_schema_id;
 use quorate_cluster::storage::{

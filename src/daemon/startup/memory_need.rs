@@ -7,7 +7,8 @@ use crate::limits::{
     COMPILATION_BYTES_OF_NODE, COMPILATION_BYTES_OF_PROCESS, COMPILATION_BYTES_OF_TEXT_BYTE,
     MEMORY_AFTER_MODELS,
 };
-use crate::runtime::{allocator, memory};
+use crate::runtime::memory;
+use crate::runtime::memory::allocator;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::validate::rules::ValidationRules;
 use std::fmt;

@@ -23,13 +23,15 @@ use crate::daemon::space::DiskBudget;
 use crate::device::delivery::linked::{ParticipantThreads, Registered};
 use crate::device::delivery::registry::Registry;
 use crate::peer;
-use crate::peer::authority::{Credentials, MemberKey, MemberProof};
+use crate::peer::security::authority::{Credentials, MemberKey, MemberProof};
 use crate::peer::{LocalMember, PeerServer, PeerSettings};
 use crate::runtime::clock;
+use crate::runtime::files::lone_start;
 use crate::runtime::member_clocks::MemberClocks;
+use crate::runtime::memory;
+use crate::runtime::memory::allocator;
 use crate::runtime::random;
 use crate::runtime::tasks::boxed;
-use crate::runtime::{allocator, lone_start, memory};
 use crate::service::auth::hashing::new_hash_text;
 use crate::service::events::{EventStream, EventWriter};
 use anyhow::Context;
@@ -382,7 +384,7 @@ fn bind(settings: &Settings, disk: &dyn Disk) -> anyhow::Result<Option<TcpSocket
         return Ok(None);
     }
     let address = cluster.listen_or_default();
-    let socket = crate::runtime::connection::bind(address);
+    let socket = crate::runtime::network::connection::bind(address);
     Ok(Some(socket.with_context(|| format!("cannot listen for members on {address}"))?))
 }
 

@@ -3,8 +3,8 @@
 use crate::credentials::private_keys::KeyLeafs;
 use crate::daemon::configuration::{Settings, StartupChoice};
 use crate::daemon::migration::set_aside::SET_ASIDE;
+use crate::runtime::files::plain_files::PlainFiles;
 use crate::runtime::memory;
-use crate::runtime::plain_files::PlainFiles;
 use crate::service::auth::hashing;
 use crate::service::write::startup::{STARTUP_FILE, STARTUP_NEEDS_SINGLE, Startup, StartupFile};
 use anyhow::{Context, anyhow, ensure};

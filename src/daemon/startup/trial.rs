@@ -8,7 +8,7 @@
 use super::memory_need::InsufficientMemory;
 use super::recipe::ModelOptions;
 use super::{compiled, previous};
-use crate::runtime::{allocator, starvation};
+use crate::runtime::memory::{allocator, starvation};
 use anyhow::Context;
 use quorate_model::base::ids::Digest;
 use quorate_model::yang::libyang::compiled_file::CompilationKey;

@@ -21,7 +21,7 @@ use crate::limits::{
     APPLICATION_ATTACH_TIMEOUT_S, APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX,
     APPLICATION_STOP_MS,
 };
-use crate::runtime::connection::AuthenticatedClient;
+use crate::runtime::network::connection::AuthenticatedClient;
 use crate::runtime::tasks::boxed;
 use crate::service::ClientSession;
 use quorate_cluster::agent::event::EndCause;

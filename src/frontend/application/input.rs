@@ -3,8 +3,8 @@
 use crate::application::message::{self, ConnectionError, ReceivedMessage};
 use crate::device::traces::Tap;
 use crate::limits::{APPLICATION_LINE_BYTES_MAX, APPLICATION_PART_BYTES};
-use crate::runtime::admission::MemoryAccount;
 use crate::runtime::computations::Computations;
+use crate::runtime::network::admission::MemoryAccount;
 use std::sync::Arc;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 

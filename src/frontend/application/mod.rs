@@ -16,9 +16,9 @@ use crate::limits::{
     APPLICATION_ACCOUNT_CONNECTIONS_MAX, APPLICATION_CONNECTIONS_MAX, APPLICATION_REQUESTS_MAX,
     APPLICATION_STOP_MS, APPLICATION_USER_CONNECTIONS_MAX,
 };
-use crate::runtime::admission::AdmissionControl;
-use crate::runtime::connection::{Connection, Service, SessionRefusal};
 use crate::runtime::lock;
+use crate::runtime::network::admission::AdmissionControl;
+use crate::runtime::network::connection::{Connection, Service, SessionRefusal};
 use crate::runtime::shutdown::Shutdown;
 use crate::service::SessionService;
 use quorate_cluster::agent::event::EndCause;

@@ -2,7 +2,7 @@
 
 use crate::limits::VIP_MESSAGE_BYTES_MAX;
 use crate::runtime::clock;
-use crate::runtime::plain_files::PlainFiles;
+use crate::runtime::files::plain_files::PlainFiles;
 use crate::runtime::tasks::spawn_blocking;
 use crate::service::SessionService;
 use quorate_cluster::agent::setting_names::TAKEN_ADDRESSES;

@@ -3,10 +3,10 @@
 use super::READ_TIMEOUT;
 use super::sessions::SessionLease;
 use crate::limits::HTTP_BODY_RATE_MIN;
-use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
 use crate::runtime::memory::unless_stalled;
 use crate::runtime::memory::{SHORTAGE, is_frugal};
+use crate::runtime::network::admission::MemoryAccount;
 use crate::runtime::tasks::spawn;
 use crate::service::ClientSession;
 use bytes::Bytes;

@@ -2,8 +2,8 @@
 
 use super::subscriptions::WebSubscriptions;
 use crate::policy::startup::Save;
-use crate::runtime::admission::MemoryReservation;
 use crate::runtime::clock;
+use crate::runtime::network::admission::MemoryReservation;
 use crate::service::ClientSession;
 use crate::service::write::requests::RequestOptions;
 use bytes::Bytes;

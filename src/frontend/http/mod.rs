@@ -34,9 +34,9 @@ use crate::limits::{
     DRAIN_TIMEOUT_S, HTTP_CANCELLED_MAX, HTTP_HEAD_BYTES_MAX, HTTP_IDLE_S, HTTP_READ_TIMEOUT_S,
     HTTP_REQUESTS_MAX, HTTP_SEND_BUFFER_BYTES,
 };
-use crate::runtime::admission::{AdmissionControl, ConnectionPermit, SessionGuard};
-use crate::runtime::connection::{WebConnection, WebService};
-use crate::runtime::login::CertifiedUser;
+use crate::runtime::network::admission::{AdmissionControl, ConnectionPermit, SessionGuard};
+use crate::runtime::network::connection::{WebConnection, WebService};
+use crate::runtime::network::login::CertifiedUser;
 use crate::runtime::{clock, lock};
 use crate::service::SessionService;
 use crate::service::auth::accounts::Accounts;

@@ -2,9 +2,9 @@
 //! the limits on sessions.
 
 use crate::limits::HTTP_STREAMS_MAX;
-use crate::runtime::admission::AdmissionControl;
-use crate::runtime::connection::{AuthenticatedClient, SessionRefusal};
 use crate::runtime::lock;
+use crate::runtime::network::admission::AdmissionControl;
+use crate::runtime::network::connection::{AuthenticatedClient, SessionRefusal};
 use crate::runtime::tasks::boxed;
 use crate::service::{ClientSession, SessionService};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};

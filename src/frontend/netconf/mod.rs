@@ -11,9 +11,9 @@ mod tests;
 
 use super::ending::{SessionEndReason, write_all};
 use crate::policy::startup::Save;
-use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
-use crate::runtime::connection::{AuthenticatedClient, Connection, SessionRefusal};
+use crate::runtime::network::admission::MemoryAccount;
+use crate::runtime::network::connection::{AuthenticatedClient, Connection, SessionRefusal};
 use crate::service::publisher::dynamic::{DynamicSubscriptions, own_operation};
 use crate::service::read::reads::ReadOptions;
 use crate::service::relay::RelayKind;

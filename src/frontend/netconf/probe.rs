@@ -1,7 +1,7 @@
 //! The socket for `quorate health`. Its sessions only read, and leave no trace, so that a check
 //! writes nothing to the flash.
 
-use crate::runtime::connection::{Connection, Service, SessionRefusal};
+use crate::runtime::network::connection::{Connection, Service, SessionRefusal};
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::EndCause;
 

@@ -2,10 +2,10 @@
 
 use crate::device::delivery::registry::Registry;
 use crate::limits::{READ_WAITS_FOR_ELECTION, READ_WAITS_FOR_LEADER};
-use crate::runtime::admission::AdmissionControl;
 use crate::runtime::clock;
-use crate::runtime::connection::{AuthenticatedClient, Connection, SessionRefusal};
 use crate::runtime::handle::{AgentHandle, AgentRequest, ReadLease};
+use crate::runtime::network::admission::AdmissionControl;
+use crate::runtime::network::connection::{AuthenticatedClient, Connection, SessionRefusal};
 use crate::runtime::shutdown;
 use crate::runtime::shutdown::ShutdownSender;
 use crate::service::write::startup::Startup;

@@ -3,7 +3,7 @@
 use super::script_decoder::ScriptDecoder;
 use crate::frontend::ending::{SessionEndReason, write_all};
 use crate::limits::{SHELL_LOAD_BYTES_MAX, SHELL_PASTE_PAUSE_MS};
-use crate::runtime::admission::MemoryAccount;
+use crate::runtime::network::admission::MemoryAccount;
 use crate::service::ClientSession;
 use quorate_model::base::screen::ScreenSize;
 use quorate_model::base::text::{LONE_RETURN, decode_request};

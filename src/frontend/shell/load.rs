@@ -3,7 +3,7 @@
 use super::console::{HiddenInput, Typed};
 use super::{ShellResult, ShellSession};
 use crate::limits::{FREE_GROWTH_BYTES, IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
-use crate::runtime::memory_turns::{IMPORT_LOCK, ImportPermit};
+use crate::runtime::memory::import_lock::{IMPORT_LOCK, ImportPermit};
 use crate::runtime::{clock, memory};
 use crate::service::write::candidate::LoadedText;
 use quorate_model::base::text::decode;

@@ -1,7 +1,9 @@
 //! The command line on a local socket, for `quorate cli`. The client begins with one line of JSON, and
 //! the agent ends with a zero byte and another such line. In between are the bytes of the terminal.
 
-use crate::runtime::connection::{AuthenticatedClient, Connection, Service, SessionRefusal};
+use crate::runtime::network::connection::{
+    AuthenticatedClient, Connection, Service, SessionRefusal,
+};
 use crate::service::SessionService;
 use quorate_cluster::agent::event::EndCause;
 use quorate_model::management::view::Transport;

@@ -20,7 +20,7 @@ use super::ending::SessionEndReason;
 use crate::limits::SHELL_EDITS_BYTES_MAX;
 use crate::policy::incoming::Incoming;
 use crate::policy::startup::Save;
-use crate::runtime::connection::{Connection, SessionRefusal, ShellEnd, ShellRequest};
+use crate::runtime::network::connection::{Connection, SessionRefusal, ShellEnd, ShellRequest};
 use crate::service::write::candidate::{LoadError, PrivateCandidate};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::{ClientSession, SessionService};

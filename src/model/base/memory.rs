@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// The part of the budget that the program and its models leave over.
 ///
 /// The shares add up to more than that, because they are not all used at once. The process also
-/// watches its real size (`runtime/memory.rs`).
+/// watches its real size (`runtime/memory/mod.rs`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemoryShares {
     usable: u64,

@@ -5,9 +5,9 @@ use super::{
     JoinSettings, join, secret_digest,
 };
 use crate::limits::PEER_OPENING_BYTES_MAX;
-use crate::peer::authority::{Credentials, MemberName, create, fingerprint, sign};
 use crate::peer::frame;
-use crate::peer::tls::Tls;
+use crate::peer::security::authority::{Credentials, MemberName, create, fingerprint, sign};
+use crate::peer::security::tls::Tls;
 use quorate_cluster::agent::effects::MemberList;
 use quorate_model::base::ids::{ClusterId, Digest, Incarnation, Lineage};
 use quorate_model::base::token::JoinToken;

@@ -5,11 +5,12 @@ use crate::limits::{
     PEER_BULK_BYTES_MAX, PEER_LARGE_BYTES_MAX, PEER_LONG_MESSAGE_BYTES, PEER_PROMPT_BYTES_MAX,
     PEER_UNCOUNTED_BYTES,
 };
+use crate::peer::LargeEntryPermit;
 use crate::peer::frame::{self, FrameError, FrameHeader};
-use crate::peer::rest::{IdleLinks, Pings};
-use crate::peer::{LargeEntryPermit, time_stamp};
-use crate::runtime::admission::MemoryAccount;
+use crate::peer::link::idle::{IdleLinks, Pings};
+use crate::peer::link::timestamp;
 use crate::runtime::memory;
+use crate::runtime::network::admission::MemoryAccount;
 use crate::runtime::tasks::spawn_blocking;
 use quorate_cluster::limits::PEER_SILENCE_MS;
 use quorate_cluster::raft::EntryPayload;
@@ -102,7 +103,7 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
                     let bytes =
                         frame::read_body(&mut self.reader, length, self.limit, silence).await?;
                     self.attachment_bytes = 0;
-                    self.sent_at = time_stamp::read(&bytes);
+                    self.sent_at = timestamp::read(&bytes);
                     let message = decode(bytes, std::mem::take(&mut self.attachments)).await?;
                     return Ok((message, self.held_permit.take()));
                 }

@@ -2,7 +2,7 @@
 
 use super::{Lane, Link, LinkIdentity, LinkStage, Links, MemberList, PeerEventSender, Roster};
 use crate::peer::{PeerEvent, frame};
-use crate::runtime::admission::AdmissionControl;
+use crate::runtime::network::admission::AdmissionControl;
 use quorate_model::admission::memory::Owner;
 use quorate_model::base::ids::{Boot, Digest, Incarnation};
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 use super::{Computations, FilterError, filter_threads};
-use crate::runtime::fair_queue::FairQueue;
+use crate::runtime::computations::fair_queue::FairQueue;
 use quorate_model::base::steps::Steps;
 use quorate_model::management::read::{ReadResult, Reading};
 use quorate_model::management::test_server::{ALL_FEATURES, answer_read, server, view};

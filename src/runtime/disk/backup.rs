@@ -11,7 +11,7 @@
 //! 32 bytes  SHA-256 of everything before
 //! ```
 
-use crate::runtime::pace;
+use crate::runtime::disk::throttle;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -102,7 +102,7 @@ impl<T> Hashed<T> {
     }
 
     fn record(&mut self, buffer: &[u8], count: usize) -> usize {
-        pace::pause_if_due();
+        throttle::pause_if_due();
         self.digest.update(buffer.get(..count).unwrap_or_default());
         self.bytes = self.bytes.saturating_add(u64::try_from(count).unwrap_or(u64::MAX));
         count

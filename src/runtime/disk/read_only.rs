@@ -3,7 +3,8 @@
 
 use super::backup::{BackupContents, contents};
 use super::{LOCK, OpenError, file_names, take_lock};
-use crate::runtime::{pace, progress_line};
+use crate::runtime::disk::throttle;
+use crate::runtime::progress_line;
 use quorate_cluster::storage::{Cipher, Disk, DiskError};
 use rustix::fs::FlockOperation;
 use std::fs::File;
@@ -119,7 +120,7 @@ impl Disk for ReadOnlyDisk {
     }
 
     fn read(&self, file: &str, offset: u64, length: usize) -> Result<Vec<u8>, DiskError> {
-        pace::pause_if_due();
+        throttle::pause_if_due();
         let read = || {
             let (opened, range) = self.find(file)?;
             let start = range.start.saturating_add(offset);

@@ -4,7 +4,7 @@ use crate::credentials::backoff::Backoff;
 use crate::device::Device;
 use crate::device::logins::{CheckError, Credential, is_name};
 use crate::runtime::clock;
-use crate::runtime::rare_line::LogRateLimit;
+use crate::runtime::log_output::rate_limit::LogRateLimit;
 use crate::service::auth::logins::PasswordRefusal;
 use smol_str::SmolStr;
 use std::net::IpAddr;

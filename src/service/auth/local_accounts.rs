@@ -11,8 +11,8 @@ use crate::limits::{
 };
 use crate::policy::logins::LoginState;
 use crate::runtime::clock;
-use crate::runtime::login::{Login, LoginCheck, LoginChecking};
-use crate::runtime::rare_line::LogRateLimit;
+use crate::runtime::log_output::rate_limit::LogRateLimit;
+use crate::runtime::network::login::{Login, LoginCheck, LoginChecking};
 use crate::runtime::tasks::spawn_blocking;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::time::Timestamp;

@@ -7,7 +7,7 @@ use crate::credentials::password::PasswordHash;
 use crate::credentials::user_list::{UserList, UserModel};
 use crate::limits::LOGGED_NAME_CHARS_MAX;
 use crate::runtime::handle::AgentHandle;
-use crate::runtime::rare_line::LogRateLimit;
+use crate::runtime::log_output::rate_limit::LogRateLimit;
 use crate::runtime::{clock, lock};
 use crate::service::read::consistency::without_data;
 use quorate_cluster::agent::event::{Answer, SessionEvent};

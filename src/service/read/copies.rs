@@ -1,9 +1,9 @@
-//! The memory that a reply holds in addition to the datastores (`runtime/read_copies.rs`).
+//! The memory that a reply holds in addition to the datastores (`runtime/memory/read_copies.rs`).
 
 use crate::limits::{READ_COPY_FREE_BYTES, SHORT_FILTER_STEPS};
 use crate::runtime::computations::memory_shortage;
 use crate::runtime::lock;
-use crate::runtime::read_copies::CountedCopies;
+use crate::runtime::memory::read_copies::CountedCopies;
 use crate::service::ClientSession;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::management::error::RequestError;

@@ -1,7 +1,7 @@
 //! Earlier revisions, and the changes between them.
 
 use crate::limits::{MEMORY_OF_CHANGE, READ_COPY_FREE_BYTES};
-use crate::runtime::fair_queue::QueuePermit;
+use crate::runtime::computations::fair_queue::QueuePermit;
 use crate::service::read::get_changes;
 use crate::service::write::requests::first_error;
 use crate::service::{ClientSession, SessionService};

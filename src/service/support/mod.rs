@@ -8,7 +8,7 @@ use self::archive::SupportArchive;
 use super::ClientSession;
 use super::relay::{RelayKind, RelayedMessage};
 use crate::limits::MEMBER_ANSWER_S;
-use crate::runtime::recent_log;
+use crate::runtime::log_output::recent_log;
 use crate::service::read::reads::ReadOptions;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -3,7 +3,8 @@
 use super::MemberFiles;
 use super::masking::masked;
 use crate::runtime::clock;
-use crate::runtime::{host, recent_log};
+use crate::runtime::host;
+use crate::runtime::log_output::recent_log;
 use crate::service::ClientSession;
 use crate::service::read::reads::ReadOptions;
 use crate::status::show;

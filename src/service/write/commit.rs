@@ -1,7 +1,7 @@
 //! The one way to commit: check the lock on startup, submit the request, and save the result.
 
 use crate::policy::startup::{Save, SaveContext, StartupEffect};
-use crate::runtime::admission::MemoryReservation;
+use crate::runtime::network::admission::MemoryReservation;
 use crate::runtime::tasks::spawn;
 use crate::service::write::startup::{Startup, StartupFile};
 use crate::service::{ClientSession, SessionService};

@@ -2,7 +2,7 @@
 
 use crate::limits::URL_FILES_MAX;
 use crate::policy::incoming::{Admitted, Incoming};
-use crate::runtime::plain_files::PlainFiles;
+use crate::runtime::files::plain_files::PlainFiles;
 use crate::runtime::random;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;

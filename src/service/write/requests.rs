@@ -2,11 +2,11 @@
 
 use crate::device::delivery::receipts::{AwaitedRequest, WaitLimit};
 use crate::device::link::ApplicationLink;
-use crate::peer::authority::{self, AuthorityError};
+use crate::peer::security::authority::{self, AuthorityError};
 use crate::policy::incoming::{Admitted, Destination, Incoming};
 use crate::policy::operations::CandidateKind;
 use crate::policy::startup::Save;
-use crate::runtime::admission::MemoryReservation;
+use crate::runtime::network::admission::MemoryReservation;
 use crate::runtime::random;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;

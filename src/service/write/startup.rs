@@ -2,8 +2,8 @@
 //! and not in the log.
 
 use crate::policy::startup::StartupKind;
-use crate::runtime::plain_files::PlainFiles;
-use crate::runtime::storage_keys::StorageKeys;
+use crate::runtime::disk::storage_keys::StorageKeys;
+use crate::runtime::files::plain_files::PlainFiles;
 use crate::runtime::{lock, memory};
 use crate::service::write::files::{FileAction, write_config};
 use crate::service::{ClientSession, SessionService};

@@ -10,7 +10,7 @@ use super::listener::{BACKLOG, Protocol, TransportContext, bind};
 use super::ssh::{Acceptor, SshServer};
 use super::tls::connection::TlsContext;
 use crate::credentials::private_keys::KeyLeafs;
-use crate::runtime::connection::Service;
+use crate::runtime::network::connection::Service;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
 use crate::runtime::tasks::spawn_blocking;

@@ -1,8 +1,8 @@
 //! One SSH channel as the transport of a session.
 
 use crate::limits::{SESSION_END_TIMEOUT_S, SSH_INPUT_PACKETS_MAX};
-use crate::runtime::admission::MemoryAccount;
-use crate::runtime::connection::{
+use crate::runtime::network::admission::MemoryAccount;
+use crate::runtime::network::connection::{
     AuthenticatedClient, Connection, Service, SessionRefusal, ShellEnd, ShellRequest,
 };
 use bytes::{Buf, Bytes};

@@ -3,8 +3,8 @@
 use super::host_algorithms;
 use crate::credentials::certificates::host_key;
 use crate::limits::SSH_RSA_BITS_MIN;
-use crate::runtime::operator_file;
-use crate::runtime::storage_keys::StorageKeys;
+use crate::runtime::disk::storage_keys::StorageKeys;
+use crate::runtime::files::operator_file;
 use crate::service::auth::host_keys::new_key;
 use russh::keys::ssh_key::LineEnding;
 use russh::keys::ssh_key::public::RsaPublicKey;

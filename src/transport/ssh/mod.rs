@@ -25,13 +25,13 @@ use crate::limits::VIP_DRAIN_MS;
 use crate::limits::{
     FAILED_LOGINS_LOGGED, SESSION_END_TIMEOUT_S, SSH_LOGGED_CHARS_MAX, SSH_REFUSED_KEYS_MAX,
 };
-use crate::runtime::admission::{AdmissionControl, ConnectionPermit};
 use crate::runtime::clock;
-use crate::runtime::connection::Service;
-use crate::runtime::moving::{VipConnection, VipConnections};
-use crate::runtime::rare_line::LogRateLimit;
+use crate::runtime::disk::storage_keys::StorageKeys;
+use crate::runtime::log_output::rate_limit::LogRateLimit;
+use crate::runtime::network::admission::{AdmissionControl, ConnectionPermit};
+use crate::runtime::network::connection::Service;
+use crate::runtime::network::vip_connections::{VipConnection, VipConnections};
 use crate::runtime::shutdown::Shutdown;
-use crate::runtime::storage_keys::StorageKeys;
 use crate::runtime::tasks;
 use crate::runtime::tasks::Tasks;
 use crate::service::auth::accounts::Accounts;

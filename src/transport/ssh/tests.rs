@@ -2,8 +2,10 @@
 
 use super::{ReservedSsh, SshError, SshServer, SshSettings};
 use crate::credentials::account::Account;
-use crate::runtime::admission::AdmissionControl;
-use crate::runtime::connection::{AuthenticatedClient, Connection, Service, SessionRefusal};
+use crate::runtime::network::admission::AdmissionControl;
+use crate::runtime::network::connection::{
+    AuthenticatedClient, Connection, Service, SessionRefusal,
+};
 use crate::runtime::shutdown;
 use crate::runtime::shutdown::ShutdownSender;
 use crate::service::auth::accounts::Accounts;

@@ -2,7 +2,7 @@
 
 use crate::credentials::x509::trust::{Acceptance, CheckTime, ClientTrust};
 use crate::runtime::lock;
-use crate::runtime::login::CertifiedUser;
+use crate::runtime::network::login::CertifiedUser;
 use quorate_model::base::time::WallTime;
 use rustls::pki_types::CertificateDer;
 use std::sync::atomic::{AtomicBool, Ordering};

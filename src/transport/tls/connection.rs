@@ -6,14 +6,14 @@ use super::handshake::{Handshake, TlsIdentity};
 use super::known_time::LastKnownTime;
 use super::{TlsUse, TlsVersion};
 use crate::limits::FAILED_LOGINS_LOGGED;
-use crate::runtime::admission::{AdmissionControl, ConnectionPermit, SessionGuard};
-use crate::runtime::audit::LOST_BY_LIMIT;
-use crate::runtime::connection::{
+use crate::runtime::log_output::audit::LOST_BY_LIMIT;
+use crate::runtime::log_output::rate_limit::LogRateLimit;
+use crate::runtime::network::admission::{AdmissionControl, ConnectionPermit, SessionGuard};
+use crate::runtime::network::connection::{
     AuthenticatedClient, Connection, Service, WebConnection, WebService,
 };
-use crate::runtime::login::CertifiedUser;
-use crate::runtime::moving::{VipConnection, VipConnections};
-use crate::runtime::rare_line::LogRateLimit;
+use crate::runtime::network::login::CertifiedUser;
+use crate::runtime::network::vip_connections::{VipConnection, VipConnections};
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::{Tasks, spawn_blocking};
 use crate::runtime::{clock, lock};

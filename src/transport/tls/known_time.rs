@@ -2,7 +2,7 @@
 //! the date on which its system was built.
 
 use crate::credentials::x509::trust::CheckTime;
-use crate::runtime::plain_files::PlainFiles;
+use crate::runtime::files::plain_files::PlainFiles;
 use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{clock, lock};
 use crate::service::SessionService;

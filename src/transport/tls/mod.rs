@@ -14,7 +14,7 @@ use super::call_home::{HomeCall, HomeCaller};
 use super::device::NetworkDevice;
 use super::home_targets;
 use super::listener::{BACKLOG, TransportContext, bind};
-use crate::runtime::connection::Service;
+use crate::runtime::network::connection::Service;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
 use crate::runtime::tasks::spawn_blocking;

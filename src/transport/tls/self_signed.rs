@@ -2,9 +2,9 @@
 
 use crate::credentials::certificates::pem;
 use crate::credentials::x509::names::fingerprint;
+use crate::runtime::disk::storage_keys::StorageKeys;
+use crate::runtime::files::plain_files::PlainFiles;
 use crate::runtime::host;
-use crate::runtime::plain_files::PlainFiles;
-use crate::runtime::storage_keys::StorageKeys;
 use anyhow::Context;
 use nix::ifaddrs::getifaddrs;
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair};

@@ -1,8 +1,8 @@
 //! Connects the owners of configured subscriptions with the accounts of this node.
 
 use crate::policy::logins::LoginState;
-use crate::runtime::connection::AuthenticatedClient;
-use crate::runtime::login::{Login, LoginCheck, LoginChecking};
+use crate::runtime::network::connection::AuthenticatedClient;
+use crate::runtime::network::login::{Login, LoginCheck, LoginChecking};
 use crate::service::access::Authorized;
 use crate::service::auth::accounts::{Accounts, DefinedIn};
 use crate::service::{ClientSession, SessionService};

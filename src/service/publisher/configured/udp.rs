@@ -2,7 +2,7 @@
 
 use super::link::LinkError;
 use crate::limits::DATAGRAMS_PER_MS;
-use crate::runtime::lookup::Lookup;
+use crate::runtime::network::dns::Lookup;
 use crate::service::ClientSession;
 use quorate_protocols::push::configured::UdpDestination;
 use quorate_protocols::push::messages::PushEncoding;

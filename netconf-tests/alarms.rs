@@ -39,7 +39,7 @@ fn sources(path: &Path) -> Vec<String> {
 #[ignore = "slow"]
 fn every_alarm_has_a_test_with_processes_and_a_line_in_the_manual() {
     let read = |name| fs::read_to_string(root().join(name)).unwrap();
-    let (module, page) = (read("src/model/management/alarms.rs"), read("src/docs/monitoring.md"));
+    let (module, page) = (read("src/model/state/alarms.rs"), read("src/docs/monitoring.md"));
     let list = module.split("const ALARM_IDS").nth(1).unwrap().split("];").next().unwrap();
     let ids: Vec<&str> = list.split('"').skip(1).step_by(2).collect();
     assert!(ids.contains(&"no-majority"), "{ids:?}");

@@ -9,7 +9,7 @@ use crate::support::bridge::Bridge;
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::transcript::is_as_shown;
-use quorate_model::management::app_tag::{AppTag, ErrorClass};
+use quorate_model::request::app_tag::{AppTag, ErrorClass};
 use regex::Regex;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};

@@ -6,7 +6,7 @@ use crate::support::agent::Agent;
 use crate::support::cluster::Cluster;
 use crate::support::socket::{Socket, await_listed};
 use crate::support::{eventually, http};
-use quorate_model::management::app_tag::AppTag;
+use quorate_model::request::app_tag::AppTag;
 use serde_json::json;
 
 /// The answers to a change of one leaf.

@@ -3,7 +3,7 @@
 use super::attach::Attach;
 use super::message::invalid;
 use quorate_model::base::identity::Identity;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::schema::NodeId;
 use std::collections::BTreeMap;
 

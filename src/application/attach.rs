@@ -9,8 +9,8 @@ use crate::limits::{
 };
 use quorate_model::base::limits::PARTICIPANT_DEADLINE_MS;
 use quorate_model::base::validators::ValidatorOptions;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::keyed_path::{KeyedPath, PathKeys, is_data};
+use quorate_model::request::error::RequestError;
+use quorate_model::request::keyed_path::{KeyedPath, PathKeys, is_data};
 use quorate_model::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
 use quorate_model::yang::tree::Key;
 use quorate_model::yang::tree::{ChildRef, Tree};

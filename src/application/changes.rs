@@ -8,7 +8,7 @@ use super::state::key_name;
 use crate::limits::APPLICATION_PART_BYTES;
 use quorate_model::api::change::{ItemKind, NodeItem, each_deletion, each_item};
 use quorate_model::base::steps::{Steps, Stopped};
-use quorate_model::management::keyed_path::PathKeys;
+use quorate_model::request::keyed_path::PathKeys;
 use quorate_model::yang::changes::{
     ChangedContent, ChangedInstance, Effect, PreviousEntry, Unchanged,
 };

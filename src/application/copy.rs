@@ -4,8 +4,8 @@
 use crate::limits::COPY_BYTES_MAX;
 use quorate_model::base::growth;
 use quorate_model::base::limits::GROWTH_BYTES_PER_LOOK;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::keyed_path::KeyedPath;
 use quorate_model::yang::json::parse::JsonParser;
 use quorate_model::yang::json::print::object_text;
 use quorate_model::yang::path_text::parse_schema_path;

@@ -98,7 +98,7 @@ fn uncovered(
 #[cfg(test)]
 mod tests {
     use super::Gaps;
-    use quorate_model::management::keyed_path::KeyedPath;
+    use quorate_model::request::keyed_path::KeyedPath;
     use quorate_model::yang::libyang::compile_for_test;
 
     fn check(followed: &[&str], served: &[&str]) -> [String; 3] {

@@ -3,8 +3,8 @@
 use super::state::path_with_keys;
 use super::xml_data::edited_json;
 use quorate_model::datastore::edit::{Edit, EditOperation, Insert};
-use quorate_model::management::error::RequestError;
-use quorate_model::management::path_edit::{PathEdit, combined, key_of, removes};
+use quorate_model::request::edit::path_edit::{PathEdit, combined, key_of, removes};
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::build::{ParsedContent, add_entry, add_value, check_content};
 use quorate_model::yang::error::{DataError, DataErrorKind};
 use quorate_model::yang::json::notes::StateExtras;

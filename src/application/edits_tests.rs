@@ -3,7 +3,7 @@
 use super::edits::edit_of;
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::datastore::testing::{schema, tree};
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::path_text;
 use quorate_model::yang::tree::Tree;
 

@@ -7,7 +7,7 @@ use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::testing::schema;
 use quorate_model::document::read_fragment;
 use quorate_model::fuzz::{Chance, FuzzTarget, run};
-use quorate_model::management::operational::device::{RequestedConfiguration, overlaid};
+use quorate_model::state::operational::device::{RequestedConfiguration, overlaid};
 use quorate_model::yang::build::ParsedContent;
 use quorate_model::yang::json::any_object::push_any;
 use quorate_model::yang::json::parse::JsonParser;

@@ -1,7 +1,7 @@
 //! Lets an application for new models attach while its cluster still serves the earlier ones.
 
 use super::types::Withheld;
-use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::request::keyed_path::KeyedPath;
 use quorate_model::yang::schema::Schema;
 use serde_json::{Map, Value};
 

@@ -3,8 +3,8 @@
 use super::attach::{Attach, ChangeForm, ChangePhase, Subscription, keyed_configuration};
 use super::message::{invalid, printable};
 use crate::limits::APPLICATION_PATHS_MAX;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::keyed_path::PathKeys;
+use quorate_model::request::error::RequestError;
+use quorate_model::request::keyed_path::PathKeys;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::{NodeId, Schema};
 use serde::Deserialize;

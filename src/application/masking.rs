@@ -1,7 +1,7 @@
 //! Removes the secrets from the messages of a trace. Data whose node is not known are hidden, too.
 
 use crate::limits::TRACE_REQUESTS_MAX;
-use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::request::keyed_path::KeyedPath;
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::secrets::degrees::Secrecy;
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 use crate::limits::{APPLICATION_ID_BYTES_MAX, UNAPPLIED_PATHS_MAX};
 use quorate_model::base::limits::REASON_CHARS_MAX;
 use quorate_model::base::unapplied::UnappliedChange;
-use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use quorate_model::request::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::Schema;
 use serde::{Deserialize, Deserializer};

@@ -6,11 +6,11 @@ use crate::limits::{
     PROVIDER_DEADLINE_MS, PROVIDER_PARALLEL_MAX, STATE_AGE_MS_MAX,
 };
 use quorate_model::base::limits::PARTICIPANT_DEADLINE_MS;
-use quorate_model::management::access::{BASE_MODULE, NMDA_MODULE};
-use quorate_model::management::error::RequestError;
-use quorate_model::management::filter::demand::is_inside;
-use quorate_model::management::keyed_path::{KeyedPath, is_data};
-use quorate_model::management::operational::{cluster, monitoring};
+use quorate_model::request::access::{BASE_MODULE, NMDA_MODULE};
+use quorate_model::request::error::RequestError;
+use quorate_model::request::filter::demand::is_inside;
+use quorate_model::request::keyed_path::{KeyedPath, is_data};
+use quorate_model::state::operational::{cluster, monitoring};
 use quorate_model::yang::schema::{ACCESS_CONTROL, NodeId, NodeKind, Schema};
 use serde::Deserialize;
 use std::ops::RangeInclusive;

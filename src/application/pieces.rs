@@ -3,7 +3,7 @@
 
 use super::state::from_json;
 use crate::limits::PROVIDER_CURSOR_BYTES_MAX;
-use quorate_model::management::keyed_path::PathKeys;
+use quorate_model::request::keyed_path::PathKeys;
 use quorate_model::yang::error::{DataError, DataErrorKind};
 use quorate_model::yang::json::parse::{CURSOR, JsonParser};
 use quorate_model::yang::json::print::{push_string, push_value};

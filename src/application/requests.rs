@@ -6,16 +6,16 @@ use quorate_model::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX}
 use quorate_model::base::time::Timestamp;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::document::{Operations, read_text};
-use quorate_model::management::error::RequestError;
-use quorate_model::management::filter::Filter;
-use quorate_model::management::filter::xpath::by_module_names;
-use quorate_model::management::input::decoded::request_of_json;
-use quorate_model::management::passwords::{CLEAR, with_prefixes};
-use quorate_model::management::read::{Consistency, DataSource, Read};
-use quorate_model::management::request::{
+use quorate_model::request::error::RequestError;
+use quorate_model::request::filter::Filter;
+use quorate_model::request::filter::xpath::by_module_names;
+use quorate_model::request::operations::{
     ConfigSource, Datastore, IdempotencyKey, Request, TestOption,
 };
-use quorate_model::management::server::Server;
+use quorate_model::request::passwords::{CLEAR, with_prefixes};
+use quorate_model::state::input::decoded::request_of_json;
+use quorate_model::state::read::{Consistency, DataSource, Read};
+use quorate_model::state::server::Server;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::xpath::{Narrowing, Origins, RetrievalMode};
 use serde::Deserialize;

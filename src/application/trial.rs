@@ -2,8 +2,8 @@
 //! until the switch (PROTOCOL K6).
 
 use super::attach::{Attach, ChangePhase, may_touch};
-use quorate_model::management::error::RequestError;
-use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::request::error::RequestError;
+use quorate_model::request::keyed_path::KeyedPath;
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::Tree;
 use std::collections::BTreeMap;

@@ -5,7 +5,7 @@ use super::cluster;
 use crate::daemon::configuration::{DEFAULT_SOCKET, sibling_socket_path};
 use anyhow::bail;
 use clap::Args;
-use quorate_model::management::alarms::APPLICATION_AWAITED;
+use quorate_model::state::alarms::APPLICATION_AWAITED;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -6,7 +6,7 @@ use crate::daemon::configuration::DEFAULT_SOCKET;
 use crate::runtime::network::connection::ShellEnd;
 use crate::runtime::progress_line::{self, ProgressLine, SharedOutput, size_text};
 use clap::Args;
-use quorate_model::management::export_mark::ExportMarks;
+use quorate_model::request::export_mark::ExportMarks;
 use quorate_protocols::shell::NOTHING_TO_COMMIT;
 use quorate_protocols::shell::words::printable;
 use std::borrow::Cow;

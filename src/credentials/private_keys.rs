@@ -5,8 +5,8 @@ use super::certificates::{CredentialError, check_pair, check_public, host_key, p
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_model::datastore::edit::{Edit, EditNode, EditValue};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::path_edit::removes;
+use quorate_model::request::edit::path_edit::removes;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::Seed;

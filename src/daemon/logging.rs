@@ -11,7 +11,7 @@ use crate::runtime::clock;
 use crate::runtime::log_output::audit::{LOST_BY_STDERR, trace_users};
 use crate::runtime::log_output::recent_log;
 use anyhow::Context;
-use quorate_model::management::audit::{AUDIT, TRACE};
+use quorate_model::state::audit::{AUDIT, TRACE};
 use repeated::{LeftOut, RepeatedLines, Repetition};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::cell::Cell;

@@ -24,7 +24,7 @@ use crate::service::SessionService;
 use crate::service::auth::accounts::Accounts;
 use anyhow::Context;
 use quorate_model::datastore::store::Datastore;
-use quorate_model::management::server::{Features, Server};
+use quorate_model::state::server::{Features, Server};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};

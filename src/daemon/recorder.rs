@@ -172,8 +172,8 @@ mod tests {
     use quorate_cluster::agent::event::{Client, ReplyTo, SessionEvent};
     use quorate_cluster::replay::{Replayed, replay};
     use quorate_model::base::time::{Timestamp, WallTime};
-    use quorate_model::management::test_server::schema;
-    use quorate_model::management::view::Transport;
+    use quorate_model::state::test_server::schema;
+    use quorate_model::state::view::Transport;
     use std::os::unix::fs::PermissionsExt;
     use std::sync::Arc;
 

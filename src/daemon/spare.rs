@@ -65,7 +65,7 @@ impl SpareSegments {
 mod tests {
     use super::{Disk, LogOptions, Reserve, SpareSegments, former};
     use quorate_cluster::storage::simulated_disk::SimulatedDisk;
-    use quorate_model::management::test_server::schema;
+    use quorate_model::state::test_server::schema;
     use std::sync::Arc;
 
     /// A node can start on a full disk without them.

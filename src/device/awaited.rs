@@ -3,7 +3,7 @@
 use super::provider::ReadError;
 use super::{Device, DeviceTable, lock};
 use crate::application::state::FailedProvider;
-use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::request::keyed_path::KeyedPath;
 use std::collections::BTreeMap;
 
 /// The paths of providers, by the names of their applications.

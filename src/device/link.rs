@@ -8,7 +8,7 @@ use crate::limits::{REPLY_TRANSPORT_MS, REPLY_WAIT_S};
 use crate::runtime::computations::fair_queue::QueuePermit;
 use crate::runtime::lock;
 use quorate_model::api::hook::CallId;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::tree::Tree;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};

@@ -7,7 +7,7 @@ use crate::application::state::{PushedTrees, member_to_adopt, pushed};
 use crate::application::state_tree::StateTree;
 use crate::runtime::memory;
 use quorate_model::base::limits::SHORT_MESSAGE_BYTES;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 use std::sync::{Arc, Mutex};

@@ -9,10 +9,10 @@ use quorate_cluster::agent::event::EndCause;
 use quorate_model::base::identity::Identity;
 use quorate_model::datastore::edit::DefaultOperation;
 use quorate_model::document::{Operations, read_text};
-use quorate_model::management::error::{ErrorTag, RequestError};
-use quorate_model::management::notification::Subscribe;
-use quorate_model::management::request::{MayEnd, Transaction, TransactionKind};
-use quorate_model::management::view::Transport;
+use quorate_model::request::error::{ErrorTag, RequestError};
+use quorate_model::request::events::notification::Subscribe;
+use quorate_model::request::operations::{MayEnd, Transaction, TransactionKind};
+use quorate_model::state::view::Transport;
 use quorate_model::yang::json::print::object_text;
 use std::time::Duration;
 

@@ -6,7 +6,8 @@
 //! | how XML or JSON becomes an edit | [`document`] |
 //! | what an edit does to a tree | [`datastore`] |
 //! | who may read and change what | [`nacm`] |
-//! | which requests, errors and alarms all front ends have in common | [`management`] |
+//! | which requests and errors all front ends have in common | [`request`] |
+//! | what a node publishes: its view, operational data and alarms | [`state`] |
 //!
 //! The code is pure: apart from reading YANG modules, it does no I/O.
 //!
@@ -22,9 +23,10 @@ pub mod datastore;
 pub mod document;
 #[cfg(any(test, feature = "testing"))]
 pub mod fuzz;
-pub mod management;
 #[cfg(feature = "measure")]
 pub mod measure;
 pub mod nacm;
+pub mod request;
+pub mod state;
 pub mod xml;
 pub mod yang;

@@ -15,7 +15,7 @@ use quorate_model::base::ids::{
 };
 use quorate_model::base::report::{MemberReport, ReportedAlarm};
 use quorate_model::fuzz::{Chance, FuzzTarget, run};
-use quorate_model::management::split::ClusterSummary;
+use quorate_model::state::cluster::split::ClusterSummary;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::runtime::Runtime;

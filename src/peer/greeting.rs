@@ -9,7 +9,7 @@ use quorate_cluster::replication::lineage::fork::Fork;
 use quorate_cluster::replication::message::Lane;
 use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
 use quorate_model::base::models::ServedModels;
-use quorate_model::management::split::ClusterSummary;
+use quorate_model::state::cluster::split::ClusterSummary;
 use serde::{Deserialize, Serialize};
 
 /// The first frame. It is encoded with postcard, so new fields and variants must be added at the

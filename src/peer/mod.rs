@@ -44,7 +44,7 @@ use quorate_cluster::replication::message::{Lane, PeerMessage};
 use quorate_cluster::replication::state::Authority;
 use quorate_model::base::ids::{Incarnation, LogIndex};
 use quorate_model::base::models::ServedModels;
-use quorate_model::management::split::OtherCluster;
+use quorate_model::state::cluster::split::OtherCluster;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -11,7 +11,7 @@ use super::server::PeerContext;
 use crate::limits::{MODEL_TEXTS_BYTES_MAX, PEER_SNAPSHOT_STALL_S};
 use crate::runtime::tasks::spawn_blocking;
 use quorate_model::base::models::{ModelOffer, ServedModels};
-use quorate_model::management::view::ClusterState;
+use quorate_model::state::view::ClusterState;
 use quorate_model::yang::libyang::ModelTexts;
 use std::sync::Arc;
 use std::time::Duration;

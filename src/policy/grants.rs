@@ -5,10 +5,10 @@
 
 use quorate_model::base::identity::Identity;
 use quorate_model::base::steps::{Steps, Stopped};
-use quorate_model::management::access::operation_node;
-use quorate_model::management::operational::cluster::MODULE;
 use quorate_model::nacm::configuration::Nacm;
 use quorate_model::nacm::grants::is_granted_by_name;
+use quorate_model::request::access::operation_node;
+use quorate_model::state::operational::cluster::MODULE;
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::Tree;
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
 //! The check that all configuration from clients passes, whichever front end has parsed it.
 
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::export_mark::{ExportMarks, PartialMark};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::export_mark::{ExportMarks, PartialMark};
 
 /// Content from a client, with the marks of its text. Only `admit` releases the content.
 pub(crate) struct Incoming<T> {

@@ -3,8 +3,8 @@
 use super::logins::is_release;
 use super::startup::StartupKind;
 use quorate_model::datastore::partial_locks::PartialStep;
-use quorate_model::management::access::{BASE_MODULE, NMDA_MODULE, PARTIAL_LOCK_MODULE};
-use quorate_model::management::request::{ConfigSource, Datastore, Request};
+use quorate_model::request::access::{BASE_MODULE, NMDA_MODULE, PARTIAL_LOCK_MODULE};
+use quorate_model::request::operations::{ConfigSource, Datastore, Request};
 
 /// The age that the access rules of a member may have for a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

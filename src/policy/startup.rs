@@ -1,6 +1,6 @@
 //! Decides what a request means for the startup datastore.
 
-use quorate_model::management::request::{ConfigSource, Datastore, Request, TestOption};
+use quorate_model::request::operations::{ConfigSource, Datastore, Request, TestOption};
 
 /// The kind of startup datastore that a node has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
     use Datastore::{Candidate, Running, Startup};
     use StartupKind::{Distinct, Mirror};
-    use quorate_model::management::request::{Commit, Confirmed};
+    use quorate_model::request::operations::{Commit, Confirmed};
 
     #[test]
     fn only_a_copy_of_running_is_a_save() {

@@ -20,7 +20,7 @@ use crate::runtime::memory;
 use crate::runtime::network::admission::MemoryReservation;
 use quorate_model::base::growth::{self, NoMemory};
 use quorate_model::base::steps::{Steps, Stopped};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use std::io;
 use std::panic::resume_unwind;
 use std::sync::Arc;

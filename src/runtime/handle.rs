@@ -16,8 +16,8 @@ use quorate_cluster::agent::event::{Answer, EndCause, SessionClose, SessionEvent
 use quorate_cluster::limits::{LEASE_MS, READ_WAIT_MS};
 use quorate_model::base::ids::SessionId;
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::metrics::Durations;
-use quorate_model::management::view::View;
+use quorate_model::state::metrics::Durations;
+use quorate_model::state::view::View;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -406,8 +406,8 @@ mod tests {
     use quorate_cluster::agent::effects::Lease;
     use quorate_cluster::agent::event::{Answer, SessionEvent};
     use quorate_model::base::ids::LogIndex;
-    use quorate_model::management::test_server::view;
-    use quorate_model::management::view::View;
+    use quorate_model::state::test_server::view;
+    use quorate_model::state::view::View;
     use std::sync::Arc;
     use std::time::Duration;
     use tokio::sync::{broadcast, mpsc, watch};

@@ -5,7 +5,7 @@ use crate::limits::{CLOCK_DELAY_MS_MAX, CLOCK_SAMPLE_MS};
 use portable_atomic::{AtomicI64, Ordering};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::{Timestamp, WallTime};
-use quorate_model::management::alarms::clocks::ClockOffsets;
+use quorate_model::state::alarms::clocks::ClockOffsets;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 

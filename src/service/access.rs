@@ -17,20 +17,20 @@ use crate::service::write::resources::for_writer;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::access::{
-    BASE_MODULE, check_operation, check_reader, operation_denied, operation_node,
-};
-use quorate_model::management::audit::AUDIT;
-use quorate_model::management::call::Call;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::input::invalid_value;
-use quorate_model::management::request::{Datastore, Request};
-use quorate_model::management::view::{View, count};
 use quorate_model::nacm::classes::UserClasses;
 use quorate_model::nacm::configuration::Nacm;
 use quorate_model::nacm::readable::Readable;
 use quorate_model::nacm::rights::{Rights, UserClass};
 use quorate_model::nacm::write::WriteDenied;
+use quorate_model::request::access::{
+    BASE_MODULE, check_operation, check_reader, operation_denied, operation_node,
+};
+use quorate_model::request::call::Call;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::operations::{Datastore, Request};
+use quorate_model::state::audit::AUDIT;
+use quorate_model::state::input::invalid_value;
+use quorate_model::state::view::{View, count};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::{Container, Tree};

@@ -9,15 +9,15 @@ use quorate_cluster::agent::event::EndCause;
 use quorate_model::base::limits::AUDIT_TEXT_BYTES_MAX;
 use quorate_model::base::models::OnLoss;
 use quorate_model::datastore::layout::DataClass;
-use quorate_model::management::app_tag::ErrorClass;
-use quorate_model::management::audit::trace::TraceText;
-use quorate_model::management::audit::{AUDIT, TRACE, beginning, masked_path};
-use quorate_model::management::call::Call;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::read::Read;
-use quorate_model::management::request::{
+use quorate_model::request::app_tag::ErrorClass;
+use quorate_model::request::call::Call;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::operations::{
     ClusterRequest, ConfigSource, Datastore, Request, TransactionKind, UrlRequest,
 };
+use quorate_model::state::audit::trace::TraceText;
+use quorate_model::state::audit::{AUDIT, TRACE, beginning, masked_path};
+use quorate_model::state::read::Read;
 use quorate_model::yang::secrets::MASK;
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;

@@ -3,11 +3,11 @@
 use super::ClientSession;
 use super::access::Authorized;
 use crate::policy::grants::{Grants, ROLLBACK};
-use quorate_model::management::access::{operation_denied, operation_node};
-use quorate_model::management::error::RequestError;
-use quorate_model::management::operational::cluster::MODULE;
-use quorate_model::management::request::ClusterRequest;
-use quorate_model::management::view::View;
+use quorate_model::request::access::{operation_denied, operation_node};
+use quorate_model::request::error::RequestError;
+use quorate_model::request::operations::ClusterRequest;
+use quorate_model::state::operational::cluster::MODULE;
+use quorate_model::state::view::View;
 use quorate_model::yang::schema::NodeId;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -2,9 +2,9 @@
 
 use super::ClientSession;
 use crate::policy::incoming::{Admitted, Destination, Incoming};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::export_mark::PartialMark;
-use quorate_model::management::request::ViewScope;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::export_mark::PartialMark;
+use quorate_model::request::operations::ViewScope;
 
 impl ClientSession {
     /// Returns the member that an export names, or `None` if all data are shared.

@@ -4,10 +4,8 @@ pub(crate) use crate::application::home_target::{HomeTarget, HomeTransport};
 
 use crate::limits::CALL_HOME_TARGETS_MAX;
 use crate::runtime::lock;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::operational::applications::{
-    CallProgress, CallStatus, HomeTargetState,
-};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::state::operational::applications::{CallProgress, CallStatus, HomeTargetState};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::sync::watch;

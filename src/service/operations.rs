@@ -11,16 +11,16 @@ use crate::service::read::device_state::check_providers;
 use crate::service::read::get_changes;
 use crate::service::{own_password, support};
 use quorate_model::base::steps::{Steps, Stopped};
-use quorate_model::management::access::conceal;
-use quorate_model::management::call::Call;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::filter::demand::{Demand, is_inside};
-use quorate_model::management::operational::device::{
+use quorate_model::nacm::rights::Rights;
+use quorate_model::request::access::conceal;
+use quorate_model::request::call::Call;
+use quorate_model::request::error::RequestError;
+use quorate_model::request::filter::demand::{Demand, is_inside};
+use quorate_model::state::operational::device::{
     DeviceReport, RequestedConfiguration, joined, overlaid,
 };
-use quorate_model::management::read::Consistency;
-use quorate_model::management::view::View;
-use quorate_model::nacm::rights::Rights;
+use quorate_model::state::read::Consistency;
+use quorate_model::state::view::View;
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::{Container, Tree};
 use quorate_model::yang::validate::operation::parameter_reads;

@@ -2,8 +2,8 @@
 
 use super::ClientSession;
 use super::own_password;
-use quorate_model::management::access::{BASE_MODULE, operation_node};
 use quorate_model::nacm::permissions::Permissions;
+use quorate_model::request::access::{BASE_MODULE, operation_node};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::NodeId;
 use std::collections::BTreeSet;

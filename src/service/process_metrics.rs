@@ -1,7 +1,7 @@
 //! Measures this process and its disk, for the metrics.
 
 use crate::runtime::memory;
-use quorate_model::management::metrics::{MetricKind, MetricsPage};
+use quorate_model::state::metrics::{MetricKind, MetricsPage};
 use std::fs;
 use std::path::Path;
 

@@ -10,8 +10,8 @@ use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_cluster::agent::sharing::{RelayOrigin, ShareAnswer, ShareRequest};
 use quorate_cluster::limits::RELAY_MS;
 use quorate_cluster::replication::message::shared::{RelayedReply, RelayedRequest};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
-use quorate_model::management::view::Transport;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError, not_ready};
+use quorate_model::state::view::Transport;
 use std::time::Duration;
 use tokio::time::timeout;
 

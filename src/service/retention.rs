@@ -6,8 +6,8 @@
 
 use crate::runtime::{lock, memory};
 use crate::service::SessionService;
-use quorate_model::management::request::ViewScope;
-use quorate_model::management::view::View;
+use quorate_model::request::operations::ViewScope;
+use quorate_model::state::view::View;
 use quorate_model::yang::tree::Tree;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -10,8 +10,8 @@ use crate::runtime::lock;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::error::{ErrorInfo, RequestError};
-use quorate_model::management::request::RevisionName;
+use quorate_model::request::error::{ErrorInfo, RequestError};
+use quorate_model::request::operations::RevisionName;
 use quorate_model::yang::secrets::values::SecretValues;
 use std::sync::Arc;
 

@@ -7,9 +7,9 @@ use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_model::attend::HelperReport;
 use quorate_model::attend::fence::FenceCommand;
 use quorate_model::base::host_keys::HostKeys;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::metrics::{MetricKind, MetricsPage, add_state};
-use quorate_model::management::view::{ClusterView, View};
+use quorate_model::request::error::RequestError;
+use quorate_model::state::metrics::{MetricKind, MetricsPage, add_state};
+use quorate_model::state::view::{ClusterView, View};
 use std::sync::Arc;
 use std::time::Duration;
 

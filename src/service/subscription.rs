@@ -15,14 +15,14 @@ use quorate_model::base::ids::SessionId;
 use quorate_model::base::limits::{SHORT_FILTER_ELEMENTS, SHORT_MESSAGE_BYTES};
 use quorate_model::base::steps::Steps;
 use quorate_model::base::time::EventTime;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::filter::event::EventFilter;
-use quorate_model::management::notification::{
+use quorate_model::nacm::rights::Rights;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::events::notification::{
     MODULE, OPERATION, STREAM, Subscribe, bad_time, notification_at,
 };
-use quorate_model::management::streams::EventSelection;
-use quorate_model::management::view::count;
-use quorate_model::nacm::rights::Rights;
+use quorate_model::request::events::streams::EventSelection;
+use quorate_model::request::filter::event::EventFilter;
+use quorate_model::state::view::count;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::xpath::EvaluationError;
 use std::ops::Range;

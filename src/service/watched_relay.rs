@@ -9,7 +9,7 @@ use crate::device::progress::Progress;
 use crate::limits::PROGRESS_POLL_MS;
 use crate::runtime::random;
 use crate::runtime::tasks::spawn;
-use quorate_model::management::error::{RequestError, not_ready};
+use quorate_model::request::error::{RequestError, not_ready};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use quorate_cluster::replication::limits::SIGN_OUTS;
 use quorate_cluster::replication::state::web_logins::WebLoginChange;
 use quorate_model::base::time::WallTime;
 use quorate_model::base::web_logins::{CookieKeyState, CookieSecret, WebLoginId};
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use sha2::{Digest as _, Sha256};
 
 /// The time between two checks for a withdrawn key.

@@ -8,7 +8,7 @@ use super::state::{
     MemberStatus, WaitStatus,
 };
 use quorate_model::base::advice::{LISTEN_LINE, shell_operand};
-use quorate_model::management::alarms::duration;
+use quorate_model::state::alarms::duration;
 use quorate_protocols::shell::words::printable;
 use std::collections::BTreeSet;
 use std::fmt;

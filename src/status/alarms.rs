@@ -4,7 +4,7 @@ use super::advice::{Line, Severity};
 use super::element::XmlElement;
 use super::state::ClusterStatus;
 use quorate_model::base::time::WallTime;
-use quorate_model::management::alarms::{POLICY_NEEDS_MEMBER, duration, rank};
+use quorate_model::state::alarms::{POLICY_NEEDS_MEMBER, duration, rank};
 use serde::Serialize;
 use std::collections::BTreeSet;
 

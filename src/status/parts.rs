@@ -1,7 +1,7 @@
 //! The parts of `cluster-state` that other commands print, too.
 
 use super::element::XmlElement;
-use quorate_model::management::pair::{failover_line, role_line};
+use quorate_model::state::cluster::pair::{failover_line, role_line};
 use quorate_protocols::shell::applications::UNAPPLIED_LEAFS;
 use serde::Serialize;
 use std::collections::BTreeMap;

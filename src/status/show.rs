@@ -6,7 +6,7 @@ use super::state::{ClusterStatus, ConfirmedCommitStatus, MemberRole, MemberStatu
 use super::text::site_lines;
 use quorate_model::base::table::Table;
 use quorate_model::base::time::WallTime;
-use quorate_model::management::alarms::clocks::offset_text;
+use quorate_model::state::alarms::clocks::offset_text;
 use quorate_model::yang::print::print_all;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{Container, Tree};

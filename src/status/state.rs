@@ -4,7 +4,7 @@ use super::alarms::AlarmStatus;
 use super::element::XmlElement;
 use super::parts::{ApplicationStatus, NodeLocalStatus, PairStatus, UnappliedStatus, unapplied_of};
 use quorate_model::base::time::WallTime;
-use quorate_model::management::failures::REASONS;
+use quorate_model::state::view::failed_changes::REASONS;
 use quorate_protocols::shell::alarms::DeviceAlarms;
 use serde::Serialize;
 use std::collections::BTreeMap;

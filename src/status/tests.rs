@@ -5,12 +5,12 @@ use super::text::{self, exit_status, this_node, why_not_serving};
 use quorate_model::base::policy::Policy;
 use quorate_model::base::report::{AwaitedStep, CommitWait, ReportedAlarm};
 use quorate_model::base::time::WallTime;
-use quorate_model::management::alarms::duration;
-use quorate_model::management::alarms::samples::{
+use quorate_model::state::alarms::duration;
+use quorate_model::state::alarms::samples::{
     full, member, own, progress, silent, state, three, xml,
 };
-use quorate_model::management::test_server::{NO_FEATURES, server};
-use quorate_model::management::view::{ClusterState, MemberState, NodePhase};
+use quorate_model::state::test_server::{NO_FEATURES, server};
+use quorate_model::state::view::{ClusterState, MemberState, NodePhase};
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
 use quorate_model::yang::types::words::type_text;
 

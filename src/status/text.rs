@@ -5,8 +5,8 @@ use super::alarms::AlarmStatus;
 use super::parts::PairStatus;
 use super::state::{ClusterStatus, MemberRole, MemberStatus};
 use quorate_model::base::table::Table;
-use quorate_model::management::alarms::clocks::offset_text;
-use quorate_model::management::alarms::{
+use quorate_model::state::alarms::clocks::offset_text;
+use quorate_model::state::alarms::{
     APPLICATION_AWAITED, FENCE_LIED, POLICY_NEEDS_MEMBER, SECOND_CLUSTER, duration,
 };
 use std::collections::BTreeMap;

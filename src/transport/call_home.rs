@@ -7,7 +7,7 @@ use crate::limits::{CALL_HOME_CONNECT_S, CALL_HOME_PAUSE_S_MAX};
 use crate::runtime::{clock, lock, random};
 use crate::service::home_targets::HomeTargets;
 use quorate_model::base::time::WallTime;
-use quorate_model::management::operational::applications::{CallProgress, CallStatus};
+use quorate_model::state::operational::applications::{CallProgress, CallStatus};
 use std::io;
 use std::net::SocketAddr;
 use std::num::NonZeroU32;

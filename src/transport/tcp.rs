@@ -11,7 +11,7 @@ use crate::runtime::tasks;
 use crate::runtime::tasks::spawn_blocking;
 use crate::service::auth::local_accounts::{LocalAccounts, LocalClient};
 use quorate_model::base::identity::Identity;
-use quorate_model::management::view::Transport;
+use quorate_model::state::view::Transport;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};

@@ -5,7 +5,7 @@ use crate::runtime::network::connection::{AuthenticatedClient, Connection, Servi
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
 use crate::service::auth::local_accounts::{LocalAccounts, group_id};
-use quorate_model::management::view::Transport;
+use quorate_model::state::view::Transport;
 use rustix::net::sockopt::set_socket_send_buffer_size;
 use std::fs::{self, DirBuilder, Metadata, Permissions};
 use std::io;
@@ -239,7 +239,7 @@ mod tests {
     use crate::runtime::shutdown;
     use crate::service::auth::local_accounts::identity_of;
     use quorate_cluster::agent::event::EndCause;
-    use quorate_model::management::view::Transport;
+    use quorate_model::state::view::Transport;
     use std::fs;
     use std::os::unix::fs::PermissionsExt;
     use std::sync::{Arc, Mutex};

@@ -28,7 +28,7 @@ use quorate_model::api::hook::{CallId, RoleCommand, RoleStep};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
 use quorate_model::base::unapplied::Fitness;
-use quorate_model::management::view::ApplicationPresence;
+use quorate_model::state::view::ApplicationPresence;
 
 /// The state of one application or linked participant. It outlasts the connections of an application.
 #[derive(Default)]

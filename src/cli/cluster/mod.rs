@@ -29,7 +29,7 @@ use clap::{Args, Subcommand};
 use quorate_model::base::advice::{shell_operand, shell_word};
 use quorate_model::base::limits::{JOIN_TOKEN_DEFAULT_S, JOIN_TOKEN_MAX_S};
 use quorate_model::base::policy::Policy;
-use quorate_model::management::operational::cluster::NAMESPACE;
+use quorate_model::state::operational::cluster::NAMESPACE;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

@@ -10,10 +10,10 @@ use quorate_model::base::advice::shell_operand;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::policy::Policy;
 use quorate_model::base::unapplied::UnappliedPath;
-use quorate_model::management::alarms::{
+use quorate_model::state::alarms::{
     APPLICATION_AWAITED, APPLICATION_MISSING, APPLICATION_ON_TRIAL, UNATTENDED,
 };
-use quorate_model::management::successor::{
+use quorate_model::state::cluster::successor::{
     ApplicationBacklog, DeviceBacklog, DeviceGap, Shortfall, compare,
 };
 use quorate_model::yang::secrets::MASK;

@@ -5,7 +5,7 @@ use crate::runtime::{clock, progress_line};
 use crate::status::element::XmlElement;
 use crate::status::state::ClusterStatus;
 use anyhow::Context;
-use quorate_model::management::operational::cluster::NAMESPACE;
+use quorate_model::state::operational::cluster::NAMESPACE;
 
 /// Returns whether the files of this node have other models than those in force.
 pub(in crate::cli) fn has_other_models(

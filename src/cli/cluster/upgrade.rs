@@ -6,7 +6,7 @@ use crate::cli::client::NetconfClient;
 use crate::runtime::progress_line;
 use crate::status::element::XmlElement;
 use quorate_cluster::level::KNOWN_VALIDATORS;
-use quorate_model::management::alarms::VALIDATOR_MISSING;
+use quorate_model::state::alarms::VALIDATOR_MISSING;
 use std::path::Path;
 use std::time::Duration;
 

@@ -24,7 +24,7 @@ use crate::rules::Rule;
 use crate::rules::Rules;
 use quorate_model::base::ids::{LogIndex, Term};
 use quorate_model::base::time::{Now, Timestamp, WallTime};
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::secrets::degrees::Secrecy;
 use quorate_model::yang::tree::Tree;

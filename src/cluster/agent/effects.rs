@@ -20,7 +20,7 @@ use quorate_model::base::ids::{Digest, Incarnation, LogIndex, Revision, Term};
 use quorate_model::base::models::{OnLoss, ServedModels};
 use quorate_model::base::time::Timestamp;
 use quorate_model::base::token::JoinToken;
-use quorate_model::management::view::View;
+use quorate_model::state::view::View;
 use quorate_model::yang::tree::Tree;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -15,10 +15,10 @@ use quorate_model::base::ids::{Digest, Incarnation, Revision, SessionId, Session
 use quorate_model::base::time::WallTime;
 use quorate_model::base::validators::ValidatorOptions;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::request::ViewScope;
-use quorate_model::management::request::{ClusterRequest, IdempotencyKey, Request, RevisionName};
-use quorate_model::management::view::{Counters, Transport};
+use quorate_model::request::error::RequestError;
+use quorate_model::request::operations::ViewScope;
+use quorate_model::request::operations::{ClusterRequest, IdempotencyKey, Request, RevisionName};
+use quorate_model::state::view::{Counters, Transport};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::sync::Arc;

@@ -16,7 +16,7 @@ use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, ValidatorEvent
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::models::{DryRunResult, ServedModels};
 use quorate_model::base::time::Now;
-use quorate_model::management::split::OtherCluster;
+use quorate_model::state::cluster::split::OtherCluster;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 use serde::{Deserialize, Serialize};

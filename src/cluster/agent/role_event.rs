@@ -10,7 +10,7 @@ use crate::agent::request::origin::NewRequest;
 use crate::agent::request::validation::ReceivedValidation;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term, TxId};
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use smol_str::SmolStr;
 
 /// An event in one role of this node on which another role must act.

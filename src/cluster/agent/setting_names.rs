@@ -2,7 +2,7 @@
 
 use crate::level::{FeatureLevel, ONE_CANDIDATE};
 use crate::replication::message::CommonSettings;
-use quorate_model::management::member_facts::MemberInfo;
+use quorate_model::state::view::member_info::MemberInfo;
 
 /// The prefix of the settings whose difference raises no alarm.
 pub const NO_ALARM_PREFIX: &str = "noted ";

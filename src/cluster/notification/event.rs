@@ -2,7 +2,7 @@
 
 use quorate_model::base::ids::SessionId;
 use quorate_model::base::time::EventTime;
-use quorate_model::management::view::{ClusterState, ClusterView};
+use quorate_model::state::view::{ClusterState, ClusterView};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 

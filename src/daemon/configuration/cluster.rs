@@ -4,7 +4,7 @@ use super::{ClusterSettings, Join, LocalData, Overrides, file, seeds};
 use crate::service::MinorityReads;
 use quorate_cluster::limits::{READ_WAIT_MS, SESSION_LEASE_S};
 use quorate_model::base::limits::ROUND_TRIP_MS;
-use quorate_model::management::read::Consistency;
+use quorate_model::state::read::Consistency;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// The default port for connections between members. It is not registered with IANA.

@@ -4,7 +4,7 @@ use super::{CommonSettings, Settings, fingerprint};
 use quorate_cluster::agent::setting_names::{
     DATASTORES, NO_ALARM_PREFIX, encode_member_info, no_alarm_name,
 };
-use quorate_model::management::member_facts::MemberInfo;
+use quorate_model::state::view::member_info::MemberInfo;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 

@@ -10,8 +10,8 @@ use crate::runtime::disk::storage_keys::StorageKeys;
 use crate::service::MinorityReads;
 use crate::transport::device::NetworkDevice;
 use quorate_model::base::limits::ROUND_TRIP_MS;
-use quorate_model::management::read::Consistency;
-use quorate_model::management::server::{Dialect, YangPush};
+use quorate_model::state::read::Consistency;
+use quorate_model::state::server::{Dialect, YangPush};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 

@@ -8,7 +8,7 @@ use crate::runtime::files::{key_material, operator_file};
 use crate::runtime::host::has_dual_stack;
 use anyhow::Context;
 use quorate_model::base::limits::MEMBERS_MAX;
-use quorate_model::management::input::cluster::is_cluster_name;
+use quorate_model::state::input::cluster::is_cluster_name;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::{SocketAddr, SocketAddrV4};

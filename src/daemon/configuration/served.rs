@@ -4,7 +4,7 @@ use super::Settings;
 use crate::application::attach::configuration_path;
 use crate::daemon::startup::served::NodeModels;
 use crate::daemon::startup::server_models;
-use quorate_model::management::streams::EventPattern;
+use quorate_model::request::events::streams::EventPattern;
 
 /// The setting `model-switch`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Deserialize)]

@@ -2,7 +2,7 @@
 
 use super::Settings;
 use anyhow::{anyhow, ensure};
-use quorate_model::management::streams::{EventPattern, EventSelection, NamedStream, Streams};
+use quorate_model::request::events::streams::{EventPattern, EventSelection, NamedStream, Streams};
 use quorate_model::yang::schema::Schema;
 use serde::Deserialize;
 

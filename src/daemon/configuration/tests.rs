@@ -9,7 +9,7 @@ use crate::service::MinorityReads;
 use crate::service::auth::hashing;
 use quorate_model::base::ids::Digest;
 use quorate_model::base::token::JoinToken;
-use quorate_model::management::read::Consistency;
+use quorate_model::state::read::Consistency;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};

@@ -19,7 +19,7 @@ use quorate_cluster::replication::message::Lane;
 use quorate_cluster::replication::state::{Authority, State};
 use quorate_model::api::hook::{Hook, HookCall};
 use quorate_model::base::ids::Incarnation;
-use quorate_model::management::view::{NodePhase, View};
+use quorate_model::state::view::{NodePhase, View};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -7,7 +7,7 @@ use crate::runtime::network::connection::{AuthenticatedClient, Connection, Servi
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::{boxed, spawn_blocking};
 use crate::service::auth::local_accounts::identity_of;
-use quorate_model::management::view::Transport;
+use quorate_model::state::view::Transport;
 use rustix::process::{getegid, geteuid};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use crate::runtime::log_output::audit::{LOST_BY_SYSLOG, SYSLOG_ERRORS};
 use crate::runtime::{clock, host, lock};
 use crate::transport::syslog::{SyslogAddress, SyslogConnection};
 use portable_atomic::{AtomicU64, Ordering};
-use quorate_model::management::audit::{AUDIT, beginning};
+use quorate_model::state::audit::{AUDIT, beginning};
 use std::collections::VecDeque;
 use std::fmt::{self, Write};
 use std::io;

@@ -230,7 +230,7 @@ pub(in crate::daemon) fn forget_others(disk: &dyn Disk, needed: &[Digest]) -> an
 mod tests {
     use super::{Disk, file_of, save_texts, save_texts_with};
     use quorate_cluster::storage::simulated_disk::SimulatedDisk;
-    use quorate_model::management::test_server::schema;
+    use quorate_model::state::test_server::schema;
 
     #[test]
     fn texts_are_written_again_only_if_they_are_damaged() {

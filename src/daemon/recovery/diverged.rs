@@ -49,7 +49,7 @@ mod tests {
     use quorate_cluster::agent::effects::DivergedData;
     use quorate_cluster::storage::Disk;
     use quorate_model::base::ids::{Digest, LogIndex, Revision};
-    use quorate_model::management::test_server::schema;
+    use quorate_model::state::test_server::schema;
     use quorate_model::yang::tree::{Seed, Tree};
 
     #[test]

@@ -7,7 +7,7 @@ use quorate_model::base::encoding::decode_file;
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::datastore::edit::{DefaultOperation, Edit};
 use quorate_model::document::{Operations, confd, read_text};
-use quorate_model::management::passwords::PasswordLeafs;
+use quorate_model::request::passwords::PasswordLeafs;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 use std::path::Path;

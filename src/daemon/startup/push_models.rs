@@ -2,7 +2,7 @@
 //! members with and without them have the same `schema-id`.
 
 use super::server_models;
-use quorate_model::management::server::YangPush;
+use quorate_model::state::server::YangPush;
 use quorate_model::yang::libyang::{CompileError, CompileOptions, ModelTexts, compile};
 use quorate_model::yang::schema::{
     CONFIGURED_SUBSCRIPTIONS, ENVELOPE, SUBSCRIPTIONS, SUSPENSIONS, Schema, YANG_PUSH,

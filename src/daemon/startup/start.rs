@@ -55,7 +55,7 @@ use quorate_model::base::ids::{Incarnation, LogIndex};
 use quorate_model::base::limits::EVALUATION_STEPS_AT_ONCE;
 use quorate_model::base::timing::Timing;
 use quorate_model::datastore::store::{Datastores, Presence, RunningAccess};
-use quorate_model::management::view::View;
+use quorate_model::state::view::View;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 use std::path::Path;

@@ -13,7 +13,7 @@ use quorate_cluster::raft::RecoveredLog;
 use quorate_cluster::replication::state::State;
 use quorate_model::base::growth;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::passwords::PasswordLeafs;
+use quorate_model::request::passwords::PasswordLeafs;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{Seed, Tree};
 use std::os::unix::fs::DirBuilderExt;

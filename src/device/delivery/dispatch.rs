@@ -14,7 +14,7 @@ use quorate_model::api::hook::{
     CallId, Hook, HookAnswer, HookCall, ParticipantId, ProposedChange, RoleCommand, RoleStep,
 };
 use quorate_model::base::ids::Revision;
-use quorate_model::management::view::ApplicationPresence;
+use quorate_model::state::view::ApplicationPresence;
 use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 use std::time::Duration;

@@ -18,8 +18,8 @@ use quorate_model::api::hook::{
     ApplicationRegistration, HookAnswer, ValidatorEvent, registered_paths,
 };
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::error::{ErrorTag, RequestError};
-use quorate_model::management::view::ApplicationPresence;
+use quorate_model::request::error::{ErrorTag, RequestError};
+use quorate_model::state::view::ApplicationPresence;
 use quorate_model::yang::path_text;
 use std::collections::VecDeque;
 use std::pin::pin;

@@ -21,7 +21,7 @@ use quorate_model::api::participant::{Alarm, Participant, Refusal, Registration}
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::document::read_fragment;
-use quorate_model::management::passwords::PasswordLeafs;
+use quorate_model::request::passwords::PasswordLeafs;
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::Tree;
 use serde_json::json;

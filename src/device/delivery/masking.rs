@@ -8,7 +8,7 @@ use crate::limits::SHORT_FILTER_STEPS;
 use crate::runtime::computations::Computations;
 use crate::runtime::lock;
 use quorate_model::base::steps::{Steps, Stopped};
-use quorate_model::management::view::ApplicationState;
+use quorate_model::state::view::ApplicationState;
 use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 

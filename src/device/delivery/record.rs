@@ -8,7 +8,7 @@ use crate::runtime::clock;
 use crate::runtime::lock;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::view::{ApplicationPresence, ApplicationState};
+use quorate_model::state::view::{ApplicationPresence, ApplicationState};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;

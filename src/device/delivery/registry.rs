@@ -16,7 +16,7 @@ use quorate_cluster::agent::OwnValidators;
 use quorate_cluster::agent::input::Input;
 use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId};
 use quorate_model::base::ids::{Revision, SessionId};
-use quorate_model::management::view::{ApplicationPresence, ApplicationState};
+use quorate_model::state::view::{ApplicationPresence, ApplicationState};
 use quorate_model::yang::schema::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};

@@ -7,9 +7,9 @@ use crate::runtime::lock;
 use quorate_model::base::unapplied::{
     ApplicationReport, Fitness, UnappliedCause, UnappliedChange, UnappliedPath,
 };
-use quorate_model::management::operational::device::{DeviceMarks, DeviceReport};
-use quorate_model::management::path_edit::key_path;
-use quorate_model::management::view::ApplicationPresence;
+use quorate_model::request::edit::path_edit::key_path;
+use quorate_model::state::operational::device::{DeviceMarks, DeviceReport};
+use quorate_model::state::view::ApplicationPresence;
 use quorate_model::yang::origin::DeviceMark;
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::Schema;

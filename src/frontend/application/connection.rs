@@ -25,7 +25,7 @@ use crate::runtime::network::connection::AuthenticatedClient;
 use crate::runtime::tasks::boxed;
 use crate::service::ClientSession;
 use quorate_cluster::agent::event::EndCause;
-use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::request::error::{ErrorTag, RequestError};
 use quorate_model::yang::schema::NodeId;
 use std::future::pending;
 use std::sync::{Arc, LazyLock};

@@ -7,7 +7,7 @@ use crate::application::message::{self, ApplicationRequest};
 use crate::device::link::Disconnected;
 use crate::device::traces::{Tap, TracedMessage, Traces};
 use crate::limits::TRACES_MAX;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use serde_json::json;
 use std::sync::Arc;
 use tokio::sync::mpsc;

@@ -6,7 +6,7 @@ use crate::runtime::files::plain_files::PlainFiles;
 use crate::runtime::tasks::spawn_blocking;
 use crate::service::SessionService;
 use quorate_cluster::agent::setting_names::TAKEN_ADDRESSES;
-use quorate_model::management::member_facts::MemberInfo;
+use quorate_model::state::view::member_info::MemberInfo;
 use std::path::PathBuf;
 
 /// It has the id of the cluster and `MemberInfo::taken_addresses`, because the member that was given

@@ -12,7 +12,7 @@ use crate::service::ClientSession;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use quorate_model::base::limits::RECEIVED_FREE_BYTES;
-use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::request::error::{ErrorTag, RequestError};
 use quorate_protocols::limits::MESSAGE_BYTES_MAX;
 use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::print::BodyChunks;

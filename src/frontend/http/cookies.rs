@@ -10,8 +10,8 @@ use crate::runtime::log_output::audit::LoginLine;
 use crate::service::auth::account_login::LoginProof;
 use crate::service::auth::tickets::LoginTicket;
 use hyper::http::request::Parts;
-use quorate_model::management::error::ErrorTag;
-use quorate_model::management::view::Transport;
+use quorate_model::request::error::ErrorTag;
+use quorate_model::state::view::Transport;
 use quorate_protocols::restconf::fault::HttpError;
 use ring::hmac;
 

@@ -4,9 +4,9 @@
 use super::exchange::Exchange;
 use super::reply::HttpReply;
 use crate::service::write::requests::NotAccepted;
-use quorate_model::management::app_tag::AppTag;
-use quorate_model::management::input::invalid_value;
-use quorate_model::management::request::{MayEnd, Transaction, TransactionKind};
+use quorate_model::request::app_tag::AppTag;
+use quorate_model::request::operations::{MayEnd, Transaction, TransactionKind};
+use quorate_model::state::input::invalid_value;
 use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::query::Query;
 

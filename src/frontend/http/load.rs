@@ -11,7 +11,7 @@ use crate::service::write::conflict;
 use crate::service::write::requests::{NotAccepted, RequestOptions};
 use crate::service::write::resources::plain_commit;
 use quorate_model::base::encoding::decode_file;
-use quorate_model::management::request::{RevisionName, ViewScope};
+use quorate_model::request::operations::{RevisionName, ViewScope};
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::restconf::commit_options::CommitOptions;
 use quorate_protocols::restconf::fault::HttpError;

@@ -5,7 +5,7 @@ use super::reply::HttpReply;
 use crate::service::write::resources::ResourceVersion;
 use hyper::http::request::Parts;
 use quorate_model::base::time::EventTime;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use quorate_protocols::restconf::media::Encoding;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

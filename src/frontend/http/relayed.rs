@@ -7,7 +7,7 @@ use crate::service::ClientSession;
 use crate::service::relay::{RelayKind, RelayedMessage};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, Request};
-use quorate_model::management::error::ErrorTag;
+use quorate_model::request::error::ErrorTag;
 use quorate_protocols::limits::{RELAYED_REPLY_BYTES_MAX, RELAYED_REQUEST_BYTES_MAX};
 use quorate_protocols::restconf::fault::HttpError;
 use serde::{Deserialize, Serialize};

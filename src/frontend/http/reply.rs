@@ -7,7 +7,7 @@ use crate::service::write::requests::Accepted;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
-use quorate_model::management::notification::Subscribe;
+use quorate_model::request::events::notification::Subscribe;
 use quorate_model::yang::schema::Schema;
 use quorate_protocols::restconf::fault::HttpError;
 use quorate_protocols::restconf::media::{Encoding, PATCH_TYPES};

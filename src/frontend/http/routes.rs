@@ -17,7 +17,7 @@ use hyper::header::{
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
 use quorate_model::base::limits::OPERATION_INPUT_BYTES_MAX;
-use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::request::error::{ErrorTag, RequestError};
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::limits::MESSAGE_BYTES_MAX;
 use quorate_protocols::restconf::ROOT;

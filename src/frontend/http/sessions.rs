@@ -7,7 +7,7 @@ use crate::runtime::network::admission::AdmissionControl;
 use crate::runtime::network::connection::{AuthenticatedClient, SessionRefusal};
 use crate::runtime::tasks::boxed;
 use crate::service::{ClientSession, SessionService};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use quorate_protocols::restconf::fault::HttpError;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, OnceLock};

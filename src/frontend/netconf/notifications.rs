@@ -4,8 +4,8 @@ use super::NetconfConnection;
 use crate::frontend::ending::SessionEndReason;
 use crate::service::subscription::Notice;
 use quorate_cluster::notification::delivery::VisibleEvent;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::notification::Subscribe;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::events::notification::Subscribe;
 use quorate_model::yang::print::print_all;
 use quorate_model::yang::schema::Schema;
 use quorate_protocols::netconf::notification::{

@@ -3,8 +3,8 @@
 use super::NetconfConnection;
 use crate::frontend::ending::SessionEndReason;
 use crate::service::publisher::dynamic::Operated;
-use quorate_model::management::call::Call;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::call::Call;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::print::print_all;
 use quorate_model::yang::tree::Tree;
 use quorate_protocols::limits::REPLY_CHUNK_BYTES;

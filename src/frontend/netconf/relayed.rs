@@ -3,7 +3,7 @@
 use crate::service::ClientSession;
 use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::relay::RelayedMessage;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_protocols::netconf::relayed::RelayedRpc;
 use quorate_protocols::netconf::rpc::Operation;
 use std::sync::Arc;

@@ -19,13 +19,13 @@ use quorate_model::admission::memory::Owner;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{Incarnation, SessionId, SessionKey};
 use quorate_model::base::time::{Timestamp, WallTime};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::read::Consistency;
-use quorate_model::management::request::{ClusterRequest, Request};
-use quorate_model::management::server::Server;
-use quorate_model::management::streams::Streams;
-use quorate_model::management::test_server::{ALL_FEATURES, schema, view};
-use quorate_model::management::view::{
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::events::streams::Streams;
+use quorate_model::request::operations::{ClusterRequest, Request};
+use quorate_model::state::read::Consistency;
+use quorate_model::state::server::Server;
+use quorate_model::state::test_server::{ALL_FEATURES, schema, view};
+use quorate_model::state::view::{
     ClusterState, ClusterView, MemberState, NodePhase, Transport, View,
 };
 use quorate_protocols::netconf::hello::capabilities;

@@ -6,8 +6,8 @@ use crate::limits::{MEMBER_ANSWER_S, STATUS_ALARMS_MS};
 use crate::runtime::clock;
 use crate::service::read::reads::ReadOptions;
 use crate::status::show::{self, status_in};
-use quorate_model::management::operational::ietf_alarms;
-use quorate_model::management::read::Read;
+use quorate_model::state::operational::ietf_alarms;
+use quorate_model::state::read::Read;
 use quorate_model::yang::xpath::RetrievalMode;
 use quorate_protocols::shell::ShellError;
 use quorate_protocols::shell::alarms::{

@@ -7,13 +7,13 @@ use crate::runtime::{clock, random};
 use crate::service::write::candidate::{PrivateCandidate, Removal};
 use quorate_model::base::time::WallTime;
 use quorate_model::datastore::edit::EditOperation;
-use quorate_model::management::app_tag::AppTag;
-use quorate_model::management::error::{ErrorTag, RequestError};
-use quorate_model::management::path_edit::PathEdit;
-use quorate_model::management::request::{
+use quorate_model::request::app_tag::AppTag;
+use quorate_model::request::edit::path_edit::PathEdit;
+use quorate_model::request::error::{ErrorTag, RequestError};
+use quorate_model::request::operations::{
     Datastore, MayEnd, Request, RevisionName, Transaction, TransactionKind, ViewScope,
 };
-use quorate_model::management::view::PendingCommit;
+use quorate_model::state::view::PendingCommit;
 use quorate_model::yang::error::Cause;
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::shell::NOTHING_TO_COMMIT;

@@ -6,7 +6,7 @@ use crate::runtime::network::connection::{
 };
 use crate::service::SessionService;
 use quorate_cluster::agent::event::EndCause;
-use quorate_model::management::view::Transport;
+use quorate_model::state::view::Transport;
 use quorate_protocols::limits::SHELL_LINE_BYTES_MAX;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::time::timeout;

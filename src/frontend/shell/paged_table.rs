@@ -4,7 +4,7 @@ use super::{ShellResult, ShellSession};
 use crate::device::pages::{PageRequest, PageStart, RequestedPages};
 use crate::limits::{PROVIDER_CHUNK_ENTRIES_MAX, PROVIDER_CHUNKS_MAX};
 use crate::service::read::reads::ReadOptions;
-use quorate_model::management::read::{DataSource, Read};
+use quorate_model::state::read::{DataSource, Read};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::{NodeId, Schema};

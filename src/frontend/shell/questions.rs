@@ -3,7 +3,7 @@
 use super::console::{HiddenInput, Typed};
 use super::{ShellResult, ShellSession};
 use quorate_model::datastore::edit::EditOperation;
-use quorate_model::management::path_edit::PathEdit;
+use quorate_model::request::edit::path_edit::PathEdit;
 use quorate_model::yang::path::{InstancePath, Selector};
 use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::Child;

@@ -5,7 +5,7 @@ use crate::frontend::ending::SessionEndReason;
 use crate::runtime::clock;
 use crate::service::subscription::{Notice, Subscription};
 use quorate_model::base::time::EventTime;
-use quorate_model::management::notification::Subscribe;
+use quorate_model::request::events::notification::Subscribe;
 use quorate_protocols::shell::ShellError;
 use quorate_protocols::shell::command::OutputSource;
 use quorate_protocols::shell::events::event_line;

@@ -6,7 +6,7 @@ use super::plan::{Content, Enumeration, Field, Occurrence, Place, Plan, Record, 
 use crate::application::coverage::has_settings;
 use crate::application::offers::is_of_device;
 use crate::application::types::{Shape, is_always_there, keys_around};
-use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::request::keyed_path::KeyedPath;
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema, Type, TypeId};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
 //! The output of `compare` in XML (RFC 9144).
 
 use super::patch::{PatchEdit, compared_edits, element, resource_path};
-use crate::management::compare::{Compare, ComparedSide};
-use crate::management::error::RequestError;
+use crate::request::error::RequestError;
+use crate::state::compare::{Compare, ComparedSide};
 use crate::xml::Writer;
 use crate::yang::print::AFTER_ANY;
 use crate::yang::schema::Schema;

@@ -1,8 +1,8 @@
 //! The content of `<filter>` (RFC 6241, 6 and 8.9).
 
 use crate::base::BASE_NAMESPACE;
-use crate::management::filter::subtree::{Subtree, SubtreeBuilder};
-use crate::management::notification;
+use crate::request::events::notification;
+use crate::request::filter::subtree::{Subtree, SubtreeBuilder};
 use crate::xml::{Event, Reader, Scope, XmlError, trim};
 use crate::yang::any_content::AnyElement;
 use crate::yang::print::ETAG_NAMESPACE;

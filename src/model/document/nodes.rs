@@ -3,9 +3,9 @@
 use super::payload::names::without_namespace;
 use crate::base::BASE_NAMESPACE;
 use crate::base::limits::OPERATION_INPUT_BYTES_MAX;
-use crate::management::compare;
-use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use crate::management::input::{bad_element, unknown_element};
+use crate::request::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use crate::state::compare;
+use crate::state::input::{bad_element, unknown_element};
 use crate::xml::{ElementContent, Event, Reader, XmlError, is_white_space};
 use crate::yang::build::{
     ParsedContent, ParsedNode, ParsedSiblings, add_value, check_content, find_child, unset_tagged,

@@ -2,11 +2,11 @@
 
 use crate::base::growth;
 use crate::base::limits::LISTED_CHANGES_MAX;
-use crate::management::changes::{ChangeKind, TreeChange};
-use crate::management::compare::{Compare, ComparedSide, changes_between, provenance_at};
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::instances::{begins_module, instance_steps, part_of};
-use crate::management::path_edit::key_of;
+use crate::request::edit::changes::{ChangeKind, TreeChange};
+use crate::request::edit::path_edit::key_of;
+use crate::request::error::{ErrorTag, ErrorType, RequestError};
+use crate::request::instances::{begins_module, instance_steps, part_of};
+use crate::state::compare::{Compare, ComparedSide, changes_between, provenance_at};
 use crate::xml::writer::push_text;
 use crate::yang::build::rooted;
 use crate::yang::origin::{DataOrigin, Provenance};

@@ -34,7 +34,7 @@ mod tests {
     use crate::base::steps::Steps;
     use crate::datastore::apply::tree_of;
     use crate::document::read_fragment;
-    use crate::management::path_edit::key_path;
+    use crate::request::edit::path_edit::key_path;
     use crate::yang::libyang::compile_for_test;
     use crate::yang::path_text;
     use crate::yang::tree::Seed;

@@ -11,7 +11,7 @@ use crate::runtime::clock;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::boxed;
 use quorate_cluster::replication::lineage::fork::Fork;
-use quorate_model::management::split::{ClusterSummary, OtherCluster};
+use quorate_model::state::cluster::split::{ClusterSummary, OtherCluster};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;

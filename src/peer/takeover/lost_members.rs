@@ -13,7 +13,7 @@ use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::boxed;
 use quorate_cluster::agent::effects::PeerAddress;
 use quorate_cluster::replication::lineage::fork::Fork;
-use quorate_model::management::split::{ClusterSummary, OtherCluster};
+use quorate_model::state::cluster::split::{ClusterSummary, OtherCluster};
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;

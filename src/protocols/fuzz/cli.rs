@@ -16,7 +16,7 @@ use crate::shell::table::table_lines;
 use crate::shell::words::split;
 use quorate_model::datastore::apply::{apply_edit, tree_of};
 use quorate_model::fuzz::{Chance, FuzzTarget, run};
-use quorate_model::management::path_edit::{PathEdit, combined};
+use quorate_model::request::edit::path_edit::{PathEdit, combined};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::tree::Tree;
 

@@ -5,7 +5,7 @@ use crate::netconf::rpc;
 use quorate_model::datastore::apply::{apply_edit, tree_of};
 use quorate_model::document::{read_document, read_fragment};
 use quorate_model::fuzz::{Chance, FuzzTarget, run};
-use quorate_model::management::test_server::ALL_FEATURES;
+use quorate_model::state::test_server::ALL_FEATURES;
 use quorate_model::yang::libyang::compile_for_test;
 use quorate_model::yang::print::print_all;
 use quorate_model::yang::schema::Schema;

@@ -30,7 +30,7 @@ fn check(input: &[u8], _: &mut Chance) -> bool {
     assert_eq!(read_document(&utf16, &schema), read);
     let (adapted, _) = quorate_model::document::confd::adapted(&text, &schema);
     assert_eq!(adapted.matches('\n').count(), text.matches('\n').count());
-    quorate_model::management::export_mark::ExportMarks::from_text(&text);
+    quorate_model::request::export_mark::ExportMarks::from_text(&text);
     let (running, top) = Default::default();
     load::parse(&schema, &running, &top, LoadMode::Override, &adapted).is_ok()
 }

@@ -15,7 +15,7 @@ use prost::Message;
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::fuzz::{Chance, FuzzTarget, run};
-use quorate_model::management::editing::edit_of;
+use quorate_model::request::edit::editing::edit_of;
 use quorate_model::yang::build::ParsedContent;
 use quorate_model::yang::json::parse::JsonParser;
 use quorate_model::yang::libyang::{CompileOptions, compile};

@@ -6,7 +6,7 @@ use super::without_module;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_model::base::text::decode_request;
-use quorate_model::management::export_mark::ExportMarks;
+use quorate_model::request::export_mark::ExportMarks;
 use quorate_model::yang::build::{ParsedContent, add_entry};
 use quorate_model::yang::error::{DataError, DataErrorKind};
 use quorate_model::yang::json::parse::{JsonParser, canonical};

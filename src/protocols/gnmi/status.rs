@@ -2,8 +2,8 @@
 
 use crate::limits::PUSH_UPDATE_BYTES_MAX;
 use quorate_model::base::steps::Stopped;
-use quorate_model::management::app_tag::AppTag;
-use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::request::app_tag::AppTag;
+use quorate_model::request::error::{ErrorTag, RequestError};
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::Schema;
 use tonic::{Code, Status};

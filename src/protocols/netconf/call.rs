@@ -2,8 +2,8 @@
 
 use super::rpc::{RpcInput, RpcParseError};
 use quorate_model::document::nodes::{NodeError, NodeReader};
-use quorate_model::management::call::Call;
-use quorate_model::management::input::{missing_element, unknown_element};
+use quorate_model::request::call::Call;
+use quorate_model::state::input::{missing_element, unknown_element};
 use quorate_model::yang::build::ParsedContent;
 use quorate_model::yang::error::{DataError, DataErrorKind};
 use quorate_model::yang::path::{InstancePath, Selector};

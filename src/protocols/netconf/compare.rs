@@ -2,9 +2,9 @@
 
 use super::rpc::{RpcInput, RpcParseError};
 use quorate_model::document::compare::{NAMESPACE, write_differences};
-use quorate_model::management::compare::{Compare, ComparedSide};
-use quorate_model::management::error::RequestError;
-use quorate_model::management::input::{OperationInput, required, unknown_element};
+use quorate_model::request::error::RequestError;
+use quorate_model::state::compare::{Compare, ComparedSide};
+use quorate_model::state::input::{OperationInput, required, unknown_element};
 use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 

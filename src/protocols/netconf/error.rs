@@ -1,7 +1,7 @@
 //! The `<rpc-error>` element (RFC 6241, 4.3 and appendix A).
 
 use quorate_model::base::BASE_NAMESPACE;
-use quorate_model::management::error::{ErrorInfo, RequestError};
+use quorate_model::request::error::{ErrorInfo, RequestError};
 use quorate_model::xml::Writer;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::prefixes::Declarations;
@@ -104,8 +104,8 @@ pub(super) fn write_path(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_model::management::error::{ErrorTag, ErrorType};
-    use quorate_model::management::test_server::{node, schema};
+    use quorate_model::request::error::{ErrorTag, ErrorType};
+    use quorate_model::state::test_server::{node, schema};
     use quorate_model::yang::error::{DataError, DataErrorKind};
     use quorate_model::yang::path::Selector;
 

@@ -5,12 +5,10 @@ use super::framing::Framing;
 use super::{is_base_element, txid, with_defaults};
 use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::base::ids::SessionId;
-use quorate_model::management::access::{
-    NMDA_MODULE, PARTIAL_LOCK_MODULE, PRIVATE_CANDIDATE_MODULE,
-};
-use quorate_model::management::notification;
-use quorate_model::management::operational::library;
-use quorate_model::management::server::Features;
+use quorate_model::request::access::{NMDA_MODULE, PARTIAL_LOCK_MODULE, PRIVATE_CANDIDATE_MODULE};
+use quorate_model::request::events::notification;
+use quorate_model::state::operational::library;
+use quorate_model::state::server::Features;
 use quorate_model::xml::{ElementContent, Event, Reader, Writer, XmlError};
 use quorate_model::yang::schema::{Module, Schema};
 
@@ -166,7 +164,7 @@ pub(crate) fn read_client_hello(message: &[u8]) -> Result<ClientHello, HelloErro
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_model::management::test_server::{ALL_FEATURES, NO_FEATURES, schema};
+    use quorate_model::state::test_server::{ALL_FEATURES, NO_FEATURES, schema};
 
     #[test]
     fn capabilities_depend_on_the_enabled_features() {

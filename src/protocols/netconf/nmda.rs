@@ -8,14 +8,14 @@ use super::rpc::{RpcInput, RpcParseError};
 use super::with_defaults;
 use quorate_model::document::Operations;
 use quorate_model::document::filter::{self, FilterTarget};
-use quorate_model::management::access::{BASE_MODULE, NMDA_MODULE, operation_node};
-use quorate_model::management::error::RequestError;
-use quorate_model::management::filter::Filter;
-use quorate_model::management::filter::xpath::Xpath;
-use quorate_model::management::input::OperationInput;
-use quorate_model::management::input::{bad_element, invalid_value, required, unknown_element};
-use quorate_model::management::read::{DataSource, Read};
-use quorate_model::management::request::{Datastore, Request};
+use quorate_model::request::access::{BASE_MODULE, NMDA_MODULE, operation_node};
+use quorate_model::request::error::RequestError;
+use quorate_model::request::filter::Filter;
+use quorate_model::request::filter::xpath::Xpath;
+use quorate_model::request::operations::{Datastore, Request};
+use quorate_model::state::input::OperationInput;
+use quorate_model::state::input::{bad_element, invalid_value, required, unknown_element};
+use quorate_model::state::read::{DataSource, Read};
 use quorate_model::xml::trim;
 use quorate_model::yang::origin::DataOrigin;
 use quorate_model::yang::path::{InstancePath, Selector};
@@ -239,7 +239,7 @@ impl RpcInput<'_, '_> {
     /// Returns the path with these names. The first one is that of the operation.
     fn parameter_path(&self, names: &[&str]) -> Option<InstancePath> {
         let (operation, names) = names.split_first()?;
-        let mut node = [NMDA_MODULE, BASE_MODULE, quorate_model::management::compare::MODULE]
+        let mut node = [NMDA_MODULE, BASE_MODULE, quorate_model::state::compare::MODULE]
             .into_iter()
             .find_map(|module| operation_node(self.schema, module, operation))?;
         let mut path = InstancePath::default().child(node, Selector::None);
@@ -256,8 +256,8 @@ mod tests {
     use super::NAMESPACE;
     use crate::netconf::rpc;
     use quorate_model::base::BASE_NAMESPACE;
-    use quorate_model::management::error::ErrorTag;
-    use quorate_model::management::test_server::ALL_FEATURES;
+    use quorate_model::request::error::ErrorTag;
+    use quorate_model::state::test_server::ALL_FEATURES;
     use quorate_model::yang::libyang::compile_for_test;
 
     #[test]

@@ -1,7 +1,7 @@
 //! Notifications as XML (RFC 5277).
 
 use quorate_model::base::time::EventTime;
-use quorate_model::management::notification::NAMESPACE;
+use quorate_model::request::events::notification::NAMESPACE;
 
 /// Returns a `<notification>` with this XML as its content (RFC 5277, 4).
 pub fn message(time: EventTime, content: &[u8]) -> Vec<u8> {

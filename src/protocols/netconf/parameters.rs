@@ -11,20 +11,20 @@ use quorate_model::document;
 use quorate_model::document::filter::{self, FilterTarget};
 use quorate_model::document::payload;
 use quorate_model::document::payload::Operations;
-use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use quorate_model::management::filter::Filter;
-use quorate_model::management::filter::xpath::Xpath;
-use quorate_model::management::input::control::{ALL, ControlInput, Stores};
-use quorate_model::management::input::{
-    OperationInput, TakeParameter, bad_element, invalid_value, required, unknown, unknown_element,
-};
-use quorate_model::management::notification;
-use quorate_model::management::operational::{cluster, monitoring};
-use quorate_model::management::read::{Read, SchemaFormat};
-use quorate_model::management::request::{
+use quorate_model::request::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use quorate_model::request::events::notification;
+use quorate_model::request::filter::Filter;
+use quorate_model::request::filter::xpath::Xpath;
+use quorate_model::request::operations::{
     ConfigSource, Request, Resolution, TestOption, UrlRequest,
 };
-use quorate_model::management::server::Features;
+use quorate_model::state::input::control::{ALL, ControlInput, Stores};
+use quorate_model::state::input::{
+    OperationInput, TakeParameter, bad_element, invalid_value, required, unknown, unknown_element,
+};
+use quorate_model::state::operational::{cluster, monitoring};
+use quorate_model::state::read::{Read, SchemaFormat};
+use quorate_model::state::server::Features;
 use quorate_model::xml::{Attribute, ElementContent, trim};
 use quorate_model::yang::xpath::{CompiledExpression, RetrievalMode};
 

@@ -5,11 +5,11 @@ use super::rpc::{RpcInput, RpcParseError};
 use crate::limits::PARTIAL_LOCK_NODES_MAX;
 use quorate_model::datastore::partial_locks::PartialStep;
 use quorate_model::document::filter;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::input::{
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::operations::Request;
+use quorate_model::state::input::{
     OperationInput, invalid_value, missing_element, required, unknown_element,
 };
-use quorate_model::management::request::Request;
 use quorate_model::xml::{Writer, trim};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::Schema;

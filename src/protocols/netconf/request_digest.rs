@@ -2,7 +2,7 @@
 //! request with the same name.
 
 use quorate_model::base::ids::RequestDigest;
-use quorate_model::management::passwords::CLEAR;
+use quorate_model::request::passwords::CLEAR;
 use quorate_model::xml::{Event, Reader, is_white_space};
 use quorate_model::yang::types::rename_prefixes;
 use sha2::{Digest as _, Sha256};

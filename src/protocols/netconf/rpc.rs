@@ -14,22 +14,22 @@ use quorate_model::base::ids::RequestDigest;
 use quorate_model::base::limits::{NODE_NAME_BYTES_MAX, TRANSACTION_ID_CHARS_MAX};
 use quorate_model::datastore::edit::DefaultOperation;
 use quorate_model::document::payload::PayloadError;
-use quorate_model::management::access::{PARTIAL_LOCK_MODULE, PRIVATE_CANDIDATE_MODULE};
-use quorate_model::management::call::Call;
-use quorate_model::management::compare::{self, Compare};
-use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use quorate_model::management::export_mark::ExportMarks;
-use quorate_model::management::input::cluster::ClusterInput;
-use quorate_model::management::input::{missing_element, unknown_element};
-use quorate_model::management::notification::{self, Subscribe};
-use quorate_model::management::operational::{cluster, monitoring};
-use quorate_model::management::passwords::with_prefixes;
-use quorate_model::management::read::{Consistency, Read};
-use quorate_model::management::request::{
+use quorate_model::request::access::{PARTIAL_LOCK_MODULE, PRIVATE_CANDIDATE_MODULE};
+use quorate_model::request::call::Call;
+use quorate_model::request::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use quorate_model::request::events::notification::{self, Subscribe};
+use quorate_model::request::export_mark::ExportMarks;
+use quorate_model::request::operations::{
     ClusterRequest, ConfigSource, Datastore, IdempotencyKey, Request, Resolution, UrlRequest,
     ViewScope,
 };
-use quorate_model::management::server::{Dialect, Features};
+use quorate_model::request::passwords::with_prefixes;
+use quorate_model::state::compare::{self, Compare};
+use quorate_model::state::input::cluster::ClusterInput;
+use quorate_model::state::input::{missing_element, unknown_element};
+use quorate_model::state::operational::{cluster, monitoring};
+use quorate_model::state::read::{Consistency, Read};
+use quorate_model::state::server::{Dialect, Features};
 use quorate_model::xml::{Event, Reader, XmlError};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::Schema;

@@ -4,11 +4,11 @@ use super::rpc::{RpcInput, RpcParseError};
 use crate::limits::SUBSCRIPTION_BYTES_MAX;
 use quorate_model::base::time::EventTime;
 use quorate_model::document::filter::{self, FilterTarget};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::filter::event::EventFilter;
-use quorate_model::management::input::OperationInput;
-use quorate_model::management::input::{missing_element, unknown_element};
-use quorate_model::management::notification::{NAMESPACE, OPERATION, Subscribe, bad_time};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::events::notification::{NAMESPACE, OPERATION, Subscribe, bad_time};
+use quorate_model::request::filter::event::EventFilter;
+use quorate_model::state::input::OperationInput;
+use quorate_model::state::input::{missing_element, unknown_element};
 use quorate_model::xml::trim;
 use quorate_model::yang::types::date_time::microseconds;
 

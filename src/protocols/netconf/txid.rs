@@ -2,7 +2,7 @@
 
 use super::rpc::RpcParseError;
 use quorate_model::datastore::ages::{ClientEtags, Etag, VersionedNode};
-use quorate_model::management::input::invalid_value;
+use quorate_model::state::input::invalid_value;
 use quorate_model::xml::{Event, Reader, trim};
 use quorate_model::yang::print::ETAG_NAMESPACE;
 use quorate_model::yang::schema::{NodeId, Schema};

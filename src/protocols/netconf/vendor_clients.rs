@@ -3,7 +3,7 @@
 use super::explicit_namespace;
 use super::rpc::RpcInput;
 use quorate_model::base::BASE_NAMESPACE;
-use quorate_model::management::access::BASE_MODULE;
+use quorate_model::request::access::BASE_MODULE;
 use quorate_model::yang::schema::{NodeId, Schema};
 
 /// It names a capability, but some clients use it as a namespace.

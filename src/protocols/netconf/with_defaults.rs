@@ -2,7 +2,7 @@
 
 use super::rpc::{RpcInput, RpcParseError};
 use quorate_model::base::BASE_NAMESPACE;
-use quorate_model::management::input::OperationInput;
+use quorate_model::state::input::OperationInput;
 use quorate_model::yang::path::{InstancePath, Selector};
 use quorate_model::yang::xpath::RetrievalMode;
 

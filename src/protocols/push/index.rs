@@ -1,6 +1,6 @@
 //! Finds the selections that a change concerns, without looking at the others.
 
-use quorate_model::management::filter::demand::Demand;
+use quorate_model::request::filter::demand::Demand;
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::{Key, KeyPath};
 use std::collections::BTreeMap;

@@ -11,7 +11,7 @@ use super::selection::DataUpdate;
 use bytes::Bytes;
 use quorate_model::base::time::EventTime;
 use quorate_model::document::filter::PUSH_NAMESPACE;
-use quorate_model::management::notification::{NAMESPACE, notification_at};
+use quorate_model::request::events::notification::{NAMESPACE, notification_at};
 use quorate_model::xml::writer::push_text;
 use quorate_model::yang::print::AFTER_ANY;
 use quorate_model::yang::schema::{Schema, YANG_PUSH};

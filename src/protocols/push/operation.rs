@@ -1,7 +1,7 @@
 //! The operations on dynamic subscriptions (RFC 8639, 2.4; RFC 8641, 4.4).
 
-use quorate_model::management::call::Call;
-use quorate_model::management::server::Server;
+use quorate_model::request::call::Call;
+use quorate_model::state::server::Server;
 use quorate_model::yang::schema::{SUBSCRIPTIONS, YANG_PUSH};
 
 /// An operation on a dynamic subscription.

@@ -9,8 +9,8 @@
 use super::selection::DataUpdate;
 use crate::limits::CHURN_NODES_MAX;
 use quorate_model::base::steps::{Steps, Stopped};
-use quorate_model::management::instances::{content_at, part_of};
-use quorate_model::management::path_edit::key_of;
+use quorate_model::request::edit::path_edit::key_of;
+use quorate_model::request::instances::{content_at, part_of};
 use quorate_model::yang::changes::{ChangedContent, Effect, PreviousEntry, Unchanged};
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{NodeId, Schema};

@@ -3,7 +3,7 @@
 use super::MS_PER_CENTISECOND;
 use super::operation::SubscriptionOperation;
 use crate::limits::PUSH_UPDATE_BYTES_MAX;
-use quorate_model::management::error::{ErrorHint, ErrorInfo, ErrorTag, ErrorType, RequestError};
+use quorate_model::request::error::{ErrorHint, ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::schema::{SUBSCRIPTIONS, SUSPENSIONS, Schema, YANG_PUSH};
 use std::fmt::Display;
 

@@ -9,7 +9,7 @@ use super::selection::DataUpdate;
 use super::touched::{DefaultConditions, Pruning, Touched};
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::testing::{schema, show, show_path, tree};
-use quorate_model::management::filter::demand::Demand;
+use quorate_model::request::filter::demand::Demand;
 use quorate_model::yang::path_text;
 use quorate_model::yang::tree::{KeyPath, Tree, diff_within};
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! The untouched list entries are pruned from the data, the selection is made on the rest, and its
 //! result is grafted onto the last result.
 
-use quorate_model::management::filter::demand::Demand;
+use quorate_model::request::filter::demand::Demand;
 use quorate_model::yang::build::order;
 use quorate_model::yang::schema::{NodeId, OrderedBy, Schema};
 use quorate_model::yang::tree::{

@@ -6,7 +6,7 @@ use super::media::Encoding;
 use super::operation::is_offered;
 use super::query::Query;
 use super::uri::Resource;
-use quorate_model::management::operational::library;
+use quorate_model::state::operational::library;
 use quorate_model::xml::Writer;
 use quorate_model::yang::schema::Schema;
 use serde_json::{Map, Value, json};

@@ -3,7 +3,7 @@
 use super::fault::HttpError;
 use super::query::Query;
 use crate::limits::HTTP_COMMENT_BYTES_MAX;
-use quorate_model::management::request::{Commit, Confirmed, Transaction, TransactionKind};
+use quorate_model::request::operations::{Commit, Confirmed, Transaction, TransactionKind};
 use std::num::NonZero;
 
 /// The options for the commit of an edit.

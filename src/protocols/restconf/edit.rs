@@ -7,7 +7,7 @@ use super::uri::{is_whole_list, path_below, whole_list};
 use quorate_model::datastore::edit::{
     DefaultOperation, Edit, EditNode, EditOperation, EditValue, Insert,
 };
-use quorate_model::management::path_edit::{PathEdit, combined, key_of, removes};
+use quorate_model::request::edit::path_edit::{PathEdit, combined, key_of, removes};
 use quorate_model::yang::build::{UNSET, order};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::{NodeKind, OrderedBy, Schema};

@@ -2,7 +2,7 @@
 
 use super::media::Encoding;
 use quorate_model::base::time::EventTime;
-use quorate_model::management::notification::{NAMESPACE, notification_at};
+use quorate_model::request::events::notification::{NAMESPACE, notification_at};
 use quorate_model::yang::json::stream::JsonStream;
 use quorate_model::yang::print::{LateDefaults, print_all};
 use quorate_model::yang::schema::Schema;

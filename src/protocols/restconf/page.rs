@@ -3,8 +3,8 @@
 use super::fault::HttpError;
 use super::query::Query;
 use super::uri::selector_of;
-use quorate_model::management::instances::in_natural_order;
-use quorate_model::management::path_edit::key_of;
+use quorate_model::request::edit::path_edit::key_of;
+use quorate_model::request::instances::in_natural_order;
 use quorate_model::yang::path::{InstanceStep, Selector};
 use quorate_model::yang::print::LateDefaults;
 use quorate_model::yang::schema::{NodeId, OrderedBy, Schema};

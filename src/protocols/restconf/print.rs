@@ -4,10 +4,8 @@ use super::NAMESPACE;
 use super::fault::HttpError;
 use super::media::Encoding;
 use crate::limits::REPLY_CHUNK_BYTES;
-use quorate_model::management::export_mark::{
-    PARTIAL_JSON_START, PARTIAL_NAMESPACE, PARTIAL_PREFIX,
-};
-use quorate_model::management::instances::begins_module;
+use quorate_model::request::export_mark::{PARTIAL_JSON_START, PARTIAL_NAMESPACE, PARTIAL_PREFIX};
+use quorate_model::request::instances::begins_module;
 use quorate_model::xml::Writer;
 use quorate_model::yang::json::stream::JsonStream;
 use quorate_model::yang::origin::DataOrigin;

@@ -3,10 +3,10 @@
 use super::fault::HttpError;
 use super::uri::decoded;
 use quorate_model::base::time::EventTime;
-use quorate_model::management::filter::event::EventFilter;
-use quorate_model::management::filter::xpath::expression_by_module_names;
-use quorate_model::management::notification::Subscribe;
-use quorate_model::management::request::ViewScope;
+use quorate_model::request::events::notification::Subscribe;
+use quorate_model::request::filter::event::EventFilter;
+use quorate_model::request::filter::xpath::expression_by_module_names;
+use quorate_model::request::operations::ViewScope;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::types::date_time::microseconds;
 use std::collections::BTreeMap;

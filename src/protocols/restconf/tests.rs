@@ -7,8 +7,8 @@ use super::query::Query;
 use super::selection::DataSelection;
 use super::uri::{DataResource, Resource};
 use quorate_model::document::patch::resource_path;
-use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use quorate_model::management::test_server::{NO_FEATURES, schema, server};
+use quorate_model::request::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use quorate_model::state::test_server::{NO_FEATURES, schema, server};
 use quorate_model::yang::path::{InstancePath, Selector};
 use serde_json::{Value, json};
 

@@ -3,8 +3,8 @@
 use super::names::{name, path_text, step_text};
 use super::pipes::DataFormat;
 use super::show::{DataLines, Lines, command_prefix};
-use quorate_model::management::changes::{ChangeKind, TreeChange};
-use quorate_model::management::instances::{Instances, step_of};
+use quorate_model::request::edit::changes::{ChangeKind, TreeChange};
+use quorate_model::request::instances::{Instances, step_of};
 use quorate_model::yang::build::rooted;
 use quorate_model::yang::path::InstanceStep;
 use quorate_model::yang::schema::Schema;

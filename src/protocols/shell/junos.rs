@@ -4,7 +4,7 @@
 use super::ShellError;
 use super::parser::{Keyword, WordParser, WordResult};
 use quorate_model::base::screen::ScreenSize;
-use quorate_model::management::request::TransactionKind;
+use quorate_model::request::operations::TransactionKind;
 
 /// The answer to `configure`.
 pub const ENTERING: &str = "Entering configuration mode";

@@ -2,7 +2,7 @@
 
 use super::ShellError;
 use super::words::quoted;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{CONFIGURED_SUBSCRIPTIONS, NodeId, NodeKind, Schema};
 use quorate_model::yang::schema::{SUBSCRIPTIONS, YANG_PUSH};

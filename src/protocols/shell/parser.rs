@@ -6,7 +6,7 @@ use super::names::{Reach, children, full_name, is_operation, name};
 use super::plain_text::pasted_binary;
 use super::words::Word;
 use quorate_model::datastore::edit::EditOperation;
-use quorate_model::management::path_edit::{PathEdit, creation};
+use quorate_model::request::edit::path_edit::{PathEdit, creation};
 use quorate_model::xml::{Event, Reader};
 use quorate_model::yang::build::add_value;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};

@@ -3,11 +3,11 @@
 use super::pipes::DataFormat;
 use super::show::{DataLines, Lines};
 use quorate_model::base::steps::Steps;
-use quorate_model::management::call::Call;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::input::{bad_element, missing_element};
-use quorate_model::management::instances::{Instances, content_at};
-use quorate_model::management::path_edit::PathEdit;
+use quorate_model::request::call::Call;
+use quorate_model::request::edit::path_edit::PathEdit;
+use quorate_model::request::error::RequestError;
+use quorate_model::request::instances::{Instances, content_at};
+use quorate_model::state::input::{bad_element, missing_element};
 use quorate_model::yang::build::{ParsedSiblings, rooted};
 use quorate_model::yang::error::DataError;
 use quorate_model::yang::path::{InstancePath, Selector};

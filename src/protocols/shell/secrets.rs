@@ -4,7 +4,7 @@ use super::command;
 use super::own_commands::OwnCommands;
 use super::parser::WordParser;
 use super::words::{Word, split_unfinished};
-use quorate_model::management::path_edit::PathEdit;
+use quorate_model::request::edit::path_edit::PathEdit;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
 use quorate_model::yang::secrets::degrees::Secrecy;

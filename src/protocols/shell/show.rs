@@ -4,11 +4,11 @@ use super::names::{full_name, name, path_text, step_text};
 use super::pipes::DataFormat;
 use super::table::is_whole_list;
 use super::words::{escaped, printable_xml, quoted};
-use quorate_model::management::export_mark::ExportMarks;
-use quorate_model::management::instances::{
+use quorate_model::request::edit::path_edit::key_of;
+use quorate_model::request::export_mark::ExportMarks;
+use quorate_model::request::instances::{
     DataInstance, Instances, begins_module, content_at, part_of,
 };
-use quorate_model::management::path_edit::key_of;
 use quorate_model::xml::writer::push_text;
 use quorate_model::yang::build::rooted;
 use quorate_model::yang::json::any_object::push_any;

@@ -4,7 +4,7 @@ use super::line::width;
 use super::show::Lines;
 use super::words::printable;
 use quorate_model::base::limits::MEMORY_OF_LISTED_ENTRY;
-use quorate_model::management::instances::{content_at, in_natural_order};
+use quorate_model::request::instances::{content_at, in_natural_order};
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
 use quorate_model::yang::tree::{ChildRef, Container, ContainerRef};

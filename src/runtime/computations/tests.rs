@@ -1,8 +1,8 @@
 use super::{Computations, FilterError, filter_threads};
 use crate::runtime::computations::fair_queue::FairQueue;
 use quorate_model::base::steps::Steps;
-use quorate_model::management::read::{ReadResult, Reading};
-use quorate_model::management::test_server::{ALL_FEATURES, answer_read, server, view};
+use quorate_model::state::read::{ReadResult, Reading};
+use quorate_model::state::test_server::{ALL_FEATURES, answer_read, server, view};
 use quorate_protocols::netconf::rpc::{Operation, parse};
 use std::sync::Arc;
 use std::time::Duration;

@@ -10,8 +10,8 @@ use crate::runtime::clock;
 use portable_atomic::{AtomicU64, Ordering};
 use quorate_cluster::limits::{LEASE_MS, READ_WAIT_MS};
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::health::has_ready_leader;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::state::health::has_ready_leader;
 use std::time::Duration;
 
 /// This member has not caught up in time. Nothing was carried out.
@@ -106,7 +106,7 @@ mod tests {
     use super::{ACCESS_AGE_MS, AgentHandle, LEASE_MS, NotCaughtUp, Ordering, Timestamp, clock};
     use crate::runtime::handle::tests::handle;
     use quorate_cluster::agent::effects::Lease;
-    use quorate_model::management::view::{ClusterState, ClusterView, MemberState, NodePhase};
+    use quorate_model::state::view::{ClusterState, ClusterView, MemberState, NodePhase};
     use std::sync::Arc;
     use tokio::time::Instant;
 

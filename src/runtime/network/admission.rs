@@ -11,7 +11,7 @@ use quorate_model::admission::sessions::{Priority, SessionLimiter};
 use quorate_model::admission::source_of;
 use quorate_model::admission::{Episode, Limits};
 use quorate_model::base::limits::RECEIVED_FREE_BYTES;
-use quorate_model::management::view::Transport;
+use quorate_model::state::view::Transport;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};

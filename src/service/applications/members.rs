@@ -9,7 +9,7 @@ use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_cluster::agent::sharing::{ShareAnswer, ShareRequest};
 use quorate_cluster::replication::message::shared::RelayedRequest;
 use quorate_model::base::ids::Revision;
-use quorate_model::management::error::{RequestError, not_ready};
+use quorate_model::request::error::{RequestError, not_ready};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -9,7 +9,7 @@ use super::ClientSession;
 use crate::application::edits::amendment;
 use crate::device::delivery::follower::AmendmentReader;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use std::sync::Arc;
 
 impl AmendmentReader for ClientSession {

@@ -5,7 +5,7 @@ use crate::runtime::tasks::spawn_blocking;
 use crate::service::SessionService;
 use quorate_cluster::agent::event::SessionEvent;
 use quorate_model::base::validators::ValidatorOptions;
-use quorate_model::management::view::View;
+use quorate_model::state::view::View;
 use std::time::Duration;
 
 impl SessionService {

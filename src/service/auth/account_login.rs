@@ -14,7 +14,7 @@ use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{clock, lock};
 use quorate_model::base::identity::Identity;
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::view::Transport;
+use quorate_model::state::view::Transport;
 use russh::keys::{Certificate, PublicKey};
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;

@@ -16,7 +16,7 @@ use crate::runtime::network::connection::AuthenticatedClient;
 use crate::runtime::network::login::Login;
 use crate::service::auth::device_logins::DeviceLogins;
 use quorate_model::base::identity::{ADMINISTRATOR_MARK, Identity};
-use quorate_model::management::view::Transport;
+use quorate_model::state::view::Transport;
 use smol_str::SmolStr;
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -11,7 +11,7 @@ use crate::runtime::log_output::rate_limit::LogRateLimit;
 use crate::runtime::{clock, lock};
 use crate::service::read::consistency::without_data;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
-use quorate_model::management::request::RevisionName;
+use quorate_model::request::operations::RevisionName;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{Container, ContainerRef, Tree};

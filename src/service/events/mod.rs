@@ -14,7 +14,7 @@ use quorate_cluster::notification::event::StreamEvent;
 use quorate_cluster::notification::feed::FeedItem;
 use quorate_cluster::storage::DiskError;
 use quorate_model::base::limits::AGENT_STACK_BYTES;
-use quorate_model::management::operational::streams::ReplayLog;
+use quorate_model::state::operational::streams::ReplayLog;
 use reader::Published;
 use std::collections::VecDeque;
 use std::sync::atomic::AtomicUsize;

@@ -13,7 +13,7 @@ use quorate_cluster::notification::delivery::SharedEvent;
 use quorate_cluster::notification::event::StreamEvent;
 use quorate_cluster::storage::{EventCursor, EventFiles, EventLog, EventRecord};
 use quorate_model::base::time::EventTime;
-use quorate_model::management::operational::streams::ReplayLog;
+use quorate_model::state::operational::streams::ReplayLog;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::sync::Notify;

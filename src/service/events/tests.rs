@@ -10,7 +10,7 @@ use quorate_cluster::storage::simulated_disk::{SimulatedDisk, Unsynced};
 use quorate_cluster::storage::{Disk, EventLog};
 use quorate_model::base::ids::{LogIndex, Revision};
 use quorate_model::base::time::{EventTime, WallTime};
-use quorate_model::management::test_server::schema;
+use quorate_model::state::test_server::schema;
 use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::{Child, Tree};
 use tokio::task::yield_now;

@@ -5,7 +5,7 @@ use super::watch::{DataWatch, Pace, SharedUpdate};
 use crate::service::ClientSession;
 use crate::service::retention::Retained;
 use quorate_model::base::steps::{Steps, Stopped};
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 use quorate_protocols::limits::PUSH_UPDATE_BYTES_MAX;

@@ -5,10 +5,10 @@ use super::ready_ones;
 use super::served::{Progress, ServedSubscription, Source};
 use crate::runtime::clock;
 use crate::service::ClientSession;
-use quorate_model::management::call::Call;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::server::Server;
-use quorate_model::management::view::View;
+use quorate_model::request::call::Call;
+use quorate_model::request::error::RequestError;
+use quorate_model::state::server::Server;
+use quorate_model::state::view::View;
 use quorate_protocols::limits::SESSION_SUBSCRIPTIONS_MAX;
 use quorate_protocols::push::messages::{PushEncoding, PushMessage};
 use quorate_protocols::push::operation::SubscriptionOperation::{

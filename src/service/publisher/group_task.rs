@@ -9,7 +9,7 @@ use crate::runtime::clock;
 use crate::runtime::memory;
 use crate::service::ClientSession;
 use quorate_model::base::time::{EventTime, Timestamp};
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::tree::{KeyPath, diff_within};
 use quorate_protocols::push::selection::{DataUpdate, EarlierResult};
 use std::collections::VecDeque;

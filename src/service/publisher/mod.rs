@@ -26,7 +26,7 @@ use self::places::SubscriptionSlots;
 use super::SessionService;
 use super::events::EventStream;
 use crate::device::Device;
-use quorate_model::management::view::View;
+use quorate_model::state::view::View;
 use quorate_protocols::push::state::StateWriter;
 use std::future::poll_fn;
 use std::sync::atomic::AtomicUsize;

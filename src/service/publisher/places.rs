@@ -7,9 +7,9 @@ use crate::limits::{
 use crate::runtime::memory;
 use crate::runtime::{clock, lock, random};
 use crate::service::{ClientSession, SessionService};
-use quorate_model::management::error::RequestError;
-use quorate_model::management::pair::PairState;
-use quorate_model::management::view::NodePhase;
+use quorate_model::request::error::RequestError;
+use quorate_model::state::cluster::pair::PairState;
+use quorate_model::state::view::NodePhase;
 use quorate_protocols::push::configured::DYNAMIC_ID_BIT;
 use quorate_protocols::push::operation::SubscriptionOperation;
 use quorate_protocols::push::refusal::{Reason, no_such_subscription, refusal};

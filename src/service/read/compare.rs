@@ -3,10 +3,10 @@
 use crate::device::pages::RequestedPages;
 use crate::service::ClientSession;
 use crate::service::read::consistency::ReadView;
-use quorate_model::management::access::NMDA_MODULE;
-use quorate_model::management::compare::{self, Compare, ComparedSide};
-use quorate_model::management::error::RequestError;
-use quorate_model::management::read::ReadOutput;
+use quorate_model::request::access::NMDA_MODULE;
+use quorate_model::request::error::RequestError;
+use quorate_model::state::compare::{self, Compare, ComparedSide};
+use quorate_model::state::read::ReadOutput;
 use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@ use crate::runtime::lock;
 use crate::runtime::memory::read_copies::CountedCopies;
 use crate::service::ClientSession;
 use quorate_model::base::steps::{Steps, Stopped};
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 

@@ -3,11 +3,11 @@
 use crate::application::state::FailedProvider;
 use crate::device::pages::{PageEnd, PageReader, RequestedPages};
 use crate::service::ClientSession;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::filter::demand::Demand;
-use quorate_model::management::keyed_path::KeyedPath;
-use quorate_model::management::read::{Read, ReadOutput, Reading};
 use quorate_model::nacm::rights::Rights;
+use quorate_model::request::error::RequestError;
+use quorate_model::request::filter::demand::Demand;
+use quorate_model::request::keyed_path::KeyedPath;
+use quorate_model::state::read::{Read, ReadOutput, Reading};
 use quorate_model::yang::schema::{NodeId, Schema};
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@ use crate::service::ClientSession;
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::path_edit::key_path;
+use quorate_model::request::edit::path_edit::key_path;
 use quorate_model::yang::excluded::excluded_children;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::NodeId;

@@ -4,10 +4,10 @@
 use crate::service::read::history::OwnedChanges;
 use quorate_model::base::limits::LISTED_CHANGES_MAX;
 use quorate_model::document::patch::{PatchEdit, patch_edits};
-use quorate_model::management::access::operation_node;
-use quorate_model::management::call::Call;
-use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use quorate_model::management::operational::cluster;
+use quorate_model::request::access::operation_node;
+use quorate_model::request::call::Call;
+use quorate_model::request::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use quorate_model::state::operational::cluster;
 use quorate_model::yang::build::{ParsedNode, rooted};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::path_text;

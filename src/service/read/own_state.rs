@@ -1,12 +1,10 @@
 //! The operational state of the agent itself, as opposed to that of the device.
 
 use crate::service::SessionService;
-use quorate_model::management::filter::Filter;
-use quorate_model::management::operational::{
-    SuppliedState, cluster, ietf_alarms, restconf, streams,
-};
-use quorate_model::management::read::operational;
-use quorate_model::management::view::View;
+use quorate_model::request::filter::Filter;
+use quorate_model::state::operational::{SuppliedState, cluster, ietf_alarms, restconf, streams};
+use quorate_model::state::read::operational;
+use quorate_model::state::view::View;
 use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::Tree;
 use quorate_protocols::push::state::StateWriter;

@@ -5,7 +5,7 @@ use crate::limits::SUPPORT_ARCHIVE_BYTES_MAX;
 use crate::runtime::clock;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use quorate_protocols::shell::show::Lines;
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};

@@ -5,7 +5,7 @@ use super::MemberFiles;
 use crate::application::reasons::{GivenData, QuotedSecrets};
 use crate::service::ClientSession;
 use quorate_model::base::steps::Steps;
-use quorate_model::management::view::View;
+use quorate_model::state::view::View;
 use quorate_model::yang::secrets::paths::SecretLists;
 use quorate_model::yang::tree::Tree;
 use std::sync::Arc;

@@ -4,9 +4,9 @@ use crate::limits::EDIT_ATTEMPTS_MAX;
 use crate::service::write::conflict;
 use crate::service::write::resources::for_writer;
 use crate::service::{ClientSession, SessionService};
-use quorate_model::management::error::RequestError;
-use quorate_model::management::read::Consistency;
-use quorate_model::management::view::View;
+use quorate_model::request::error::RequestError;
+use quorate_model::state::read::Consistency;
+use quorate_model::state::view::View;
 use std::sync::Arc;
 
 /// The attempts to make one commit. The caller prepares its edits anew for each.

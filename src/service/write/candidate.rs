@@ -30,22 +30,22 @@ use quorate_model::base::steps::Steps;
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::conditions::digest_at;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::access::{BASE_MODULE, conceal};
-use quorate_model::management::app_tag::AppTag;
-use quorate_model::management::changes::{TreeChange, changes};
-use quorate_model::management::editing::{
-    clears_list, edit_back, edit_between, edit_of, edited, updated,
-};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
-use quorate_model::management::member_changes::{check_idle_rollback, with_local_data_of};
-use quorate_model::management::path_edit::{PathEdit, key_path};
-use quorate_model::management::read::Consistency;
-use quorate_model::management::request::{
-    Datastore, Request, RevisionName, Transaction, TransactionKind, ViewScope,
-};
-use quorate_model::management::view::{ClusterView, View};
 use quorate_model::nacm::configuration::has_rules;
 use quorate_model::nacm::replacing::NarrowedEdit;
+use quorate_model::request::access::{BASE_MODULE, conceal};
+use quorate_model::request::app_tag::AppTag;
+use quorate_model::request::edit::changes::{TreeChange, changes};
+use quorate_model::request::edit::editing::{
+    clears_list, edit_back, edit_between, edit_of, edited, updated,
+};
+use quorate_model::request::edit::member_changes::{check_idle_rollback, with_local_data_of};
+use quorate_model::request::edit::path_edit::{PathEdit, key_path};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError, not_ready};
+use quorate_model::request::operations::{
+    Datastore, Request, RevisionName, Transaction, TransactionKind, ViewScope,
+};
+use quorate_model::state::read::Consistency;
+use quorate_model::state::view::{ClusterView, View};
 use quorate_model::yang::error::DataError;
 use quorate_model::yang::path::Selector;
 use quorate_model::yang::schema::Schema;
@@ -233,7 +233,7 @@ impl PrivateCandidate<'_> {
     #[cfg(feature = "http")]
     pub(crate) async fn committed_changes(&mut self) -> Result<Vec<TreeChange>, RequestError> {
         use quorate_model::base::limits::VALIDATION_STEPS_MAX;
-        use quorate_model::management::draft::committed_content;
+        use quorate_model::request::edit::draft::committed_content;
 
         let (_, access) = self.begin("get-config").await?;
         let schema = Arc::clone(self.session.schema());

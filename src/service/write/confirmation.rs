@@ -3,9 +3,9 @@
 use crate::service::ClientSession;
 use crate::service::write::requests::{Accepted, NotAccepted};
 use quorate_model::base::ids::Revision;
-use quorate_model::management::app_tag::AppTag;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::request::{
+use quorate_model::request::app_tag::AppTag;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::operations::{
     Commit, Datastore, Request, RevisionName, TestOption, UrlRequest,
 };
 

@@ -5,11 +5,11 @@ use crate::limits::{ALARM_POLL_MS, FLIP_STEP_S};
 use crate::policy::startup::Save;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::flip::FlipPlan;
-use quorate_model::management::request::ClusterRequest;
-use quorate_model::management::successor::DeviceBacklog;
-use quorate_model::management::view::ClusterState;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::operations::ClusterRequest;
+use quorate_model::state::cluster::flip::FlipPlan;
+use quorate_model::state::cluster::successor::DeviceBacklog;
+use quorate_model::state::view::ClusterState;
 use std::time::Duration;
 
 /// An authorized flip.

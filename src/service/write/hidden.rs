@@ -5,9 +5,9 @@ use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::request::Datastore;
 use quorate_model::nacm::replacing::NarrowedEdit;
+use quorate_model::request::error::RequestError;
+use quorate_model::request::operations::Datastore;
 use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 

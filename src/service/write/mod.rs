@@ -15,8 +15,8 @@ mod restoring;
 pub(crate) mod startup;
 pub(super) mod transfers;
 
-use quorate_model::management::app_tag::AppTag;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::app_tag::AppTag;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 
 pub(crate) fn conflict(message: &str) -> RequestError {
     RequestError::new(ErrorType::Application, ErrorTag::InUse, message).tagged(AppTag::Conflict)

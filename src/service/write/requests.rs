@@ -23,11 +23,11 @@ use quorate_cluster::limits::OWN_VERDICT_WAIT_MS;
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::ages::{ClientEtags, Versions};
 use quorate_model::datastore::conditions::ChangeConditions;
-use quorate_model::management::access::concealed;
-use quorate_model::management::app_tag::AppTag;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
-use quorate_model::management::etags::check_etags;
-use quorate_model::management::request::{
+use quorate_model::request::access::concealed;
+use quorate_model::request::app_tag::AppTag;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError, not_ready};
+use quorate_model::request::etags::check_etags;
+use quorate_model::request::operations::{
     ClusterRequest, ConfigSource, Datastore, IdempotencyKey, Request, ViewScope,
 };
 use quorate_model::yang::path_text::parse_schema_path;

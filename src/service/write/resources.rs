@@ -16,17 +16,17 @@ use quorate_model::base::time::EventTime;
 use quorate_model::datastore::conditions::digest_at;
 use quorate_model::datastore::edit::{Edit, EditOperation};
 use quorate_model::datastore::partial_locks::exists;
-use quorate_model::management::access::BASE_MODULE;
-use quorate_model::management::app_tag::AppTag;
-use quorate_model::management::error::{ErrorTag, RequestError};
-use quorate_model::management::etags::check_contents;
-use quorate_model::management::export_mark::ExportMarks;
-use quorate_model::management::input::invalid_value;
-use quorate_model::management::path_edit::in_sequence;
-use quorate_model::management::request::{
+use quorate_model::request::access::BASE_MODULE;
+use quorate_model::request::app_tag::AppTag;
+use quorate_model::request::edit::path_edit::in_sequence;
+use quorate_model::request::error::{ErrorTag, RequestError};
+use quorate_model::request::etags::check_contents;
+use quorate_model::request::export_mark::ExportMarks;
+use quorate_model::request::operations::{
     Commit, Datastore, Request, RevisionName, TestOption, Transaction, ViewScope,
 };
-use quorate_model::management::view::View;
+use quorate_model::state::input::invalid_value;
+use quorate_model::state::view::View;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::tree::KeyPath;
 use ring::hmac;

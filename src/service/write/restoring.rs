@@ -10,11 +10,11 @@ use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::conditions::digest_at;
 use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
-use quorate_model::management::error::RequestError;
-use quorate_model::management::export_mark::PartialMark;
-use quorate_model::management::path_edit::in_sequence;
-use quorate_model::management::request::{Datastore, Request, ViewScope};
 use quorate_model::nacm::replacing::NarrowedEdit;
+use quorate_model::request::edit::path_edit::in_sequence;
+use quorate_model::request::error::RequestError;
+use quorate_model::request::export_mark::PartialMark;
+use quorate_model::request::operations::{Datastore, Request, ViewScope};
 use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 

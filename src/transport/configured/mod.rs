@@ -15,7 +15,7 @@ use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
 use crate::runtime::tasks::spawn_blocking;
 use crate::service::SessionService;
-use quorate_model::management::alarms::transports::TransportSource;
+use quorate_model::state::alarms::transports::TransportSource;
 use quorate_model::yang::tree::Tree;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -14,7 +14,7 @@ use crate::transport::tls::clients::CertifiedClients;
 use crate::transport::tls::connection::{IdentitySource, TlsContext};
 use crate::transport::tls::handshake::TlsIdentity;
 use quorate_model::base::time::WallTime;
-use quorate_model::management::alarms::transports::TransportState;
+use quorate_model::state::alarms::transports::TransportState;
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::{Container, ContainerRef, Tree};
 use serde::Deserialize;

@@ -15,8 +15,8 @@ use crate::service::auth::account_login::LoginProof;
 use crate::service::auth::accounts::DefinedIn;
 use crate::service::auth::logins::PasswordAttempt;
 use quorate_model::base::screen::ScreenSize;
-use quorate_model::management::audit::AUDIT;
-use quorate_model::management::view::Transport;
+use quorate_model::state::audit::AUDIT;
+use quorate_model::state::view::Transport;
 use quorate_protocols::limits::SHELL_LINE_BYTES_MAX;
 use russh::keys::{Algorithm, Certificate, HashAlg, PublicKey};
 use russh::server::{

@@ -14,7 +14,7 @@ use quorate_cluster::agent::event::EndCause;
 use quorate_model::admission::Limits;
 use quorate_model::admission::connections::ConnectionLimits;
 use quorate_model::base::identity::Identity;
-use quorate_model::management::view::Transport;
+use quorate_model::state::view::Transport;
 use russh::client::{AuthResult, Handle, KeyboardInteractiveAuthResponse, Msg};
 use russh::keys::ssh_key::private::{Ed25519Keypair, RsaKeypair};
 use russh::keys::{HashAlg, PrivateKey, PrivateKeyWithHashAlg, PublicKeyOrCertificate};

@@ -21,7 +21,7 @@ use crate::service::auth::accounts::Accounts;
 use crate::transport::listener::{Protocol, Served};
 use crate::transport::stream::Stream;
 use quorate_model::admission::connections::Listener;
-use quorate_model::management::audit::AUDIT;
+use quorate_model::state::audit::AUDIT;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;

@@ -10,7 +10,7 @@ use crate::credentials::x509::trust::ClientTrust;
 use crate::limits::CERTIFICATE_FILE_BYTES_MAX;
 use crate::runtime::disk::storage_keys::StorageKeys;
 use crate::runtime::lock;
-use quorate_model::management::alarms::transports::TransportState;
+use quorate_model::state::alarms::transports::TransportState;
 use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;

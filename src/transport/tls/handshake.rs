@@ -7,7 +7,7 @@ use crate::credentials::x509::names::fingerprint;
 use crate::credentials::x509::signatures::verify_ecdsa;
 use crate::credentials::x509::trust::{Acceptance, CheckTime, ClientTrust, wall_time};
 use quorate_model::base::time::WallTime;
-use quorate_model::management::alarms::transports::TransportState;
+use quorate_model::state::alarms::transports::TransportState;
 use ring::digest::{self, SHA256, SHA384, SHA512};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{CryptoProvider, verify_tls13_signature_with_raw_key};

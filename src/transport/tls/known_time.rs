@@ -7,7 +7,7 @@ use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{clock, lock};
 use crate::service::SessionService;
 use quorate_model::base::time::WallTime;
-use quorate_model::management::alarms::transports::{TransportSource, TransportState};
+use quorate_model::state::alarms::transports::{TransportSource, TransportState};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

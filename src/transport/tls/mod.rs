@@ -21,7 +21,7 @@ use crate::runtime::tasks::spawn_blocking;
 use crate::service::SessionService;
 use crate::service::home_targets::HomeTransport;
 use anyhow::Context;
-use quorate_model::management::alarms::transports::TransportSource;
+use quorate_model::state::alarms::transports::TransportSource;
 use serde::Deserialize;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -23,7 +23,7 @@ pub(crate) const SEARCHERS: &[(&str, &str)] = &[
     ("src/model/yang/json/mod.rs", "the message is that of serde_json"),
     ("src/model/document/json.rs", "the message is that of serde_json"),
     ("src/model/document/xml.rs", "the message is that of quick-xml"),
-    ("src/model/management/alarms/members.rs", "released members send only these sentences"),
+    ("src/model/state/alarms/members.rs", "released members send only these sentences"),
     ("src/protocols/shell/names.rs", "a leader of any release words the advice for NETCONF"),
     ("src/protocols/gnmi/set.rs", "a status of tonic has the path only in its message"),
     ("src/cluster/sim/", "the simulator checks replies, as a test does"),

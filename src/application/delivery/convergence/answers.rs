@@ -11,7 +11,7 @@ use crate::application::changed_paths::{ChangedPaths, PathQuery, TouchedPaths};
 use crate::application::planted::{Bug, is_planted};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::view::Repairs;
+use quorate_model::state::view::Repairs;
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::Schema;
 

@@ -37,7 +37,7 @@ use crate::application::outline::Outline;
 use crate::limits::REPAIR_DEFER_MS;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::path_edit::key_path;
+use quorate_model::request::edit::path_edit::key_path;
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;

@@ -12,8 +12,8 @@ use crate::limits::COMMIT_SUSPECT_MS;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
 use quorate_model::base::unapplied::{Fitness, UnappliedCause, UnappliedChange, UnappliedPath};
-use quorate_model::management::alarms::duration;
-use quorate_model::management::view::{ApplicationPresence, ApplicationState, Repairs};
+use quorate_model::state::alarms::duration;
+use quorate_model::state::view::{ApplicationPresence, ApplicationState, Repairs};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

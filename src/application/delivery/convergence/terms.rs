@@ -3,7 +3,7 @@
 use crate::application::attach::{Attach, ChangeForm, ChangePhase, Leftovers};
 use crate::application::changed_paths::Deletion;
 use crate::limits::{COMMIT_HANGS_MS, ITEM_REPAIRS_MAX};
-use quorate_model::management::view::Repairs;
+use quorate_model::state::view::Repairs;
 
 /// The options of the last connection.
 #[derive(Debug, Clone, Default)]

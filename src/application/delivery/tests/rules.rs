@@ -6,7 +6,7 @@ use crate::application::delivery::{Event, FullConfig, RepairTrigger, Version};
 use crate::limits::{DEVICE_VERSIONS_MAX, UNAPPLIED_PATHS_MAX};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::unapplied::{Fitness, UnappliedCause, UnappliedChange};
-use quorate_model::management::view::{ApplicationPresence, Repairs};
+use quorate_model::state::view::{ApplicationPresence, Repairs};
 use serde_json::{Value, json};
 
 fn world(options: Value, driver: Driver) -> World {

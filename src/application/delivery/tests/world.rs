@@ -13,7 +13,7 @@ use quorate_model::api::hook::{CallId, HookAnswer, ProposedChange};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::steps::Steps;
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::view::ApplicationState;
+use quorate_model::state::view::ApplicationState;
 use quorate_model::yang::build::ParsedContent;
 use quorate_model::yang::json::parse::JsonParser;
 use quorate_model::yang::libyang::compile_for_test;

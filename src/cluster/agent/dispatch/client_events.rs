@@ -13,7 +13,7 @@ use crate::rules::Rule;
 use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, ValidatorEvent};
 use quorate_model::base::ids::SessionKey;
 use quorate_model::base::time::Now;
-use quorate_model::management::request::ClusterRequest;
+use quorate_model::request::operations::ClusterRequest;
 
 impl Agent {
     /// Handles an event of a session. The answer is among the effects of this step or a later one.

@@ -20,7 +20,7 @@ use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Now;
 use quorate_model::datastore::conditions::ChangeConditions;
-use quorate_model::management::view::JoinProgress;
+use quorate_model::state::view::JoinProgress;
 
 const DISK_RESTORED: &str =
     "the log contains a later boot of this member, so its disk is an older copy";

@@ -6,7 +6,7 @@ use crate::rules::{Rule, Rules};
 use quorate_model::base::limits::FOOTPRINT_ROOTS_MAX;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::running::{MemberNames, Running};
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{DiffBase, KeyPath, Tree, diff_within};
 use quorate_model::yang::validate::{Before, Index, Settled, TreeBefore, settle};

@@ -5,8 +5,10 @@ use super::Evaluation;
 use crate::agent::request::leader_request::{LeaderRequest, RequestedChange};
 use crate::replication::state::State;
 use quorate_model::datastore::footprint::Footprint;
-use quorate_model::management::subscriptions::owner::{ChangeKind, Owner, OwnerKind, OwnerWriter};
 use quorate_model::nacm::rights::Rights;
+use quorate_model::request::events::subscriptions::owner::{
+    ChangeKind, Owner, OwnerKind, OwnerWriter,
+};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 

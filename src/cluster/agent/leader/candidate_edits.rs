@@ -24,7 +24,7 @@ use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::layout::LayoutPaths;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::validate::Index;
 use smol_str::SmolStr;
 use std::sync::{Arc, Weak};

@@ -30,7 +30,7 @@ use quorate_model::base::ids::{Boot, Digest, Incarnation, TxId};
 use quorate_model::base::limits::{MEMBERS_MAX, NODE_NAME_BYTES_MAX};
 use quorate_model::base::models::OnLoss;
 use quorate_model::base::time::{Now, WallTime};
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 
 /// The content of a `NodeUp` request.
 struct StartedMember {

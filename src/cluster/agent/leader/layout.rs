@@ -10,7 +10,7 @@ use crate::agent::status::pending_commit;
 use crate::replication::entry::{AgentTask, Author, Body, LayoutChange};
 use crate::replication::state::State;
 use quorate_model::datastore::layout::{Layout, LayoutPaths, initial_paths};
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use smol_str::SmolStr;
 
 impl LeaderRole {

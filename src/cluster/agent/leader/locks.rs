@@ -10,8 +10,8 @@ use crate::replication::entry::Body;
 use crate::replication::state::{LockTarget, State};
 use quorate_model::base::ids::SessionKey;
 use quorate_model::datastore::partial_locks::PartialStep;
-use quorate_model::management::app_tag::AppTag;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::app_tag::AppTag;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::tree::KeyPath;
 
 impl LeaderRole {

@@ -11,7 +11,7 @@ use quorate_model::base::ids::SessionKey;
 use quorate_model::datastore::footprint::instance_path;
 use quorate_model::datastore::named_footprint::NamedPath;
 use quorate_model::datastore::partial_locks::{PartialStep, exists};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, no_matches};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError, no_matches};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::KeyPath;
 

@@ -25,7 +25,7 @@ use crate::rules::Rule;
 use quorate_model::base::ids::{Incarnation, LogIndex, TxId};
 use quorate_model::base::policy::Policy;
 use quorate_model::base::time::{Now, Timestamp};
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use smol_str::SmolStr;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

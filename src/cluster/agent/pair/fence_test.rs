@@ -11,7 +11,7 @@ use crate::agent::peers::Peers;
 use crate::limits::FENCE_TEST_VOTE_MS;
 use crate::logging;
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 
 /// A test that has no answer yet.
 #[derive(Debug, Clone, Copy)]

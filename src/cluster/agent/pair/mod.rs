@@ -30,7 +30,7 @@ use crate::agent::peers::{MemberCondition, Peers};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::pair::PairState;
+use quorate_model::state::cluster::pair::PairState;
 
 /// The state of this member as a card of a pair. None of it is stored.
 ///

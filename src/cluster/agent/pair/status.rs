@@ -8,7 +8,7 @@ use crate::limits::PAIRED_RETRY_MS;
 use crate::replication::message::pair::{CardState, FenceHealth, YieldReason};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::policy::Policy;
-use quorate_model::management::pair::{CardRole, FailoverObstacle, PairState};
+use quorate_model::state::cluster::pair::{CardRole, FailoverObstacle, PairState};
 use smol_str::SmolStr;
 
 impl Pairing {

@@ -10,8 +10,8 @@ use crate::rules::Rule;
 use quorate_model::base::ids::{Digest, Incarnation, Revision, Term};
 use quorate_model::base::time::Timestamp;
 use quorate_model::datastore::conditions::digest_at;
-use quorate_model::management::path_edit::key_path;
-use quorate_model::management::successor::{DeviceBacklog, compare};
+use quorate_model::request::edit::path_edit::key_path;
+use quorate_model::state::cluster::successor::{DeviceBacklog, compare};
 use quorate_model::yang::path_text;
 use std::collections::BTreeMap;
 

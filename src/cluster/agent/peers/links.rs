@@ -18,7 +18,7 @@ use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::memory::MemoryShares;
 use quorate_model::base::time::{Now, Timestamp};
-use quorate_model::management::member_facts::MemberInfo;
+use quorate_model::state::view::member_info::MemberInfo;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The connections between the members, as far as this node knows them.

@@ -8,7 +8,7 @@ use crate::agent::setting_names::{
 use crate::level::FeatureLevel;
 use crate::replication::message::{CommonSettings, PeerMessage};
 use quorate_model::base::ids::Incarnation;
-use quorate_model::management::member_facts::MemberInfo;
+use quorate_model::state::view::member_info::MemberInfo;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

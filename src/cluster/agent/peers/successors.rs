@@ -5,7 +5,7 @@ use crate::agent::peers::Peers;
 use crate::limits::KEEPALIVE_MS;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::successor::{
+use quorate_model::state::cluster::successor::{
     Comparison, DeviceBacklog, Shortfall, Successor, compare,
 };
 

@@ -15,7 +15,7 @@ use quorate_model::attend::{HelperProblem, HelperReport};
 use quorate_model::base::ids::{Incarnation, Term};
 use quorate_model::base::limits::ADDRESS_PERMIT_MS;
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::split::AddressClaim;
+use quorate_model::state::cluster::split::AddressClaim;
 
 /// The state of the virtual addresses, as far as this member knows it.
 #[derive(Debug, Default)]

@@ -22,7 +22,7 @@ use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::footprint::Footprint;
 use quorate_model::datastore::running::{LocalDifference, Running};
 use quorate_model::datastore::stated::ExplicitData;
-use quorate_model::management::request::Request;
+use quorate_model::request::operations::Request;
 use quorate_model::yang::libyang::ModelTexts;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{Seed, Tree, encode_tree};

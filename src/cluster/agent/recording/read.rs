@@ -13,7 +13,7 @@ use quorate_model::base::binary::DecodeError;
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::running::LocalDifference;
 use quorate_model::datastore::stated::ExplicitData;
-use quorate_model::management::request::Request;
+use quorate_model::request::operations::Request;
 use quorate_model::yang::libyang::{CompileError, ModelTexts};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::TreeDecoder;

@@ -16,7 +16,7 @@ use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
 use quorate_model::base::limits::MEMBERS_MAX;
 use quorate_model::base::time::Timestamp;
 use quorate_model::base::token::JoinToken;
-use quorate_model::management::split::OtherCluster;
+use quorate_model::state::cluster::split::OtherCluster;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 

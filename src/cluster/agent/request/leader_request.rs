@@ -25,7 +25,7 @@ use quorate_model::datastore::conditions::ChangeConditions;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::new_values::with_final_values;
 use quorate_model::datastore::stated::ExplicitData;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{
     Seed, Tree, TreeDecoder, apply_encoded, encode_difference_within, encode_tree_within,

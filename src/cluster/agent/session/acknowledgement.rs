@@ -16,7 +16,7 @@ use crate::rules::Rule;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, TxId};
 use quorate_model::base::policy::Policy;
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 
 impl SessionRole {
     /// Finishes a committed request of this node. If it changes data, a lock, the cluster's candidate or

@@ -22,9 +22,9 @@ use quorate_model::base::limits::JOIN_TOKEN_DEFAULT_S;
 use quorate_model::base::time::{Now, WallTime};
 use quorate_model::base::token::{JoinToken, secret_digest};
 use quorate_model::base::web_logins::CookieSecret;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::operational::cluster::NAMESPACE;
-use quorate_model::management::request::{ClusterRequest, TransactionName};
+use quorate_model::request::error::RequestError;
+use quorate_model::request::operations::{ClusterRequest, TransactionName};
+use quorate_model::state::operational::cluster::NAMESPACE;
 use sha2::Digest as _;
 use std::sync::Arc;
 

@@ -20,7 +20,7 @@ use crate::replication::message::PeerMessage;
 use crate::replication::state::FIRST_EARLY_ID;
 use quorate_model::base::ids::{Incarnation, SessionId, SessionKey};
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 
 /// A request to end a session of another member, while that member is asked whether the session is
 /// open.

@@ -15,9 +15,9 @@ use crate::replication::state::{FIRST_EARLY_ID, Member, early_session_ids};
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{SessionId, SessionKey};
 use quorate_model::datastore::conditions::ChangeConditions;
-use quorate_model::management::request::{IdempotencyKey, ViewScope};
-use quorate_model::management::view::SessionState;
 use quorate_model::nacm::configuration::Nacm;
+use quorate_model::request::operations::{IdempotencyKey, ViewScope};
+use quorate_model::state::view::SessionState;
 use smol_str::SmolStr;
 use std::collections::BTreeSet;
 

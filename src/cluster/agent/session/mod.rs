@@ -27,7 +27,7 @@ use crate::agent::session::node_candidate::NodeCandidate;
 use crate::agent::session::pending::PendingRequest;
 use crate::agent::session::undone_commits::UndoneCommits;
 use quorate_model::base::ids::{Digest, Revision, SessionId, TxId};
-use quorate_model::management::view::SessionState;
+use quorate_model::state::view::SessionState;
 use quorate_model::yang::tree::Tree;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -143,7 +143,7 @@ mod tests {
     use crate::agent::event::ReplyTo;
     use crate::agent::event::RequestSender;
     use quorate_model::base::ids::{Incarnation, SessionKey};
-    use quorate_model::management::request::Request;
+    use quorate_model::request::operations::Request;
     use quorate_model::yang::tree::Seed;
 
     const KEY: SessionKey = SessionKey { incarnation: Incarnation(1), boot: 1, id: SessionId(1) };

@@ -22,7 +22,7 @@ use crate::rules::Rule;
 use quorate_model::base::ids::{LogIndex, SessionKey, Term, TxId};
 use quorate_model::base::time::Timestamp;
 use quorate_model::datastore::apply::tree_of;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::tree::Seed;
 
 /// A request of this node that is not finished.

@@ -13,10 +13,10 @@ use crate::replication::confirmed_commit::{CommitParameters, ConfirmError};
 use crate::replication::entry::Body;
 use crate::replication::state::history_marks;
 use quorate_model::base::ids::{Revision, SessionKey};
-use quorate_model::management::request::{
+use quorate_model::nacm::configuration::Nacm;
+use quorate_model::request::operations::{
     MayEnd, RevisionName, Transaction, TransactionKind, family_of,
 };
-use quorate_model::nacm::configuration::Nacm;
 
 impl SessionRole {
     /// Checks or commits a private candidate. The leader treats it like a commit of the shared one.

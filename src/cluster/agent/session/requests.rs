@@ -16,8 +16,8 @@ use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::stated::ExplicitData;
 use quorate_model::datastore::store::Datastore;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::request::{Commit, ConfigSource, Request, TestOption, ViewScope};
+use quorate_model::request::error::RequestError;
+use quorate_model::request::operations::{Commit, ConfigSource, Request, TestOption, ViewScope};
 use quorate_model::yang::tree::Tree;
 
 impl SessionRole {

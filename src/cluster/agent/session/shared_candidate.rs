@@ -10,8 +10,8 @@ use crate::agent::session::requests::{check_running_writable, commit_parameters,
 use crate::replication::candidate::CandidateRequest;
 use quorate_model::base::ids::SessionKey;
 use quorate_model::datastore::store::Datastore;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::request::{ConfigSource, Request, TestOption};
+use quorate_model::request::error::RequestError;
+use quorate_model::request::operations::{ConfigSource, Request, TestOption};
 use std::sync::Arc;
 
 impl SessionRole {

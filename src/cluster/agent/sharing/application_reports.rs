@@ -3,7 +3,7 @@
 use crate::replication::state::State;
 use quorate_model::base::ids::{Incarnation, Revision};
 use quorate_model::base::unapplied::{ApplicationReport, Fitness};
-use quorate_model::management::successor::DeviceBacklog;
+use quorate_model::state::cluster::successor::DeviceBacklog;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -7,7 +7,7 @@ use crate::replication::message::shared::{RelayedReply, RelayedRequest, Serial, 
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use smol_str::SmolStr;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};

@@ -19,12 +19,12 @@ use quorate_model::base::ids::{Incarnation, LogIndex, Revision, Term};
 use quorate_model::base::limits::CLOCK_DIFFERENCE_MS_MAX;
 use quorate_model::base::models::{ModelOffer, ServedModels};
 use quorate_model::base::time::{Timestamp, WallTime};
-use quorate_model::management::copies::{CopySummary, StateCopies};
-use quorate_model::management::editors::CandidateChanges;
-use quorate_model::management::member_facts::MemberInfo;
-use quorate_model::management::pair::PairState;
-use quorate_model::management::split::AddressClaim;
-use quorate_model::management::view::{
+use quorate_model::state::cluster::pair::PairState;
+use quorate_model::state::cluster::split::AddressClaim;
+use quorate_model::state::view::candidate_editors::CandidateChanges;
+use quorate_model::state::view::member_info::MemberInfo;
+use quorate_model::state::view::state_copies::{CopySummary, StateCopies};
+use quorate_model::state::view::{
     ClusterState, ClusterView, HistoryLine, LockState, MemberProgress, MemberState, NodePhase,
     OwnDataState, PendingCommit,
 };

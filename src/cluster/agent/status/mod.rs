@@ -17,9 +17,9 @@ use quorate_model::datastore::ages::{Etag, Versions};
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::partial_locks::LockGrant;
 use quorate_model::datastore::store::Datastore;
-use quorate_model::management::member_changes::with_local_data_of;
-use quorate_model::management::request::family_of;
-use quorate_model::management::view::{
+use quorate_model::request::edit::member_changes::with_local_data_of;
+use quorate_model::request::operations::family_of;
+use quorate_model::state::view::{
     AckDegraded, Blocker, JoinProgress, LockState, PendingCommit, View,
 };
 use quorate_model::yang::tree::Tree;

@@ -11,7 +11,7 @@ use crate::replication::state::State;
 use crate::rules::Rule;
 use quorate_model::base::ids::{Digest, Incarnation, LogIndex, TxId};
 use quorate_model::base::models::{DryRunRequest, OnLoss, SwitchForecast};
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 
 /// The reason why the cluster does not switch now.
 #[derive(Debug, Clone, Copy)]

@@ -22,7 +22,7 @@ use crate::replication::state::{Authority, ClusterIdentity};
 use quorate_model::base::ids::{Digest, LogIndex};
 use quorate_model::base::policy::Policy;
 use quorate_model::base::token::JoinToken;
-use quorate_model::management::request::{ClusterRequest, IdempotencyKey, TransactionName};
+use quorate_model::request::operations::{ClusterRequest, IdempotencyKey, TransactionName};
 use std::collections::VecDeque;
 
 struct Node {
@@ -366,11 +366,7 @@ impl Cluster {
     }
 
     #[track_caller]
-    fn error(
-        &mut self,
-        at: At,
-        request: Request,
-    ) -> quorate_model::management::error::RequestError {
+    fn error(&mut self, at: At, request: Request) -> quorate_model::request::error::RequestError {
         let reply = self.begin(at, request);
         match self.answer(at.0, reply) {
             Some(Answer::Errors(errors)) => errors[0].clone(),

@@ -3,7 +3,7 @@
 use super::*;
 use crate::agent::event::Entropy;
 use crate::replication::state::Authority;
-use quorate_model::management::request::ClusterRequest;
+use quorate_model::request::operations::ClusterRequest;
 
 const OTHER: &str =
     r#"module n { namespace "urn:n"; prefix n; container d { leaf x { type string; } } }"#;

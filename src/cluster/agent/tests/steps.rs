@@ -10,7 +10,7 @@ use crate::raft::ReadyNumber;
 use crate::replication::entry::Body;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision};
 use quorate_model::base::time::Now;
-use quorate_model::management::view::OwnDataState;
+use quorate_model::state::view::OwnDataState;
 
 impl Agent {
     pub(super) fn measured(&mut self, measured: Measurement) {

@@ -9,7 +9,7 @@ use crate::replication::state::State;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::memory::MemoryShares;
 use quorate_model::datastore::running::Running;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 
 /// The least memory for one byte of encoded data: as a message, as a request, and in a tree.
 const DECODED_PER_BYTE: usize = 3;

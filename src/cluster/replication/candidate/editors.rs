@@ -3,8 +3,8 @@
 use crate::replication::limits::EDITORS_MAX;
 use quorate_model::base::ids::SessionKey;
 use quorate_model::base::time::WallTime;
-use quorate_model::management::editors::CandidateChanges;
-use quorate_model::management::view::Blocker;
+use quorate_model::state::view::Blocker;
+use quorate_model::state::view::candidate_editors::CandidateChanges;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::sync::Arc;

@@ -6,7 +6,7 @@
 use crate::replication::confirmed_commit::ConfirmedCommit;
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::datastore::candidate::Candidate;
-use quorate_model::management::undone::{edits_alone, with_base};
+use quorate_model::request::edit::undone_commit::{edits_alone, with_base};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 

@@ -14,7 +14,7 @@ use crate::sim::model::Model;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term};
 use quorate_model::base::policy::Policy;
 use quorate_model::datastore::running::Running;
-use quorate_model::management::view::View;
+use quorate_model::state::view::View;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 

@@ -5,7 +5,7 @@ use crate::replication::message::PeerMessage;
 use crate::sim::environment::node::{Node, NodeInput};
 use crate::sim::workload::applications::ApplicationMix;
 use crate::sim::world::{MS, World};
-use quorate_model::management::alarms::{AlarmSeverity, alarms};
+use quorate_model::state::alarms::{AlarmSeverity, alarms};
 
 /// The time without a successful change after which each member must name a cause.
 const STUCK_US: u64 = 30_000 * MS;

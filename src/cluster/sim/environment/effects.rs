@@ -15,7 +15,7 @@ use crate::sim::checks::oracle::Violation;
 use crate::sim::world::{MS, World, WorldEvent};
 use quorate_model::api::hook::HookCall;
 use quorate_model::base::ids::Incarnation;
-use quorate_model::management::view::View;
+use quorate_model::state::view::View;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

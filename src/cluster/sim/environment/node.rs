@@ -22,7 +22,7 @@ use quorate_model::base::ids::{Incarnation, LogIndex, Revision, Term};
 use quorate_model::base::models::{DryRunResult, ServedModels};
 use quorate_model::base::steps::Stopped;
 use quorate_model::base::time::{Now, Timestamp, WallTime};
-use quorate_model::management::view::View;
+use quorate_model::state::view::View;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 

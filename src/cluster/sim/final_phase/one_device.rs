@@ -15,8 +15,8 @@ use quorate_model::base::ids::SessionKey;
 use quorate_model::base::time::WallTime;
 use quorate_model::datastore::conditions::ChangeConditions;
 use quorate_model::datastore::store::Datastore;
-use quorate_model::management::request::{Commit, Confirmed, Request, TestOption, ViewScope};
-use quorate_model::management::view::Transport;
+use quorate_model::request::operations::{Commit, Confirmed, Request, TestOption, ViewScope};
+use quorate_model::state::view::Transport;
 use std::collections::BTreeMap;
 
 const ROUNDS: usize = 8;

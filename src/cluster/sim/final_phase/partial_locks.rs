@@ -11,8 +11,8 @@ use quorate_model::datastore::ages::Etag;
 use quorate_model::datastore::conditions::{ChangeConditions, digest_at};
 use quorate_model::datastore::partial_locks::PartialStep;
 use quorate_model::datastore::store::Datastore;
-use quorate_model::management::error::ErrorTag;
-use quorate_model::management::request::{Request, TestOption};
+use quorate_model::request::error::ErrorTag;
+use quorate_model::request::operations::{Request, TestOption};
 use quorate_model::yang::tree::KeyPath;
 use std::collections::BTreeMap;
 

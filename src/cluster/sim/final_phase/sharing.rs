@@ -10,8 +10,8 @@ use crate::sim::environment::node::{Death, NodeInput};
 use crate::sim::world::{MS, World};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::base::report::ReportedAlarm;
-use quorate_model::management::app_tag::AppTag;
-use quorate_model::management::view::ClusterView;
+use quorate_model::request::app_tag::AppTag;
+use quorate_model::state::view::ClusterView;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@ use quorate_model::base::ids::Revision;
 use quorate_model::base::policy::Policy;
 use quorate_model::base::unapplied::{ApplicationReport, Fitness};
 use quorate_model::datastore::store::Datastore;
-use quorate_model::management::request::{Request, TestOption};
+use quorate_model::request::operations::{Request, TestOption};
 
 /// The revision that the device of the leader lacks.
 const UNAPPLIED: Revision = Revision(12);

@@ -18,7 +18,7 @@ use crate::spill::SpillConfig;
 use crate::storage::simulated_disk::Unsynced;
 use crate::storage::write_commit_index;
 use quorate_model::base::models::{DryRunResult, ModelOffer, OnLoss};
-use quorate_model::management::request::ClusterRequest;
+use quorate_model::request::operations::ClusterRequest;
 use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 

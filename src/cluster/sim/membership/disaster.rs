@@ -23,7 +23,7 @@ use crate::storage::simulated_disk::Unsynced;
 use crate::storage::verify;
 use quorate_model::base::ids::{Lineage, LogIndex};
 use quorate_model::base::web_logins::CookieKeyState;
-use quorate_model::management::request::ClusterRequest;
+use quorate_model::request::operations::ClusterRequest;
 use std::sync::Arc;
 
 /// The beginning of a new lineage.

@@ -10,7 +10,7 @@ use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World, WorldPhase};
 use crate::sim::{HEALED_US, PROBE_US};
 use crate::storage::simulated_disk::Unsynced;
-use quorate_model::management::request::ClusterRequest;
+use quorate_model::request::operations::ClusterRequest;
 
 /// The node with the setting `leads = false`.
 const WITNESS: usize = 0;

@@ -10,7 +10,7 @@ use crate::sim::workload::applications::ApplicationMix;
 use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World};
 use crate::storage::simulated_disk::Unsynced;
-use quorate_model::management::request::ClusterRequest;
+use quorate_model::request::operations::ClusterRequest;
 
 const LEARNER_TIMEOUT_MS: u64 = 4_000;
 /// The time for one step.

@@ -14,7 +14,7 @@ use crate::sim::{HEALED_US, QUIET_US};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::api::hook::ProposedChange;
 use quorate_model::datastore::store::Datastore;
-use quorate_model::management::request::ClusterRequest;
+use quorate_model::request::operations::ClusterRequest;
 use quorate_model::yang::tree::Tree;
 
 const SPOT: Spot = Spot::Leaf(1);

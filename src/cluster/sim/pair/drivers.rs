@@ -10,7 +10,7 @@ use quorate_model::api::hook::{
     ApplicationRegistration, Hook, ParticipantId, RoleStep, ValidatorEvent,
 };
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::request::ClusterRequest;
+use quorate_model::request::operations::ClusterRequest;
 
 /// The connection of a driver. No other application gets that far.
 pub(in crate::sim) const DRIVER: ParticipantId =

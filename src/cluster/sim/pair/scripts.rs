@@ -10,7 +10,7 @@ use crate::sim::world::{MS, World};
 use crate::sim::{HEALED_US, QUIET_US};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::base::ids::{Digest, LogIndex};
-use quorate_model::management::request::ClusterRequest;
+use quorate_model::request::operations::ClusterRequest;
 
 /// The data of a card, and the last entry that it has applied.
 struct OwnHistory {

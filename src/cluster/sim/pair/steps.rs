@@ -11,7 +11,7 @@ use crate::sim::world::{MS, World, WorldPhase};
 use crate::sim::{PROBE_US, QUIET_US};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::base::policy::Policy;
-use quorate_model::management::request::ClusterRequest;
+use quorate_model::request::operations::ClusterRequest;
 
 /// The time from a crash until the survivor decides requests.
 const FAILOVER_US: u64 = 1_500 * MS + FENCE_US;

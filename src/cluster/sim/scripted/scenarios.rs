@@ -18,7 +18,7 @@ use crate::sim::world::{MS, World, WorldPhase};
 use crate::sim::{CALM_US, QUIET_US};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::datastore::layout::DataClass;
-use quorate_model::management::request::{ClusterRequest, ViewScope};
+use quorate_model::request::operations::{ClusterRequest, ViewScope};
 
 /// The place that the clients write.
 pub(in crate::sim) const SPOT: Spot = Spot::Leaf(0);

@@ -16,8 +16,8 @@ use quorate_model::datastore::conditions::ChangeConditions;
 use quorate_model::datastore::layout::DataClass;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::document::read_fragment;
-use quorate_model::management::app_tag::{AppTag, ErrorClass};
-use quorate_model::management::request::{Commit, ConfigSource, Request, TestOption, ViewScope};
+use quorate_model::request::app_tag::{AppTag, ErrorClass};
+use quorate_model::request::operations::{Commit, ConfigSource, Request, TestOption, ViewScope};
 use std::collections::{BTreeSet, VecDeque};
 
 /// Each round has one fault, and ends when the cluster has recovered.

@@ -13,7 +13,7 @@ use quorate_model::api::hook::{
     ValidatorEvent,
 };
 use quorate_model::base::validators::ValidatorOptions;
-use quorate_model::management::request::ClusterRequest;
+use quorate_model::request::operations::ClusterRequest;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -14,12 +14,12 @@ use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{LogIndex, RequestDigest, Revision, SessionKey, Term};
 use quorate_model::base::time::WallTime;
 use quorate_model::datastore::store::Datastore;
-use quorate_model::management::app_tag::AppTag;
-use quorate_model::management::request::ViewScope;
-use quorate_model::management::request::{
+use quorate_model::request::app_tag::AppTag;
+use quorate_model::request::operations::ViewScope;
+use quorate_model::request::operations::{
     ClusterRequest, Commit, ConfigSource, Confirmed, IdempotencyKey, Request, TestOption,
 };
-use quorate_model::management::view::{Counters, Transport};
+use quorate_model::state::view::{Counters, Transport};
 use std::collections::VecDeque;
 use std::sync::Arc;
 

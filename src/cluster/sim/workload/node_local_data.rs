@@ -20,8 +20,8 @@ use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::layout::DataClass;
 use quorate_model::datastore::running::OwnerNames;
 use quorate_model::document::read_fragment;
-use quorate_model::management::error::ErrorInfo;
-use quorate_model::management::request::{
+use quorate_model::request::error::ErrorInfo;
+use quorate_model::request::operations::{
     ClusterRequest, Commit, Datastore, Request, TestOption, ViewScope,
 };
 use quorate_model::yang::tree::{ChildRef, Tree};

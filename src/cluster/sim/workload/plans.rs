@@ -5,7 +5,7 @@ use crate::sim::model::{SPOTS, Spot};
 use crate::sim::world::{MS, Sent, World, WorldPhase};
 use quorate_model::base::policy::Policy;
 use quorate_model::datastore::store::Datastore;
-use quorate_model::management::request::ClusterRequest;
+use quorate_model::request::operations::ClusterRequest;
 
 /// One step of a plan.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use quorate_cluster::storage::Reserve;
 use quorate_cluster::storage::simulated_disk::SimulatedDisk;
 use quorate_model::base::ids::{Digest, Lineage, Revision};
 use quorate_model::datastore::running::Running;
-use quorate_model::management::test_server::schema;
+use quorate_model::state::test_server::schema;
 use quorate_model::yang::tree::Seed;
 use std::sync::Arc;
 

@@ -19,7 +19,7 @@ use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response};
 use quorate_model::base::steps::{Steps, Stopped};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::schema::Schema;
 use quorate_protocols::gnmi::DESCRIPTORS;
 use quorate_protocols::gnmi::status::{shortened, status_of, too_wide};

@@ -8,7 +8,7 @@ use crate::service::publisher::sample::PermittedSelection;
 use crate::service::publisher::watch::{DataWatch, Pace, SharedUpdate};
 use crate::service::revocation::StreamPermit;
 use bytes::Bytes;
-use quorate_model::management::access::BASE_MODULE;
+use quorate_model::request::access::BASE_MODULE;
 use quorate_protocols::gnmi::notifications::{Extent, sync_response};
 use quorate_protocols::gnmi::proto::subscription_list::Mode;
 use quorate_protocols::gnmi::query::{Query, Streaming, Subscriptions};

@@ -2,7 +2,7 @@
 
 use super::{BoxedDataError, Payload};
 use crate::datastore::edit::{EditNode, EditValue};
-use crate::management::path_edit::{in_sequence, removes};
+use crate::request::edit::path_edit::{in_sequence, removes};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::Selector;
 use crate::yang::schema::{CaseOf, ChoiceId, NodeId, NodeKind, Schema};

@@ -1,7 +1,7 @@
 //! Says which operations a payload may have.
 
 use crate::datastore::edit::DefaultOperation;
-use crate::management::server::Dialect;
+use crate::state::server::Dialect;
 
 /// The rule for the attributes `operation` and `insert` in a payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

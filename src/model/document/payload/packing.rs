@@ -3,7 +3,7 @@
 use super::Payload;
 use crate::base::limits::ENTRIES_PACKED_TOGETHER;
 use crate::datastore::edit::EntryPacker;
-use crate::management::path_edit::key_path;
+use crate::request::edit::path_edit::key_path;
 use crate::yang::tree::ContainerRef;
 
 impl<'p> Payload<'p, '_> {

@@ -3,16 +3,16 @@ use crate::netconf::framing::{Encoder, Framing};
 use crate::netconf::reply::{DataReply, Fill};
 use crate::netconf::rpc::{Operation, Rpc, RpcAttributes, parse};
 use quorate_model::base::steps::Steps;
-use quorate_model::management::error::ErrorTag;
-use quorate_model::management::operational::SuppliedState;
-use quorate_model::management::read::{Read, Reading, operational};
-use quorate_model::management::server::Features;
-use quorate_model::management::server::Server;
-use quorate_model::management::test_server::{
+use quorate_model::request::error::ErrorTag;
+use quorate_model::state::operational::SuppliedState;
+use quorate_model::state::read::{Read, Reading, operational};
+use quorate_model::state::server::Features;
+use quorate_model::state::server::Server;
+use quorate_model::state::test_server::{
     ALL_FEATURES, NO_FEATURES, answer_read, node, server, view,
 };
-use quorate_model::management::view::Transport;
-use quorate_model::management::view::View;
+use quorate_model::state::view::Transport;
+use quorate_model::state::view::View;
 use quorate_model::yang::tree::{Child, Container};
 
 const MONITORING: &str = "urn:ietf:params:xml:ns:yang:ietf-netconf-monitoring";

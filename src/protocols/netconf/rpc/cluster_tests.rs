@@ -6,10 +6,10 @@ use quorate_model::base::limits::{
     MESSAGE_ID_CHARS_MAX, NODE_NAME_BYTES_MAX, TRANSACTION_ID_CHARS_MAX,
 };
 use quorate_model::base::policy::Policy;
-use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use quorate_model::management::operational::cluster::NAMESPACE;
-use quorate_model::management::request::{ClusterRequest, TransactionName};
-use quorate_model::management::test_server::{ALL_FEATURES, schema};
+use quorate_model::request::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use quorate_model::request::operations::{ClusterRequest, TransactionName};
+use quorate_model::state::operational::cluster::NAMESPACE;
+use quorate_model::state::test_server::{ALL_FEATURES, schema};
 
 fn read(operation: &str) -> Result<Operation, RequestError> {
     let message = format!("<rpc message-id='1'>{operation}</rpc>");

@@ -2,7 +2,7 @@
 
 use super::RpcAttributes;
 use crate::netconf::error::QUORATE_NAMESPACE;
-use quorate_model::management::export_mark::{PARTIAL_NAMESPACE, PARTIAL_PREFIX};
+use quorate_model::request::export_mark::{PARTIAL_NAMESPACE, PARTIAL_PREFIX};
 
 impl RpcAttributes {
     /// Adds an attribute in the namespace of `quorate-netconf` for the reply. It replaces one of the

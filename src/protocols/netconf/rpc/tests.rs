@@ -4,10 +4,10 @@ use super::*;
 use quorate_model::base::ids::SessionId;
 use quorate_model::base::limits::{DEPTH_MAX, PERSIST_ID_BYTES_MAX};
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::read::SchemaFormat;
-use quorate_model::management::request::Datastore;
-use quorate_model::management::request::{Commit, ConfigSource, Confirmed, TestOption};
-use quorate_model::management::test_server::{ALL_FEATURES, NO_FEATURES, schema};
+use quorate_model::request::operations::Datastore;
+use quorate_model::request::operations::{Commit, ConfigSource, Confirmed, TestOption};
+use quorate_model::state::read::SchemaFormat;
+use quorate_model::state::test_server::{ALL_FEATURES, NO_FEATURES, schema};
 use quorate_model::yang::xpath::RetrievalMode;
 
 const BASE: &str = "urn:ietf:params:xml:ns:netconf:base:1.0";

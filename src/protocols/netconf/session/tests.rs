@@ -3,8 +3,8 @@ use crate::limits::HELLO_BYTES_MAX;
 use crate::netconf::reply::Fill;
 use quorate_model::base::limits::DEPTH_MAX;
 use quorate_model::base::steps::Steps;
-use quorate_model::management::read::Reading;
-use quorate_model::management::test_server::{ALL_FEATURES, answer_read, server, view};
+use quorate_model::state::read::Reading;
+use quorate_model::state::test_server::{ALL_FEATURES, answer_read, server, view};
 use std::sync::atomic::Ordering;
 
 const HELLO_1_0: &str = "<hello xmlns=\"urn:ietf:params:xml:ns:netconf:base:1.0\"><capabilities>\
@@ -97,7 +97,7 @@ fn talk(pushes: &[&[u8]]) -> Done {
 fn the_framing_depends_on_the_hello_of_the_client() {
     let lock = rpc("<lock><target><running/></target></lock>");
     let requests =
-        vec![Request::Lock { target: quorate_model::management::request::Datastore::Running }];
+        vec![Request::Lock { target: quorate_model::request::operations::Datastore::Running }];
     for (wire, sent) in [
         (format!("{HELLO_1_0}{lock}]]>]]>"), format!("{}]]>]]>", reply("<ok/>"))),
         (format!("{HELLO_1_1}{}\n", chunked(&lock)), chunked(&reply("<ok/>"))),

@@ -7,7 +7,7 @@ use crate::push::pieces::{Chunks, UpdatePrinter};
 use crate::push::selection::DataUpdate;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::document::patch::resource_path;
-use quorate_model::management::instances::begins_module;
+use quorate_model::request::instances::begins_module;
 use quorate_model::xml::Writer;
 use quorate_model::yang::changes::PreviousEntry;
 use quorate_model::yang::json::stream::JsonStream;

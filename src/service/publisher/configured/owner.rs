@@ -8,8 +8,10 @@ use crate::service::auth::accounts::{Accounts, DefinedIn};
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::replication::state::web_logins::WebLoginChange;
 use quorate_model::base::identity::{EXTERNAL_MARK, Identity};
-use quorate_model::management::subscriptions::owner::{ChangeKind, Owner, OwnerKind, OwnerWriter};
-use quorate_model::management::view::Transport;
+use quorate_model::request::events::subscriptions::owner::{
+    ChangeKind, Owner, OwnerKind, OwnerWriter,
+};
+use quorate_model::state::view::Transport;
 use quorate_model::yang::tree::Tree;
 use quorate_protocols::push::operation::SubscriptionOperation::Establish;
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use crate::runtime::{clock, lock};
 use crate::service::ClientSession;
 use crate::service::publisher::outbox::{MODIFIED, Outbox, STARTED, StateChange};
 use crate::service::publisher::served::{Progress, ServedSubscription, Source};
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::schema::ModuleId;
 use quorate_protocols::push::messages::PushMessage;
 use quorate_protocols::push::refusal::Reason;

@@ -2,9 +2,9 @@
 
 use super::PrivateCandidate;
 use quorate_model::datastore::edit::{EditOperation, Insert};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::instances::content_at;
-use quorate_model::management::path_edit::{PathEdit, key_of};
+use quorate_model::request::edit::path_edit::{PathEdit, key_of};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::instances::content_at;
 use quorate_model::yang::build::{add_entry, order};
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{OrderedBy, Schema};

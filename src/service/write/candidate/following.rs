@@ -5,8 +5,8 @@
 
 use super::{PrivateCandidate, unedited};
 use quorate_model::base::ids::Revision;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::view::View;
+use quorate_model::request::error::RequestError;
+use quorate_model::state::view::View;
 use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 

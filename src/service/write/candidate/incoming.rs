@@ -6,9 +6,9 @@ use crate::policy::restore::replaces;
 use crate::service::access::Authorized;
 use crate::service::write::restoring::restore_context;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::export_mark::ExportMarks;
-use quorate_model::management::request::Datastore;
+use quorate_model::request::error::RequestError;
+use quorate_model::request::export_mark::ExportMarks;
+use quorate_model::request::operations::Datastore;
 use quorate_model::yang::schema::NodeId;
 
 impl PrivateCandidate<'_> {

@@ -6,8 +6,8 @@ use crate::runtime::memory;
 use crate::service::retention::{Holder, Holding, Retained};
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::candidate::Candidate;
-use quorate_model::management::app_tag::AppTag;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::app_tag::AppTag;
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 
 /// Where the content of a private candidate is kept.
 #[derive(Default)]

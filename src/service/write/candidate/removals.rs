@@ -1,8 +1,8 @@
 //! Removals whose targets may be missing. An absence that a request asks for counts as written.
 
 use super::PrivateCandidate;
-use quorate_model::management::error::{ErrorTag, RequestError};
-use quorate_model::management::path_edit::{PathEdit, key_path};
+use quorate_model::request::edit::path_edit::{PathEdit, key_path};
+use quorate_model::request::error::{ErrorTag, RequestError};
 #[cfg(feature = "gnmi")]
 use {
     quorate_model::yang::{path::InstancePath, schema::Schema, tree::Tree},

@@ -11,10 +11,10 @@ use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::restoring::send_admitted;
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::access::{PRIVATE_CANDIDATE_MODULE, concealed};
-use quorate_model::management::app_tag::AppTag;
-use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use quorate_model::management::request::{
+use quorate_model::request::access::{PRIVATE_CANDIDATE_MODULE, concealed};
+use quorate_model::request::app_tag::AppTag;
+use quorate_model::request::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use quorate_model::request::operations::{
     ConfigSource, Datastore, Request, Resolution, TestOption, Transaction, TransactionKind,
 };
 use quorate_model::yang::tree::{KeyPath, Tree};

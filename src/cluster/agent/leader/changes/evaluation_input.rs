@@ -11,7 +11,7 @@ use crate::agent::request::leader_request::{LeaderRequest, RequestContent, Reque
 use crate::replication::state::{FIRST_APPLICATION, State};
 use crate::rules::Rule;
 use quorate_model::base::ids::Revision;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@ use crate::replication::confirmed_commit::{ConfirmError, ConfirmedCommit};
 use crate::replication::message::RequestAge;
 use crate::rules::Rule;
 use quorate_model::base::ids::{Revision, SessionKey};
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 
 /// The result of looking up the idempotency key of a change.
 pub(in crate::agent::leader) enum KeyStatus {

@@ -15,9 +15,9 @@ use crate::rules::{Rule, Rules};
 use quorate_model::base::ids::{LogIndex, SessionKey};
 use quorate_model::base::policy::Policy;
 use quorate_model::base::steps::Steps;
-use quorate_model::management::error::RequestError;
-use quorate_model::management::etags::{check_contents, check_etags};
-use quorate_model::management::member_changes::check_idle_rollback;
+use quorate_model::request::edit::member_changes::check_idle_rollback;
+use quorate_model::request::error::RequestError;
+use quorate_model::request::etags::{check_contents, check_etags};
 
 /// Checks that a change may be made now. Returns its effect on a confirmed commit.
 pub(in crate::agent::leader) fn check_preconditions(

@@ -11,7 +11,7 @@ use crate::raft::{MembershipChange, RoleChange};
 use crate::replication::entry::{AgentTask, Author, Body, MemberChange};
 use quorate_model::base::ids::{Boot, Incarnation, LogIndex};
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use smol_str::SmolStr;
 
 /// The last `Paired` of this term.

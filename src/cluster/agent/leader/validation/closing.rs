@@ -21,7 +21,7 @@ use crate::rules::Rule;
 use quorate_model::base::ids::{Incarnation, Revision};
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::running::Running;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -22,7 +22,7 @@ use crate::replication::required_validators::RequiredValidators;
 use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
 use quorate_model::base::time::Timestamp;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::error::RequestError;
+use quorate_model::request::error::RequestError;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 

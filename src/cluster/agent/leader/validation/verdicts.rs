@@ -31,7 +31,7 @@ use quorate_model::base::ids::Incarnation;
 use quorate_model::base::policy::Policy;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::edit::Edit;
-use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::request::error::{ErrorTag, RequestError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

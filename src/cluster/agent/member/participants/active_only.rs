@@ -10,7 +10,7 @@ use quorate_model::api::hook::{
     ApplicationRegistration, Hook, HookCall, ParticipantId, RoleCommand, RoleStep,
 };
 use quorate_model::base::time::Timestamp;
-use quorate_model::management::split::{AddressClaim, HardwareClaim};
+use quorate_model::state::cluster::split::{AddressClaim, HardwareClaim};
 use std::collections::BTreeMap;
 
 /// The active-only applications that have attached in this boot, by their names.

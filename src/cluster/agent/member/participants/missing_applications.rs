@@ -7,7 +7,7 @@ use crate::agent::sharing::KnownReports;
 use crate::replication::required_validators::stand_ins;
 use crate::rules::Rule;
 use quorate_model::base::policy::Policy;
-use quorate_model::management::alarms::APPLICATION_MISSING;
+use quorate_model::state::alarms::APPLICATION_MISSING;
 
 impl MemberRole {
     /// Returns whether this member leaves the verdict of a missing application to the other members.

@@ -5,8 +5,8 @@ use crate::agent::errors;
 use crate::agent::event::ReplyTo;
 use crate::agent::sharing::{ShareAnswer, ShareContext, outcome_unknown};
 use crate::replication::message::shared::{CopyName, Serial};
-use quorate_model::management::copies::StateCopy;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::state::view::state_copies::StateCopy;
 use smol_str::SmolStr;
 use std::sync::Arc;
 

@@ -95,7 +95,7 @@ fn the_analysis_of_a_filter_counts_the_nodes_that_it_rejects() {
     let module = format!("module w {{ namespace urn:w; prefix w; container c {{ {leafs} }} }}");
     let schema = compile_for_test(&[("w", &module)]);
     let is_analysed = |text: &str| {
-        let filter = crate::management::filter::xpath::expression_by_module_names(&schema, text);
+        let filter = crate::request::filter::xpath::expression_by_module_names(&schema, text);
         filter.unwrap().reads_as_filter(&schema).is_some()
     };
 
@@ -117,8 +117,7 @@ fn a_long_chain_of_conditions_needs_little_stack() {
 
     let analyse = move || {
         ["/c/l0", "/c/l350"].map(|text| {
-            let filter =
-                crate::management::filter::xpath::expression_by_module_names(&schema, text);
+            let filter = crate::request::filter::xpath::expression_by_module_names(&schema, text);
             filter.unwrap().reads(&schema, None).is_some()
         })
     };

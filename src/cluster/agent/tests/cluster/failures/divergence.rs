@@ -3,7 +3,7 @@
 
 use crate::agent::tests::cluster::*;
 use crate::limits::{DIVERGED_TTL_MS, LEASE_MS, RESYNC_PAUSE_MS};
-use quorate_model::management::view::NodePhase;
+use quorate_model::state::view::NodePhase;
 
 impl Cluster {
     /// Damages the data of a member in memory: the leaf `b` gets a wrong value.

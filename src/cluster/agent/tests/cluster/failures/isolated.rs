@@ -5,7 +5,7 @@ use crate::limits::{NO_LEADER_WAIT_MS, START_WAIT_MS};
 use crate::replication::limits::{EARLY_SESSION_IDS, SESSION_ID_BLOCK};
 use crate::replication::state::FIRST_EARLY_ID;
 use quorate_model::base::ids::Revision;
-use quorate_model::management::view::NodePhase;
+use quorate_model::state::view::NodePhase;
 use std::collections::BTreeSet;
 
 const ALL: [u64; 3] = [1, 2, 3];

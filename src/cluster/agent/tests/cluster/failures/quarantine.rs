@@ -4,7 +4,7 @@ use crate::agent::tests::cluster::*;
 use crate::level;
 use crate::limits::REJOIN_PAUSE_MS;
 use crate::raft::{HardState, LogPosition};
-use quorate_model::management::view::NodePhase;
+use quorate_model::state::view::NodePhase;
 
 impl Cluster {
     /// Creates a cluster of three members that others can join.

@@ -4,7 +4,7 @@ use crate::agent::input::Input;
 use crate::agent::tests::cluster::*;
 use crate::limits::TAKEOVER_WAIT_MS;
 use crate::replication::lineage::fork::{Fork, content_digest};
-use quorate_model::management::split::OtherCluster;
+use quorate_model::state::cluster::split::OtherCluster;
 
 /// Returns the fork of a takeover by this member.
 fn fork_at(cluster: &Cluster, id: u64) -> Fork {

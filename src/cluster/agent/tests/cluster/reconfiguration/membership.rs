@@ -375,5 +375,5 @@ fn a_node_without_the_list_of_members_is_joining_even_if_only_strangers_connect(
     let ctx = &mut cluster.nodes.get_mut(&2).unwrap().agent.ctx;
     ctx.peers.on_unknown_member(&mut ctx.core, Incarnation(3));
     cluster.wait(3000);
-    assert_eq!(cluster.phase(2), quorate_model::management::view::NodePhase::Joining);
+    assert_eq!(cluster.phase(2), quorate_model::state::view::NodePhase::Joining);
 }

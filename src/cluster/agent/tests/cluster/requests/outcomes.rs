@@ -7,7 +7,7 @@ use crate::replication::limits::{
 };
 use crate::rules::{Rule, Rules};
 use quorate_model::base::ids::RequestDigest;
-use quorate_model::management::error::ErrorInfo;
+use quorate_model::request::error::ErrorInfo;
 
 #[test]
 fn the_outcome_of_a_commit_is_found_on_every_node() {

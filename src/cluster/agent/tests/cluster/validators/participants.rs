@@ -6,7 +6,7 @@ use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use crate::replication::message::ValidationScope;
 use crate::replication::message::{PrepareKind, Verdict};
 use quorate_model::base::ids::TxId;
-use quorate_model::management::request::ConfigSource;
+use quorate_model::request::operations::ConfigSource;
 
 #[test]
 #[ignore = "slow"]

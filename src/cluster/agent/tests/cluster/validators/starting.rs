@@ -3,7 +3,7 @@
 use crate::agent::tests::cluster::*;
 use crate::level;
 use crate::limits::{PARTICIPANT_START_TIMEOUT_S, PREPARE_TIMEOUT_MS};
-use quorate_model::management::view::NodePhase;
+use quorate_model::state::view::NodePhase;
 
 impl Cluster {
     /// Creates a cluster of two members. The participant of the second one does not report yet that

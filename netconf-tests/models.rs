@@ -1,5 +1,5 @@
 //! Valid YANG modules that an unmodified libyang refuses, or that make it crash
-//! (`src/model/yang/libyang/reader.rs`). The submodules test what other modules mean.
+//! (`src/model/yang/libyang/rewrite/module_text.rs`). The submodules test what other modules mean.
 
 mod anydata;
 mod checking;

@@ -7,8 +7,8 @@ use crate::limits::{
     APPLICATION_DEADLINE_MS_MAX, APPLICATION_MERGE_MS_MAX, APPLICATION_NAME_BYTES_MAX,
     APPLICATION_PATHS_MAX, REPORTED_PATHS_BYTES_MAX,
 };
+use quorate_model::base::cluster::validators::ValidatorOptions;
 use quorate_model::base::limits::PARTICIPANT_DEADLINE_MS;
-use quorate_model::base::validators::ValidatorOptions;
 use quorate_model::request::error::RequestError;
 use quorate_model::request::keyed_path::{KeyedPath, PathKeys, is_data};
 use quorate_model::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};

@@ -3,8 +3,8 @@
 use super::attach::{Attach, ChangeForm, Subscription};
 use super::changes::{ChangeRequest, FullSyncExtras, last_line};
 use crate::limits::{CHANGED_NODES_MAX, UNAPPLIED_PATHS_MAX};
+use quorate_model::base::cluster::unapplied::UnappliedChange;
 use quorate_model::base::steps::{Steps, Stopped};
-use quorate_model::base::unapplied::UnappliedChange;
 use quorate_model::yang::path::InstanceStep;
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::{NodeKind, Schema};

@@ -2,8 +2,8 @@
 //! names, because members can have other numbers for the schema nodes of state.
 
 use crate::limits::COPY_BYTES_MAX;
-use quorate_model::base::growth;
 use quorate_model::base::limits::GROWTH_BYTES_PER_LOOK;
+use quorate_model::base::memory::growth;
 use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::request::keyed_path::KeyedPath;
 use quorate_model::yang::json::parse::JsonParser;

@@ -7,8 +7,8 @@ use quorate_model::request::edit::path_edit::{PathEdit, combined, key_of, remove
 use quorate_model::request::error::RequestError;
 use quorate_model::yang::build::{ParsedContent, add_entry, add_value, check_content};
 use quorate_model::yang::error::{DataError, DataErrorKind};
-use quorate_model::yang::json::notes::StateExtras;
 use quorate_model::yang::json::parse::{JsonParser, parse_path};
+use quorate_model::yang::json::state_extras::StateExtras;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Seed;

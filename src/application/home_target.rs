@@ -3,7 +3,7 @@
 use super::message::{invalid, parameters, printable};
 use crate::limits::CALL_HOME_SECONDS_MAX;
 use core::net::{IpAddr, SocketAddr};
-use quorate_model::base::zones::split_zone;
+use quorate_model::base::ipv6_zones::split_zone;
 use quorate_model::request::error::RequestError;
 use serde::Deserialize;
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
 //! The messages of JSON-RPC 2.0, one in each line.
 
 use crate::limits::{APPLICATION_ID_BYTES_MAX, UNAPPLIED_PATHS_MAX};
+use quorate_model::base::cluster::unapplied::UnappliedChange;
 use quorate_model::base::limits::REASON_CHARS_MAX;
-use quorate_model::base::unapplied::UnappliedChange;
 use quorate_model::request::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::Schema;

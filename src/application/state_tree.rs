@@ -1,6 +1,6 @@
 //! A tree with state of the device, which knows its size.
 
-use quorate_model::datastore::choices::exclude_each_other;
+use quorate_model::datastore::apply::choices::exclude_each_other;
 use quorate_model::request::edit::path_edit::key_of;
 use quorate_model::state::operational::device::DeviceMarks;
 use quorate_model::yang::path::InstanceStep;

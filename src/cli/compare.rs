@@ -3,7 +3,7 @@
 use crate::daemon::startup::folder::revision_at;
 use crate::kit::compare::{Finding, Findings};
 use clap::Args;
-use quorate_model::yang::libyang::examination::unusable_modules;
+use quorate_model::yang::libyang::diagnostics::examination::unusable_modules;
 use quorate_protocols::shell::words::printable;
 use std::collections::BTreeMap;
 use std::io::{self, Write};

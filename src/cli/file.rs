@@ -2,7 +2,7 @@
 
 use crate::limits::IMPORT_BYTES_MAX;
 use anyhow::{Context, bail, ensure};
-use quorate_model::base::encoding::decode_file;
+use quorate_model::base::text::encoding::decode_file;
 use quorate_model::base::text::line_at;
 use std::fs::File;
 use std::io::{self, Read};

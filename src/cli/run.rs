@@ -12,7 +12,7 @@ use crate::daemon::startup::check::StartCheck;
 use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, Args, Command, FromArgMatches};
-use quorate_model::base::token::{JoinToken, TokenError};
+use quorate_model::base::cluster::join_token::{JoinToken, TokenError};
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
 use std::path::PathBuf;

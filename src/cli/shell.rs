@@ -4,7 +4,7 @@ use crate::daemon::configuration::{DEFAULT_SOCKET, sibling_socket_path};
 use crate::runtime::network::connection::{ShellEnd, ShellRequest};
 use anyhow::Context;
 use clap::Args;
-use quorate_model::base::screen::ScreenSize;
+use quorate_model::base::text::screen::ScreenSize;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::termios::{OptionalActions, Termios, isatty, tcgetattr, tcgetwinsize, tcsetattr};
 use std::env::VarError;

@@ -1,13 +1,13 @@
 //! Checks whether stored data fit other YANG models.
 
 use quorate_model::api::change::{Author, new_change, new_configuration};
-use quorate_model::base::growth;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::limits::VALIDATION_ERRORS_MAX;
+use quorate_model::base::memory::growth;
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::document::{DocumentError, read_fitting_document};
+use quorate_model::yang::chunks::each_chunk;
 use quorate_model::yang::error::DataError;
-use quorate_model::yang::pieces::each_chunk;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::DiffBase;
 use quorate_model::yang::tree::{ChildRef, ContainerRef, Tree};

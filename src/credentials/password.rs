@@ -2,7 +2,7 @@
 
 use crate::limits::PASSWORD_BYTES_MAX;
 use quorate_model::base::limits::PASSWORD_ROUNDS_MAX;
-use quorate_model::yang::hashes::in_usual_spelling;
+use quorate_model::yang::secrets::hashes::in_usual_spelling;
 use sha_crypt::{CustomizedPasswordHasher, Params, PasswordVerifier, ShaCrypt};
 use std::fmt;
 use std::io;

@@ -15,7 +15,7 @@ use crate::runtime::clock;
 use crate::runtime::disk::{OpenError, RealDisk};
 use crate::runtime::memory::allocator;
 use quorate_model::base::advice::shell_flag;
-use quorate_model::base::growth::NoMemory;
+use quorate_model::base::memory::growth::NoMemory;
 use std::path::Path;
 use std::time::Duration;
 

@@ -10,7 +10,7 @@ use crate::runtime::handle::AgentHandle;
 use crate::runtime::{clock, memory};
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_cluster::agent::sharing::{ShareAnswer, ShareRequest};
-use quorate_model::base::growth::{self, NoMemory};
+use quorate_model::base::memory::growth::{self, NoMemory};
 use quorate_model::request::error::{ErrorTag, ErrorType, RequestError, not_ready};
 use quorate_model::request::keyed_path::KeyedPath;
 use quorate_model::state::operational::device::DeviceReport;

@@ -10,10 +10,10 @@ use quorate_cluster::replication::message::shared::{
     RelayedReply, RelayedRequest, Serial, SharedMessage,
 };
 use quorate_cluster::replication::message::{Lane, PeerMessage};
+use quorate_model::base::cluster::member_report::{MemberReport, ReportedAlarm};
 use quorate_model::base::ids::{
     Boot, Digest, Incarnation, LogIndex, SessionId, SessionKey, Term, TxId,
 };
-use quorate_model::base::report::{MemberReport, ReportedAlarm};
 use quorate_model::fuzz::{Chance, FuzzTarget, run};
 use quorate_model::state::cluster::split::ClusterSummary;
 use std::time::Duration;
@@ -84,7 +84,7 @@ fn corpus() -> Vec<Vec<u8>> {
     };
     let (serial, shared) = (Serial { boot: 3, number: 9 }, |it| PeerMessage::Shared(Box::new(it)));
     let report = MemberReport { alarms: vec![ReportedAlarm::default()], waits: Vec::new() };
-    let application = quorate_model::base::unapplied::ApplicationReport::default;
+    let application = quorate_model::base::cluster::unapplied::ApplicationReport::default;
     let name = (Incarnation(2), smol_str::SmolStr::from("leases"));
     let messages = [
         PeerMessage::Hello { boot, last: position, receiver_acked: position },

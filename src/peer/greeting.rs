@@ -7,8 +7,8 @@ use quorate_cluster::agent::effects::{MemberList, PeerAddress};
 use quorate_cluster::level::{FeatureLevel, NEWEST, OLDEST, OLDEST_RELEASE};
 use quorate_cluster::replication::lineage::fork::Fork;
 use quorate_cluster::replication::message::Lane;
+use quorate_model::base::cluster::models::ServedModels;
 use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
-use quorate_model::base::models::ServedModels;
 use quorate_model::state::cluster::split::ClusterSummary;
 use serde::{Deserialize, Serialize};
 
@@ -261,8 +261,8 @@ mod tests {
     use crate::peer::security::authority::MemberName;
     use quorate_cluster::agent::effects::MemberList;
     use quorate_cluster::level::{FIRST_STORED, FeatureLevel, NEWEST, OLDEST};
+    use quorate_model::base::cluster::models::ServedModels;
     use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage, LogIndex};
-    use quorate_model::base::models::ServedModels;
 
     fn own(incarnation: u64) -> LocalMember {
         LocalMember {

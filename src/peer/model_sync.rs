@@ -10,7 +10,7 @@ use super::greeting::OpeningFrame;
 use super::server::PeerContext;
 use crate::limits::{MODEL_TEXTS_BYTES_MAX, PEER_SNAPSHOT_STALL_S};
 use crate::runtime::tasks::spawn_blocking;
-use quorate_model::base::models::{ModelOffer, ServedModels};
+use quorate_model::base::cluster::models::{ModelOffer, ServedModels};
 use quorate_model::state::view::ClusterState;
 use quorate_model::yang::libyang::ModelTexts;
 use std::sync::Arc;

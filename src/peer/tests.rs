@@ -23,8 +23,8 @@ use quorate_cluster::raft::{ConfState, EntryPayload, LogPosition, SnapshotDelive
 use quorate_cluster::replication::message::{Lane, PeerMessage};
 use quorate_cluster::replication::state::{Authority, State};
 use quorate_cluster::storage::{Disk, SnapshotReader, SnapshotWriter};
+use quorate_model::base::cluster::join_token::{JoinToken, secret_digest};
 use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage, LogIndex, Term};
-use quorate_model::base::token::{JoinToken, secret_digest};
 use quorate_model::state::test_server::{schema, view};
 use quorate_model::state::view::{ClusterState, ClusterView, View};
 use quorate_model::yang::tree::{Seed, Tree};

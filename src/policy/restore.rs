@@ -7,12 +7,12 @@
 mod tests;
 
 use crate::limits::EXPORTER_CLASSES_MAX;
-use quorate_model::base::growth::{self, NoMemory};
 use quorate_model::base::identity::Identity;
+use quorate_model::base::memory::growth::{self, NoMemory};
 use quorate_model::base::steps::Stopped;
 use quorate_model::datastore::apply::{apply_as_written, tree_of};
+use quorate_model::datastore::edit::hidden_removals::{SplitEdit, split_hidden_removals};
 use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
-use quorate_model::datastore::unseen_removals::{SplitEdit, split_hidden_removals};
 use quorate_model::nacm::configuration::{Nacm, has_rules};
 use quorate_model::nacm::readable::Readable;
 use quorate_model::nacm::rights::{Rights, UserClass};

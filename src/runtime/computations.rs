@@ -18,7 +18,7 @@ use crate::limits::{
 use crate::runtime::clock;
 use crate::runtime::memory;
 use crate::runtime::network::admission::MemoryReservation;
-use quorate_model::base::growth::{self, NoMemory};
+use quorate_model::base::memory::growth::{self, NoMemory};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use std::io;

@@ -10,7 +10,7 @@ use crate::runtime::{clock, lock};
 use quorate_cluster::agent::event::SessionEvent;
 use quorate_cluster::agent::sharing::ShareRequest;
 use quorate_cluster::notification::event::StreamEvent;
-use quorate_model::base::report::ReportedAlarm;
+use quorate_model::base::cluster::member_report::ReportedAlarm;
 use quorate_model::base::time::Now;
 use quorate_model::state::alarms::clocks::ClockOffsets;
 use quorate_model::state::alarms::subscriptions::SubscriptionErrors;

@@ -66,7 +66,7 @@ use crate::runtime::network::vip_connections::VipConnections;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::boxed;
 use ipnet::IpNet;
-use quorate_model::base::web_logins::SignOutTable;
+use quorate_model::base::cluster::web_logins::SignOutTable;
 use quorate_model::request::passwords::PasswordLeafs;
 use quorate_model::state::alarms::transports::{TransportSource, TransportState};
 use quorate_model::state::metrics::WebRequests;

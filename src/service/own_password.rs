@@ -12,7 +12,7 @@ use crate::runtime::network::login::Login;
 use crate::runtime::tasks::spawn;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_cluster::agent::event::EndCause;
-use quorate_model::base::validators::Exemption;
+use quorate_model::base::cluster::validators::Exemption;
 use quorate_model::datastore::conditions::digest_at;
 use quorate_model::datastore::edit::EditOperation;
 use quorate_model::request::access::{conceal, operation_denied, operation_node};

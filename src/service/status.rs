@@ -6,7 +6,7 @@ use crate::runtime::tasks::spawn_blocking;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_model::attend::HelperReport;
 use quorate_model::attend::fence::FenceCommand;
-use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::cluster::host_keys::HostKeys;
 use quorate_model::request::error::RequestError;
 use quorate_model::state::metrics::{MetricKind, MetricsPage, add_state};
 use quorate_model::state::view::{ClusterView, View};

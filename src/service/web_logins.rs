@@ -6,8 +6,8 @@ use crate::service::write::requests::first_error;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_cluster::replication::limits::SIGN_OUTS;
 use quorate_cluster::replication::state::web_logins::WebLoginChange;
+use quorate_model::base::cluster::web_logins::{CookieKeyState, CookieSecret, WebLoginId};
 use quorate_model::base::time::WallTime;
-use quorate_model::base::web_logins::{CookieKeyState, CookieSecret, WebLoginId};
 use quorate_model::request::error::RequestError;
 use sha2::{Digest as _, Sha256};
 

@@ -4,7 +4,7 @@ use super::advice::advice_for_all;
 use super::element::XmlElement;
 use super::state::{ClusterStatus, ConfirmedCommitStatus, MemberRole, MemberStatus};
 use super::text::site_lines;
-use quorate_model::base::table::Table;
+use quorate_model::base::text::table::Table;
 use quorate_model::base::time::WallTime;
 use quorate_model::state::alarms::clocks::offset_text;
 use quorate_model::yang::print::print_all;

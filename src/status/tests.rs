@@ -2,8 +2,8 @@ use super::advice::advice;
 use super::element::XmlElement;
 use super::state::ClusterStatus;
 use super::text::{self, exit_status, this_node, why_not_serving};
-use quorate_model::base::policy::Policy;
-use quorate_model::base::report::{AwaitedStep, CommitWait, ReportedAlarm};
+use quorate_model::base::cluster::member_report::{AwaitedStep, CommitWait, ReportedAlarm};
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::time::WallTime;
 use quorate_model::state::alarms::duration;
 use quorate_model::state::alarms::samples::{

@@ -4,7 +4,7 @@ use super::advice::{Severity, advice};
 use super::alarms::AlarmStatus;
 use super::parts::PairStatus;
 use super::state::{ClusterStatus, MemberRole, MemberStatus};
-use quorate_model::base::table::Table;
+use quorate_model::base::text::table::Table;
 use quorate_model::state::alarms::clocks::offset_text;
 use quorate_model::state::alarms::{
     APPLICATION_AWAITED, FENCE_LIED, POLICY_NEEDS_MEMBER, SECOND_CLUSTER, duration,

@@ -25,9 +25,9 @@ pub(crate) use self::sequence::Sequence;
 use self::backlog::ChangeTask;
 use self::role::RoleState;
 use quorate_model::api::hook::{CallId, RoleCommand, RoleStep};
+use quorate_model::base::cluster::unapplied::Fitness;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
-use quorate_model::base::unapplied::Fitness;
 use quorate_model::state::view::ApplicationPresence;
 
 /// The state of one application or linked participant. It outlasts the connections of an application.

@@ -9,7 +9,7 @@ use self::world::World;
 use crate::application::attach::Leftovers;
 use crate::application::delivery::Event;
 use crate::application::planted::{Bug, PLANTED};
-use quorate_model::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
+use quorate_model::base::cluster::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
 use quorate_model::datastore::testing::Dice;
 use quorate_model::yang::schema::Schema;
 use serde_json::json;

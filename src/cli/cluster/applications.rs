@@ -8,7 +8,7 @@ use crate::daemon::configuration::{DEFAULT_SOCKET, sibling_socket_path};
 use crate::status::parts::{ApplicationStatus, UnappliedStatus};
 use crate::status::state::ClusterStatus;
 use clap::Args;
-use quorate_model::base::table::Table;
+use quorate_model::base::text::table::Table;
 use quorate_protocols::shell::applications::{UNAPPLIED_LEAFS, unapplied_table};
 use std::io::{self, Write};
 use std::path::PathBuf;

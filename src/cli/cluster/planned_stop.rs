@@ -7,9 +7,9 @@ use crate::status::state::ClusterStatus;
 use crate::status::text::why_not_serving;
 use anyhow::{bail, ensure};
 use quorate_model::base::advice::shell_operand;
+use quorate_model::base::cluster::policy::Policy;
+use quorate_model::base::cluster::unapplied::UnappliedPath;
 use quorate_model::base::ids::Revision;
-use quorate_model::base::policy::Policy;
-use quorate_model::base::unapplied::UnappliedPath;
 use quorate_model::state::alarms::{
     APPLICATION_AWAITED, APPLICATION_MISSING, APPLICATION_ON_TRIAL, UNATTENDED,
 };

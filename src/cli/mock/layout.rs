@@ -7,7 +7,7 @@ use crate::daemon::startup::folder::SETTINGS_FILE;
 use crate::runtime::files::operator_file;
 use crate::runtime::random;
 use crate::service::auth::hashing;
-use quorate_model::base::table::Table;
+use quorate_model::base::text::table::Table;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::fs::{self, File};

@@ -10,9 +10,9 @@ use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
 use crate::daemon::startup::compiled;
 use crate::daemon::startup::mock_note::{MockOptions, OPTIONS_FILE};
-use quorate_model::yang::libyang::compiled_file::CompiledFile;
+use quorate_model::yang::libyang::cache::compiled_file::CompiledFile;
 use quorate_model::yang::schema::Schema;
-use quorate_model::yang::tolerances::MockTolerances;
+use quorate_model::yang::schema::mock_tolerances::MockTolerances;
 use std::fs;
 use std::path::{Path, PathBuf};
 

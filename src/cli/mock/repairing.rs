@@ -7,7 +7,7 @@ use crate::daemon::startup::folder::add_companions;
 use crate::daemon::startup::trial::{self, ErrorSearch};
 use anyhow::{anyhow, bail};
 use quorate_model::yang::libyang::InputLog;
-use quorate_model::yang::libyang::compiled_file::CompiledFile;
+use quorate_model::yang::libyang::cache::compiled_file::CompiledFile;
 use quorate_model::yang::libyang::repair::{RepairedModels, repair};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use serde::{Deserialize, Serialize};

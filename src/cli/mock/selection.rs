@@ -7,10 +7,10 @@ use crate::daemon::configuration::Settings;
 use crate::daemon::startup::folder::{settings_of, take_all_modules};
 use crate::daemon::startup::mock_note::ModuleSelection;
 use crate::daemon::startup::recipe::{ModelOptions, is_of_server};
-use quorate_model::yang::libyang::compiled_file::CompilationKey;
+use quorate_model::yang::libyang::cache::compiled_file::CompilationKey;
 use quorate_model::yang::libyang::library::{ListedModule, library_in};
 use quorate_model::yang::libyang::{CompileOptions, InputLog};
-use quorate_model::yang::tolerances::MockTolerances;
+use quorate_model::yang::schema::mock_tolerances::MockTolerances;
 use std::path::{Path, PathBuf};
 
 /// The texts by which a file with a list of modules is known, also if it cannot be parsed.

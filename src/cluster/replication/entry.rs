@@ -11,15 +11,15 @@ use crate::raft::EntryPayload;
 use crate::replication::confirmed_commit::ConfirmedStep;
 use crate::rules::Rules;
 use bytes::Bytes;
-use quorate_model::base::binary::DecodeError;
-use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::cluster::host_keys::HostKeys;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::{
     Boot, Digest, Incarnation, LogIndex, RequestDigest, Revision, SessionId, SessionKey, Term, TxId,
 };
-use quorate_model::base::policy::Policy;
+use quorate_model::base::postcard_errors::DecodeError;
 use quorate_model::base::time::{LogTime, WallTime};
+use quorate_model::datastore::footprint::named::NamedPath;
 use quorate_model::datastore::layout::LayoutPaths;
-use quorate_model::datastore::named_footprint::NamedPath;
 use quorate_model::datastore::partial_locks::PartialStep;
 use quorate_model::datastore::running::LocalDifference;
 use quorate_model::datastore::running::Running;

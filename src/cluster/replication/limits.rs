@@ -2,7 +2,7 @@
 //! of a value needs a new feature level (`base/level.rs`).
 
 use crate::limits::LOW_LIMITS;
-use quorate_model::base::web_logins::SignOutLimits;
+use quorate_model::base::cluster::web_logins::SignOutLimits;
 
 /// Commits in the history.
 pub(crate) const HISTORY_MAX: usize = 1000;

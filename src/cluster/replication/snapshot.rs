@@ -26,11 +26,11 @@ use crate::replication::stored_levels::{
     HOLDERS, LOCAL_DATA, ONE_DEVICE, PARTIAL_LOCKS, ROLES, SEEDS, WEB_LOGINS,
 };
 use crate::spill::SpillConfig;
+use quorate_model::base::cluster::web_logins::WebLogins;
 use quorate_model::base::ids::Digest;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::EventTime;
-use quorate_model::base::web_logins::WebLogins;
-use quorate_model::datastore::ages::{EtagRevisions, NamedEtagRevisions};
+use quorate_model::datastore::etag_revisions::{EtagRevisions, NamedEtagRevisions};
 use quorate_model::datastore::partial_locks::NamedLocks;
 use quorate_model::datastore::running::Running;
 use quorate_model::yang::schema::Schema;

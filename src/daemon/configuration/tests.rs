@@ -7,8 +7,8 @@ use super::value::{
 use super::{ClusterSettings, Join, LocalData, Overrides, Settings, SettingsError};
 use crate::service::MinorityReads;
 use crate::service::auth::hashing;
+use quorate_model::base::cluster::join_token::JoinToken;
 use quorate_model::base::ids::Digest;
-use quorate_model::base::token::JoinToken;
 use quorate_model::state::read::Consistency;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -3,8 +3,8 @@
 use crate::credentials::authorized_keys;
 use crate::credentials::password::{PasswordHash, PasswordHashError};
 use crate::runtime::network::dns::numeric_address;
+use quorate_model::base::ipv6_zones::split_zone;
 use quorate_model::base::limits::NODE_NAME_BYTES_MAX;
-use quorate_model::base::zones::split_zone;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::SocketAddr;

@@ -57,8 +57,8 @@ mod tests {
     use crate::runtime::disk::RealDisk;
     use quorate_cluster::agent::effects::Rejoin;
     use quorate_cluster::storage::replace_file;
+    use quorate_model::base::cluster::join_token::JoinToken;
     use quorate_model::base::ids::{Digest, Incarnation};
-    use quorate_model::base::token::JoinToken;
 
     #[test]
     fn the_file_is_read_back_until_it_is_deleted() {

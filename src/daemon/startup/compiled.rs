@@ -12,7 +12,9 @@ use anyhow::ensure;
 use quorate_cluster::storage::Disk;
 use quorate_model::base::ids::Digest;
 use quorate_model::yang::libyang::InputLog;
-use quorate_model::yang::libyang::compiled_file::{CompilationKey, CompiledFile, UnusableFile};
+use quorate_model::yang::libyang::cache::compiled_file::{
+    CompilationKey, CompiledFile, UnusableFile,
+};
 use quorate_model::yang::schema::Schema;
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Read, Write};

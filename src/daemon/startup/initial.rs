@@ -3,7 +3,7 @@
 use crate::daemon::configuration::Settings;
 use crate::service::auth::hashing;
 use anyhow::{Context, anyhow};
-use quorate_model::base::encoding::decode_file;
+use quorate_model::base::text::encoding::decode_file;
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::datastore::edit::{DefaultOperation, Edit};
 use quorate_model::document::{Operations, confd, read_text};

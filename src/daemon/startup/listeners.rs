@@ -32,7 +32,7 @@ use crate::transport::unix::UnixServer;
 use anyhow::Context;
 use quorate_model::admission::Limits;
 use quorate_model::admission::connections::ConnectionLimits;
-use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::cluster::host_keys::HostKeys;
 use quorate_model::base::limits::{RECEIVED_BYTES_MAX, SESSIONS_MAX};
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::AsFd;

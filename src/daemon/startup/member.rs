@@ -25,8 +25,8 @@ use quorate_cluster::storage::{
     replace_file,
 };
 use quorate_model::base::advice::LISTEN_LINE;
+use quorate_model::base::cluster::join_token::JoinToken;
 use quorate_model::base::ids::{Boot, ClusterId, Digest, Lineage, Revision};
-use quorate_model::base::token::JoinToken;
 use quorate_model::document::write_document;
 use quorate_model::yang::schema::Schema;
 use std::net::SocketAddr;

@@ -2,7 +2,7 @@
 //! repaired modules, so that it also holds for an agent that a test starts again.
 
 use quorate_model::yang::libyang::CompileOptions;
-use quorate_model::yang::tolerances::MockTolerances;
+use quorate_model::yang::schema::mock_tolerances::MockTolerances;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;

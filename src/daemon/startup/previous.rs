@@ -11,7 +11,7 @@ use crate::daemon::configuration::Settings;
 use crate::daemon::migration::former;
 use quorate_cluster::storage::Disk;
 use quorate_model::base::ids::Digest;
-use quorate_model::yang::libyang::compiled_file::{CompilationKey, CompiledFile};
+use quorate_model::yang::libyang::cache::compiled_file::{CompilationKey, CompiledFile};
 use quorate_model::yang::libyang::{InputLog, ModelTexts};
 use quorate_model::yang::schema::Schema;
 use std::sync::Mutex;

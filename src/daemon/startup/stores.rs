@@ -11,7 +11,7 @@ use anyhow::{Context, anyhow, ensure};
 use quorate_cluster::agent::recovery::log_replay::replay;
 use quorate_cluster::raft::RecoveredLog;
 use quorate_cluster::replication::state::State;
-use quorate_model::base::growth;
+use quorate_model::base::memory::growth;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::request::passwords::PasswordLeafs;
 use quorate_model::yang::schema::Schema;

@@ -4,7 +4,7 @@ use super::registry::Registry;
 use crate::application::attach::{Attach, ChangePhase};
 use crate::limits::{REPORTED_PATHS_BYTES_MAX, REPORTED_PATHS_MAX};
 use crate::runtime::lock;
-use quorate_model::base::unapplied::{
+use quorate_model::base::cluster::unapplied::{
     ApplicationReport, Fitness, UnappliedCause, UnappliedChange, UnappliedPath,
 };
 use quorate_model::request::edit::path_edit::key_path;

@@ -8,7 +8,7 @@ use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{lock, memory};
 use quorate_cluster::replication::apply::models::renumbered;
 use quorate_model::api::hook::ProposedChange;
-use quorate_model::base::growth;
+use quorate_model::base::memory::growth;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use super::registry::Registry;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::lock;
 use quorate_cluster::agent::OwnValidators;
-use quorate_model::base::validators::ValidatorOptions;
+use quorate_model::base::cluster::validators::ValidatorOptions;
 
 impl Registry {
     /// Returns the validators for the start of the agent.

@@ -13,7 +13,7 @@ use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{clock, memory};
 use quorate_cluster::agent::event::SessionEvent;
 use quorate_cluster::agent::sharing::ShareRequest;
-use quorate_model::base::unapplied::{ApplicationReport, Fitness};
+use quorate_model::base::cluster::unapplied::{ApplicationReport, Fitness};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;

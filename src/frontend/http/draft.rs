@@ -7,7 +7,7 @@ use super::reply::HttpReply;
 use crate::service::write::draft::{EvaluatedDraft, ExpectedDifference};
 use crate::service::write::requests::RequestOptions;
 use crate::service::write::resources::{ResourceEdit, plain_commit};
-use quorate_model::base::compact::Compact;
+use quorate_model::base::memory::compact::Compact;
 use quorate_model::request::edit::draft::DraftEdit;
 use quorate_model::request::export_mark::ExportMarks;
 use quorate_model::request::operations::{Datastore, ViewScope};

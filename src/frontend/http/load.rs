@@ -10,7 +10,7 @@ use crate::service::write::candidate::{
 use crate::service::write::conflict;
 use crate::service::write::requests::{NotAccepted, RequestOptions};
 use crate::service::write::resources::plain_commit;
-use quorate_model::base::encoding::decode_file;
+use quorate_model::base::text::encoding::decode_file;
 use quorate_model::request::operations::{RevisionName, ViewScope};
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::restconf::commit_options::CommitOptions;

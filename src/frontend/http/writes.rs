@@ -11,7 +11,7 @@ use crate::service::write::resources::{
     plain_commit,
 };
 use hyper::Method;
-use quorate_model::base::compact::Compact;
+use quorate_model::base::memory::compact::Compact;
 use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::edit::{Edit, EditOperation};
 use quorate_model::document::patch::resource_path;

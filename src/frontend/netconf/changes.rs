@@ -8,7 +8,7 @@ use crate::service::read::compare::ComparedData;
 use crate::service::write::candidate::{Extent, PrivateCandidate};
 use crate::service::write::confirmation::ConfirmationStep;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
-use quorate_model::datastore::ages::{ClientEtags, Etag};
+use quorate_model::datastore::etag_revisions::{ClientEtags, Etag};
 use quorate_model::request::error::RequestError;
 use quorate_model::request::etags::UNKNOWN;
 use quorate_model::request::operations::{Datastore, Request, TestOption, UrlRequest};

@@ -25,7 +25,7 @@ use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::EndCause;
 use quorate_model::base::ids::SessionId;
 use quorate_model::base::time::Timestamp;
-use quorate_model::datastore::ages::ClientEtags;
+use quorate_model::datastore::etag_revisions::ClientEtags;
 use quorate_model::request::call::Call;
 use quorate_model::request::error::RequestError;
 use quorate_model::request::operations::{Datastore, IdempotencyKey};

@@ -5,7 +5,7 @@ use crate::frontend::ending::{SessionEndReason, write_all};
 use crate::limits::{SHELL_LOAD_BYTES_MAX, SHELL_PASTE_PAUSE_MS};
 use crate::runtime::network::admission::MemoryAccount;
 use crate::service::ClientSession;
-use quorate_model::base::screen::ScreenSize;
+use quorate_model::base::text::screen::ScreenSize;
 use quorate_model::base::text::{LONE_RETURN, decode_request};
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::limits::{REPLY_CHUNK_BYTES, SHELL_LINE_BYTES_MAX};

@@ -3,7 +3,7 @@
 use super::{ShellResult, ShellSession};
 use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::write::candidate::Extent;
-use quorate_model::base::growth::{self, NoMemory};
+use quorate_model::base::memory::growth::{self, NoMemory};
 use quorate_model::request::export_mark::{ExportMarks, PARTIAL};
 use quorate_model::request::filter::Filter;
 use quorate_model::request::filter::xpath::by_module_names;

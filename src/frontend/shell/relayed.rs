@@ -6,7 +6,7 @@ use crate::service::ClientSession;
 use crate::service::applications::outcome::Unapplied;
 use crate::service::relay::{RelayKind, RelayedMessage};
 use quorate_model::base::ids::Revision;
-use quorate_model::base::screen::ScreenSize;
+use quorate_model::base::text::screen::ScreenSize;
 use quorate_model::state::input::decoded::Invocation;
 use quorate_protocols::limits::RELAYED_REPLY_BYTES_MAX;
 use quorate_protocols::shell::ShellError;

@@ -1,8 +1,8 @@
 //! The conditions under which a client wants its change. The leader checks them on the head (PROTOCOL L17).
 
-use super::ages::ClientEtags;
+use super::etag_revisions::ClientEtags;
+use crate::base::cluster::validators::Exemption;
 use crate::base::ids::Digest;
-use crate::base::validators::Exemption;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{
     Child, ChildRef, Entries, EntriesRef, Key, KeyPath, Seed, Tree, TreeValue,

@@ -5,13 +5,13 @@ mod merging;
 
 use super::apply::{apply_edit, tree_of};
 use super::candidate::Candidate;
+use super::candidate::graft::graft;
+use super::candidate::merge::merge;
+use super::edit::explicit_data::ExplicitData;
 use super::edit::{
     DefaultOperation, Edit, EditEntry, EditItem, EditNode, EditOperation, EditValue, Insert,
 };
 use super::footprint::Footprint;
-use super::graft::graft;
-use super::merge::merge;
-use super::stated::ExplicitData;
 use super::testing::{Dice, MODEL, edit, schema, show, show_error, tree};
 use crate::base::ids::Revision;
 use crate::base::steps::Steps;
@@ -572,7 +572,7 @@ fn edits_without_a_conflict_commute_and_agree_with_rebase() {
                 }
                 // The other edit may have set values that did not change. Its footprint contains
                 // them, but the diff does not.
-                let ours_on_base = crate::datastore::merge::ChangedTree {
+                let ours_on_base = crate::datastore::candidate::merge::ChangedTree {
                     tree: candidate.tree(),
                     footprint: &candidate.footprint,
                 };

@@ -1,7 +1,7 @@
 //! The partial locks on running (RFC 5717). A check costs as much as the change, however many locks there are.
 
 use super::footprint::lies_in;
-use super::named_footprint::NamedPath;
+use super::footprint::named::NamedPath;
 use crate::base::ids::{SessionKey, TxId};
 use crate::base::limits::{EVALUATION_STEPS_AT_ONCE, FOOTPRINT_ROOTS_MAX};
 use crate::base::steps::Steps;

@@ -28,7 +28,7 @@ pub fn with_data<T>(
     schema: &Schema,
     content: impl FnOnce(&str, &str) -> T,
 ) -> Result<T, DocumentError> {
-    let text = &*super::loose::without_last_commas(text);
+    let text = &*super::malformed_xml::without_last_commas(text);
     let whole: &RawValue = serde_json::from_str(text).map_err(|error| {
         let (line, reason) =
             (error.line(), error.to_string().replace(&format!("line {} ", error.line()), ""));

@@ -5,7 +5,7 @@ pub mod compare;
 pub mod confd;
 pub mod filter;
 pub mod json;
-mod loose;
+mod malformed_xml;
 pub mod nodes;
 pub mod patch;
 pub mod payload;
@@ -14,8 +14,8 @@ pub(crate) mod testing;
 pub mod xml;
 
 use crate::base::BASE_NAMESPACE;
-use crate::base::encoding::decode_file;
 use crate::base::limits::VALIDATION_ERRORS_MAX;
+use crate::base::text::encoding::decode_file;
 use crate::base::text::{TextError, line_at};
 use crate::datastore::edit::{DefaultOperation, Edit};
 pub use crate::document::payload::{Operations, SchemaMismatch};
@@ -142,7 +142,7 @@ pub fn read_fitting_document(
         ));
     }
     // The addresses of the skipped members must lie in this text.
-    let text = &*loose::without_last_commas(text);
+    let text = &*malformed_xml::without_last_commas(text);
     let skipped = SkippedMembers::default();
     let edit = Edit::from_data(
         schema,

@@ -1,7 +1,7 @@
 //! Lists the changes between two configurations, one for each instance, as YANG Patch does (RFC 8072).
 
-use crate::base::growth;
 use crate::base::limits::LISTED_CHANGES_MAX;
+use crate::base::memory::growth;
 use crate::request::edit::changes::{ChangeKind, TreeChange};
 use crate::request::edit::path_edit::key_of;
 use crate::request::error::{ErrorTag, ErrorType, RequestError};

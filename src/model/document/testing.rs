@@ -13,10 +13,10 @@ use crate::datastore::edit::{DefaultOperation, Edit, EditNode, EditValue};
 use crate::xml::{Event, Reader};
 use crate::yang::libyang::compile_for_test;
 use crate::yang::path::InstancePath;
-use crate::yang::prefixes::Declarations;
 use crate::yang::print::{instance_identifier, print_all};
 use crate::yang::schema::{NodeId, OrderedBy, Schema};
 use crate::yang::tree::{Child, ChildRef, Container, Entries, Seed, Tree};
+use crate::yang::types::prefixes::Declarations;
 use std::sync::{Arc, OnceLock};
 
 const M: &str = r#"

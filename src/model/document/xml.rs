@@ -2,7 +2,7 @@
 
 use super::{CONTENT_DATA, DocumentError, INSTANCE_DATA_SET, WRAPPERS, WRAPPERS_MAX};
 use crate::base::BASE_NAMESPACE;
-use crate::base::growth;
+use crate::base::memory::growth;
 use crate::document::payload::PayloadError;
 use crate::xml::{Event, Reader, XmlError, is_white_space};
 use crate::yang::schema::Schema;
@@ -61,7 +61,7 @@ fn with_root(text: &str) -> Result<Cow<'_, str>, DocumentError> {
         return Ok(text.into());
     }
 
-    let declared = crate::base::encoding::at_declaration(text);
+    let declared = crate::base::text::encoding::at_declaration(text);
     let content = declared.and_then(|(xml, _)| xml.split_once("?>")).map_or(text, |(_, rest)| rest);
 
     growth::take(text.len()).map_err(|refusal| DocumentError(refusal.to_string()))?;

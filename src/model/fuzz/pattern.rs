@@ -6,11 +6,11 @@ use crate::base::steps::Steps;
 use crate::datastore::testing::schema;
 use crate::yang::schema::PrefixMap;
 use crate::yang::tree::Container;
+use crate::yang::types::xsd_regex::translate;
 use crate::yang::xpath::{
     CompiledExpression, Defaults, Evaluator, ExpressionPrefixes, NameResolution, Unprefixed,
     XpathValue,
 };
-use crate::yang::xsd_regex::translate;
 
 /// The steps for the matches in a filter.
 const STEPS: u64 = 200_000;

@@ -3,10 +3,10 @@
 
 use super::{Chance, FuzzTarget, run};
 use crate::base::ids::Digest;
-use crate::yang::libyang::compiled_file::{CompilationKey, CompiledFile, set_checksum};
+use crate::yang::libyang::cache::compiled_file::{CompilationKey, CompiledFile, set_checksum};
 use crate::yang::libyang::library::parse_library;
+use crate::yang::libyang::rewrite::yin::yang_of_yin;
 use crate::yang::libyang::rewritten;
-use crate::yang::libyang::yin::yang_of_yin;
 use crate::yang::libyang::{CompileOptions, InputLog, compile};
 
 const CORPUS: [&str; 5] = [

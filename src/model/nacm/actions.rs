@@ -1,6 +1,6 @@
 //! The rights to invoke actions (RFC 8341, 3.1.3 and 3.4.5), and to read the state of the device.
 
-use super::place::RuleCursor;
+use super::cursor::RuleCursor;
 use super::rights::Rights;
 use super::rule::{Access, AccessRule};
 use crate::yang::path::{InstancePath, Selector};

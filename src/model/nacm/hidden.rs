@@ -1,6 +1,6 @@
 //! The deletion of data that the user may delete, but not read. RFC 8341 permits that.
 
-use super::place::RuleCursor;
+use super::cursor::RuleCursor;
 use super::rights::Rights;
 use super::rule::Access;
 use crate::base::steps::{Steps, Stopped};

@@ -7,13 +7,13 @@
 mod actions;
 pub mod classes;
 pub mod configuration;
+mod cursor;
 pub mod grants;
 mod hidden;
 mod notifications;
 #[cfg(test)]
 mod oracle;
 pub mod permissions;
-mod place;
 pub mod readable;
 pub mod replacing;
 pub mod rights;

@@ -1,6 +1,6 @@
 //! The right to receive notifications (RFC 8341, 3.4.6).
 
-use super::place::RuleCursor;
+use super::cursor::RuleCursor;
 use super::rights::Rights;
 use super::rule::{Access, Permission, Ruling};
 use crate::yang::path::InstancePath;

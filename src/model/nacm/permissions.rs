@@ -1,6 +1,6 @@
 //! The accesses that the rules can permit at a path, so that a form offers no control in vain.
 
-use super::place::RuleCursor;
+use super::cursor::RuleCursor;
 use super::rights::Rights;
 use super::rule::Access;
 use crate::yang::path::{InstancePath, Selector};

@@ -1,7 +1,7 @@
 //! The part of a tree that a class of users may read (RFC 8341, 3.2.4). It is built once, and then
 //! follows the changes of the tree. Subtrees that may be read completely are shared.
 
-use super::place::{RuleCursor, key_values};
+use super::cursor::{RuleCursor, key_values};
 use super::rights::Rights;
 use super::rule::Access;
 use crate::base::steps::{Steps, Stopped};

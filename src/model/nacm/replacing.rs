@@ -6,17 +6,17 @@
 #[cfg(test)]
 mod tests;
 
-use super::place::key_values;
+use super::cursor::key_values;
 use super::rights::Rights;
-use crate::base::growth;
 use crate::base::limits::{FOOTPRINT_ROOTS_MAX, MEMORY_OF_NODE};
+use crate::base::memory::growth;
 use crate::base::steps::{Steps, Stopped};
+use crate::datastore::apply::new_values::with_final_values;
+use crate::datastore::apply::operation::sets_data;
 use crate::datastore::edit::{
     DefaultOperation, Edit, EditEntry, EditItem, EditNode, EditOperation, EditValue, EntryPacker,
     Insert,
 };
-use crate::datastore::new_values::with_final_values;
-use crate::datastore::operation::sets_data;
 use crate::yang::build::order;
 use crate::yang::error::DataError;
 use crate::yang::schema::{NodeId, OrderedBy, Schema};

@@ -3,11 +3,11 @@
 //! `check_change` compares the data before and after it. But the answer to an edit would then reveal
 //! whether hidden data exist, or have the value in the edit. So `check_edit` comes first.
 
-use super::place::{RuleCursor, key_values};
+use super::cursor::{RuleCursor, key_values};
 use super::rights::Rights;
 use super::rule::Access;
 use crate::base::steps::{Steps, Stopped};
-use crate::datastore::choices::exclude_each_other;
+use crate::datastore::apply::choices::exclude_each_other;
 use crate::datastore::edit::{Edit, EditNode, EditOperation, EditValue, Insert};
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, Schema};

@@ -1,7 +1,7 @@
 //! The errors of requests, in the terms of RFC 6241, 4.3. RESTCONF uses the same terms (RFC 8040,
 //! 7.1).
 
-use crate::base::growth::NoMemory;
+use crate::base::memory::growth::NoMemory;
 use crate::yang::error::{Cause, DataError, DataErrorKind};
 use crate::yang::path::InstancePath;
 use serde::{Deserialize, Serialize};

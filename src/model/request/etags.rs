@@ -2,8 +2,8 @@
 
 use super::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::base::ids::Digest;
-use crate::datastore::ages::{ClientEtags, Etag, VersionedNode, Versions};
 use crate::datastore::conditions::digest_at;
+use crate::datastore::etag_revisions::{ClientEtags, Etag, VersionedNode, Versions};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::print::add_etag;
 use crate::yang::schema::Schema;

@@ -1,7 +1,7 @@
 //! The operations of clients as typed requests.
 
+use crate::base::cluster::policy::Policy;
 use crate::base::ids::{RequestDigest, SessionId};
-use crate::base::policy::Policy;
 use crate::base::time::Timestamp;
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::DefaultOperation;
@@ -318,7 +318,7 @@ pub enum ClusterRequest {
     /// Raises the feature level of the cluster, if all members support the next one.
     FinishUpgrade,
     /// Switches to the models that the connected members offer. The reply is sent when that is decided.
-    SwitchModels { on_loss: crate::base::models::OnLoss },
+    SwitchModels { on_loss: crate::base::cluster::models::OnLoss },
     /// Returns the outcome of a transaction. The reply contains `outcome` (`committed`, `open`,
     /// `never-or-forgotten` or `open-or-never`) and, if the transaction is committed, `revision`.
     Outcome { transaction: TransactionName },

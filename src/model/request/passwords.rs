@@ -4,9 +4,9 @@
 use crate::base::limits::{CLEAR_PASSWORDS_MAX, SHORT_EDIT_NODES};
 use crate::datastore::edit::{Edit, EditNode, EditOperation, EditValue};
 use crate::request::operations::Request;
-use crate::yang::hashes::{is_hash, respelled};
 use crate::yang::path::{InstancePath, InstanceStep};
 use crate::yang::schema::{NodeId, NodeKind, Schema, SchemaNode};
+use crate::yang::secrets::hashes::{is_hash, respelled};
 use crate::yang::tree::{ChildRef, ContainerRef, KeyPath, Text, Tree};
 use regex::Regex;
 use std::borrow::Cow;

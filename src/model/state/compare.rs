@@ -2,7 +2,7 @@
 
 use super::read::{DataSource, Read};
 use crate::base::limits::LISTED_CHANGES_MAX;
-use crate::datastore::choices::exclude_each_other;
+use crate::datastore::apply::choices::exclude_each_other;
 use crate::request::edit::changes::{ChangeKind, TreeChange, changes};
 use crate::request::edit::path_edit::key_of;
 use crate::request::error::RequestError;

@@ -2,7 +2,7 @@
 
 use super::alarms::NodeAlarm;
 use super::view::{ClusterState, MemberState, NodePhase};
-use crate::base::policy::Policy;
+use crate::base::cluster::policy::Policy;
 use crate::request::access::Enforcement;
 
 /// Returns why clients should not use this node yet, although it can answer reads.

@@ -7,8 +7,8 @@ use super::schema::{CaseOf, ModuleId, NodeId, NodeKind, OrderedBy, Schema};
 use super::tree::container::ContainerBuilder;
 use super::tree::key::KeyBuilder;
 use super::tree::{Child, Container, ContainerRef, Entries, Key, Seed, Text};
-use crate::base::growth;
 use crate::base::limits::{MEMORY_OF_NODE, PACKED_BYTES_MAX};
+use crate::base::memory::growth;
 
 /// The nodes that parsed data may contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

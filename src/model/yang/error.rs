@@ -5,7 +5,7 @@ use super::path::InstancePath;
 use super::schema::Schema;
 use super::secrets::degrees::Secrecy;
 use super::types::ValueError;
-use crate::base::growth::NoMemory;
+use crate::base::memory::growth::NoMemory;
 
 /// One error in data. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,8 +6,12 @@
 //! its children, and the keys of a list come first among its children. Siblings in ascending order
 //! are in schema order, which is also the order of output.
 
+pub(super) mod lookup;
+pub mod mock_tolerances;
+pub mod mounts;
 mod node;
 mod source_text;
+pub(super) mod unimplemented_settings;
 
 pub(crate) use self::node::NacmExtension;
 pub(super) use self::node::TELEMETRY_ATOMIC;
@@ -57,7 +61,7 @@ pub struct TypeId(pub u32);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct IdentityId(pub u32);
 
-/// All YANG modules that the agent serves. `libyang/compiled_file.rs` restores the fields that serde skips.
+/// All YANG modules that the agent serves. `libyang/cache/compiled_file.rs` restores the fields that serde skips.
 #[derive(Serialize, Deserialize)]
 pub struct Schema {
     /// Implemented and import-only modules by number, sorted by name and then by revision.
@@ -76,10 +80,10 @@ pub struct Schema {
     /// The nodes whose values are secrets.
     pub secrets: super::secrets::SecretNodes,
     /// The mounted schemas.
-    pub(crate) mounts: super::mounts::Mounts,
+    pub(crate) mounts: super::schema::mounts::Mounts,
     /// The errors of the modules that are tolerated, and the statements that have no effect.
     pub warnings: Vec<super::libyang::CompileError>,
-    pub mock: Option<super::tolerances::MockTolerances>,
+    pub mock: Option<super::schema::mock_tolerances::MockTolerances>,
     /// The nodes for which `has_rules_for_new` is true. They are found at the first use.
     #[serde(skip)]
     pub(crate) with_rules_for_new: OnceLock<BTreeSet<NodeId>>,
@@ -111,7 +115,7 @@ pub struct Schema {
     pub(crate) rules: OnceLock<super::validate::rules::ValidationRules>,
     /// The XPath expressions of the modules. They are parsed at the first use.
     #[serde(skip)]
-    pub(crate) expressions: OnceLock<super::xpath::stored::Expressions>,
+    pub(crate) expressions: OnceLock<super::xpath::syntax::stored::Expressions>,
     /// The XML tags of every node. They are created when the node is first printed.
     #[serde(skip)]
     pub(crate) tags: OnceLock<super::print::Tags>,
@@ -369,7 +373,7 @@ pub struct Pattern {
     pub invert: bool,
     pub(crate) error: Restriction,
     #[serde(skip)]
-    pub(super) matcher: Arc<super::matcher::PatternMatcher>,
+    pub(super) matcher: Arc<super::types::pattern_matcher::PatternMatcher>,
 }
 
 /// The `error-message` and `error-app-tag` of a restriction (RFC 7950, 8.3.1).

@@ -3,12 +3,13 @@
 pub mod degrees;
 mod escapes;
 pub(super) mod guesses;
+pub mod hashes;
 pub mod paths;
 mod suspects;
 pub mod values;
 
 use self::guesses::{CANCEL, is_cancelled, is_guessed};
-use super::hashes::{is_hash, respelled};
+use self::hashes::{is_hash, respelled};
 use super::path_text::parse_schema_path;
 use super::schema::{NodeId, NodeKind, Schema, StringForm, Type, TypeId};
 use super::tree::{ChildRef, ContainerRef, Tree};

@@ -9,8 +9,8 @@ use crate::peer::frame;
 use crate::peer::security::authority::{Credentials, MemberName, create, fingerprint, sign};
 use crate::peer::security::tls::Tls;
 use quorate_cluster::agent::effects::MemberList;
+use quorate_model::base::cluster::join_token::JoinToken;
 use quorate_model::base::ids::{ClusterId, Digest, Incarnation, Lineage};
-use quorate_model::base::token::JoinToken;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 

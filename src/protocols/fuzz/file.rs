@@ -2,7 +2,7 @@
 
 use crate::shell::command::LoadMode;
 use crate::shell::load;
-use quorate_model::base::encoding::decode_file;
+use quorate_model::base::text::encoding::decode_file;
 use quorate_model::datastore::testing::schema;
 use quorate_model::document::read_document;
 use quorate_model::fuzz::{Chance, FuzzTarget, run};

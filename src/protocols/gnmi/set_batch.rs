@@ -6,7 +6,7 @@ use super::proto::update_result::Operation;
 use super::set::SetStep;
 use super::set_values::SetValue;
 use super::status::status_of;
-use quorate_model::base::growth;
+use quorate_model::base::memory::growth;
 use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
 use quorate_model::request::edit::path_edit::{PathEdit, creation};
 use quorate_model::request::export_mark::ExportMarks;

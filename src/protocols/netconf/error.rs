@@ -4,10 +4,10 @@ use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::request::error::{ErrorInfo, RequestError};
 use quorate_model::xml::Writer;
 use quorate_model::yang::path::InstancePath;
-use quorate_model::yang::prefixes::Declarations;
 use quorate_model::yang::print::instance_identifier;
 use quorate_model::yang::schema::{NodeKind, Schema};
 use quorate_model::yang::types::PrefixSink;
+use quorate_model::yang::types::prefixes::Declarations;
 
 /// The namespace of `<action>`, and of the elements in `error-info` that RFC 7950 defines.
 pub(super) const YANG_NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:1";

@@ -1,7 +1,7 @@
 //! Finds the transaction ids in a request (draft-ietf-netconf-transaction-id).
 
 use super::rpc::RpcParseError;
-use quorate_model::datastore::ages::{ClientEtags, Etag, VersionedNode};
+use quorate_model::datastore::etag_revisions::{ClientEtags, Etag, VersionedNode};
 use quorate_model::state::input::invalid_value;
 use quorate_model::xml::{Event, Reader, trim};
 use quorate_model::yang::print::ETAG_NAMESPACE;

@@ -3,7 +3,7 @@
 use super::MS_PER_CENTISECOND;
 use super::refusal::{NO_NAMED_FILTERS, Reason, TargetKind, bad_filter, refusal};
 use quorate_model::base::time::EventTime;
-use quorate_model::datastore::choices::exclude_each_other;
+use quorate_model::datastore::apply::choices::exclude_each_other;
 use quorate_model::request::call::Call;
 use quorate_model::request::error::ErrorInfo;
 use quorate_model::request::error::RequestError;

@@ -2,12 +2,12 @@
 //! structure as types.
 
 use super::operation::is_offered;
-use quorate_model::yang::excluded::has_when;
 use quorate_model::yang::schema::{
     CaseOf, IdentityId, NodeId, NodeKind, OrderedBy, Schema, SchemaNode, Type, TypeId,
 };
 use quorate_model::yang::secrets::degrees::Secrecy;
 use quorate_model::yang::types::words::type_text;
+use quorate_model::yang::validate::inactive_nodes::has_when;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

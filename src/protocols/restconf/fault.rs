@@ -10,10 +10,10 @@ use quorate_model::xml::{Writer, XmlError};
 use quorate_model::yang::error::DataError;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::path_text;
-use quorate_model::yang::prefixes::Declarations;
 use quorate_model::yang::print::instance_identifier;
 use quorate_model::yang::schema::{Module, NodeKind, Schema};
 use quorate_model::yang::types::PrefixSink;
+use quorate_model::yang::types::prefixes::Declarations;
 use serde_json::{Map, Value, json};
 
 /// A request that has failed.

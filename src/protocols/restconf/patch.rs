@@ -6,7 +6,7 @@ use super::fault::HttpError;
 use super::media::Encoding;
 use super::uri::path_below;
 use crate::limits::{DRAFT_EDITS_MAX, HTTP_COMMENT_BYTES_MAX, PATCH_EDITS_MAX};
-use quorate_model::base::compact::Compact;
+use quorate_model::base::memory::compact::Compact;
 use quorate_model::datastore::edit::{Edit, EditOperation};
 use quorate_model::document::nodes::NodeReader;
 use quorate_model::request::edit::path_edit::{PathEdit, creation};

@@ -4,7 +4,7 @@ use super::pipes::DataFormat;
 use super::reports::NamedData;
 use super::show::data_lines;
 use super::words::printable;
-use quorate_model::base::table::Table;
+use quorate_model::base::text::table::Table;
 use quorate_model::state::operational::ietf_alarms::OWN_TYPE;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::Schema;

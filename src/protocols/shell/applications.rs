@@ -2,7 +2,7 @@
 
 use super::reports::NamedData;
 use super::words::printable;
-use quorate_model::base::table::Table;
+use quorate_model::base::text::table::Table;
 
 /// The columns of the list `unapplied`, as leafs. Their names are the headings.
 pub const UNAPPLIED_LEAFS: [&str; 7] =

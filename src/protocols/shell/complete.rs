@@ -11,12 +11,12 @@ use super::words::{printable, quoted, split_unfinished};
 use crate::limits::{SHELL_COMPLETIONS_MAX, SHELL_SEARCH_ENTRIES_MAX};
 use quorate_model::request::edit::path_edit::PathEdit;
 use quorate_model::request::instances::content_at;
-use quorate_model::yang::excluded::has_when;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{NodeId, OrderedBy, Schema, Type, TypeId};
 use quorate_model::yang::tree::{ContainerRef, Key, Text};
 use quorate_model::yang::types::short_values::short_value;
 use quorate_model::yang::types::words::type_text;
+use quorate_model::yang::validate::inactive_nodes::has_when;
 use std::collections::BTreeSet;
 
 /// The position in a line at which the user requests completion.

@@ -3,7 +3,7 @@
 
 use super::ShellError;
 use super::parser::{Keyword, WordParser, WordResult};
-use quorate_model::base::screen::ScreenSize;
+use quorate_model::base::text::screen::ScreenSize;
 use quorate_model::request::operations::TransactionKind;
 
 /// The answer to `configure`.

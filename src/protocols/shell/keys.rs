@@ -1,7 +1,7 @@
 //! Decodes the bytes of a terminal into keys: UTF-8, and the control sequences of ECMA-48. Both can
 //! arrive in chunks.
 
-use quorate_model::base::screen::ScreenSize;
+use quorate_model::base::text::screen::ScreenSize;
 
 const ESCAPE: u8 = 0x1b;
 

@@ -5,7 +5,7 @@ use super::command::{LoadMode, parse_change};
 use super::names::{Reach, shell_error};
 use super::parser::{WordParser, WordResult, last_node};
 use super::words::{Word, ends_in_quotes, joined_lines, split};
-use quorate_model::base::growth;
+use quorate_model::base::memory::growth;
 use quorate_model::base::text::{LONE_RETURN, line_at};
 use quorate_model::datastore::apply::{apply_as_written, tree_of};
 use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};

@@ -3,7 +3,7 @@
 use super::names::name;
 use super::show::Lines;
 use super::words::printable;
-use quorate_model::base::table::Table;
+use quorate_model::base::text::table::Table;
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
 use quorate_model::yang::tree::ContainerRef;
 use quorate_model::yang::types::words::type_text;

@@ -11,8 +11,8 @@ use crate::limits::{
     MEMORY_RELEASE_PAUSE_MS, MEMORY_USABLE_MIN, SNAPSHOT_PAUSES_MS_MAX, TIGHT_STALL_MS,
 };
 use portable_atomic::{AtomicU64, Ordering};
-use quorate_model::base::growth;
 use quorate_model::base::memory::MemoryShares;
+use quorate_model::base::memory::growth;
 use std::cell::{Cell, OnceCell};
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;

@@ -9,7 +9,7 @@ use crate::limits::{
 };
 use crate::runtime::lock;
 use crate::runtime::memory;
-use quorate_model::base::growth::NoMemory;
+use quorate_model::base::memory::growth::NoMemory;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Notify;

@@ -6,7 +6,7 @@ use quorate_cluster::notification::event::EventSession;
 use quorate_model::admission::memory::Owner;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::SessionId;
-use quorate_model::base::screen::ScreenSize;
+use quorate_model::base::text::screen::ScreenSize;
 use quorate_model::state::view::Transport;
 use serde::{Deserialize, Serialize};
 use std::future::Future;

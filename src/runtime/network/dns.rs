@@ -5,7 +5,7 @@
 
 use crate::limits::{LOOKUP_HEAD_START_MS, LOOKUP_S, NAMES_MAX};
 use crate::runtime::lock;
-use quorate_model::base::zones::split_zone;
+use quorate_model::base::ipv6_zones::split_zone;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, netdevice, socket_with};
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};

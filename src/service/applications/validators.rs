@@ -4,7 +4,7 @@ use crate::limits::WITHDRAWAL_WAIT_MS;
 use crate::runtime::tasks::spawn_blocking;
 use crate::service::SessionService;
 use quorate_cluster::agent::event::SessionEvent;
-use quorate_model::base::validators::ValidatorOptions;
+use quorate_model::base::cluster::validators::ValidatorOptions;
 use quorate_model::state::view::View;
 use std::time::Duration;
 

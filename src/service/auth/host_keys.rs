@@ -1,7 +1,7 @@
 //! Creates SSH host keys, and converts them to the form in which a cluster shares them.
 
 use crate::runtime::random;
-use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::cluster::host_keys::HostKeys;
 use russh::keys::PrivateKey;
 use russh::keys::ssh_key::private::{EcdsaKeypair, Ed25519Keypair};
 use russh::keys::ssh_key::{LineEnding, PublicKey};

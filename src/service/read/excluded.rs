@@ -6,10 +6,10 @@ use quorate_model::base::steps::Steps;
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::request::edit::path_edit::key_path;
-use quorate_model::yang::excluded::excluded_children;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::Tree;
+use quorate_model::yang::validate::inactive_nodes::excluded_children;
 use std::sync::Arc;
 
 impl ClientSession {

@@ -11,7 +11,7 @@ use crate::service::read::copies::copied_bytes;
 use crate::service::read::device_state::{StateGaps, with_device_state};
 use crate::service::write::resources::ResourceVersion;
 use quorate_model::base::steps::Steps;
-use quorate_model::datastore::ages::ClientEtags;
+use quorate_model::datastore::etag_revisions::ClientEtags;
 use quorate_model::nacm::configuration::nacm_node;
 use quorate_model::request::error::RequestError;
 use quorate_model::request::etags::{ConditionalRead, UNCHANGED};

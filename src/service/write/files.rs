@@ -7,7 +7,7 @@ use crate::runtime::random;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use quorate_model::base::BASE_NAMESPACE;
-use quorate_model::base::encoding::decode_file;
+use quorate_model::base::text::encoding::decode_file;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::document::{DocumentError, Operations, read_text};
 use quorate_model::nacm::rights::Rights;

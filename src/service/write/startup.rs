@@ -7,7 +7,7 @@ use crate::runtime::files::plain_files::PlainFiles;
 use crate::runtime::{lock, memory};
 use crate::service::write::files::{FileAction, write_config};
 use crate::service::{ClientSession, SessionService};
-use quorate_model::base::growth;
+use quorate_model::base::memory::growth;
 use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::document::read_document_sharing;

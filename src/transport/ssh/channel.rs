@@ -7,7 +7,7 @@ use crate::runtime::network::connection::{
 };
 use bytes::{Buf, Bytes};
 use quorate_cluster::agent::event::EndCause;
-use quorate_model::base::screen::ScreenSize;
+use quorate_model::base::text::screen::ScreenSize;
 use russh::server::Msg;
 use russh::{Channel, ChannelMsg, ChannelReadHalf};
 use std::collections::VecDeque;

@@ -14,7 +14,7 @@ use crate::runtime::tasks::{Tasks, spawn_blocking};
 use crate::service::auth::account_login::LoginProof;
 use crate::service::auth::accounts::DefinedIn;
 use crate::service::auth::logins::PasswordAttempt;
-use quorate_model::base::screen::ScreenSize;
+use quorate_model::base::text::screen::ScreenSize;
 use quorate_model::state::audit::AUDIT;
 use quorate_model::state::view::Transport;
 use quorate_protocols::limits::SHELL_LINE_BYTES_MAX;

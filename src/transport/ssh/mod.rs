@@ -38,7 +38,7 @@ use crate::service::auth::accounts::Accounts;
 use crate::service::home_targets::HomeTransport;
 use connection::ConnectionSignals;
 use quorate_model::admission::connections::Listener;
-use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::cluster::host_keys::HostKeys;
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg, PrivateKey};
 use russh::{Disconnect, MethodSet, Preferred, SshId, cipher, kex, mac, server};
 use std::borrow::Cow;

@@ -5,7 +5,7 @@ use super::config;
 use crate::runtime::lock;
 use crate::service::auth::host_keys::{decode, derive};
 use crate::transport::stream::Keepalive;
-use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::cluster::host_keys::HostKeys;
 use russh::keys::{HashAlg, PrivateKey};
 use russh::server::Config;
 use std::sync::{Arc, Mutex};

@@ -8,8 +8,8 @@ use super::{CommitError, CommitKind, Convergence, OpenCommit, RepairTrigger};
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
 use crate::application::message::NamedFailures;
 use crate::application::planted::{Bug, is_planted};
+use quorate_model::base::cluster::unapplied::UnappliedChange;
 use quorate_model::base::time::Timestamp;
-use quorate_model::base::unapplied::UnappliedChange;
 use quorate_model::yang::tree::Tree;
 
 impl Convergence {

@@ -1,9 +1,9 @@
 //! The effect of a required application on the choice of the leader (PROTOCOL L18).
 
 use crate::limits::{APPLICATION_STUCK_MS, STUCK_BACK_OFF_MS};
+use quorate_model::base::cluster::unapplied::Fitness;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
-use quorate_model::base::unapplied::Fitness;
 
 /// Tracks the outages of one application.
 #[derive(Debug, Default)]

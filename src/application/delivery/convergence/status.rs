@@ -9,9 +9,11 @@ use super::{
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
 use crate::application::planted::{Bug, is_planted};
 use crate::limits::COMMIT_SUSPECT_MS;
+use quorate_model::base::cluster::unapplied::{
+    Fitness, UnappliedCause, UnappliedChange, UnappliedPath,
+};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
-use quorate_model::base::unapplied::{Fitness, UnappliedCause, UnappliedChange, UnappliedPath};
 use quorate_model::state::alarms::duration;
 use quorate_model::state::view::{ApplicationPresence, ApplicationState, Repairs};
 use serde::{Deserialize, Serialize};

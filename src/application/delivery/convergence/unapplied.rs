@@ -7,8 +7,8 @@ use crate::application::changed_paths::{ChangedNodes, ChangedPaths, Deletion, To
 use crate::application::losses::LossExtent;
 use crate::application::message::NamedFailures;
 use crate::limits::{CHANGED_NODES_MAX, RESENT_BYTES_MAX, UNAPPLIED_PATHS_MAX};
+use quorate_model::base::cluster::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
 use quorate_model::base::ids::Revision;
-use quorate_model::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

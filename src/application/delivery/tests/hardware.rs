@@ -2,7 +2,7 @@
 
 use crate::application::attach::{Attach, Leftovers};
 use crate::application::message::NamedFailures;
-use quorate_model::base::unapplied::UnappliedChange;
+use quorate_model::base::cluster::unapplied::UnappliedChange;
 use quorate_model::datastore::testing::Dice;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

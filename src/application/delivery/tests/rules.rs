@@ -4,8 +4,8 @@ use super::hardware::Driver;
 use super::world::{World, schema};
 use crate::application::delivery::{Event, FullConfig, RepairTrigger, Version};
 use crate::limits::{DEVICE_VERSIONS_MAX, UNAPPLIED_PATHS_MAX};
+use quorate_model::base::cluster::unapplied::{Fitness, UnappliedCause, UnappliedChange};
 use quorate_model::base::ids::Revision;
-use quorate_model::base::unapplied::{Fitness, UnappliedCause, UnappliedChange};
 use quorate_model::state::view::{ApplicationPresence, Repairs};
 use serde_json::{Value, json};
 

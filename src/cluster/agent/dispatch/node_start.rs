@@ -19,7 +19,7 @@ use quorate_model::base::ids::{Revision, TxId};
 use quorate_model::base::time::Now;
 use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::datastore::stated::ExplicitData;
+use quorate_model::datastore::edit::explicit_data::ExplicitData;
 use quorate_model::datastore::store::Datastore;
 
 impl Agent {

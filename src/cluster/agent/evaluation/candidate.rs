@@ -2,10 +2,10 @@
 
 use super::{CandidateEdit, Evaluation};
 use crate::agent::errors;
-use quorate_model::base::growth::NoMemory;
+use quorate_model::base::memory::growth::NoMemory;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::candidate::Candidate;
-use quorate_model::datastore::stated::ExplicitData;
+use quorate_model::datastore::edit::explicit_data::ExplicitData;
 use quorate_model::nacm::rights::Rights;
 use quorate_model::request::error::RequestError;
 use quorate_model::yang::error::DataError;

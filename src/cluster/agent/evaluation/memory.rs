@@ -4,7 +4,7 @@ use super::{Evaluation, EvaluationKind, Outcome};
 use crate::agent::request::leader_request::{RequestedChange, WireRequest};
 use crate::agent::tracking::memory_capacity::forwarded_bytes;
 use crate::replication::message::RequestBody;
-use quorate_model::base::growth::NoMemory;
+use quorate_model::base::memory::growth::NoMemory;
 use quorate_model::yang::build::order;
 use quorate_model::yang::schema::OrderedBy;
 

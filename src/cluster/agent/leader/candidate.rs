@@ -26,7 +26,7 @@ use crate::replication::state::{LockTarget, State};
 use crate::rules::Rule;
 use quorate_model::base::ids::TxId;
 use quorate_model::datastore::candidate::Candidate;
-use quorate_model::datastore::stated::ExplicitData;
+use quorate_model::datastore::edit::explicit_data::ExplicitData;
 use quorate_model::request::error::RequestError;
 use quorate_model::yang::tree::{Tree, encode_difference};
 use quorate_model::yang::validate::Index;

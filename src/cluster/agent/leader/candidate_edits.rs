@@ -19,7 +19,7 @@ use crate::replication::entry::Body;
 use crate::replication::message::FreeSpace;
 use crate::replication::state::{LockTarget, State};
 use crate::rules::Rule;
-use quorate_model::base::growth::NoMemory;
+use quorate_model::base::memory::growth::NoMemory;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::edit::Edit;

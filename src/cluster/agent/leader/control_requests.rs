@@ -26,9 +26,9 @@ use crate::replication::state::web_logins::WebLoginChange;
 use crate::replication::state::{Member, RegisteredParticipant, State};
 use crate::rules::Rule;
 use quorate_model::base::advice::{LISTEN_LINE, TOKEN_REFUSED};
+use quorate_model::base::cluster::models::OnLoss;
 use quorate_model::base::ids::{Boot, Digest, Incarnation, TxId};
 use quorate_model::base::limits::{MEMBERS_MAX, NODE_NAME_BYTES_MAX};
-use quorate_model::base::models::OnLoss;
 use quorate_model::base::time::{Now, WallTime};
 use quorate_model::request::error::RequestError;
 

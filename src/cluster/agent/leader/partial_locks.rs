@@ -9,7 +9,7 @@ use crate::limits::{PARTIAL_LOCKED_NODES_MAX, PARTIAL_LOCKS_MAX};
 use crate::replication::state::{LockTarget, State};
 use quorate_model::base::ids::SessionKey;
 use quorate_model::datastore::footprint::instance_path;
-use quorate_model::datastore::named_footprint::NamedPath;
+use quorate_model::datastore::footprint::named::NamedPath;
 use quorate_model::datastore::partial_locks::{PartialStep, exists};
 use quorate_model::request::error::{ErrorTag, ErrorType, RequestError, no_matches};
 use quorate_model::yang::schema::Schema;

@@ -15,8 +15,8 @@ use crate::agent::request::leader_request::{LeaderRequest, RequestContent, Reque
 use crate::agent::tracking::validators::ValidatorInstance;
 use crate::limits::TX_QUEUE_MAX;
 use crate::replication::confirmed_commit::ConfirmedStep;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::SessionKey;
-use quorate_model::base::policy::Policy;
 use std::sync::Arc;
 
 /// A request that waits until the queue opens.

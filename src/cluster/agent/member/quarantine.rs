@@ -18,8 +18,8 @@ use crate::limits::{QUARANTINED_REPEAT_MS, REJOIN_PAUSE_MS};
 use crate::logging;
 use crate::replication::message::PeerMessage;
 use quorate_model::base::advice::shell_operand;
+use quorate_model::base::cluster::join_token::{JoinToken, secret_digest};
 use quorate_model::base::ids::Digest;
-use quorate_model::base::token::{JoinToken, secret_digest};
 use sha2::Digest as _;
 
 impl MemberRole {

@@ -6,8 +6,8 @@ use crate::agent::pair::other_member;
 use crate::agent::peers::Peers;
 use crate::limits::PAIRED_RETRY_MS;
 use crate::replication::message::pair::{CardState, FenceHealth, YieldReason};
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::Incarnation;
-use quorate_model::base::policy::Policy;
 use quorate_model::state::cluster::pair::{CardRole, FailoverObstacle, PairState};
 use smol_str::SmolStr;
 

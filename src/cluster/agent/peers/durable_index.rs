@@ -6,8 +6,8 @@ use crate::agent::effects::ToPeer;
 use crate::agent::peers::Peers;
 use crate::replication::message::PeerMessage;
 use crate::rules::Rule;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::{Incarnation, LogIndex};
-use quorate_model::base::policy::Policy;
 
 impl Peers {
     /// Tracks whether a member gives receipts. One that does needs no `Stored`, which would only wake it.

@@ -7,8 +7,8 @@ use crate::agent::peers::{FollowerState, Peers, lease_expiry};
 use crate::agent::request::leader_request::PendingAck;
 use crate::replication::state::{Member, State};
 use crate::rules::Rule;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::{Incarnation, LogIndex};
-use quorate_model::base::policy::Policy;
 use quorate_model::base::time::{Now, Timestamp};
 use std::collections::BTreeMap;
 

@@ -12,8 +12,8 @@ use crate::raft::LogPosition;
 use crate::replication::apply::Position;
 use crate::replication::message::{Lane, PeerMessage};
 use crate::rules::Rule;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::{Incarnation, Term};
-use quorate_model::base::policy::Policy;
 use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
 

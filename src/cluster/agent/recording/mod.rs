@@ -15,13 +15,13 @@ use crate::raft::{EntryPayload, LogPosition, RaftConfig, RecoveredLog, SnapshotM
 use crate::replication::message::FreeSpace;
 use crate::replication::snapshot::{self, SnapshotError};
 use crate::replication::state::State;
-use quorate_model::base::binary::EncodeError;
 use quorate_model::base::ids::{Digest, Incarnation, Revision};
+use quorate_model::base::postcard_errors::EncodeError;
 use quorate_model::base::time::Now;
 use quorate_model::datastore::candidate::Candidate;
+use quorate_model::datastore::edit::explicit_data::ExplicitData;
 use quorate_model::datastore::footprint::Footprint;
 use quorate_model::datastore::running::{LocalDifference, Running};
-use quorate_model::datastore::stated::ExplicitData;
 use quorate_model::request::operations::Request;
 use quorate_model::yang::libyang::ModelTexts;
 use quorate_model::yang::schema::Schema;

@@ -19,12 +19,12 @@ use quorate_model::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term
 use quorate_model::base::limits::EVALUATION_STEPS_AT_ONCE;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::{Now, Timestamp};
+use quorate_model::datastore::apply::new_values::with_final_values;
 use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::conditions::ChangeConditions;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::datastore::new_values::with_final_values;
-use quorate_model::datastore::stated::ExplicitData;
+use quorate_model::datastore::edit::explicit_data::ExplicitData;
 use quorate_model::request::error::RequestError;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{

@@ -13,8 +13,8 @@ use crate::logging;
 use crate::replication::message::PeerMessage;
 use crate::replication::state::LockTarget;
 use crate::rules::Rule;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, TxId};
-use quorate_model::base::policy::Policy;
 use quorate_model::base::time::Timestamp;
 use quorate_model::request::error::RequestError;
 

@@ -14,7 +14,7 @@ use crate::replication::state::LockTarget;
 use quorate_model::base::ids::SessionKey;
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::datastore::stated::ExplicitData;
+use quorate_model::datastore::edit::explicit_data::ExplicitData;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::request::error::RequestError;
 use quorate_model::request::operations::{Commit, ConfigSource, Request, TestOption, ViewScope};

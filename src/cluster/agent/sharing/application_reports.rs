@@ -1,8 +1,8 @@
 //! The applications of all members, as they have reported them (PROTOCOL E5).
 
 use crate::replication::state::State;
+use quorate_model::base::cluster::unapplied::{ApplicationReport, Fitness};
 use quorate_model::base::ids::{Incarnation, Revision};
-use quorate_model::base::unapplied::{ApplicationReport, Fitness};
 use quorate_model::state::cluster::successor::DeviceBacklog;
 use std::collections::BTreeMap;
 use std::sync::Arc;

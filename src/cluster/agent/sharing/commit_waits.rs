@@ -1,8 +1,8 @@
 //! Finds the members for which a commit has been waiting for some time (PROTOCOL E1).
 
 use crate::agent::Agent;
+use quorate_model::base::cluster::member_report::{AwaitedStep, CommitWait};
 use quorate_model::base::ids::Incarnation;
-use quorate_model::base::report::{AwaitedStep, CommitWait};
 use std::collections::BTreeSet;
 
 /// The waits at the last poll, each with the number of its validation or log entry.

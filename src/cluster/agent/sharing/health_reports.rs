@@ -6,9 +6,9 @@ use super::recipients::Recipients;
 use crate::replication::message::shared::{Serial, SharedMessage};
 use crate::replication::state::State;
 use crate::rules::Rule;
+use quorate_model::base::cluster::member_report::{CommitWait, MemberReport, ReportedAlarm};
+use quorate_model::base::cluster::unapplied::ApplicationReport;
 use quorate_model::base::ids::Incarnation;
-use quorate_model::base::report::{CommitWait, MemberReport, ReportedAlarm};
-use quorate_model::base::unapplied::ApplicationReport;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -166,7 +166,7 @@ impl KnownReports {
 mod tests {
     use super::super::testing::Fixture;
     use super::{CommitWait, HealthReports, Incarnation, MemberReport, ReportedAlarm, Serial};
-    use quorate_model::base::report::AwaitedStep;
+    use quorate_model::base::cluster::member_report::AwaitedStep;
 
     fn report(id: &str) -> MemberReport {
         let alarms = vec![ReportedAlarm { id: id.to_owned(), ..ReportedAlarm::default() }];

@@ -35,10 +35,10 @@ use crate::replication::message::shared::{
 };
 use crate::replication::state::State;
 use crate::rules::Rules;
+use quorate_model::base::cluster::member_report::{CommitWait, ReportedAlarm};
+use quorate_model::base::cluster::unapplied::ApplicationReport;
 use quorate_model::base::ids::Incarnation;
-use quorate_model::base::report::{CommitWait, ReportedAlarm};
 use quorate_model::base::time::Timestamp;
-use quorate_model::base::unapplied::ApplicationReport;
 use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::state::view::state_copies::{StateCopies, StateCopy};
 use serde::{Deserialize, Serialize};

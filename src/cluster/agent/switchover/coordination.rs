@@ -9,8 +9,8 @@ use crate::limits::{LINKS_REPORT_MS, SWITCH_LAG_ENTRIES};
 use crate::replication::message::{PeerMessage, SwitchOrder};
 use crate::replication::state::State;
 use crate::rules::Rule;
+use quorate_model::base::cluster::models::{DryRunRequest, OnLoss, SwitchForecast};
 use quorate_model::base::ids::{Digest, Incarnation, LogIndex, TxId};
-use quorate_model::base::models::{DryRunRequest, OnLoss, SwitchForecast};
 use quorate_model::request::error::RequestError;
 
 /// The reason why the cluster does not switch now.

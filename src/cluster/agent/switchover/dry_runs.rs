@@ -2,8 +2,8 @@
 
 use crate::limits::{DRY_RUN_PAUSE_FACTOR, DRY_RUN_PAUSE_MS};
 use crate::replication::message::FreeSpace;
+use quorate_model::base::cluster::models::{DryRunRequest, DryRunResult, OnLoss, SwitchForecast};
 use quorate_model::base::ids::{LogIndex, Revision};
-use quorate_model::base::models::{DryRunRequest, DryRunResult, OnLoss, SwitchForecast};
 use quorate_model::base::time::Timestamp;
 
 /// The dry runs of one member. At most one is in progress.

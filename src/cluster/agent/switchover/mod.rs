@@ -21,11 +21,11 @@ use crate::limits::{SWITCH_LIKELY_OPENING_MS, SWITCH_OPENING_MS, SWITCH_STEP_MS,
 use crate::replication::message::SwitchOrder;
 use crate::replication::state::{Member, State};
 use crate::rules::Rule;
-use quorate_model::base::ids::{Digest, Incarnation, LogIndex, Revision, TxId};
-use quorate_model::base::limits::TICK_MS;
-use quorate_model::base::models::{
+use quorate_model::base::cluster::models::{
     DryRunRequest, DryRunResult, ModelOffer, ServedModels, SwitchForecast,
 };
+use quorate_model::base::ids::{Digest, Incarnation, LogIndex, Revision, TxId};
+use quorate_model::base::limits::TICK_MS;
 use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
 

@@ -3,8 +3,8 @@
 use crate::agent::effects::ToPeer;
 use crate::limits::LINKS_REPORT_MS;
 use crate::replication::message::PeerMessage;
+use quorate_model::base::cluster::models::ModelOffer;
 use quorate_model::base::ids::Incarnation;
-use quorate_model::base::models::ModelOffer;
 use quorate_model::base::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 use crate::limits::{
     SWITCH_CATCH_UP_MS, SWITCH_DRAIN_MS, SWITCH_PAUSE_MS, SWITCH_STEP_MS, SWITCH_TIMEOUT_MS,
 };
-use quorate_model::base::models::OnLoss;
+use quorate_model::base::cluster::models::OnLoss;
 use quorate_model::base::time::Timestamp;
 
 /// The progress of a switch in one term.

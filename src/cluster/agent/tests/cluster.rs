@@ -19,9 +19,9 @@ use crate::raft::SnapshotDelivery;
 use crate::replication::entry::Body;
 use crate::replication::message::PeerMessage;
 use crate::replication::state::{Authority, ClusterIdentity};
+use quorate_model::base::cluster::join_token::JoinToken;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::{Digest, LogIndex};
-use quorate_model::base::policy::Policy;
-use quorate_model::base::token::JoinToken;
 use quorate_model::request::operations::{ClusterRequest, IdempotencyKey, TransactionName};
 use std::collections::VecDeque;
 

@@ -18,9 +18,9 @@ use crate::replication::state::web_logins::withdraw_cookie_key;
 use crate::replication::state::{ClusterIdentity, Member, State, Token};
 use crate::replication::stored_levels::{HOLDERS, WEB_LOGINS};
 use crate::rules::{Rule, Rules};
-use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::cluster::host_keys::HostKeys;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::{Incarnation, SessionKey, TxId};
-use quorate_model::base::policy::Policy;
 use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 

@@ -32,7 +32,7 @@ use quorate_model::base::ids::{
     Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
 };
 use quorate_model::base::time::WallTime;
-use quorate_model::datastore::ages::EtagRevisions;
+use quorate_model::datastore::etag_revisions::EtagRevisions;
 use quorate_model::datastore::running::Running;
 use quorate_model::nacm::configuration::with_first_rules;
 use quorate_model::yang::schema::Schema;

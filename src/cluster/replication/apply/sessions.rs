@@ -5,7 +5,7 @@ use crate::replication::entry::RequestHeader;
 use crate::replication::state::{HistoryRecord, Lock, LockTarget, State};
 use quorate_model::base::ids::{SessionKey, TxId};
 use quorate_model::base::time::WallTime;
-use quorate_model::datastore::named_footprint::NamedPath;
+use quorate_model::datastore::footprint::named::NamedPath;
 use quorate_model::datastore::partial_locks::{LockGrant, PartialLock, PartialStep};
 use quorate_model::datastore::running::Running;
 use quorate_model::yang::schema::Schema;

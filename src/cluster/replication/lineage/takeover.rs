@@ -8,7 +8,7 @@ use crate::replication::state::{HistoryRecord, Member, State, Token};
 use crate::rules::{Rule, Rules};
 use quorate_model::base::ids::{Digest, Incarnation, Revision};
 use quorate_model::base::time::WallTime;
-use quorate_model::datastore::ages::EtagRevisions;
+use quorate_model::datastore::etag_revisions::EtagRevisions;
 use quorate_model::yang::schema::Schema;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;

@@ -23,19 +23,19 @@ use crate::replication::message::shared::SharedMessage;
 use crate::replication::state::validators::ValidatorChange;
 use crate::replication::state::web_logins::WebLoginChange;
 use crate::replication::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
-use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::cluster::host_keys::HostKeys;
+use quorate_model::base::cluster::models::{
+    DryRunRequest, ModelOffer, OnLoss, ServedModels, SwitchForecast,
+};
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{
     Boot, Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
 };
-use quorate_model::base::models::{
-    DryRunRequest, ModelOffer, OnLoss, ServedModels, SwitchForecast,
-};
-use quorate_model::base::policy::Policy;
 use quorate_model::base::time::Timestamp;
-use quorate_model::datastore::ages::ClientEtags;
 use quorate_model::datastore::conditions::ChangeConditions;
 use quorate_model::datastore::edit::Edit;
+use quorate_model::datastore::etag_revisions::ClientEtags;
 use quorate_model::datastore::footprint::Footprint;
 use quorate_model::datastore::partial_locks::PartialStep;
 use quorate_model::yang::path::InstancePath;

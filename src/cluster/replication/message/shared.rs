@@ -1,9 +1,9 @@
 //! The messages with which members share what is not in the log (PROTOCOL E1 to E3).
 
+use quorate_model::base::cluster::member_report::MemberReport;
+use quorate_model::base::cluster::unapplied::ApplicationReport;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{Incarnation, SessionId};
-use quorate_model::base::report::MemberReport;
-use quorate_model::base::unapplied::ApplicationReport;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 

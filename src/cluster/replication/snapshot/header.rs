@@ -12,9 +12,9 @@ use crate::replication::state::{
 use crate::replication::stored_levels::{
     CONVERGENCE, HOLDERS, LOCAL_DATA, ONE_DEVICE, PARTIAL_LOCKS, ROLES, SEEDS, WEB_LOGINS,
 };
-use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::cluster::host_keys::HostKeys;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::{Digest, Incarnation, LogIndex, Revision, SessionKey, TxId};
-use quorate_model::base::policy::Policy;
 use quorate_model::base::time::{LogTime, WallTime};
 use quorate_model::datastore::running::LocalDifference;
 use quorate_model::yang::schema::Schema;

@@ -24,14 +24,14 @@ use crate::replication::limits::{
     EARLY_SESSION_IDS, EARLY_SESSION_MEMBERS, HISTORY_MAX, SESSION_ID_BLOCK,
 };
 use crate::replication::stored_levels::{ACCESS_RULES, HOLDERS};
-use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::cluster::host_keys::HostKeys;
+use quorate_model::base::cluster::policy::Policy;
+use quorate_model::base::cluster::web_logins::WebLogins;
 use quorate_model::base::ids::{
     Boot, Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, TxId,
 };
-use quorate_model::base::policy::Policy;
 use quorate_model::base::time::{EventTime, LogTime, WallTime};
-use quorate_model::base::web_logins::WebLogins;
-use quorate_model::datastore::ages::EtagRevisions;
+use quorate_model::datastore::etag_revisions::EtagRevisions;
 use quorate_model::datastore::partial_locks::PartialLocks;
 use quorate_model::datastore::running::{MemberNames, Running};
 use quorate_model::yang::schema::Schema;

@@ -4,8 +4,8 @@
 use super::{Member, State};
 use crate::replication::apply::{Applied, Effect, add_history_note, is_closed};
 use crate::replication::entry::RequestHeader;
+use quorate_model::base::cluster::validators::{KnownValidators, ValidatorOptions};
 use quorate_model::base::ids::{Incarnation, TxId};
-use quorate_model::base::validators::{KnownValidators, ValidatorOptions};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;

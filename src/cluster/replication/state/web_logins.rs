@@ -5,10 +5,10 @@ use crate::replication::apply::{Applied, Effect, add_history_note, is_closed};
 use crate::replication::entry::RequestHeader;
 use crate::replication::limits::{LOGIN_EPOCH_KEPT_H, LOGIN_EPOCHS_MAX, SIGN_OUTS};
 use crate::replication::stored_levels::WEB_LOGINS;
-use quorate_model::base::time::WallTime;
-use quorate_model::base::web_logins::{
+use quorate_model::base::cluster::web_logins::{
     CookieKeyState, CookieSecret, LoginEpoch, WebLoginId, WebLogins,
 };
+use quorate_model::base::time::WallTime;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

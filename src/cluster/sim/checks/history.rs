@@ -15,10 +15,10 @@ use crate::sim::model::{Model, Spot};
 use crate::sim::workload::applications::Verdicts;
 use crate::sim::workload::node_local_data::Intent;
 use quorate_model::api::hook::ParticipantId;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::{
     Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
 };
-use quorate_model::base::policy::Policy;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 

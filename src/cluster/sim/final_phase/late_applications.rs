@@ -7,7 +7,7 @@ use crate::sim::workload::applications::{ApplicationMix, REQUIRED, SUBSCRIPTIONS
 use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World};
 use crate::storage::simulated_disk::Unsynced;
-use quorate_model::base::policy::Policy;
+use quorate_model::base::cluster::policy::Policy;
 
 /// The time in which a member restarts, or an application attaches.
 const START_US: u64 = 3_000 * MS;

@@ -4,10 +4,10 @@ use crate::agent::sharing::ShareRequest;
 use crate::limits::LEADER_PROVEN_MS;
 use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::world::{MS, World};
-use quorate_model::base::ids::Revision;
-use quorate_model::base::unapplied::{
+use quorate_model::base::cluster::unapplied::{
     ApplicationReport, Fitness, UnappliedCause, UnappliedChange, UnappliedPath,
 };
+use quorate_model::base::ids::Revision;
 
 /// The time after which a lasting failure makes an application stuck.
 const STUCK_US: u64 = 30_000 * MS;

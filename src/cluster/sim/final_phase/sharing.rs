@@ -9,7 +9,7 @@ use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::environment::node::{Death, NodeInput};
 use crate::sim::world::{MS, World};
 use crate::storage::simulated_disk::Unsynced;
-use quorate_model::base::report::ReportedAlarm;
+use quorate_model::base::cluster::member_report::ReportedAlarm;
 use quorate_model::request::app_tag::AppTag;
 use quorate_model::state::view::ClusterView;
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,9 +5,9 @@ use crate::agent::sharing::ShareRequest;
 use crate::replication::state::history_marks::unchecked;
 use crate::sim::checks::oracle::{Fate, Violation, ensure};
 use crate::sim::world::{MS, World};
+use quorate_model::base::cluster::policy::Policy;
+use quorate_model::base::cluster::unapplied::{ApplicationReport, Fitness};
 use quorate_model::base::ids::Revision;
-use quorate_model::base::policy::Policy;
-use quorate_model::base::unapplied::{ApplicationReport, Fitness};
 use quorate_model::datastore::store::Datastore;
 use quorate_model::request::operations::{Request, TestOption};
 

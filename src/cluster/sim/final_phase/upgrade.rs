@@ -17,7 +17,7 @@ use crate::sim::world::{MS, World, WorldEvent, WorldPhase};
 use crate::spill::SpillConfig;
 use crate::storage::simulated_disk::Unsynced;
 use crate::storage::write_commit_index;
-use quorate_model::base::models::{DryRunResult, ModelOffer, OnLoss};
+use quorate_model::base::cluster::models::{DryRunResult, ModelOffer, OnLoss};
 use quorate_model::request::operations::ClusterRequest;
 use quorate_model::yang::schema::Schema;
 use std::sync::Arc;

@@ -6,9 +6,11 @@ use crate::replication::state::web_logins::WebLoginChange;
 use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::workload::plans::Action;
 use crate::sim::world::World;
-use quorate_model::base::policy::Policy;
+use quorate_model::base::cluster::policy::Policy;
+use quorate_model::base::cluster::web_logins::{
+    CookieKeyState, CookieSecret, WebLoginId, WebLogins,
+};
 use quorate_model::base::time::WallTime;
-use quorate_model::base::web_logins::{CookieKeyState, CookieSecret, WebLoginId, WebLogins};
 
 impl World {
     /// Lets one user sign out more often than the table has room for.

@@ -21,8 +21,8 @@ use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World};
 use crate::storage::simulated_disk::Unsynced;
 use crate::storage::verify;
+use quorate_model::base::cluster::web_logins::CookieKeyState;
 use quorate_model::base::ids::{Lineage, LogIndex};
-use quorate_model::base::web_logins::CookieKeyState;
 use quorate_model::request::operations::ClusterRequest;
 use std::sync::Arc;
 

@@ -10,7 +10,7 @@ use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World, WorldPhase};
 use crate::sim::{PROBE_US, QUIET_US};
 use crate::storage::simulated_disk::Unsynced;
-use quorate_model::base::policy::Policy;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::request::operations::ClusterRequest;
 
 /// The time from a crash until the survivor decides requests.

@@ -12,7 +12,7 @@ use quorate_model::api::hook::{
     ApplicationRegistration, CallId, Hook, HookAnswer, ParticipantId, ProposedChange,
     ValidatorEvent,
 };
-use quorate_model::base::validators::ValidatorOptions;
+use quorate_model::base::cluster::validators::ValidatorOptions;
 use quorate_model::request::operations::ClusterRequest;
 use std::collections::BTreeSet;
 use std::sync::Arc;

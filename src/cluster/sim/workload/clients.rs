@@ -9,7 +9,7 @@ use crate::sim::checks::oracle::{Fate, Violation, ensure};
 use crate::sim::environment::node::NodeInput;
 use crate::sim::model::Spot;
 use crate::sim::world::{MS, Sent, World, WorldEvent, WorldPhase};
-use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::cluster::host_keys::HostKeys;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{LogIndex, RequestDigest, Revision, SessionKey, Term};
 use quorate_model::base::time::WallTime;

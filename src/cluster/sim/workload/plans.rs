@@ -3,7 +3,7 @@
 use super::node_local_data::ViewAction;
 use crate::sim::model::{SPOTS, Spot};
 use crate::sim::world::{MS, Sent, World, WorldPhase};
-use quorate_model::base::policy::Policy;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::request::operations::ClusterRequest;
 

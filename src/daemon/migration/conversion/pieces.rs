@@ -3,9 +3,9 @@
 use super::files::length_of;
 use super::{ModelChange, ParsedConfiguration};
 use quorate_cluster::schema_mismatch::{CHUNK_BYTES, find_case_conflict};
-use quorate_model::base::growth;
+use quorate_model::base::memory::growth;
 use quorate_model::document::{stream_document, write_document};
-use quorate_model::yang::pieces::each_chunk;
+use quorate_model::yang::chunks::each_chunk;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{ChildRef, Container, ContainerRef, Tree};
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,7 +5,7 @@ use super::pieces::StoredView;
 use super::{ConversionMethod, FittedConfiguration, ModelChange, data_to_convert};
 use quorate_cluster::replication::apply::models::all_renumbered;
 use quorate_cluster::replication::state::State;
-use quorate_model::base::growth::{self, NoMemory};
+use quorate_model::base::memory::growth::{self, NoMemory};
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::layout::Layout;
 use quorate_model::datastore::running::{LocalDifference, Running};

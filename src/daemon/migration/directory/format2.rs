@@ -18,10 +18,10 @@ use quorate_cluster::replication::state::{
 };
 use quorate_cluster::rules::Rules;
 use quorate_cluster::storage::MemberIdentity;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::{
     Boot, Digest, Incarnation, LogIndex, RequestDigest, Revision, SessionId, SessionKey, Term, TxId,
 };
-use quorate_model::base::policy::Policy;
 use quorate_model::base::time::{LogTime, WallTime};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{Seed, Tree, TreeDecoder};

@@ -1,7 +1,7 @@
 //! The laws of merging an edit into a newer revision.
 
 use super::*;
-use crate::datastore::merge::ChangedTree;
+use crate::datastore::candidate::merge::ChangedTree;
 
 #[test]
 fn merging_agrees_with_repeating_the_edit_on_the_new_head() {

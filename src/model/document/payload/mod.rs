@@ -25,8 +25,8 @@ mod packing;
 mod tests;
 
 pub use self::operations::Operations;
-use crate::base::growth;
 use crate::base::limits::{ENTRIES_PACKED_TOGETHER, MEMORY_OF_NODE};
+use crate::base::memory::growth;
 use crate::datastore::edit::{
     DefaultOperation, Edit, EditEntry, EditItem, EditNode, EditOperation, EditValue, Insert,
 };

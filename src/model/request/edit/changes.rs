@@ -1,6 +1,6 @@
 //! The changes between two configurations, in an order in which they can be made as edits.
 
-use crate::base::growth::{self, NoMemory};
+use crate::base::memory::growth::{self, NoMemory};
 use crate::base::steps::Stopped;
 use crate::datastore::edit::{EditOperation, Insert};
 use crate::request::edit::path_edit::{PathEdit, creation, key_of};

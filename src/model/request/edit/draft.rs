@@ -2,12 +2,12 @@
 
 use super::changes::{ChangeKind, TreeChange};
 use super::editing::edited;
-use crate::base::growth::NoMemory;
+use crate::base::memory::growth::NoMemory;
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::Edit;
+use crate::datastore::edit::explicit_data::ExplicitData;
 use crate::datastore::footprint::Footprint;
-use crate::datastore::stated::ExplicitData;
 use crate::nacm::rights::Rights;
 use crate::request::error::RequestError;
 use crate::request::instances::instance_steps;

@@ -1,8 +1,8 @@
 //! Changes the candidate of one session.
 
 use super::changes::changes;
-use crate::base::growth;
 use crate::base::ids::Revision;
+use crate::base::memory::growth;
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::{Edit, EditOperation};

@@ -4,9 +4,9 @@
 //! is combined with the earlier ones. The entries above a node that is deleted or removed must
 //! exist, as with the default operation `none` of NETCONF.
 
-use crate::base::compact::Compact;
-use crate::base::growth;
 use crate::base::limits::MEMORY_OF_NODE;
+use crate::base::memory::compact::Compact;
+use crate::base::memory::growth;
 use crate::datastore::edit::{
     DefaultOperation, Edit, EditEntry, EditItem, EditNode, EditOperation, EditValue, EntryPacker,
     Insert, push_data,

@@ -5,8 +5,8 @@ use super::members::is_this_node;
 use super::validators::stops_changes;
 use super::{APPLICATION_AWAITED, APPLICATION_MISSING, NodeAlarm};
 use crate::base::advice::shell_word;
-use crate::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
-use crate::base::validators::release_command;
+use crate::base::cluster::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
+use crate::base::cluster::validators::release_command;
 use crate::state::view::{ApplicationPresence, ApplicationState, ClusterState, NodePhase, Repairs};
 
 const APPLICATION_ABSENT: &str = "application-absent";

@@ -3,8 +3,8 @@
 use super::AlarmSeverity::{Critical, Info, Major, Minor};
 use super::{CLUSTER, NodeAlarm, POLICY_NEEDS_MEMBER, duration};
 use crate::base::advice::{shell_flag, shell_operand};
+use crate::base::cluster::policy::Policy;
 use crate::base::limits::ALARM_LAG_ENTRIES;
-use crate::base::policy::Policy;
 use crate::state::view::{ClusterState, MemberState, NodePhase};
 
 pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {

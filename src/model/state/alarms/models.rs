@@ -3,7 +3,7 @@
 use super::AlarmSeverity::{Major, Minor};
 use super::members::names;
 use super::{CLUSTER, NodeAlarm};
-use crate::base::models::SwitchForecast;
+use crate::base::cluster::models::SwitchForecast;
 use crate::state::view::{ClusterState, MemberState};
 use std::collections::BTreeMap;
 

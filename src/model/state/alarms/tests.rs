@@ -4,13 +4,13 @@ use super::samples::{active_card, full, member, own, progress, silent, state, th
 use super::transports::{TransportSource, TransportState};
 use super::{ALARM_IDS, NodeAlarm, alarms};
 use crate::attend::HelperProblem;
+use crate::base::cluster::models::{ModelOffer, SwitchForecast};
+use crate::base::cluster::policy::Policy;
+use crate::base::cluster::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
+use crate::base::cluster::validators::ValidatorState;
 use crate::base::ids::Revision;
 use crate::base::limits::ALARM_LAG_ENTRIES;
-use crate::base::models::{ModelOffer, SwitchForecast};
-use crate::base::policy::Policy;
 use crate::base::time::WallTime;
-use crate::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
-use crate::base::validators::ValidatorState;
 use crate::request::access::Enforcement;
 use crate::state::cluster::pair::{CardRole, FailoverObstacle, PairState};
 use crate::state::view::Repairs;

@@ -2,8 +2,8 @@
 //! log and the notifications.
 
 use super::{APPLICATION_MISSING, NodeAlarm};
+use crate::base::cluster::member_report::ReportedAlarm;
 use crate::base::limits::{ALARM_CLEAR_MS, ALARM_RAISE_MS, ALARM_START_MS, REPORTED_ALARMS_MAX};
-use crate::base::report::ReportedAlarm;
 use crate::base::time::{Now, Timestamp, WallTime};
 use crate::state::view::NodePhase;
 use serde_json::json;

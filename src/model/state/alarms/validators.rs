@@ -2,7 +2,7 @@
 
 use super::AlarmSeverity::Major;
 use super::{NodeAlarm, VALIDATOR_MISSING};
-use crate::base::validators::{ValidatorState, release_command};
+use crate::base::cluster::validators::{ValidatorState, release_command};
 use crate::state::view::{ApplicationPresence, ApplicationState, ClusterState};
 use std::collections::BTreeMap;
 

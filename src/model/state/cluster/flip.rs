@@ -158,7 +158,7 @@ fn obstacle(member: &MemberState) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::report::ReportedAlarm;
+    use crate::base::cluster::member_report::ReportedAlarm;
     use crate::state::view::member_info::MemberInfo;
 
     /// The first letter of a name is the site.

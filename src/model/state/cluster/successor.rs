@@ -1,6 +1,6 @@
 //! Compares two members as successors of a leader (PROTOCOL L20).
 
-use crate::base::unapplied::{
+use crate::base::cluster::unapplied::{
     ApplicationReport, Fitness, UnappliedCause, UnappliedChange, UnappliedPath,
 };
 use crate::state::view::{ApplicationPresence, ApplicationState};

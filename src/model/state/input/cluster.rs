@@ -7,15 +7,15 @@
 
 use super::OperationInput;
 use super::{bad_element, invalid_value, required, unknown_element};
+use crate::base::cluster::models::OnLoss;
+use crate::base::cluster::policy::Policy;
 use crate::base::ids::SessionId;
+use crate::base::ipv6_zones::split_zone;
 use crate::base::limits::{
     JOIN_TOKEN_DEFAULT_S, JOIN_TOKEN_MAX_S, MESSAGE_ID_CHARS_MAX, NODE_NAME_BYTES_MAX,
     PEER_ADDRESS_CHARS_MAX, TRANSACTION_ID_CHARS_MAX,
 };
 use crate::base::limits::{LOCAL_PATH_CHARS_MAX, LOCAL_PATHS_MAX, MEMBERS_MAX};
-use crate::base::models::OnLoss;
-use crate::base::policy::Policy;
-use crate::base::zones::split_zone;
 use crate::datastore::layout::DataClass;
 use crate::request::operations::{ClusterRequest, TransactionName};
 use crate::state::operational::cluster::NAMESPACE;

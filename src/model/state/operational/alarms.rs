@@ -1,7 +1,7 @@
 //! The lists `alarm` and `member-alarm` in `cluster-state`.
 
 use super::builder::StateBuilder;
-use crate::base::report::ReportedAlarm;
+use crate::base::cluster::member_report::ReportedAlarm;
 use crate::state::alarms::tracker::DatedAlarm;
 
 /// Adds the list and its length to `cluster-state`.

@@ -1,7 +1,7 @@
 //! Joins running with the data that the device reports (RFC 8342, 5.3).
 
 use crate::base::steps::{Steps, Stopped};
-use crate::datastore::choices::exclude_each_other;
+use crate::datastore::apply::choices::exclude_each_other;
 use crate::yang::origin::{DataOrigin, DeviceMark, NodeStatus, Provenance};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{

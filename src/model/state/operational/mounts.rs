@@ -4,7 +4,7 @@ use super::builder::StateBuilder;
 use super::library;
 use crate::base::steps::{Steps, Stopped};
 use crate::state::server::Server;
-use crate::yang::mounts::MODULE;
+use crate::yang::schema::mounts::MODULE;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Child, ChildRef, Container, ContainerRef, EntriesBuilder, Seed, Tree};
 use crate::yang::types::rename_prefixes;

@@ -1,7 +1,7 @@
 //! The applications of a node, as readers see them.
 
+use crate::base::cluster::unapplied::UnappliedPath;
 use crate::base::time::WallTime;
-use crate::base::unapplied::UnappliedPath;
 
 /// An application or a linked participant of this node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

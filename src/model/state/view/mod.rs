@@ -14,15 +14,15 @@ use super::view::failed_changes::FailedChanges;
 use super::view::member_info::MemberInfo;
 use super::view::state_copies::{CopySummary, StateCopies};
 use crate::attend::HelperProblem;
-use crate::base::host_keys::HostKeys;
+use crate::base::cluster::host_keys::HostKeys;
+use crate::base::cluster::member_report::{CommitWait, ReportedAlarm};
+use crate::base::cluster::models::{ModelOffer, ServedModels};
+use crate::base::cluster::unapplied::ApplicationReport;
+use crate::base::cluster::validators::ValidatorState;
+use crate::base::cluster::web_logins::WebLogins;
 use crate::base::ids::{Digest, Revision, SessionId, SessionKey};
-use crate::base::models::{ModelOffer, ServedModels};
-use crate::base::report::{CommitWait, ReportedAlarm};
 use crate::base::time::WallTime;
-use crate::base::unapplied::ApplicationReport;
-use crate::base::validators::ValidatorState;
-use crate::base::web_logins::WebLogins;
-use crate::datastore::ages::Versions;
+use crate::datastore::etag_revisions::Versions;
 use crate::datastore::layout::{DataClass, LayoutPaths};
 use crate::datastore::partial_locks::PartialLocks;
 use crate::datastore::running::Running;
@@ -195,7 +195,7 @@ pub struct ClusterState {
     pub term: u64,
     pub leader: Option<String>,
     pub voted_for: Option<String>,
-    pub policy: crate::base::policy::Policy,
+    pub policy: crate::base::cluster::policy::Policy,
     pub is_read_only: bool,
     /// The site of the last flip (PROTOCOL G7).
     pub voting_site: Option<String>,

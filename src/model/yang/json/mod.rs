@@ -3,11 +3,11 @@
 mod any;
 pub mod any_object;
 mod any_verbatim;
-pub mod notes;
 pub mod parse;
 pub mod print;
 pub mod references;
 mod scalar;
+pub mod state_extras;
 pub mod stream;
 
 /// Removes the line and the column from an error of serde_json. They count from the start of the

@@ -10,8 +10,8 @@
 
 mod value;
 
-use super::notes::{StateExtras, mark_of};
 use super::scalar::{lenient_scalar_of, scalar_of};
+use super::state_extras::{StateExtras, mark_of};
 use super::without_position;
 use crate::yang::build::{
     ParsedContent, ParsedNode, ParsedSiblings, check_content, find_child, unset_tagged,

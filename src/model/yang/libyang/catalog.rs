@@ -3,14 +3,14 @@
 //! The given texts and the `.yang` files directly in the directories come first. Subdirectories and YIN files
 //! are used only for what these lack, so a folder of drafts does not replace the modules beside it.
 
-use super::outline::{module_name, newest_revision};
-use super::readings::{InputLog, ModuleInput};
-use super::stray_bytes::check_stray_bytes;
-use super::yin::yang_of_yin;
+use super::cache::input_log::{InputLog, ModuleInput};
+use super::rewrite::invalid_utf8::check_stray_bytes;
+use super::rewrite::outline::{module_name, newest_revision};
+use super::rewrite::yin::yang_of_yin;
 use super::{CompileError, CompileOptions, confd};
-use crate::base::encoding::decode_file;
 use crate::base::ids::Digest;
 use crate::base::limits::{MODULE_BYTES_MAX, MODULE_FILES_MAX};
+use crate::base::text::encoding::decode_file;
 use crate::base::text::{LossyText, decode_lossy};
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,10 +1,10 @@
 //! The statements of ConfD's module `tailf-common`.
 //!
-//! libyang gets `tailf:action` as `action`, and none of the others. `expansion.rs` reads those that have an
+//! libyang gets `tailf:action` as `action`, and none of the others. `compile/expansion.rs` reads those that have an
 //! effect from the original text.
 
 use super::CompileError;
-use super::outline::{OutlineStatement, TextPatch, defines_node, local_name};
+use super::rewrite::outline::{OutlineStatement, TextPatch, defines_node, local_name};
 use super::sources::{Adaptation, Sources};
 use crate::yang::schema::{Must, NodeId, Schema};
 use std::collections::{BTreeMap, BTreeSet};

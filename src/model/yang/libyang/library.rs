@@ -1,6 +1,6 @@
 //! Reads the YANG library of another server (RFC 8525 or RFC 7895), as XML or JSON, in any wrapper, or its `<hello>`.
 
-use super::outline::local_name;
+use super::rewrite::outline::local_name;
 use super::{CompileError, catalog};
 use crate::xml::element::XmlElement;
 use serde_json::Value;

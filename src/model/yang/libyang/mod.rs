@@ -5,70 +5,42 @@
 //! canonical values of some types. In tests, libyang also validates whole configurations.
 #![allow(unsafe_code, reason = "libyang is C; every block says why it is sound")]
 
-mod as_json;
+mod bindings;
+pub mod cache;
 mod catalog;
-mod circles;
 mod compile;
-mod compile_nodes;
-mod compile_types;
-#[cfg(test)]
-mod compiled_context;
-pub mod compiled_file;
 mod confd;
-mod context;
-mod crashes;
-mod derived;
-mod errors;
-pub mod examination;
-mod expansion;
-#[cfg(test)]
-mod faults;
-mod foreign_types;
-mod grouping_copies;
+pub mod diagnostics;
 pub mod library;
-#[cfg(test)]
-mod locate;
 mod modules;
-mod outline;
-mod patterns;
-mod plugin;
-mod reader;
-mod readings;
-pub mod repair;
-pub mod selection;
-mod size;
-mod sources;
-mod statements;
-mod stray_bytes;
-mod texts;
-mod typedefs;
-mod value;
-mod view;
-mod view_types;
 #[cfg(test)]
-pub(crate) mod xpath_oracle;
-pub(crate) mod yin;
+pub(crate) mod oracle;
+pub mod repair;
+pub(crate) mod rewrite;
+pub mod selection;
+mod size_limit;
+mod sources;
 
-use super::mounts::MountChoice;
 use super::schema::Schema;
-use super::tolerances::MockTolerances;
+use super::schema::mock_tolerances::MockTolerances;
+use super::schema::mounts::MountChoice;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-pub use as_json::TextChecksum;
+pub use bindings::foreign_types::ForeignTypes;
+pub use cache::input_log::InputLog;
+pub use cache::model_texts::ModelTexts;
+pub use cache::texts_json::TextChecksum;
 #[cfg(test)]
-pub(crate) use compiled_context::CompiledContext;
-pub use foreign_types::ForeignTypes;
+pub(crate) use oracle::compiled_context::CompiledContext;
 #[cfg(test)]
-pub(crate) use reader::rewritten;
-pub use readings::InputLog;
-pub use texts::ModelTexts;
+pub(crate) use rewrite::module_text::rewritten;
 
 /// Returns the arguments of the statements of a module that have these keywords, with any prefix.
 pub fn header_arguments<const N: usize>(text: &str, keywords: [&str; N]) -> [Option<String>; N] {
-    let statements = outline::OutlineStatement::read(text, &|_, depth| depth < 2)
+    let statements = rewrite::outline::OutlineStatement::read(text, &|_, depth| depth < 2)
         .map(|it| it.children)
         .unwrap_or_default();
     keywords.map(|wanted| {
@@ -81,8 +53,8 @@ pub fn header_arguments<const N: usize>(text: &str, keywords: [&str; N]) -> [Opt
 
 /// Returns the keyword and argument of a module or submodule, and then those of its own statements.
 pub fn top_statements(text: &str) -> Vec<(String, String)> {
-    let module = outline::OutlineStatement::read(text, &|_, depth| depth < 2);
-    let statements = module.iter().flat_map(outline::OutlineStatement::flattened);
+    let module = rewrite::outline::OutlineStatement::read(text, &|_, depth| depth < 2);
+    let statements = module.iter().flat_map(rewrite::outline::OutlineStatement::flattened);
     statements.map(|it| (it.keyword.to_string(), it.argument.to_string())).collect()
 }
 
@@ -191,12 +163,12 @@ pub fn compile(options: &CompileOptions) -> Result<Schema, CompileError> {
 
 /// Returns the schema, and an error for each expression that cannot be evaluated. It must not be served then.
 fn convert(
-    (context, tolerated): (context::Context, Vec<CompileError>),
+    (context, tolerated): (bindings::context::Context, Vec<CompileError>),
     sources: &sources::Sources,
     options: &CompileOptions,
 ) -> Result<(Schema, Vec<CompileError>), CompileError> {
     let mut schema = compile::schema(context, sources, options)?;
-    let index = std::cell::LazyCell::new(|| statements::StatementIndex::new(sources));
+    let index = std::cell::LazyCell::new(|| diagnostics::statements::StatementIndex::new(sources));
     let expressions = schema.expressions();
     let errors = expressions
         .refused

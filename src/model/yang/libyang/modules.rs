@@ -1,9 +1,10 @@
 //! Loads and compiles the requested modules.
 
-use super::context::Context;
-use super::errors::ModelError;
+use super::bindings::context::Context;
+use super::diagnostics::errors::ModelError;
+use super::rewrite::{crashes, grouping_copies};
 use super::sources::Sources;
-use super::{CompileError, CompileOptions, crashes, grouping_copies};
+use super::{CompileError, CompileOptions};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of errors that are tolerated. Each needs another compilation.
@@ -66,7 +67,7 @@ fn parse(options: &CompileOptions, sources: &mut Sources) -> Result<Context, Box
         }
         sources.drop_rewritten();
     }
-    super::size::check(sources)?;
+    super::size_limit::check(sources)?;
     let with_all = || options.features.iter().filter(|(_, feature)| feature == "*");
     while with_all().any(|(module, _)| context.enable_satisfied_features(module)) {}
     Ok(context)

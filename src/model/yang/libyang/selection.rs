@@ -2,7 +2,7 @@
 
 use super::catalog::{CandidateText, Catalog};
 use super::library::ListedModule;
-use super::outline::{OutlineStatement, defines_node};
+use super::rewrite::outline::{OutlineStatement, defines_node};
 use super::{CompileError, CompileOptions, modules};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -61,7 +61,7 @@ impl CompileOptions {
 
         let catalog = self.catalog_of(dirs);
         let is_built_in = |name: &str| {
-            matches!(name, "yang" | "ietf-yang-structure-ext" | crate::yang::mounts::MODULE)
+            matches!(name, "yang" | "ietf-yang-structure-ext" | crate::yang::schema::mounts::MODULE)
                 || self.sources.iter().any(|it| it.0 == name)
         };
         for list in self.mounts.iter_mut().map(|it| &mut it.modules).chain([&mut self.modules]) {

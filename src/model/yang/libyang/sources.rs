@@ -1,12 +1,13 @@
 //! Gives libyang the texts of modules, and keeps a record of them.
 
 use super::catalog::{CandidateText, Catalog};
-use super::crashes::CrashSigns;
-use super::grouping_copies::GroupingCopies;
-use super::outline::{OutlineStatement, TextPatch, patched};
-use super::reader::{Include, ModuleText};
+use super::compile::typedefs;
+use super::confd;
+use super::rewrite::crashes::CrashSigns;
+use super::rewrite::grouping_copies::GroupingCopies;
+use super::rewrite::module_text::{Include, ModuleText};
+use super::rewrite::outline::{OutlineStatement, TextPatch, patched};
 use super::{CompileError, CompileOptions};
-use super::{confd, typedefs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ pub(super) struct Sources {
     /// Makes further patches for each file, from its origin and text.
     rewriting: Option<Rewriting>,
     rewritten: BTreeMap<String, Vec<TextPatch>>,
-    /// The patches of `crashes.rs`, by the origin and the revision of their text.
+    /// The patches of `rewrite/crashes.rs`, by the origin and the revision of their text.
     pub(super) against_crashes: BTreeMap<(String, String), Vec<TextPatch>>,
     pub(super) copies: GroupingCopies,
     /// All texts that libyang has received, in the order of its requests. The C strings must live
@@ -267,7 +268,7 @@ impl Sources {
 
 #[cfg(test)]
 mod tests {
-    use super::super::outline::newest_revision;
+    use super::super::rewrite::outline::newest_revision;
 
     #[test]
     fn the_newest_revision_statement_counts() {

@@ -8,10 +8,10 @@ use super::{DEFAULT_ATTRIBUTE_NAMESPACE, NodeWriter};
 use crate::xml::Writer;
 use crate::xml::writer::push_text;
 use crate::yang::origin::{DataOrigin, Provenance};
-use crate::yang::prefixes::Declarations;
 use crate::yang::schema::{NodeId, SchemaNode};
 use crate::yang::tree::{Child, Container, ContainerRef, Text};
 use crate::yang::types::PrefixSink;
+use crate::yang::types::prefixes::Declarations;
 
 /// The namespace of the attribute `origin`, and of its values.
 const ORIGIN_NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:ietf-origin";

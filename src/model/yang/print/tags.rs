@@ -2,8 +2,8 @@
 
 use super::annotations::{states_origin, write_origin};
 use crate::xml::Writer;
-use crate::yang::prefixes::Declarations;
 use crate::yang::schema::{NodeId, NodeKind, Schema, SchemaNode, Type, TypeId};
+use crate::yang::types::prefixes::Declarations;
 use std::sync::OnceLock;
 
 /// The nodes whose tags are created together. Most nodes of a large schema are never printed.

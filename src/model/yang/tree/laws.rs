@@ -1,7 +1,7 @@
 //! Tests the laws of the data tree with random histories of edits, and compares it with a simple
 //! model.
 
-use super::decode::{DecodeError, apply_in_parts, check_in_parts};
+use super::codec::decode::{DecodeError, apply_in_parts, check_in_parts};
 use super::model_tests::{
     ANY, LEAF_A, LEAF_B, ModelAction, ModelContent, ModelEdit, ModelPosition, ModelStep, PRESENCE,
     SEED, TestNames, build, edit_model, edit_tree, read,

@@ -1,7 +1,7 @@
 //! Tests deep and large trees, and values that are easy to confuse.
 
-use super::decode::DecodeError;
-use super::encode::{encode_diff, encode_tree};
+use super::codec::decode::DecodeError;
+use super::codec::encode::{encode_diff, encode_tree};
 use super::model_tests::{CONTAINER, ITEMS, LEAF_A, LIST, TestNames, USER_LIST, key};
 use super::{
     Child, Container, Diff, Entries, EntriesChange, InsertPosition, Key, NodeChange, Seed, Text,

@@ -4,60 +4,41 @@
 //! Writers take an owned `Container`, change it and put it back. The tree does not know the schema,
 //! so the code that edits it must keep the invariants.
 
-mod apply;
-mod compare;
+pub(crate) mod codec;
 pub(crate) mod container;
-mod container_ref;
-pub(crate) mod decode;
 pub mod diff;
-mod diff_base;
-mod diff_scope;
-mod digest;
-pub(crate) mod encode;
 pub(crate) mod entries;
-mod entries_ref;
-#[cfg(test)]
-mod entries_tests;
-mod equal;
-mod input;
 pub(crate) mod key;
 pub(crate) mod keypath;
 #[cfg(test)]
 mod laws;
-mod leafs;
 #[cfg(test)]
 mod limits_tests;
 mod memory;
 #[cfg(test)]
 mod model_tests;
-pub(crate) mod names;
-mod order;
-mod packed;
-#[cfg(test)]
-mod packed_tests;
 mod pages;
-mod roots;
-mod sequence;
-mod union;
 
-pub use container::{Child, ChildRef, Container};
-pub use container_ref::ContainerRef;
-pub use decode::{TreeDecoder, apply_encoded, apply_encoded_within, check_encoded, decode_diff};
-pub(crate) use diff::{ContainerExistence, EntriesChange, EntryChange, NodeChange};
-pub use diff::{Diff, diff, diff_for_deletions, diff_within, shortened_diff};
-pub use diff_base::DiffBase;
-pub use encode::{
+pub use codec::decode::{
+    TreeDecoder, apply_encoded, apply_encoded_within, check_encoded, decode_diff,
+};
+pub use codec::encode::{
     encode_diff, encode_diff_within, encode_difference, encode_difference_within, encode_tree,
     encode_tree_within,
 };
+pub(crate) use codec::names::DataKind;
+pub use codec::names::{NodeNames, have_same_kinds};
+pub use container::container_ref::ContainerRef;
+pub use container::{Child, ChildRef, Container};
+pub use diff::base::DiffBase;
+pub(crate) use diff::order::kept;
+pub(crate) use diff::{ContainerExistence, EntriesChange, EntryChange, NodeChange};
+pub use diff::{Diff, diff, diff_for_deletions, diff_within, shortened_diff};
 pub(crate) use entries::InsertPosition;
+pub use entries::entries_ref::{EntriesRef, EntryRefs, TreeValue};
 pub use entries::{Entries, EntriesBuilder, EntryValue};
-pub use entries_ref::{EntriesRef, EntryRefs, TreeValue};
 pub use key::Key;
 pub use keypath::KeyPath;
-pub(crate) use names::DataKind;
-pub use names::{NodeNames, have_same_kinds};
-pub(crate) use order::kept;
 
 /// A canonical value. Short values are stored inline, longer ones are shared.
 pub type Text = smol_str::SmolStr;

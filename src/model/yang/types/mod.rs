@@ -13,10 +13,13 @@ mod instance;
 mod lexical;
 mod new_values;
 mod number;
+pub(super) mod pattern_matcher;
+pub mod prefixes;
 pub mod short_values;
 mod text;
 pub mod words;
 mod xpath_names;
+pub(crate) mod xsd_regex;
 
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,7 @@
 //! The rules that apply only to new values of the configuration.
 //!
 //! Stored data can contain values that these rules would change or refuse, and requests must be
-//! able to name them. So parsers leave such values as they are written, and `datastore/new_values.rs`
+//! able to name them. So parsers leave such values as they are written, and `datastore/apply/new_values.rs`
 //! applies the rules when it knows the data.
 
 use super::{ModuleNames, Strictness, ValueError, ValueScope, text};

@@ -1,10 +1,10 @@
 //! Finds the instances in which rules must be checked, and checks the rules there.
 
 use super::Limit;
-use super::far::IndexedTree;
+use super::far_reads::IndexedTree;
 use super::index::{Index, RepeatedHashes};
 use super::rules::{RuleId, RuleSet};
-use super::touched::Touched;
+use super::touched_rules::Touched;
 use crate::base::steps::Stopped;
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::InstancePath;

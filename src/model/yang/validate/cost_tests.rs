@@ -1,6 +1,6 @@
 //! The steps of a validation do not depend on the size of the configuration, unless `growth` says so.
 
-use super::growth::growing_constraints;
+use super::costly_constraints::growing_constraints;
 use super::{Before, Index, TreeBefore, settle};
 use crate::base::steps::Steps;
 use crate::datastore::apply::apply_edit;

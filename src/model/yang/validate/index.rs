@@ -1,17 +1,19 @@
 //! The index of a tree: which leafs have a value, and which entries of a list have the same `unique` values.
 //!
-//! Its rows (`yang/rows.rs`) are stored in the persistent map that list entries use, so the indexes of two
+//! Its rows (`yang/validate/index_rows.rs`) are stored in the persistent map that list entries use, so the indexes of two
 //! versions of a tree share their equal parts.
 
 use super::check::UniqueStatement;
-use super::plan::{IndexPlan, UniqueIndex};
+use super::index_plan::{IndexPlan, UniqueIndex};
 use super::rules::{RuleId, ValidationRules};
 use crate::base::steps::{Steps, Stopped};
-use crate::yang::rows::{RowDemand, Rows, hash, key_after, keys_of, lists_to, push_key};
 use crate::yang::schema::{NodeId, OrderedBy, Schema};
 use crate::yang::tree::{
     ChildRef, Container, ContainerRef, Diff, Entries, EntriesBuilder, EntriesChange, EntryChange,
     Key, KeyPath, ListRef, NodeChange, Seed, Text, Tree, diff_within,
+};
+use crate::yang::validate::index_rows::{
+    RowDemand, Rows, hash, key_after, keys_of, lists_to, push_key,
 };
 use std::collections::BTreeMap;
 

@@ -5,19 +5,21 @@ mod check;
 mod constraints;
 #[cfg(test)]
 mod cost_tests;
-mod far;
-pub(crate) mod growth;
+pub(crate) mod costly_constraints;
+mod far_reads;
+pub mod inactive_nodes;
 mod index;
+mod index_plan;
+pub(super) mod index_rows;
 pub mod operation;
 #[cfg(test)]
 #[allow(clippy::string_slice, reason = "what is drawn is known here")]
 mod oracle;
 mod parts;
-mod plan;
 pub mod rules;
 #[cfg(test)]
 mod tests;
-mod touched;
+mod touched_rules;
 mod valid_part;
 #[cfg(test)]
 mod valid_part_laws;
@@ -26,10 +28,10 @@ mod valid_part_tests;
 mod values;
 
 use self::check::check;
-use self::far::{IndexedTree, TrailFollower};
+use self::far_reads::{IndexedTree, TrailFollower};
 pub use self::index::Index;
 use self::rules::{RuleSet, ValidationRules};
-use self::touched::Touched;
+use self::touched_rules::Touched;
 pub use self::valid_part::{Removed, ValidPart, valid_part};
 pub use self::values::check_values;
 use super::error::{DataError, DataErrorKind};

@@ -1,13 +1,13 @@
 //! The constraints of a schema, each with the nodes that it reads.
 
-use super::far::FarRead;
-use super::plan::{IndexPlan, leafrefs};
+use super::far_reads::FarRead;
+use super::index_plan::{IndexPlan, leafrefs};
 use crate::base::limits::{VALIDATION_ERRORS_MAX, VALIDATION_READS_MAX};
-use crate::yang::rows::lists_to;
 use crate::yang::schema::{ChoiceId, NodeId, NodeKind, Schema, SchemaNode, TypeId};
 use crate::yang::tree::KeyPath;
+use crate::yang::validate::index_rows::lists_to;
 use crate::yang::xpath::ReadSet;
-use crate::yang::xpath::trails::{Tracer, Trail, Trails};
+use crate::yang::xpath::analysis::trails::{Tracer, Trail, Trails};
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -2,7 +2,7 @@
 
 use super::check::check;
 use super::rules::ValidationRules;
-use super::touched::Touched;
+use super::touched_rules::Touched;
 use super::{Before, Index, Limit, TreeBefore, settle, settle_within};
 use crate::base::limits::{AGENT_STACK_BYTES, DEPTH_MAX, VALIDATION_ERRORS_MAX};
 use crate::base::steps::Steps;

@@ -15,34 +15,12 @@
 //!   namespaces.
 //! - Entries that are ordered by the system stand in the order of their keys.
 
-mod analysis;
-mod ast;
-mod axes;
-mod compare;
-mod conditions;
-mod defaults;
-mod direct;
-mod evaluate;
-mod filter_patterns;
-mod functions;
-pub(crate) mod instances;
-mod keys;
-mod lexer;
-pub(super) mod mounted;
-mod nodes;
-mod numbers;
-mod parser;
-mod plain;
-mod repair;
+pub(super) mod analysis;
+pub(crate) mod evaluate;
+mod lookup;
 mod report;
-mod rewrite;
-mod search;
 mod select;
-pub(super) mod shared;
-pub(crate) mod stored;
-mod strings;
-pub(super) mod trails;
-mod yang_functions;
+pub(crate) mod syntax;
 
 #[cfg(test)]
 mod model_tests;
@@ -55,20 +33,20 @@ use super::schema::{ModuleId, PrefixMap, Schema};
 use crate::xml;
 
 pub(crate) use analysis::ReadSet;
-pub use ast::{CompiledExpression, ValueType};
-pub(super) use defaults::NOTHING;
-pub(crate) use defaults::equals_default;
 pub use evaluate::EvaluationError;
 pub(crate) use evaluate::Evaluator;
 #[cfg(test)]
 pub(crate) use evaluate::XpathValue;
-pub use nodes::XpathNode;
+pub(super) use evaluate::defaults::NOTHING;
+pub(crate) use evaluate::defaults::equals_default;
+pub use evaluate::nodes::XpathNode;
 pub use report::{
     Baseline, DefaultSearch, Influences, Narrowing, OriginFilter, Origins, ReportedTree,
     RetrievalMode,
 };
 pub(crate) use select::select;
 pub use select::selected_paths;
+pub use syntax::ast::{CompiledExpression, ValueType};
 
 /// The reason why a text is not an XPath expression.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -29,7 +29,7 @@ use super::{
     XpathNode,
 };
 use crate::yang::libyang::compile_for_test;
-use crate::yang::libyang::xpath_oracle::OracleValue;
+use crate::yang::libyang::oracle::xpath_oracle::OracleValue;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::path_text;
 use crate::yang::print::print_all;
@@ -439,7 +439,7 @@ impl Generator<'_> {
 /// Returns the path of a node as libyang prints it. Returns `None` for the root and for text nodes,
 /// because libyang does not return them.
 fn path_of(evaluator: &Evaluator<'_>, node: XpathNode) -> Option<String> {
-    use super::nodes::Data;
+    use super::evaluate::nodes::Data;
     let mut steps = Vec::new();
     for up in evaluator.arena.ancestors_or_self(node) {
         let info = evaluator.arena.get(up);
@@ -569,7 +569,7 @@ fn five_axes_partition_a_document() {
                 Ok(XpathValue::Nodes(nodes)) => nodes,
                 other => panic!("{other:?}"),
             };
-            let whole = nodes(&all, super::nodes::ROOT);
+            let whole = nodes(&all, super::evaluate::nodes::ROOT);
             for node in &whole {
                 let count: usize = parts.iter().map(|part| nodes(part, *node).len()).sum();
                 assert_eq!(count, whole.len());

@@ -18,10 +18,10 @@ pub use narrowing::{Narrowing, OriginFilter};
 pub use switched::{Baseline, DefaultSearch};
 
 use super::Defaults;
-use super::ast::CompiledExpression;
-use super::defaults::{NOTHING, equals_default};
+use super::evaluate::defaults::{NOTHING, equals_default};
+use super::evaluate::nodes::{Data, Instance, ROOT, XpathNode};
 use super::evaluate::{EvaluationError, Evaluator};
-use super::nodes::{Data, Instance, ROOT, XpathNode};
+use super::syntax::ast::CompiledExpression;
 use crate::base::steps::Steps;
 use crate::yang::origin::Provenance;
 use crate::yang::print::{Annotations, LateDefaults};

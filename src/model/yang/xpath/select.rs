@@ -2,11 +2,11 @@
 //! selected nodes with everything in them, their ancestors, and the keys of all list entries on the
 //! path.
 
-use super::ast::{Axis, CompiledExpression, Expr, LocationPath, LocationStep, NodeTest};
-use super::axes::MatchingChildren;
+use super::evaluate::axes::MatchingChildren;
+use super::evaluate::nodes::{ArenaNode, Data, Instance, ROOT, XpathNode};
 use super::evaluate::{EvaluationContext, EvaluationError, EvaluationFrame, Evaluator};
-use super::nodes::{ArenaNode, Data, Instance, ROOT, XpathNode};
 use super::report::ReportedTree;
+use super::syntax::ast::{Axis, CompiledExpression, Expr, LocationPath, LocationStep, NodeTest};
 use crate::yang::schema::{NodeId, OrderedBy};
 use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::entries::EntriesBuilder;

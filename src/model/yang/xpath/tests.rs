@@ -115,7 +115,7 @@ fn parse(expression: &str) -> Result<CompiledExpression, String> {
 
 /// Returns the path of a node, with the keys of list entries and the values of leaf-list entries.
 pub(super) fn show_node(evaluator: &Evaluator<'_>, node: XpathNode) -> String {
-    use super::nodes::{Data, Instance};
+    use super::evaluate::nodes::{Data, Instance};
     let info = evaluator.arena.get(node);
     let Some(id) = info.schema else { return String::new() };
     let above = show_node(evaluator, info.parent);
@@ -151,7 +151,7 @@ fn show(evaluator: &Evaluator<'_>, value: &XpathValue<'_>) -> String {
             nodes.join(" ")
         }
         XpathValue::Boolean(boolean) => boolean.to_string(),
-        XpathValue::Number(number) => super::numbers::to_text(*number),
+        XpathValue::Number(number) => super::evaluate::numbers::to_text(*number),
         XpathValue::Text(text) => format!("'{text}'"),
     }
 }

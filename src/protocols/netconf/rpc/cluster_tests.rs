@@ -1,11 +1,11 @@
 //! Tests the input of the operations on the cluster.
 
 use crate::netconf::rpc::{Operation, Rpc, parse};
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::SessionId;
 use quorate_model::base::limits::{
     MESSAGE_ID_CHARS_MAX, NODE_NAME_BYTES_MAX, TRANSACTION_ID_CHARS_MAX,
 };
-use quorate_model::base::policy::Policy;
 use quorate_model::request::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::request::operations::{ClusterRequest, TransactionName};
 use quorate_model::state::operational::cluster::NAMESPACE;

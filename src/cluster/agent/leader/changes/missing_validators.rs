@@ -9,7 +9,7 @@ use crate::agent::request::validation::paths_overlap;
 use crate::agent::tracking::validators::ValidatorInstance;
 use crate::replication::state::{Member, RegisteredParticipant, State};
 use crate::rules::Rule;
-use quorate_model::base::unapplied::ApplicationReport;
+use quorate_model::base::cluster::unapplied::ApplicationReport;
 use quorate_model::request::keyed_path::KeyedPath;
 use quorate_model::yang::path_text::parse_schema_path;
 use quorate_model::yang::schema::Schema;

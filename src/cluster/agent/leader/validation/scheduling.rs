@@ -18,8 +18,8 @@ use crate::agent::leader::validation::{
 use crate::agent::request::leader_request::LeaderRequest;
 use crate::limits::{VALIDATIONS_OVERTAKEN_MAX, VALIDATIONS_STACKED_MAX};
 use crate::rules::Rule;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::Revision;
-use quorate_model::base::policy::Policy;
 use quorate_model::base::steps::Steps;
 use std::sync::Arc;
 

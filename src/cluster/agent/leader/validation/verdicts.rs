@@ -27,8 +27,8 @@ use crate::replication::message::{
 };
 use crate::replication::required_validators::find_without_stand_in;
 use crate::rules::Rule;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::Incarnation;
-use quorate_model::base::policy::Policy;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::edit::Edit;
 use quorate_model::request::error::{ErrorTag, RequestError};

@@ -6,7 +6,7 @@ use crate::agent::request::validation::{RequiredData, ValidationRequest};
 use crate::agent::sharing::KnownReports;
 use crate::replication::required_validators::stand_ins;
 use crate::rules::Rule;
-use quorate_model::base::policy::Policy;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::state::alarms::APPLICATION_MISSING;
 
 impl MemberRole {

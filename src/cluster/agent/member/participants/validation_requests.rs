@@ -11,8 +11,8 @@ use crate::logging;
 use crate::replication::message::{PeerMessage, Prepare, PrepareKind, Verdict};
 use crate::replication::required_validators::RequiredValidators;
 use crate::rules::Rule;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::Incarnation;
-use quorate_model::base::policy::Policy;
 use quorate_model::datastore::running::Running;
 use std::collections::VecDeque;
 

@@ -1,6 +1,6 @@
 use super::*;
+use crate::base::cluster::policy::Policy;
 use crate::base::ids::SessionId;
-use crate::base::policy::Policy;
 use crate::base::time::WallTime;
 use crate::state::alarms::samples;
 use crate::state::test_server::{NO_FEATURES, schema, server};

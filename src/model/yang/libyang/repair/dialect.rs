@@ -1,7 +1,7 @@
 //! Rewrites forms that vendors publish, and whose meaning is clear.
 
 use super::quoted;
-use crate::yang::libyang::outline::{OutlineStatement, TextPatch};
+use crate::yang::libyang::rewrite::outline::{OutlineStatement, TextPatch};
 
 pub(super) fn patches(_origin: &str, text: &str) -> Vec<TextPatch> {
     let may_concern = text.contains(".[") || text.contains('^');

@@ -1,7 +1,7 @@
 //! Divides modules into groups that do not change each other's nodes.
 
 use crate::yang::libyang::catalog::Catalog;
-use crate::yang::libyang::outline::OutlineStatement;
+use crate::yang::libyang::rewrite::outline::OutlineStatement;
 use crate::yang::libyang::{CompileOptions, modules};
 use std::collections::{BTreeMap, BTreeSet};
 

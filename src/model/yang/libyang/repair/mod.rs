@@ -9,11 +9,11 @@ mod references;
 mod rules;
 
 use self::groups::ModuleLinks;
-use super::context::Context;
-use super::errors::{ModelError, TextRepair, replaced};
-use super::outline::patched;
+use super::bindings::context::Context;
+use super::diagnostics::errors::{ModelError, TextRepair, replaced};
+use super::diagnostics::statements::StatementIndex;
+use super::rewrite::outline::patched;
 use super::sources::Sources;
-use super::statements::StatementIndex;
 use super::{CompileError, CompileOptions, convert, modules};
 use crate::yang::schema::Schema;
 use std::collections::{BTreeMap, BTreeSet};

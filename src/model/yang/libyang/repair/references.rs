@@ -4,7 +4,7 @@
 use super::ExplainedRepair;
 use crate::base::text::line_at;
 use crate::yang::libyang::CompileError;
-use crate::yang::libyang::outline::{OutlineStatement, TextPatch, local_name};
+use crate::yang::libyang::rewrite::outline::{OutlineStatement, TextPatch, local_name};
 use crate::yang::libyang::sources::Sources;
 use crate::yang::schema::{NodeId, NodeKind, Schema, Type, TypeId};
 use smol_str::SmolStr;

@@ -3,10 +3,10 @@
 use super::{ExplainedRepair, quoted};
 use crate::base::text::line_at;
 use crate::yang::libyang::CompileError;
-use crate::yang::libyang::errors::{ModelError, removal, replaced};
-use crate::yang::libyang::outline::{OutlineStatement, local_name};
+use crate::yang::libyang::diagnostics::errors::{ModelError, removal, replaced};
+use crate::yang::libyang::diagnostics::statements::{LocatedStatement, StatementIndex};
+use crate::yang::libyang::rewrite::outline::{OutlineStatement, local_name};
 use crate::yang::libyang::sources::Sources;
-use crate::yang::libyang::statements::{LocatedStatement, StatementIndex};
 use std::cell::LazyCell;
 
 pub(super) fn repairs(error: &ModelError, sources: &Sources) -> Vec<ExplainedRepair> {

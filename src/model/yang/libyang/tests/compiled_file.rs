@@ -2,10 +2,10 @@
 
 use super::{find, options};
 use crate::base::ids::Digest;
-use crate::yang::libyang::compiled_file::{CompilationKey, CompiledFile, UnusableFile};
+use crate::yang::libyang::cache::compiled_file::{CompilationKey, CompiledFile, UnusableFile};
 use crate::yang::libyang::repair::repair;
 use crate::yang::libyang::{CompileOptions, InputLog, ModelTexts, compile};
-use crate::yang::mounts::MountChoice;
+use crate::yang::schema::mounts::MountChoice;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::types::ModuleNames;
 use crate::yang::validate::rules::ValidationRules;

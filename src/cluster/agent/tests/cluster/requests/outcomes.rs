@@ -38,7 +38,9 @@ fn a_change_of_the_cluster_is_committed_without_a_revision() {
     let at = cluster.open(1);
     cluster.cluster(
         at,
-        ClusterRequest::SetPolicy { policy: quorate_model::base::policy::Policy::Majority },
+        ClusterRequest::SetPolicy {
+            policy: quorate_model::base::cluster::policy::Policy::Majority,
+        },
     );
     let own = cluster.nodes[&1]
         .agent

@@ -8,7 +8,7 @@ use crate::limits::{
 };
 use crate::replication::message::FreeSpace;
 use quorate_model::api::hook::{ApplicationRegistration, RequiredApplication, ValidatorEvent};
-use quorate_model::base::policy::Policy;
+use quorate_model::base::cluster::policy::Policy;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::path_text::parse_schema_path;
 

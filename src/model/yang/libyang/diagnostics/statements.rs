@@ -1,0 +1,261 @@
+//! Finds the statement that a message is about. libyang names a line only for errors of syntax. For the others,
+//! it gives a schema path and quotes some words, so this is the statement that agrees best with them.
+
+use crate::base::text::line_at;
+use crate::yang::libyang::CompileError;
+use crate::yang::libyang::rewrite::outline::{OutlineStatement, defines_node, local_name};
+use crate::yang::libyang::sources::{ServedText, Sources};
+use smol_str::SmolStr;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// The statements of all texts that libyang has received, except those that were repaired.
+pub(in crate::yang::libyang) struct StatementIndex<'s> {
+    /// In the order of the texts.
+    pub(in crate::yang::libyang) all: Vec<LocatedStatement<'s>>,
+    /// Positions in `all`, by the argument without white space.
+    by_argument: BTreeMap<SmolStr, Vec<usize>>,
+}
+
+/// A statement with its place.
+pub(in crate::yang::libyang) struct LocatedStatement<'s> {
+    pub(in crate::yang::libyang) source: &'s ServedText,
+    pub(in crate::yang::libyang) keyword: SmolStr,
+    pub(in crate::yang::libyang) argument: SmolStr,
+    pub(in crate::yang::libyang) range: Range<usize>,
+    parent: Option<usize>,
+    children: Vec<usize>,
+}
+
+impl LocatedStatement<'_> {
+    pub(in crate::yang::libyang) fn finding(&self, reason: &str) -> CompileError {
+        CompileError::at(&self.source.origin, line_at(&self.source.text, self.range.start), reason)
+    }
+}
+
+fn squeezed(text: &str) -> SmolStr {
+    text.split_whitespace().collect()
+}
+
+impl<'s> StatementIndex<'s> {
+    pub(in crate::yang::libyang) fn new(sources: &'s Sources) -> Self {
+        let (mut all, mut by_argument) =
+            (Vec::<LocatedStatement<'s>>::new(), BTreeMap::<_, Vec<_>>::new());
+        for source in &sources.served {
+            let repairs = sources.repairs.get(&source.origin).map_or(&[][..], Vec::as_slice);
+            let mut open =
+                Vec::from_iter(OutlineStatement::parse_all(&source.text).map(|it| (it, None)));
+            while let Some((OutlineStatement { keyword, argument, children, range }, parent)) =
+                open.pop()
+            {
+                if repairs.iter().any(|it| it.0 == range) {
+                    continue;
+                }
+                let at = all.len();
+                parent
+                    .and_then(|it: usize| all.get_mut(it))
+                    .into_iter()
+                    .for_each(|it| it.children.push(at));
+                by_argument.entry(squeezed(&argument)).or_default().push(at);
+                open.extend(children.into_iter().rev().map(|it| (it, Some(at))));
+                all.push(LocatedStatement {
+                    source,
+                    keyword,
+                    argument,
+                    range,
+                    parent,
+                    children: Vec::new(),
+                });
+            }
+        }
+        Self { all, by_argument }
+    }
+
+    /// Returns the statements with this argument.
+    pub(in crate::yang::libyang) fn with(
+        &self,
+        argument: &str,
+    ) -> impl DoubleEndedIterator<Item = &LocatedStatement<'s>> + use<'_, 's> {
+        self.by_argument
+            .get(&squeezed(argument))
+            .into_iter()
+            .flatten()
+            .filter_map(|at| self.all.get(*at))
+    }
+
+    /// Returns the statement and those around it.
+    pub(in crate::yang::libyang) fn outwards<'i>(
+        &'i self,
+        start: &'i LocatedStatement<'s>,
+    ) -> impl Iterator<Item = &'i LocatedStatement<'s>> {
+        std::iter::successors(Some(start), |it| self.all.get(it.parent?))
+    }
+
+    pub(in crate::yang::libyang) fn children<'i>(
+        &'i self,
+        parent: &'i LocatedStatement<'s>,
+    ) -> impl Iterator<Item = &'i LocatedStatement<'s>> {
+        parent.children.iter().filter_map(|at| self.all.get(*at))
+    }
+
+    /// Returns a message at the first statement with this argument whose keyword has this ending.
+    pub(in crate::yang::libyang) fn finding_at(
+        &self,
+        keyword: &str,
+        argument: &str,
+        reason: &str,
+    ) -> CompileError {
+        self.with(argument)
+            .find(|it| it.keyword.ends_with(keyword))
+            .map_or_else(|| CompileError::without_location(reason), |it| it.finding(reason))
+    }
+
+    /// Returns the statement with this argument that stands nearest to the node at a schema path.
+    pub(in crate::yang::libyang) fn nearest(
+        &self,
+        argument: &str,
+        path: &str,
+    ) -> Option<&LocatedStatement<'s>> {
+        let steps = steps(path);
+        self.with(argument).rev().max_by_key(|it| self.agreement(it, path, &steps))
+    }
+
+    /// Returns the cause of an error at a schema path of libyang, such as `/m:a/{uses='g'}/b`.
+    pub(in crate::yang::libyang) fn cause_at(
+        &self,
+        path: &str,
+        message: &str,
+    ) -> Option<&LocatedStatement<'s>> {
+        let steps = steps(path);
+        let (keyword, name) = steps.iter().rfind(|(keyword, name)| {
+            *keyword != Some("extension") && self.with(name).next().is_some()
+        })?;
+        let is_named = |it: &&LocatedStatement<'_>| {
+            keyword.map_or_else(
+                || defines_node(local_name(&it.keyword)) || it.keyword == "identity",
+                |word| it.keyword == word,
+            )
+        };
+        let amends = self.all.iter().filter(|it| {
+            matches!(&*it.keyword, "refine" | "deviation")
+                && it.argument.rsplit(['/', ':']).next() == Some(name)
+        });
+        let causes = amends.chain(self.with(name).filter(is_named)).map(|node| {
+            let best = self
+                .details(node)
+                .into_iter()
+                .map(|it| (mention(it, message), it))
+                .filter(|it| it.0 > 0)
+                .max_by_key(|it| it.0);
+            let (score, cause) = best.unwrap_or((0, node));
+            ((score, self.agreement(node, path, &steps)), cause)
+        });
+        causes.max_by_key(|it| it.0).map(|it| it.1)
+    }
+
+    /// Returns the cause of an error without a path, in a module or its submodules.
+    pub(in crate::yang::libyang) fn cause_in(
+        &self,
+        module: Option<&str>,
+        message: &str,
+    ) -> Option<&LocatedStatement<'s>> {
+        let owned: Vec<&str> = module
+            .into_iter()
+            .flat_map(|it| self.with(it))
+            .filter(|it| matches!(&*it.keyword, "module" | "belongs-to"))
+            .map(|it| &*it.source.name)
+            .collect();
+        let inside = self.all.iter().filter(|it| {
+            it.parent.is_some() && (module.is_none() || owned.contains(&&*it.source.name))
+        });
+        inside
+            .map(|it| (mention(it, message), it))
+            .filter(|it| it.0 > 2)
+            .max_by_key(|it| it.0)
+            .map(|it| it.1)
+    }
+
+    /// Returns how well the place of a statement agrees with a schema path.
+    fn agreement(
+        &self,
+        statement: &LocatedStatement<'s>,
+        path: &str,
+        steps: &[(Option<&str>, &str)],
+    ) -> usize {
+        let is_on_path = |it: &&LocatedStatement<'_>| {
+            steps.iter().any(|(_, name)| local_name(name) == local_name(&it.argument))
+        };
+        2 * self.outwards(statement).filter(is_on_path).count()
+            + usize::from(path.contains(&format!("/{}:", statement.source.name)))
+    }
+
+    /// Returns the statements in a node except for other nodes, and those in the typedefs that it uses.
+    fn details<'i>(&'i self, node: &'i LocatedStatement<'s>) -> Vec<&'i LocatedStatement<'s>> {
+        const DETAILS_MAX: usize = 10_000;
+        let (mut open, mut found) = (vec![node], Vec::new());
+        // A `when` of these is reported at the nodes that they bring.
+        let bringing = self
+            .outwards(node)
+            .nth(1)
+            .into_iter()
+            .flat_map(|it| self.with(&it.argument))
+            .filter(|it| matches!(&*it.keyword, "uses" | "augment"));
+        found.extend(bringing.flat_map(|it| self.children(it)).filter(|it| it.keyword == "when"));
+        while let Some(statement) = open.pop().filter(|_| found.len() < DETAILS_MAX) {
+            let inner = || {
+                self.children(statement)
+                    .filter(|it| !defines_node(local_name(&it.keyword)) && it.keyword != "grouping")
+            };
+            found.extend(inner());
+            open.extend(inner());
+            open.extend(
+                self.with(local_name(&statement.argument))
+                    .filter(|it| statement.keyword == "type" && it.keyword == "typedef"),
+            );
+        }
+        found
+    }
+}
+
+/// Returns how clearly a message speaks of a statement.
+fn mention(statement: &LocatedStatement<'_>, message: &str) -> usize {
+    let LocatedStatement { keyword, argument, .. } = statement;
+    let quoted = || message.split(['"', '(', ')']).skip(1).step_by(2).filter(|it| !it.is_empty());
+    let is_whole = quoted().any(|it| it == argument || it == keyword && it.contains(':'))
+        || argument.len() > 8 && message.contains(&**argument);
+    let is_part = quoted().any(|it| {
+        argument
+            .split(|c: char| !c.is_alphanumeric() && c != '-' && c != '_')
+            .any(|word| word == it)
+            || keyword.split_once(':').is_some_and(|(a, b)| a == it || b == it)
+    });
+    let alias = match &**keyword {
+        "must" | "when" => "XPath",
+        "path" => "leafref",
+        "pattern" => "Regular",
+        other => other,
+    };
+    let is_kind = message
+        .split([' ', ',', '"'])
+        .any(|word| word.eq_ignore_ascii_case(keyword) || word == alias);
+    // Many messages speak of the type that another statement violates.
+    usize::from(is_kind) * if keyword == "type" { 1 } else { 2 }
+        + if is_whole { 5 } else { 3 * usize::from(is_part) }
+}
+
+/// Splits a schema path into names, and statements with their keyword.
+fn steps(mut path: &str) -> Vec<(Option<&str>, &str)> {
+    let mut steps = Vec::new();
+    while let Some(rest) = path.strip_prefix('/') {
+        let (name, after) = rest.split_at(rest.find(['/', '{']).unwrap_or(rest.len()));
+        let statement = after
+            .strip_prefix('{')
+            .and_then(|it| it.split_once("'}"))
+            .and_then(|(it, after)| Some((it.split_once("='")?, after)));
+        steps.push(statement.map_or((None, local_name(name)), |((keyword, argument), _)| {
+            (Some(keyword), argument)
+        }));
+        path = statement.map_or(after, |it| it.1);
+    }
+    steps
+}

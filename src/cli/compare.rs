@@ -1,6 +1,6 @@
 //! `quorate models compare`: says what a new revision of the models breaks.
 
-use crate::daemon::startup::folder::revision_at;
+use crate::daemon::models::folder::revision_at;
 use crate::kit::compare::{Finding, Findings};
 use clap::Args;
 use quorate_model::yang::libyang::diagnostics::examination::unusable_modules;

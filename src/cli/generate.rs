@@ -1,6 +1,6 @@
 //! `quorate models generate`: writes code for an application.
 
-use crate::daemon::startup::folder::FolderModels;
+use crate::daemon::models::folder::FolderModels;
 use crate::kit::generate::{self, GeneratedFile, Language, MARK, Plan};
 use anyhow::{Context, anyhow, ensure};
 use clap::Args;

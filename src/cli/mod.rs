@@ -98,7 +98,7 @@ enum Command {
     FactoryReset(factory_reset::FactoryResetArguments),
     HashPassword(hash_password::HashPasswordArguments),
     /// Compile the models on standard input. `run` and `verify` start this command themselves.
-    #[command(name = daemon::startup::trial::COMMAND, hide = true)]
+    #[command(name = daemon::models::child_compiler::COMMAND, hide = true)]
     TryModels,
     /// Run one agent of `mock`, which ends with its parent process.
     #[cfg(feature = "kit")]
@@ -150,7 +150,9 @@ pub fn main() -> ExitCode {
         Command::Decrypt(arguments) => arguments.run(),
         Command::FactoryReset(arguments) => arguments.run(),
         Command::HashPassword(arguments) => arguments.run(),
-        Command::TryModels => daemon::startup::trial::run_child().map(|()| ExitCode::SUCCESS),
+        Command::TryModels => {
+            daemon::models::child_compiler::run_child().map(|()| ExitCode::SUCCESS)
+        }
     };
     done.unwrap_or_else(|error| {
         report(&error);

@@ -64,7 +64,7 @@ impl Agent {
     }
 
     pub(crate) fn new(settings: Settings) -> Self {
-        Self { program: Program::new(settings, super::startup::compiled::Compiler::ThisProcess) }
+        Self { program: Program::new(settings, super::models::compiled::Compiler::ThisProcess) }
     }
 
     /// Adds a participant.

@@ -5,10 +5,10 @@
 //! out the effects. All batches that come during one flush of the log share the next one.
 
 mod disk_space;
-mod end;
 mod environment;
 mod flushes;
 mod long_write;
+mod shutdown;
 mod snapshot_work;
 mod waiting;
 
@@ -19,16 +19,16 @@ use self::snapshot_work::SnapshotOutcome;
 use self::waiting::{Sleeper, finished_snapshot, snapshot_result, take_more};
 use super::commit_index::CommitIndexWriter;
 use super::configuration::StorageSettings;
+use super::disk_budget::DiskBudget;
 use super::evaluations::{EvaluationThreads, FinishedEvaluation};
 use super::logging;
 use super::migration::dry_run::DryRunner;
-use super::migration::former;
 use super::migration::handover::Handover;
 use super::migration::set_aside::set_aside_files;
+use super::migration::stored_models;
 use super::recorder::RecordedAgent;
 use super::snapshots::Schedule;
-use super::space::DiskBudget;
-use super::spare::SpareSegments;
+use super::spare_files::SpareSegments;
 use crate::device::delivery::linked::ParticipantThreads;
 use crate::limits::{AGENT_BATCH_MAX, AGENT_QUEUE_MAX, PEER_BULK_EVENTS_MAX};
 use crate::peer::{LargeEntryPermit, PeerEvent, PeerEvents, PeerHandle, ReceivedSnapshot};
@@ -377,8 +377,10 @@ impl Engine {
                 self.agent.take_in(now, Input::TakenOver { by, fork, side })
             }
             PeerEvent::OtherModels { models, texts } => {
-                let file = former::file_of(models.schema_id);
-                match texts.map(|it| former::replace_file_with_reserve(&*self.disk, &file, &it)) {
+                let file = stored_models::file_of(models.schema_id);
+                match texts
+                    .map(|it| stored_models::replace_file_with_reserve(&*self.disk, &file, &it))
+                {
                     Some(Err(error)) => {
                         tracing::error!(%error, "could not save the YANG modules of the cluster")
                     }
@@ -491,7 +493,7 @@ impl Engine {
             return;
         }
 
-        former::release(self.schema.take_earlier_models());
+        stored_models::release(self.schema.take_earlier_models());
     }
 }
 

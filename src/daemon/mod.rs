@@ -2,14 +2,16 @@
 
 mod commit_index;
 pub(crate) mod configuration;
+mod disk_budget;
 pub(crate) mod embed;
 pub(crate) mod engine;
 mod evaluations;
-mod kept_files;
+mod file_series;
 mod late_sockets;
 pub(crate) mod linked;
 pub(crate) mod logging;
 pub(crate) mod migration;
+pub(crate) mod models;
 mod node;
 pub(crate) mod program;
 mod provisional;
@@ -17,8 +19,7 @@ pub(crate) mod readiness;
 mod recorder;
 pub(crate) mod recovery;
 mod snapshots;
-mod space;
-mod spare;
+mod spare_files;
 pub(crate) mod startup;
 mod watchdog;
 
@@ -28,7 +29,7 @@ use self::logging::LogControl;
 use self::node::{RunningNode, StartupStage};
 use self::program::Program;
 use self::readiness::{SignalMeaning, Signals, StartSignals, Supervisor};
-use crate::daemon::startup::compiled::Compiler;
+use crate::daemon::models::compiled::Compiler;
 use crate::runtime::descriptors;
 use crate::runtime::tasks::boxed;
 use quorate_cluster::agent::UNFOUNDED;

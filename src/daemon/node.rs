@@ -3,11 +3,11 @@
 use super::configuration::{Settings, User};
 use super::engine::{self, EngineError};
 use super::late_sockets::LateSockets;
+use super::models::served::NodeModels;
 use super::program::Program;
 use super::readiness::Signals;
 use super::startup::listeners;
 use super::startup::listeners::{Addresses, ReservedRemote};
-use super::startup::served::NodeModels;
 use super::startup::start::Started;
 use super::startup::users::UsersError;
 use super::startup::{seeds, start, users};

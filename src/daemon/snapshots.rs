@@ -1,6 +1,6 @@
 //! Decides when snapshots are taken, and writes them.
 
-use super::space::DiskBudget;
+use super::disk_budget::DiskBudget;
 use crate::limits::{SNAPSHOT_BYTES_PER_ENTRY, SNAPSHOT_ENTRIES};
 use crate::peer::snapshot::files::{ensure_space, write_snapshot};
 use crate::runtime::disk::throttle::Throttle;

@@ -10,7 +10,8 @@ use std::process::Command;
 
 /// The sources on which compiled models depend. Builds for all processors and with all features have
 /// the same ones, so they can use each other's files.
-const COMPILER_SOURCES: [&str; 4] = ["src/cli/mock", "src/daemon/startup", "src/model", "yang"];
+const COMPILER_SOURCES: [&str; 5] =
+    ["src/cli/mock", "src/daemon/models", "src/daemon/startup", "src/model", "yang"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let source = std::env::var("CARGO_MANIFEST_DIR")?;

@@ -1,7 +1,7 @@
 //! Keeps the compiled and repaired models of the last folders in the user's cache.
 
-use crate::daemon::startup::compiled;
-use crate::daemon::startup::mock_note::ModuleSelection;
+use crate::daemon::models::compiled;
+use crate::daemon::models::mock_options::ModuleSelection;
 use crate::limits::MOCK_CACHED_FOLDERS_MAX;
 use quorate_model::base::ids::Digest;
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@ use super::report::StartReport;
 use super::selection::looks_like_library;
 use super::warn;
 use crate::cli::file::read_text;
-use crate::daemon::startup::folder::SETTINGS_FILE;
+use crate::daemon::models::folder::SETTINGS_FILE;
 use crate::kit::mock::merging::merged;
 use crate::kit::mock::{MockData, TopNode};
 use crate::limits::{MOCK_FILES_MAX, MOCK_REPAIRS_MAX};

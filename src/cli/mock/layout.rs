@@ -3,7 +3,7 @@
 use super::MockArguments;
 use super::ports::{HOST, MockPorts};
 use crate::daemon::configuration::Settings;
-use crate::daemon::startup::folder::SETTINGS_FILE;
+use crate::daemon::models::folder::SETTINGS_FILE;
 use crate::runtime::files::operator_file;
 use crate::runtime::random;
 use crate::service::auth::hashing;

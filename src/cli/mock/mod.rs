@@ -19,7 +19,7 @@ use self::processes::Processes;
 use self::report::StartReport;
 use crate::daemon;
 use crate::daemon::configuration::{Overrides, Settings};
-use crate::daemon::startup::folder::SETTINGS_FILE;
+use crate::daemon::models::folder::SETTINGS_FILE;
 use crate::limits::MOCK_DEVICES_MAX;
 use crate::runtime::descriptors;
 use anyhow::{anyhow, bail, ensure};

@@ -2,9 +2,9 @@
 
 use super::layout::LOG_FILE;
 use crate::daemon::configuration::{Overrides, Settings};
-use crate::daemon::startup::folder::SETTINGS_FILE;
-use crate::daemon::startup::recipe::ModelOptions;
-use crate::daemon::startup::trial::{self, ChildTask};
+use crate::daemon::models::child_compiler::{self, ChildTask};
+use crate::daemon::models::folder::SETTINGS_FILE;
+use crate::daemon::models::selection::ModelOptions;
 use crate::runtime::{lock, random};
 use anyhow::Context;
 use std::fs::{self, DirBuilder, File};
@@ -78,7 +78,7 @@ impl Processes {
         )?;
 
         // If it fails, the agents compile, and report the error.
-        let mut command = trial::child();
+        let mut command = child_compiler::child();
         command.stdin(File::open(task)?).stdout(File::create(output)?).stderr(Stdio::null());
         self.spawn(command).map(drop)
     }

@@ -3,8 +3,8 @@
 use super::cache::PreparedModels;
 use super::report::StartReport;
 use super::selection::{Selection, selection_of};
-use crate::daemon::startup::folder::add_companions;
-use crate::daemon::startup::trial::{self, ErrorSearch};
+use crate::daemon::models::child_compiler::{self, ErrorSearch};
+use crate::daemon::models::folder::add_companions;
 use anyhow::{anyhow, bail};
 use quorate_model::yang::libyang::InputLog;
 use quorate_model::yang::libyang::cache::compiled_file::CompiledFile;
@@ -48,7 +48,7 @@ pub(super) fn in_child(
     let status = child.wait()?;
     if !status.success() {
         report.progress("looking for the module that has ended the compiler");
-        trial::try_search(ErrorSearch::Repair, &selection.options(None)?.0)?;
+        child_compiler::try_search(ErrorSearch::Repair, &selection.options(None)?.0)?;
         bail!("the compiler of the models has ended with {status}");
     }
 

@@ -37,7 +37,7 @@ pub(super) struct ConfigurationFile {
     pub(super) initial_config: Option<FileList>,
     pub(super) data_converter: Option<PathBuf>,
     pub(super) data_converter_timeout_s: Option<Bounded<1, 3600>>,
-    pub(super) model_switch: Option<super::served::ModelSwitch>,
+    pub(super) model_switch: Option<super::model_switch::ModelSwitch>,
     pub(super) memory_mib: Option<Bounded<MEMORY_MIB_MIN, 16_777_216>>,
     #[serde(default)]
     pub(super) netconf_server: bool,

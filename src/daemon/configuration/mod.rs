@@ -9,11 +9,11 @@ mod common;
 mod datastores;
 mod file;
 mod logins;
+pub(crate) mod model_switch;
 mod product;
 pub(crate) mod seeds;
-pub(crate) mod served;
-mod shown;
 mod streams;
+mod support_archive;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -77,7 +77,7 @@ pub(crate) struct Settings {
     /// The program that converts stored data when the models have changed.
     pub(crate) data_converter: Option<PathBuf>,
     pub(crate) data_converter_timeout_s: u64,
-    pub(crate) model_switch: served::ModelSwitch,
+    pub(crate) model_switch: model_switch::ModelSwitch,
     /// True while a single node may try to convert its data to new models before it serves anybody.
     pub(crate) converts_at_start: bool,
     /// True if the start may take away the fallback to a program that lacks the oldest feature level.
@@ -352,7 +352,7 @@ impl Settings {
             ),
             record: flags.record,
             model_switch: file.model_switch.unwrap_or_default(),
-            converts_at_start: file.model_switch != Some(served::ModelSwitch::Manual),
+            converts_at_start: file.model_switch != Some(model_switch::ModelSwitch::Manual),
             accepts_level_raise: flags.accept_level_raise,
             data_converter: file.data_converter,
             data_converter_timeout_s: file

@@ -6,7 +6,7 @@
 //! by the same size.
 
 use super::{Engine, EngineError, now};
-use crate::daemon::space::DiskBudget;
+use crate::daemon::disk_budget::DiskBudget;
 use crate::limits::{LOG_LAST_BYTES, SHORT_ENTRY_BYTES, STORAGE_LAST_BYTES, STORAGE_WAIT_MS};
 use crate::runtime::clock;
 use quorate_cluster::agent::input::Input;

@@ -95,7 +95,7 @@ impl Environment for Engine {
 
     fn store_next_models(&mut self, note: ModelSwitchRecord) -> Result<(), EngineError> {
         self.resumes = true;
-        Ok(crate::daemon::startup::served::write_note(&*self.disk, note)?)
+        Ok(crate::daemon::models::served::write_note(&*self.disk, note)?)
     }
 
     fn publish(&mut self, view: Arc<View>) -> Result<(), EngineError> {

@@ -15,20 +15,20 @@
 //! proposes its result as the log entry `Schema`, and all members apply it.
 
 mod access_rules;
+mod chunks;
 mod files;
-mod pieces;
 pub(in crate::daemon) mod prepared;
 mod saving;
 mod startup;
 mod views;
 
-use self::pieces::StoredView;
+use self::chunks::StoredView;
 use self::prepared::{PreparedConversion, StartData, StartOptions};
 use super::converter::{ConverterLimits, TooLong, convert};
-use super::former;
 use super::set_aside::short;
+use super::stored_models;
 use crate::daemon::configuration::Settings;
-use crate::daemon::kept_files::{FileSeries, content_of_backup, kept_files};
+use crate::daemon::file_series::{FileSeries, content_of_backup, kept_files};
 use crate::daemon::readiness::Supervisor;
 use crate::limits::{
     CONVERTED_BYTES_MAX, FITTING_STEPS_MAX, FREE_GROWTH_BYTES, PREVIOUS_FILES_MAX, RESUME_LOG_BYTES,
@@ -213,7 +213,7 @@ impl ModelChange<'_> {
         let own = self.schema.schema_id;
         let disk = &**self.disk;
         let models = models_of(&snapshot, raft, own);
-        former::forget_others(disk, &models)?;
+        stored_models::forget_others(disk, &models)?;
         if models.iter().all(|schema_id| [own, Digest::default()].contains(schema_id)) {
             return Ok(None);
         }

@@ -1,11 +1,11 @@
 //! Tries the conversion to the offered models while the node serves (PROTOCOL K5).
 
 use super::conversion::{ModelChange, switch_bytes};
-use super::former::saving_bytes;
 use super::handover::Handover;
+use super::stored_models::saving_bytes;
 use crate::application::delivery::Version;
 use crate::daemon::configuration::Settings;
-use crate::daemon::startup::initial::read_initial;
+use crate::daemon::startup::initial_config::read_initial;
 use crate::device::delivery::registry::Registry;
 use crate::device::delivery::trial::ConvertedCopy;
 use crate::limits::MEMORY_AFTER_MODELS;

@@ -5,6 +5,6 @@ pub(super) mod converter;
 pub(super) mod directory;
 pub(super) mod dry_run;
 pub(super) mod encryption;
-pub(super) mod former;
 pub(super) mod handover;
 pub(super) mod set_aside;
+pub(super) mod stored_models;

@@ -1,6 +1,6 @@
 //! The files with the parts of a configuration that did not fit new models.
 
-use crate::daemon::kept_files::kept_files;
+use crate::daemon::file_series::kept_files;
 use crate::service::write::startup::STARTUP_FILE;
 use quorate_cluster::storage::{Disk, DiskError, read_file};
 use quorate_model::base::ids::Digest;

@@ -1,6 +1,6 @@
 //! Copies the newest snapshot of a running agent into a backup, with what is needed to read it.
 
-use crate::daemon::migration::former;
+use crate::daemon::migration::stored_models;
 use crate::runtime::disk::backup::BackupWriter;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::progress_line::{self, Counted};
@@ -57,7 +57,7 @@ fn open_files(directory: &Path) -> io::Result<Vec<(String, File)>> {
     let is_needed = |name: &&String| {
         [IDENTITY_FILE, ENCRYPTION_FILE].contains(&name.as_str())
             || *name == snapshot
-            || former::is_file(name)
+            || stored_models::is_file(name)
     };
     names
         .iter()

@@ -1,7 +1,7 @@
 //! Saves the data of a member that has diverged, for an analysis of the cause.
 
-use crate::daemon::kept_files::FileSeries;
-use crate::daemon::kept_files::delete_oldest;
+use crate::daemon::file_series::FileSeries;
+use crate::daemon::file_series::delete_oldest;
 use crate::limits::DIVERGED_FILES_MAX;
 use quorate_cluster::agent::effects::DivergedData;
 use quorate_cluster::storage::{Disk, DiskError, replace_file};

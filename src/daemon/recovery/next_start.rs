@@ -2,7 +2,7 @@
 //! when that is complete, so a crash in between only makes the following start do it again. After the
 //! takeover of another member, it stays until the node has joined again.
 
-use crate::daemon::migration::former::replace_file_with_reserve;
+use crate::daemon::migration::stored_models::replace_file_with_reserve;
 use anyhow::Context;
 use quorate_cluster::agent::effects::NextStart;
 use quorate_cluster::storage::{Disk, DiskError, read_file};

@@ -5,11 +5,11 @@ use super::next_start;
 use crate::daemon::configuration::Settings;
 use crate::daemon::engine::EngineError;
 use crate::daemon::migration::directory;
-use crate::daemon::migration::former;
-use crate::daemon::startup::compiled::Compiler;
+use crate::daemon::migration::stored_models;
+use crate::daemon::models::compiled::Compiler;
+use crate::daemon::models::loading;
+use crate::daemon::models::previous::PreviousModels;
 use crate::daemon::startup::member::name_of;
-use crate::daemon::startup::models;
-use crate::daemon::startup::previous::PreviousModels;
 use crate::daemon::startup::replay::recovered_state;
 use crate::device::delivery::remembered::{Replacement, record_replacement};
 use crate::peer::security::authority::MemberKey;
@@ -126,12 +126,12 @@ pub(crate) struct RestoredNode {
 /// starts with the directory.
 pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<RestoredNode> {
     progress_line::step("Loading the models");
-    let schema = models::load(settings, Compiler::ChildProcess)?.schema;
+    let schema = loading::load(settings, Compiler::ChildProcess)?.schema;
 
     progress_line::counted_step("Checking and loading the data", None);
     let from: Arc<dyn Disk> = Arc::new(settings.storage_keys.unlock(ReadOnlyDisk::open(source)?)?);
     let previous = PreviousModels::for_command(settings, &schema);
-    schema.set_earlier_models(former::load(&*from, schema.schema_id, &previous)?);
+    schema.set_earlier_models(stored_models::load(&*from, schema.schema_id, &previous)?);
     let (previous, state, log) = read_source(&from, &schema)?;
     let last = replay(state.clone(), &log.entries, &schema).map_err(anyhow::Error::msg)?;
     anyhow::ensure!(last.revision != Revision(0), "{} contains no configuration", source.display());
@@ -211,10 +211,10 @@ fn fill(
         directory.display()
     );
     next_start::forget(&*disk)?;
-    crate::daemon::startup::served::forget_note(&*disk)?;
+    crate::daemon::models::served::forget_note(&*disk)?;
     erase(&*disk)?;
     apply_key(&disk, &[])?;
-    former::save_texts(&*disk, first.state.models(schema))?;
+    stored_models::save_texts(&*disk, first.state.models(schema))?;
     write_first(&disk, first, schema)?;
     if let Some(cluster) = &first.state.cluster_identity {
         write_credentials(

@@ -5,11 +5,11 @@ use super::next_start;
 use super::rejoin;
 use crate::daemon::configuration::{Overrides, Settings};
 use crate::daemon::migration::directory;
-use crate::daemon::migration::former;
-use crate::daemon::startup::compiled::Compiler;
+use crate::daemon::migration::stored_models;
+use crate::daemon::models::compiled::Compiler;
+use crate::daemon::models::loading;
+use crate::daemon::models::previous::PreviousModels;
 use crate::daemon::startup::member::name_of;
-use crate::daemon::startup::models;
-use crate::daemon::startup::previous::PreviousModels;
 use crate::daemon::startup::replay::last_state;
 use crate::daemon::startup::start::{is_alone, without_credentials};
 use crate::peer::read_credentials;
@@ -142,7 +142,7 @@ pub(crate) fn verify(
     let settings = Settings::load(overrides)?;
 
     progress_line::step("Loading the models");
-    let schema = models::load(&settings, Compiler::ChildProcess)?.schema;
+    let schema = loading::load(&settings, Compiler::ChildProcess)?.schema;
 
     progress_line::step("Opening the data");
     let mut report = VerificationReport {
@@ -158,7 +158,7 @@ pub(crate) fn verify(
         disk => Arc::new(settings.storage_keys.unlock(disk?)?),
     };
     let previous = PreviousModels::for_command(&settings, &schema);
-    schema.set_earlier_models(former::load(&*disk, schema.schema_id, &previous)?);
+    schema.set_earlier_models(stored_models::load(&*disk, schema.schema_id, &previous)?);
     let mut verification = Verification { directory, disk, schema, save, report };
     verification.check_all()?;
     let mut report = verification.report;

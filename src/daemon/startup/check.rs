@@ -1,15 +1,18 @@
 //! `quorate run --check`: finds out whether a start would succeed. It takes no lock and writes nothing,
 //! so an agent can run or start meanwhile.
 
-use super::compiled::Compiler;
-use super::memory_need::{InsufficientMemory, UpdateEstimate, UpdateMeasurements};
-use super::models::LoadedModels;
-use super::previous::PreviousModels;
-use super::{listeners, models, start};
+use super::{listeners, start};
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::LogLevel;
 use crate::daemon::logging;
-use crate::daemon::migration::former;
+use crate::daemon::migration::stored_models;
+use crate::daemon::models::compiled::Compiler;
+use crate::daemon::models::loading;
+use crate::daemon::models::loading::LoadedModels;
+use crate::daemon::models::previous::PreviousModels;
+use crate::daemon::models::resource_estimate::{
+    InsufficientMemory, UpdateEstimate, UpdateMeasurements,
+};
 use crate::daemon::recovery::verify::{VerificationReport, verify_disk};
 use crate::device::delivery::remembered::remembered_validators;
 use crate::limits::{CHECKED_FILES_MAX, IMPORT_BYTES_MAX};
@@ -45,7 +48,7 @@ pub(crate) struct StartCheck {
 /// The models do not compile, so nothing else can be checked.
 pub(crate) fn check(settings: &Settings) -> anyhow::Result<StartCheck> {
     logging::start(settings.log)?.set_level(LogLevel::Warn)?;
-    let LoadedModels { schema, cache } = models::load(settings, Compiler::ChildProcess)?;
+    let LoadedModels { schema, cache } = loading::load(settings, Compiler::ChildProcess)?;
     let cache_bytes = cache.bytes();
     drop(cache);
     memory::set_budget(settings.memory_mib)?;
@@ -160,7 +163,7 @@ fn warn_of_memory(name: &str, bytes: usize) {
 }
 
 /// Checks a data directory, which may be in use, or a backup.
-pub(super) fn stored(
+pub(in crate::daemon) fn stored(
     directory: &Path,
     schema: &Arc<Schema>,
     keys: &StorageKeys,
@@ -197,12 +200,12 @@ fn read_once(
     if !disk.list()?.iter().any(|file| file == IDENTITY_FILE || file.starts_with("log-")) {
         return Ok(report);
     }
-    schema.set_earlier_models(former::load(&disk, schema.schema_id, previous)?);
+    schema.set_earlier_models(stored_models::load(&disk, schema.schema_id, previous)?);
     verify_disk(directory, Arc::new(disk), Arc::clone(schema))
 }
 
 fn check_initial(settings: &Settings, schema: &Arc<Schema>) -> anyhow::Result<()> {
-    let Some(edit) = super::initial::read_initial(settings, schema)? else { return Ok(()) };
+    let Some(edit) = super::initial_config::read_initial(settings, schema)? else { return Ok(()) };
     let paths: Vec<_> = settings.initial_config.iter().map(|it| it.to_string_lossy()).collect();
     let errors = match apply_edit(schema, &Tree::default(), &edit) {
         Ok(edited) => {

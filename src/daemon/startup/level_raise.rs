@@ -2,7 +2,7 @@
 //! level that the program in the other slot may lack (PROTOCOL M6).
 
 use crate::daemon::configuration::Settings;
-use crate::daemon::configuration::served::ModelSwitch;
+use crate::daemon::configuration::model_switch::ModelSwitch;
 use crate::daemon::migration::directory::old_identity;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use quorate_cluster::level::{FIRST_STORED, FeatureLevel, OLDEST, OLDEST_RELEASE};

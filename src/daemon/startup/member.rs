@@ -2,13 +2,13 @@
 //! founder of a new cluster of one, or a new member of a cluster that it joins.
 
 use super::empty_slot::InitCommand;
-use super::introduction;
+use super::joined_members;
 use super::replay::last_state;
 use super::seeds::SeedOutcome;
 use super::start::FOUNDER;
 use crate::daemon::configuration::{Join, LocalData, Settings};
-use crate::daemon::kept_files::FileSeries;
-use crate::daemon::kept_files::delete_oldest;
+use crate::daemon::file_series::FileSeries;
+use crate::daemon::file_series::delete_oldest;
 use crate::daemon::readiness::Supervisor;
 use crate::daemon::recovery::{next_start, rejoin};
 use crate::device::delivery::remembered::{Replacement, record_replacement};
@@ -283,9 +283,9 @@ impl MembershipSetup<'_> {
         if rejoin.flatten().is_none_or(|rejoin| rejoin.token != token) {
             replace_file(disk, JOINED_WITH, digest_of(&token).as_bytes())?;
         }
-        super::served::forget_note(disk)?;
+        crate::daemon::models::served::forget_note(disk)?;
         erase(disk)?;
-        introduction::write(disk, &members)?;
+        joined_members::write(disk, &members)?;
         if let Some(replacement) = replacement {
             record_replacement(disk, replacement)?;
         }
@@ -491,7 +491,7 @@ fn start_again(disk: &dyn Disk, credentials: Option<Credentials>) -> anyhow::Res
     let was_quarantined = remembered.is_some();
     let keeps_data = remembered.as_ref().is_some_and(|rejoin| rejoin.members.is_empty());
     let rejoin_secret = remembered.map_or_else(secret, |rejoin| Ok(rejoin.token.secret))?;
-    let members = introduction::read(disk)?;
+    let members = joined_members::read(disk)?;
     Ok(OwnMembership {
         identity,
         credentials,

@@ -2,24 +2,24 @@
 //! cluster if it must, and starts the agent. Any error is reported in one line, and nothing is
 //! started.
 
-use super::initial::read_initial;
+use super::initial_config::read_initial;
 use super::member::{self, MembershipSetup, name_of, read_identity};
-use super::previous::PreviousModels;
 use super::replay::recovered_state;
-use super::served::NodeModels;
 use super::stores;
-use crate::daemon::configuration::served::ModelSwitch;
+use crate::daemon::configuration::model_switch::ModelSwitch;
 use crate::daemon::configuration::{Settings, StartupChoice, value};
+use crate::daemon::disk_budget::DiskBudget;
 use crate::daemon::engine;
 use crate::daemon::engine::{EngineParts, RunningEngine, Usage};
 use crate::daemon::migration::conversion::prepared::{StartData, StartOptions};
 use crate::daemon::migration::dry_run::DryRunner;
 use crate::daemon::migration::handover::HandoverContent;
-use crate::daemon::migration::{conversion, directory, former};
+use crate::daemon::migration::{conversion, directory, stored_models};
+use crate::daemon::models::previous::PreviousModels;
+use crate::daemon::models::served::NodeModels;
 use crate::daemon::recorder::RecordedAgent;
 use crate::daemon::recovery::takeover;
 use crate::daemon::snapshots;
-use crate::daemon::space::DiskBudget;
 use crate::device::delivery::linked::{ParticipantThreads, Registered};
 use crate::device::delivery::registry::Registry;
 use crate::peer;
@@ -110,7 +110,7 @@ pub(crate) fn start(
     let total_bytes = disk.total_bytes();
     let disk: Arc<dyn Disk> = Arc::new(disk);
     let previous = PreviousModels::for_start(settings, models.own(), models.compiler);
-    former::save_and_load(&disk, schema, models.earlier.clone(), &previous)?;
+    stored_models::save_and_load(&disk, schema, models.earlier.clone(), &previous)?;
     directory::migrate(&disk, schema, settings.cluster.join.as_ref())?;
     let has_taken_over = takeover::complete(&disk, schema)?;
     let settings = &super::host_name::settle(settings, schema, &*disk)?;
@@ -187,7 +187,7 @@ pub(crate) fn start(
         && !joining
         && !settings.applications.first_configuration
     {
-        super::models::warn_of_requirements(schema, &state.running.shared);
+        crate::daemon::models::loading::warn_of_requirements(schema, &state.running.shared);
     }
     // Clients wait during a switch, so the reserve grows later, as it does after any snapshot.
     let keeps_reserve = ended.is_some() && Reserve::allocated_bytes(&*disk)? > 0;

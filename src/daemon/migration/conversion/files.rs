@@ -1,6 +1,6 @@
 //! Writes the files of a conversion. A whole configuration is printed while it is written.
 
-use crate::daemon::kept_files::{FileSeries, delete_oldest};
+use crate::daemon::file_series::{FileSeries, delete_oldest};
 use crate::runtime::memory;
 use quorate_cluster::storage::{
     Disk, DiskError, FileContent, Reserve, read_file, replace_long_file,

@@ -6,7 +6,7 @@ use super::{
     ConversionMethod, DATA_BYTES_MAX, LOG_SPACE_BYTES, ModelChange, PREVIOUS_FILES,
     PREVIOUS_PREFIX, data_to_convert,
 };
-use crate::daemon::kept_files::{FileSeries, backup_head};
+use crate::daemon::file_series::{FileSeries, backup_head};
 use crate::daemon::migration::set_aside::{
     SET_ASIDE, first_line_for, set_aside_file, short, write_parts,
 };

@@ -4,7 +4,7 @@ use super::{
     Tree, read_fitting, short, tree_of,
 };
 use crate::daemon::configuration::Overrides;
-use crate::daemon::kept_files::{FileSeries, backup_head};
+use crate::daemon::file_series::{FileSeries, backup_head};
 use crate::daemon::migration::set_aside::{
     SET_ASIDE, first_line_for, forget_set_aside, set_aside_files,
 };

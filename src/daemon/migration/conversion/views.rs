@@ -1,7 +1,7 @@
 //! Converts the view of each member by itself, and divides the results into shared and node-local data.
 
+use super::chunks::StoredView;
 use super::files::{PreviousData, length_of};
-use super::pieces::StoredView;
 use super::{ConversionMethod, FittedConfiguration, ModelChange, data_to_convert};
 use quorate_cluster::replication::apply::models::all_renumbered;
 use quorate_cluster::replication::state::State;

@@ -5,9 +5,9 @@
 //! has replaced the model files. Therefore each start saves the texts of its models next to the
 //! data, and a later start with other models reads the data with them.
 
-use crate::daemon::startup::compiled;
-use crate::daemon::startup::memory_need::InsufficientMemory;
-use crate::daemon::startup::previous::PreviousModels;
+use crate::daemon::models::compiled;
+use crate::daemon::models::previous::PreviousModels;
+use crate::daemon::models::resource_estimate::InsufficientMemory;
 use crate::runtime::memory::allocator;
 use quorate_cluster::replication::entry::{Body, Entry};
 use quorate_cluster::replication::snapshot::peek_schema_id;

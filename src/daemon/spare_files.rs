@@ -1,7 +1,7 @@
 //! Creates files on a thread of its own: the next log segment, and files that could not be written
 //! while the disk was full.
 
-use super::migration::former;
+use super::migration::stored_models;
 use quorate_cluster::storage::{Disk, LogOptions, Reserve, prepare_spare};
 use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ impl SpareSegments {
                         "could not create a spare log segment, a change may have to wait for it"
                     );
                 }
-                if let Err(error) = former::save_texts(&*disk, &schema) {
+                if let Err(error) = stored_models::save_texts(&*disk, &schema) {
                     tracing::warn!(
                         "could not save the models in the data directory, trying again later: \
                          {error:#}"
@@ -63,7 +63,7 @@ impl SpareSegments {
 
 #[cfg(test)]
 mod tests {
-    use super::{Disk, LogOptions, Reserve, SpareSegments, former};
+    use super::{Disk, LogOptions, Reserve, SpareSegments, stored_models};
     use quorate_cluster::storage::simulated_disk::SimulatedDisk;
     use quorate_model::state::test_server::schema;
     use std::sync::Arc;
@@ -74,7 +74,7 @@ mod tests {
         let disk = SimulatedDisk::new();
         let models = || disk.list().unwrap().iter().any(|file| file.starts_with("models-"));
         disk.limit(Some(100));
-        former::save_texts(&disk, &schema()).unwrap();
+        stored_models::save_texts(&disk, &schema()).unwrap();
         assert!(!models());
         disk.limit(None);
         let spare = SpareSegments::start(Arc::new(disk.clone()), schema()).unwrap();

@@ -1,9 +1,9 @@
 //! `quorate models compile`: writes the files of compiled models into a firmware image.
 
 use super::compiled::{self, CacheUpdate, Compiler, SERVED};
-use super::models;
+use super::loading;
 use super::previous::PreviousModels;
-use super::recipe::ModelOptions;
+use super::selection::ModelOptions;
 use crate::daemon::configuration::Settings;
 use anyhow::{Context, ensure};
 use quorate_model::yang::schema::Schema;
@@ -38,7 +38,7 @@ impl ImageModels {
             anyhow::bail!("the name of a file with a module is no UTF-8");
         };
 
-        models::check(&settings, &schema)?;
+        loading::check(&settings, &schema)?;
         Ok(Self { settings, schema, content, dir: dir.clone() })
     }
 
@@ -87,10 +87,10 @@ fn options_below(root: &Path, settings: &mut Settings) -> anyhow::Result<ModelOp
 
 /// Returns the standard modules of an image: at the path where this program has them, or in a usual one.
 fn standard_dir_below(root: &Path) -> Option<PathBuf> {
-    let own = models::standard_dir().and_then(|dir| below(root, &dir).ok());
+    let own = loading::standard_dir().and_then(|dir| below(root, &dir).ok());
     let prefixes = ["usr", "usr/local"].map(|prefix| root.join(prefix));
     own.filter(|dir| dir.is_dir())
-        .or_else(|| models::standard_dir_below(prefixes.iter().map(PathBuf::as_path)))
+        .or_else(|| loading::standard_dir_below(prefixes.iter().map(PathBuf::as_path)))
 }
 
 /// Returns where a device's path lies in its image. A path relative to the settings is there already.

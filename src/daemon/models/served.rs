@@ -2,13 +2,13 @@
 //! texts in its data directory, and only offers those in its files.
 
 use super::compiled::{CacheUpdate, Compiler};
-use super::memory_need::InsufficientMemory;
-use super::models::{self, LoadedModels};
+use super::loading::{self, LoadedModels};
 use super::previous::PreviousModels;
-use super::start::is_alone;
+use super::resource_estimate::InsufficientMemory;
 use crate::daemon::configuration::Settings;
-use crate::daemon::migration::former::{self, replace_file_with_reserve};
 use crate::daemon::migration::handover::Handover;
+use crate::daemon::migration::stored_models::{self, replace_file_with_reserve};
+use crate::daemon::startup::start::is_alone;
 use crate::limits::OFFER_NAMES_MAX;
 use crate::runtime::memory;
 use crate::runtime::memory::allocator;
@@ -35,8 +35,8 @@ pub(crate) struct NodeModels {
     /// The models that this process has served before.
     pub(in crate::daemon) earlier: Option<Arc<Schema>>,
     unusable: Option<Digest>,
-    pub(super) compiler: Compiler,
-    pub(super) handover: Handover,
+    pub(in crate::daemon) compiler: Compiler,
+    pub(in crate::daemon) handover: Handover,
 }
 
 impl NodeModels {
@@ -53,7 +53,7 @@ impl NodeModels {
         let (earlier, offered) = before.map_or((None, None), |it| (Some(it.served), it.offered));
         let LoadedModels { schema: own, cache } = match offered {
             Some(schema) => LoadedModels { schema, cache: CacheUpdate::None },
-            None => models::load(settings, compiler)?,
+            None => loading::load(settings, compiler)?,
         };
 
         // New firmware has a second set of models for a while, which must not shrink the share of running.
@@ -98,7 +98,7 @@ impl NodeModels {
     }
 
     /// Returns the parameters for the agent.
-    pub(super) fn parameters(&self, disk: &dyn Disk) -> ModelParameters {
+    pub(in crate::daemon) fn parameters(&self, disk: &dyn Disk) -> ModelParameters {
         let offer = self.offered.as_ref().map(|offered| {
             let modules = differing(&self.served, offered);
             tracing::info!(
@@ -116,7 +116,7 @@ impl NodeModels {
     }
 
     /// Returns `OnLoss` of the switch that led to the served models, unless they come from the files alone.
-    pub(super) fn switch(&self, disk: &dyn Disk) -> Option<OnLoss> {
+    pub(in crate::daemon) fn switch(&self, disk: &dyn Disk) -> Option<OnLoss> {
         let note = read_note(disk).filter(|note| note.models.schema_id == self.served.schema_id)?;
         // A node cannot return to models that this program cannot compile.
         self.unusable.is_none().then_some(note.on_loss)
@@ -129,7 +129,7 @@ fn required_models(
     own: Digest,
     has_switched: bool,
 ) -> anyhow::Result<Option<(Digest, Arc<dyn Disk>)>> {
-    let is_other = |name: &str| former::is_file(name) && name != former::file_of(own);
+    let is_other = |name: &str| stored_models::is_file(name) && name != stored_models::file_of(own);
     let mut files = std::fs::read_dir(&settings.data_dir).into_iter().flatten().flatten();
     if !files.any(|it| it.file_name().to_str().is_some_and(is_other)) {
         return Ok(None);
@@ -170,7 +170,8 @@ fn in_log(settings: &Settings, disk: &Arc<dyn Disk>) -> anyhow::Result<Option<Se
     if in_entries.is_some() || index == LogIndex(0) {
         return Ok(Some(in_entries.unwrap_or_default()));
     }
-    Ok(former::for_snapshot(disk, index)?.map(|schema_id| ServedModels::at(schema_id, index)))
+    Ok(stored_models::for_snapshot(disk, index)?
+        .map(|schema_id| ServedModels::at(schema_id, index)))
 }
 
 fn load_stored(
@@ -179,7 +180,7 @@ fn load_stored(
     schema_id: Digest,
 ) -> anyhow::Result<Schema> {
     let size_before = memory::size();
-    let schema = source.to_serve(disk, &former::file_of(schema_id))?;
+    let schema = source.to_serve(disk, &stored_models::file_of(schema_id))?;
     // The first change must not wait for this analysis.
     ValidationRules::for_schema(&schema);
 

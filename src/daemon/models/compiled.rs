@@ -3,10 +3,10 @@
 //! The agent writes the file into its data directory. A firmware build can put one next to the modules. Both
 //! are only caches: whatever is wrong with them, the models are compiled.
 
-use super::recipe::ModelOptions;
-use super::trial;
+use super::child_compiler;
+use super::selection::ModelOptions;
 use crate::daemon::configuration::Settings;
-use crate::daemon::space::DiskBudget;
+use crate::daemon::disk_budget::DiskBudget;
 use crate::limits::{COMPILED_MODELS_BYTES_MAX, COMPILED_MODELS_SPACE_FACTOR};
 use anyhow::ensure;
 use quorate_cluster::storage::Disk;
@@ -23,15 +23,15 @@ use std::path::{Path, PathBuf};
 
 /// The name of the file in the data directory, or in a directory with modules.
 pub(crate) const FILE: &str = "compiled-models";
-/// The names of the files with earlier models begin like this (`previous.rs`).
+/// The names of the files with earlier models begin like this (`models/previous.rs`).
 const PREVIOUS_PREFIX: &str = "compiled-models-";
 /// The purpose in the key of an agent's models.
-pub(super) const SERVED: &str = "served";
+pub(in crate::daemon) const SERVED: &str = "served";
 
 /// The process in which models are compiled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Compiler {
-    /// The program `quorate` starts itself again (`trial.rs`).
+    /// The program `quorate` starts itself again (`models/child_compiler.rs`).
     ChildProcess,
     ThisProcess,
 }
@@ -45,7 +45,7 @@ pub(crate) enum CacheUpdate {
 }
 
 /// Returns the name of the file for the earlier models with this id.
-pub(super) fn file_of(schema_id: Digest) -> String {
+pub(in crate::daemon) fn file_of(schema_id: Digest) -> String {
     format!("{PREVIOUS_PREFIX}{schema_id}")
 }
 
@@ -59,7 +59,7 @@ pub(in crate::daemon) fn forget_previous(disk: &dyn Disk, needed: &[Digest]) -> 
 }
 
 /// Returns the schema from the first file that fits, or compiles it.
-pub(super) fn find_or_compile(
+pub(in crate::daemon) fn find_or_compile(
     settings: &Settings,
     model_options: &ModelOptions,
     compiler: Compiler,
@@ -122,7 +122,7 @@ fn log_compilation(settings: &Settings, errors: &[(PathBuf, anyhow::Error)]) {
     }
 }
 
-pub(super) fn compile(
+pub(in crate::daemon) fn compile(
     model_options: &ModelOptions,
     key: &CompilationKey,
     compiler: Compiler,
@@ -134,7 +134,7 @@ pub(super) fn compile(
 
     // The child is another program if the package was upgraded since this process began.
     if compiler == Compiler::ChildProcess
-        && let Some(bytes) = trial::compile_selection(model_options)?
+        && let Some(bytes) = child_compiler::compile_selection(model_options)?
         && let Ok(compiled) = with_schema(bytes)
     {
         return Ok(compiled);
@@ -152,7 +152,7 @@ pub(super) fn compile(
 }
 
 /// Compiles the models in this process, and returns the content of their file.
-pub(super) fn content_for(model_options: &ModelOptions) -> anyhow::Result<Vec<u8>> {
+pub(in crate::daemon) fn content_for(model_options: &ModelOptions) -> anyhow::Result<Vec<u8>> {
     let readings = InputLog::default();
     let mut schema = model_options.compile(&readings)?;
     Ok(CompiledFile::write(&mut schema, &model_options.key(SERVED)?, &readings)?)
@@ -170,13 +170,13 @@ impl CacheUpdate {
     }
 
     /// Returns the length of the new file.
-    pub(super) fn bytes(&self) -> usize {
+    pub(in crate::daemon) fn bytes(&self) -> usize {
         if let Self::Replace(bytes) = self { bytes.len() } else { 0 }
     }
 }
 
 /// Replaces a file in the data directory, if the disk has space to spare.
-pub(super) fn save(settings: &Settings, name: &str, bytes: &[u8]) {
+pub(in crate::daemon) fn save(settings: &Settings, name: &str, bytes: &[u8]) {
     let path = settings.data_dir.join(name);
     // There may be none.
     fs::remove_file(&path).unwrap_or_default();

@@ -5,8 +5,8 @@
 //! application that links the library has no program that could run as the child. Its developers
 //! should test their models with `quorate run` or `quorate verify`.
 
-use super::memory_need::InsufficientMemory;
-use super::recipe::ModelOptions;
+use super::resource_estimate::InsufficientMemory;
+use super::selection::ModelOptions;
 use super::{compiled, previous};
 use crate::runtime::memory::{allocator, starvation};
 use anyhow::Context;
@@ -68,7 +68,9 @@ pub(crate) fn child() -> Command {
 ///
 /// # Errors
 /// If libyang crashes or reports an error, or with `InsufficientMemory`.
-pub(super) fn compile_selection(model_options: &ModelOptions) -> anyhow::Result<Option<Vec<u8>>> {
+pub(in crate::daemon) fn compile_selection(
+    model_options: &ModelOptions,
+) -> anyhow::Result<Option<Vec<u8>>> {
     match run_task(child(), ChildTask::Compile(model_options.clone())) {
         Ok(ChildOutcome::Passed(content)) => Ok(Some(content)),
         Ok(ChildOutcome::NoMemory) => Err(InsufficientMemory::for_files().into()),
@@ -93,7 +95,7 @@ pub(super) fn compile_selection(model_options: &ModelOptions) -> anyhow::Result<
 ///
 /// # Errors
 /// As `compile_selection`.
-pub(super) fn compile_texts(
+pub(in crate::daemon) fn compile_texts(
     texts: ModelTexts,
     key: &CompilationKey,
     memory_bytes: u64,

@@ -2,7 +2,7 @@
 
 use super::compiled::{self, CacheUpdate, Compiler};
 use super::push_models;
-use super::recipe::{ModelOptions, OWN_MODULES};
+use super::selection::{ModelOptions, OWN_MODULES};
 use crate::daemon::configuration::Settings;
 use crate::limits::LOGGED_GUESSES_MAX;
 use quorate_model::base::limits::VALIDATION_STEPS_MAX;
@@ -24,7 +24,7 @@ const STANDARD_DIR: &str = "share/quorate/yang";
 
 /// Returns the standard modules that were installed with this program, or else those of a package.
 /// A program that is not installed finds them through a variable.
-pub(super) fn standard_dir() -> Option<PathBuf> {
+pub(in crate::daemon) fn standard_dir() -> Option<PathBuf> {
     if let Some(dir) = std::env::var_os("QUORATE_STANDARD_DIR").filter(|dir| !dir.is_empty()) {
         return Some(dir.into());
     }
@@ -34,7 +34,7 @@ pub(super) fn standard_dir() -> Option<PathBuf> {
 }
 
 /// Returns the standard modules below the first of these prefixes that has them.
-pub(super) fn standard_dir_below<'a>(
+pub(in crate::daemon) fn standard_dir_below<'a>(
     prefixes: impl IntoIterator<Item = &'a Path>,
 ) -> Option<PathBuf> {
     prefixes.into_iter().map(|prefix| prefix.join(STANDARD_DIR)).find(|dir| dir.is_dir())
@@ -62,7 +62,7 @@ pub(crate) fn load(settings: &Settings, compiler: Compiler) -> anyhow::Result<Lo
 }
 
 /// Checks that the agent can serve a schema with these settings, and logs its warnings.
-pub(super) fn check(settings: &Settings, schema: &Schema) -> anyhow::Result<()> {
+pub(in crate::daemon) fn check(settings: &Settings, schema: &Schema) -> anyhow::Result<()> {
     check_layout(schema)?;
     if let Some(users) = &settings.logins.users {
         users.find(schema).map_err(anyhow::Error::msg)?;
@@ -77,7 +77,7 @@ pub(super) fn check(settings: &Settings, schema: &Schema) -> anyhow::Result<()> 
 }
 
 /// Returns the paths of the data that are hidden because of their names.
-pub(super) fn guessed_secrets(schema: &Schema) -> impl Iterator<Item = String> {
+pub(in crate::daemon) fn guessed_secrets(schema: &Schema) -> impl Iterator<Item = String> {
     let is_operation =
         |id| matches!(schema.node(id).kind, NodeKind::Rpc { .. } | NodeKind::Action { .. });
     let data =
@@ -103,14 +103,17 @@ fn log_guessed_secrets(schema: &Schema) {
 }
 
 /// Checks where the extension `node-local` is used.
-pub(super) fn check_layout(schema: &Schema) -> anyhow::Result<()> {
+pub(in crate::daemon) fn check_layout(schema: &Schema) -> anyhow::Result<()> {
     Layout::changed(schema, None, &Vec::new()).map(drop).map_err(|why| {
         anyhow::anyhow!("the extension node-local is used where it cannot be: {why}")
     })
 }
 
 /// Returns a warning if the settings ask for parts of the protocol that the agent does not have.
-pub(super) fn unsupported_warning(settings: &Settings, schema: &Schema) -> Option<String> {
+pub(in crate::daemon) fn unsupported_warning(
+    settings: &Settings,
+    schema: &Schema,
+) -> Option<String> {
     let is_on = |module: &str, feature: &str| {
         schema
             .module_by_name(module)

@@ -37,7 +37,7 @@ macro_rules! texts {
 }
 
 /// The texts of these modules and of their imports.
-pub(super) const SOURCES: [(&str, &str); 18] = texts![
+pub(in crate::daemon) const SOURCES: [(&str, &str); 18] = texts![
     "ietf-netconf-server",
     "ietf-keystore",
     "ietf-truststore",
@@ -62,7 +62,7 @@ pub(super) const SOURCES: [(&str, &str); 18] = texts![
 ///
 /// # Errors
 /// A feature would let users configure logins that have no effect.
-pub(super) fn add(options: &mut CompileOptions) -> anyhow::Result<()> {
+pub(in crate::daemon) fn add(options: &mut CompileOptions) -> anyhow::Result<()> {
     anyhow::ensure!(
         options.features.iter().all(|it| it.0 != "ietf-ssh-server"),
         "netconf-server has no features of ietf-ssh-server: its endpoints use [[users]], so leave out their client-authentication"
@@ -79,7 +79,7 @@ pub(super) fn add(options: &mut CompileOptions) -> anyhow::Result<()> {
 
 /// Takes the modules that `add` adds out of the YANG library of another server, and warns of their
 /// features that the agent lacks. Those that the models of a device can use, too, keep theirs.
-pub(super) fn take_out_own(listed: &mut Vec<ListedModule>) {
+pub(in crate::daemon) fn take_out_own(listed: &mut Vec<ListedModule>) {
     let mut missing = Vec::new();
     listed.retain_mut(|module| {
         if SOURCES.iter().all(|(name, _)| *name != module.name) {
@@ -121,7 +121,7 @@ pub(in crate::daemon) fn are_in(schema: &Schema) -> bool {
 }
 
 /// Adds the modules of RESTCONF. They have no configuration, so members can differ in them.
-pub(super) fn add_restconf(options: &mut CompileOptions) {
+pub(in crate::daemon) fn add_restconf(options: &mut CompileOptions) {
     for (module, text) in [
         ("ietf-restconf", include_str!("../../../yang/ietf/ietf-restconf.yang")),
         (

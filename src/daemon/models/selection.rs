@@ -1,7 +1,7 @@
 //! Selects and compiles the models that are served: those of the settings, and those that the agent
 //! itself needs.
 
-use super::models::standard_dir;
+use super::loading::standard_dir;
 use super::{push_models, server_models};
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
@@ -22,7 +22,7 @@ use std::path::PathBuf;
 /// (RFC 6022) and default values (RFC 6243), the YANG library (RFC 8525, and RFC 7895 within it), the
 /// datastores of NMDA (RFC 8342 and 8526), notifications (RFC 5277 and 6470), partial locks (RFC 5717),
 /// `<compare>` (RFC 9144), private candidates, transaction ids, and the cluster.
-pub(super) const OWN_MODULES: [&str; 18] = [
+pub(in crate::daemon) const OWN_MODULES: [&str; 18] = [
     "ietf-netconf-partial-lock",
     "ietf-netconf-private-candidate",
     "ietf-netconf-txid",
@@ -105,7 +105,7 @@ const OTHER_SERVERS: [&str; 10] = [
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct ModelOptions {
     /// These options can have patterns, and lack the texts in this program.
-    pub(super) unselected: CompileOptions,
+    pub(in crate::daemon) unselected: CompileOptions,
     /// The number of directories before that of the standard modules.
     own_dir_count: usize,
     /// The features of `OWN_MODULES`.
@@ -124,7 +124,7 @@ impl ModelOptions {
         Self::with_standard_dir(settings, standard_dir())
     }
 
-    pub(super) fn with_standard_dir(
+    pub(in crate::daemon) fn with_standard_dir(
         settings: &Settings,
         standard_dir: Option<PathBuf>,
     ) -> anyhow::Result<Self> {
@@ -146,12 +146,15 @@ impl ModelOptions {
             }
             add_library(&mut options, listed);
         }
-        super::mock_note::apply(&settings.yang_dirs, &mut options)?;
+        super::mock_options::apply(&settings.yang_dirs, &mut options)?;
 
         Ok(Self {
             unselected: options,
             own_dir_count: settings.yang_dirs.len(),
-            own_features: own_features(settings, super::start::datastores(settings)?),
+            own_features: own_features(
+                settings,
+                crate::daemon::startup::start::datastores(settings)?,
+            ),
             has_http: settings.http.is_some(),
             has_netconf_server: settings.netconf_server,
             yang_push: settings.yang_push,
@@ -171,7 +174,7 @@ impl ModelOptions {
 
     /// Checks that each pattern in the modules matches a file. It reads no module.
     #[cfg(feature = "kit")]
-    pub(super) fn check_patterns(&self) -> anyhow::Result<()> {
+    pub(in crate::daemon) fn check_patterns(&self) -> anyhow::Result<()> {
         Ok(self.unselected.check_patterns(self.own_dirs())?)
     }
 
@@ -206,7 +209,7 @@ impl ModelOptions {
     ///
     /// # Errors
     /// The first error, in one line with the file, the line and the reason.
-    pub(super) fn compile(&self, readings: &InputLog) -> anyhow::Result<Schema> {
+    pub(in crate::daemon) fn compile(&self, readings: &InputLog) -> anyhow::Result<Schema> {
         Ok(self.compile_with_alarms(&self.options(Some(readings))?)?)
     }
 
@@ -242,7 +245,7 @@ impl ModelOptions {
 }
 
 /// Identifies the code that compiles models.
-pub(super) fn program_digest() -> Digest {
+pub(in crate::daemon) fn program_digest() -> Digest {
     Digest::from_content(
         concat!(env!("CARGO_PKG_VERSION"), " ", env!("QUORATE_COMPILER")).as_bytes(),
     )

@@ -25,7 +25,10 @@ pub(crate) struct ModuleSelection {
 }
 
 /// Follows the note in the first directory, if there is one.
-pub(super) fn apply(yang_dirs: &[PathBuf], options: &mut CompileOptions) -> serde_json::Result<()> {
+pub(in crate::daemon) fn apply(
+    yang_dirs: &[PathBuf],
+    options: &mut CompileOptions,
+) -> serde_json::Result<()> {
     let text = yang_dirs.first().and_then(|dir| std::fs::read(dir.join(OPTIONS_FILE)).ok());
     let Some(text) = text else { return Ok(()) };
 

@@ -4,11 +4,11 @@
 //! firmware can bring, too. Without such a file, a child process compiles the texts.
 
 use super::compiled::{self, Compiler};
-use super::memory_need::{InsufficientMemory, compilation_bytes};
-use super::recipe::{is_of_server, program_digest};
-use super::{push_models, trial};
+use super::resource_estimate::{InsufficientMemory, compilation_bytes};
+use super::selection::{is_of_server, program_digest};
+use super::{child_compiler, push_models};
 use crate::daemon::configuration::Settings;
-use crate::daemon::migration::former;
+use crate::daemon::migration::stored_models;
 use quorate_cluster::storage::Disk;
 use quorate_model::base::ids::Digest;
 use quorate_model::yang::libyang::cache::compiled_file::{CompilationKey, CompiledFile};
@@ -40,15 +40,19 @@ pub(in crate::daemon) struct PreviousModels<'a> {
 
 /// The cost of the compilations that no file has spared.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct CompilationCost {
+pub(in crate::daemon) struct CompilationCost {
     /// An estimate of the memory for the largest one.
-    pub(super) memory_bytes: u64,
-    pub(super) file_bytes: usize,
+    pub(in crate::daemon) memory_bytes: u64,
+    pub(in crate::daemon) file_bytes: usize,
 }
 
 impl<'a> PreviousModels<'a> {
     /// Returns the source for a start, which holds the lock on its data directory.
-    pub(super) fn for_start(settings: &'a Settings, own: &'a Schema, compiler: Compiler) -> Self {
+    pub(in crate::daemon) fn for_start(
+        settings: &'a Settings,
+        own: &'a Schema,
+        compiler: Compiler,
+    ) -> Self {
         Self { settings, own, compiler, saves: true, compiled: Mutex::default() }
     }
 
@@ -61,15 +65,19 @@ impl<'a> PreviousModels<'a> {
     ///
     /// # Errors
     /// `InsufficientMemory`, or the texts cannot be read or compiled.
-    pub(super) fn to_serve(&self, disk: &dyn Disk, file: &str) -> anyhow::Result<Schema> {
-        let texts = self.refreshed(former::read(disk, file)?);
+    pub(in crate::daemon) fn to_serve(
+        &self,
+        disk: &dyn Disk,
+        file: &str,
+    ) -> anyhow::Result<Schema> {
+        let texts = self.refreshed(stored_models::read(disk, file)?);
         anyhow::ensure!(
-            former::file_of(texts.schema_id) == file,
+            stored_models::file_of(texts.schema_id) == file,
             "the stored texts are those of other modules"
         );
         let (key, name) = (self.key(&texts), compiled::file_of(texts.schema_id));
 
-        let standard_dir = super::models::standard_dir();
+        let standard_dir = super::loading::standard_dir();
         let dirs = self.settings.yang_dirs.iter().chain(&standard_dir);
         let dirs = dirs.chain([&self.settings.data_dir]);
         for path in dirs.map(|dir| dir.join(&name)).filter(|path| path.is_file()) {
@@ -104,7 +112,7 @@ impl<'a> PreviousModels<'a> {
         match self.to_serve(disk, file) {
             // The modules of this program may not fit the stored ones, and no data depend on them.
             Err(error) if !error.is::<InsufficientMemory>() => {
-                let texts = former::read(disk, file)?;
+                let texts = stored_models::read(disk, file)?;
                 let key = self.key(&texts);
                 let bytes = self.compile(texts, &key)?;
                 Ok(CompiledFile::open(&bytes, &key)?.schema()?)
@@ -114,13 +122,13 @@ impl<'a> PreviousModels<'a> {
     }
 
     /// Returns the content of the file that spares a device with these earlier models the compilation.
-    pub(super) fn for_image(&self, earlier: &Schema) -> anyhow::Result<Vec<u8>> {
+    pub(in crate::daemon) fn for_image(&self, earlier: &Schema) -> anyhow::Result<Vec<u8>> {
         let texts = self.refreshed(ModelTexts::from_schema(earlier));
         let key = self.key(&texts);
         self.compile(texts, &key)
     }
 
-    pub(super) fn cost(&self) -> CompilationCost {
+    pub(in crate::daemon) fn cost(&self) -> CompilationCost {
         *crate::runtime::lock(&self.compiled)
     }
 
@@ -143,7 +151,7 @@ impl<'a> PreviousModels<'a> {
     fn compile(&self, texts: ModelTexts, key: &CompilationKey) -> anyhow::Result<Vec<u8>> {
         let memory_bytes = compilation_bytes(self.own, texts.bytes());
         let bytes = match self.compiler {
-            Compiler::ChildProcess => trial::compile_texts(texts, key, memory_bytes)?,
+            Compiler::ChildProcess => child_compiler::compile_texts(texts, key, memory_bytes)?,
             Compiler::ThisProcess => content_for(&texts, key)?,
         };
 
@@ -156,6 +164,9 @@ impl<'a> PreviousModels<'a> {
 
 /// Compiles texts in this process, and returns the content of their file. A new schema lies scattered
 /// among the remains of its compilation, so only one from that content lets the memory go back.
-pub(super) fn content_for(texts: &ModelTexts, key: &CompilationKey) -> anyhow::Result<Vec<u8>> {
+pub(in crate::daemon) fn content_for(
+    texts: &ModelTexts,
+    key: &CompilationKey,
+) -> anyhow::Result<Vec<u8>> {
     Ok(CompiledFile::write(&mut texts.compile()?, key, &InputLog::default())?)
 }

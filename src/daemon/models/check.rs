@@ -1,10 +1,11 @@
 //! `quorate models check`: examines YANG modules, and whether data fit them. It writes nothing.
 
 use super::previous::PreviousModels;
-use super::recipe::ModelOptions;
-use super::{check, models, trial};
+use super::selection::ModelOptions;
+use super::{child_compiler, loading};
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
+use crate::daemon::startup::check;
 use crate::runtime::progress_line;
 use anyhow::{Context, ensure};
 use quorate_cluster::schema_mismatch::find_mismatches_in_text;
@@ -52,12 +53,12 @@ pub(crate) fn review(
 
     progress_line::step(&format!("Compiling {} modules and their imports", options.modules.len()));
     // This error also names the features that would resolve it.
-    let first = trial::try_models(&options)
+    let first = child_compiler::try_models(&options)
         .err()
         .map(anyhow::Error::downcast::<CompileError>)
         .transpose()?;
     if first.is_some() {
-        trial::try_search(trial::ErrorSearch::Examine, &options)?;
+        child_compiler::try_search(child_compiler::ErrorSearch::Examine, &options)?;
     }
 
     let Examination { schema, growing, ignored } = match examine(options) {
@@ -69,10 +70,10 @@ pub(crate) fn review(
         }
     };
     let mut findings = BTreeMap::from([
-        (FindingKind::Error, lines(models::check_layout(&schema).err())),
+        (FindingKind::Error, lines(loading::check_layout(&schema).err())),
         (
             FindingKind::Warning,
-            [lines(&schema.warnings), lines(models::unsupported_warning(&settings, &schema))]
+            [lines(&schema.warnings), lines(loading::unsupported_warning(&settings, &schema))]
                 .concat(),
         ),
         (FindingKind::Cost, lines(growing)),
@@ -84,7 +85,7 @@ pub(crate) fn review(
             format!("{path}: every user may read it: add it to secret-paths if it is a secret");
         findings.entry(FindingKind::Secret).or_default().push(line);
     }
-    for path in models::guessed_secrets(&schema) {
+    for path in loading::guessed_secrets(&schema) {
         let line = format!(
             "{path}: its name makes it a secret: if it is none, add \"!{path}\" to secret-paths"
         );

@@ -1,7 +1,7 @@
 //! The models that a folder, a module or a file of settings stands for, in the commands of the kit.
 
-use super::recipe::ModelOptions;
-use super::{models, trial};
+use super::selection::ModelOptions;
+use super::{child_compiler, loading};
 use crate::daemon::configuration::value::{FeatureChoice, ModuleChoice};
 use crate::daemon::configuration::{Overrides, Settings};
 use anyhow::{Context, ensure};
@@ -36,10 +36,13 @@ impl FolderModels {
     pub(crate) fn open(path: &Path) -> anyhow::Result<Self> {
         let mut settings = settings_of(path)?;
         let mut errors: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        if let Err(error) = trial::try_models(&options(&settings)?) {
+        if let Err(error) = child_compiler::try_models(&options(&settings)?) {
             // libyang must not crash in this process.
             let first: CompileError = error.downcast()?;
-            trial::try_search(trial::ErrorSearch::LeaveOut, &options(&settings)?)?;
+            child_compiler::try_search(
+                child_compiler::ErrorSearch::LeaveOut,
+                &options(&settings)?,
+            )?;
 
             for (module, error) in unusable_modules(options(&settings)?) {
                 settings.modules.push(choice(&format!("!{module}")));
@@ -132,7 +135,7 @@ fn load(file: Option<PathBuf>) -> anyhow::Result<Settings> {
 
 /// Returns whether it has added a module.
 pub(crate) fn add_companions(settings: &mut Settings, schema: &Schema) -> bool {
-    let Some(standard) = models::standard_dir() else { return false };
+    let Some(standard) = loading::standard_dir() else { return false };
     let has = |name: &str| schema.modules.iter().any(|it| it.implemented && *it.name == *name);
 
     let count = settings.modules.len();

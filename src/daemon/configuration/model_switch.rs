@@ -2,8 +2,8 @@
 
 use super::Settings;
 use crate::application::attach::configuration_path;
-use crate::daemon::startup::served::NodeModels;
-use crate::daemon::startup::server_models;
+use crate::daemon::models::served::NodeModels;
+use crate::daemon::models::server_models;
 use quorate_model::request::events::streams::EventPattern;
 
 /// The setting `model-switch`.

@@ -53,13 +53,13 @@ static IMPORTS: [(&str, &str); 7] = [
 ];
 
 /// Returns whether the agent adds a module here.
-pub(super) fn has(module: &str) -> bool {
+pub(in crate::daemon) fn has(module: &str) -> bool {
     [CONFIGURED_SUBSCRIPTIONS, SUSPENSIONS, ENVELOPE].contains(&module)
         || MODULES.iter().any(|it| it.0 == module)
 }
 
 /// Compiles the models with the subscriptions that the settings ask for.
-pub(super) fn compile_with_push(
+pub(in crate::daemon) fn compile_with_push(
     options: &CompileOptions,
     yang_push: YangPush,
     has_http: bool,
@@ -170,7 +170,7 @@ fn implements(schema: &Schema, module: &str) -> bool {
 }
 
 /// Gives stored models the modules of `own`, unless they have configuration in either.
-pub(super) fn refresh(texts: &mut ModelTexts, own: &Schema) {
+pub(in crate::daemon) fn refresh(texts: &mut ModelTexts, own: &Schema) {
     if implements(own, DEVIATIONS)
         && (texts.implements(DEVIATIONS) || !texts.implements(SUBSCRIPTIONS))
     {

@@ -2,7 +2,7 @@
 
 use super::previous::CompilationCost;
 use crate::daemon::configuration::Settings;
-use crate::daemon::migration::former;
+use crate::daemon::migration::stored_models;
 use crate::limits::{
     COMPILATION_BYTES_OF_NODE, COMPILATION_BYTES_OF_PROCESS, COMPILATION_BYTES_OF_TEXT_BYTE,
     MEMORY_AFTER_MODELS,
@@ -39,23 +39,27 @@ pub(crate) struct UpdateEstimate {
 }
 
 /// The measurements of `quorate run --check`.
-pub(super) struct UpdateMeasurements {
+pub(in crate::daemon) struct UpdateMeasurements {
     /// The size of the process with only the models in its files.
-    pub(super) own_size: u64,
+    pub(in crate::daemon) own_size: u64,
     /// The length of their compiled form, if the agent must save it.
-    pub(super) cache_bytes: usize,
-    pub(super) compilation: CompilationCost,
-    pub(super) running_bytes: usize,
+    pub(in crate::daemon) cache_bytes: usize,
+    pub(in crate::daemon) compilation: CompilationCost,
+    pub(in crate::daemon) running_bytes: usize,
 }
 
 impl UpdateEstimate {
     /// Computes it in a process that has both sets of models, and no data any more.
-    pub(super) fn new(settings: &Settings, own: &Schema, measurements: UpdateMeasurements) -> Self {
+    pub(in crate::daemon) fn new(
+        settings: &Settings,
+        own: &Schema,
+        measurements: UpdateMeasurements,
+    ) -> Self {
         let UpdateMeasurements { own_size, cache_bytes, compilation, running_bytes } = measurements;
 
         // Running, its new form, the log entry, and the text for a converter.
         let copies = if settings.data_converter.is_some() { 6 } else { 3 };
-        let further = former::saving_bytes(own).max(copies * running_bytes);
+        let further = stored_models::saving_bytes(own).max(copies * running_bytes);
         let further = u64::try_from(further).unwrap_or(u64::MAX);
 
         // An agent has this analysis for the models that it serves.
@@ -66,7 +70,7 @@ impl UpdateEstimate {
         let memory_mib = memory::mib_to_hold(memory::size() + MEMORY_AFTER_MODELS + further);
         let compilation_mib = memory::mib_to_hold(own_size + compilation.memory_bytes);
 
-        let has_texts = settings.data_dir.join(former::file_of(own.schema_id)).exists();
+        let has_texts = settings.data_dir.join(stored_models::file_of(own.schema_id)).exists();
         let text_bytes = if has_texts { 0 } else { own.texts_checksum().length };
         // The data go into a backup, the log and a snapshot.
         let disk_bytes = text_bytes + cache_bytes + compilation.file_bytes + 3 * running_bytes;
@@ -99,12 +103,12 @@ impl fmt::Display for UpdateEstimate {
 }
 
 impl InsufficientMemory {
-    pub(super) fn for_files() -> Self {
+    pub(in crate::daemon) fn for_files() -> Self {
         Self::ForFiles { limit_mib: memory::hard_limit() >> 20 }
     }
 
     /// Returns the error for a compilation of about so many bytes in a child process.
-    pub(super) fn for_stored_data(bytes: u64) -> Self {
+    pub(in crate::daemon) fn for_stored_data(bytes: u64) -> Self {
         // The estimate is too low if it would have fitted.
         let bytes = (memory::size() + bytes).max(memory::hard_limit());
         Self::ForStoredData { needed_mib: memory::mib_to_hold(bytes) }
@@ -112,7 +116,7 @@ impl InsufficientMemory {
 }
 
 /// Returns about how much memory it takes to compile texts of this length that are similar to those of `own`.
-pub(super) fn compilation_bytes(own: &Schema, text_bytes: usize) -> u64 {
+pub(in crate::daemon) fn compilation_bytes(own: &Schema, text_bytes: usize) -> u64 {
     let wide = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
     let text_bytes = wide(text_bytes);
     let nodes = wide(own.nodes.len()) * text_bytes / wide(own.texts_checksum().length).max(1);

@@ -1,8 +1,8 @@
 //! The request `attach`, with which an application says what it takes part in.
 
-use super::losses::LossReport;
+use super::changes::losses::LossReport;
 use super::message::{invalid, parameters, printable};
-use super::trial::Trial;
+use super::upgrade::trial::Trial;
 use crate::limits::{
     APPLICATION_DEADLINE_MS_MAX, APPLICATION_MERGE_MS_MAX, APPLICATION_NAME_BYTES_MAX,
     APPLICATION_PATHS_MAX, REPORTED_PATHS_BYTES_MAX,

@@ -2,10 +2,9 @@
 
 pub(crate) mod accounts;
 pub(crate) mod attach;
+pub(crate) mod call_home;
 pub(crate) mod calls;
-pub(crate) mod changed_paths;
 pub(crate) mod changes;
-pub(crate) mod copy;
 pub(crate) mod coverage;
 pub(crate) mod delivery;
 pub(crate) mod edits;
@@ -13,22 +12,13 @@ pub(crate) mod edits;
 mod edits_tests;
 #[cfg(test)]
 mod fuzz;
-pub(crate) mod home_target;
-pub(crate) mod later_paths;
-pub(crate) mod losses;
-pub(crate) mod masking;
+pub(crate) mod generated_types;
 pub(crate) mod message;
 pub(crate) mod offers;
-pub(crate) mod outline;
-pub(crate) mod pieces;
-mod planted;
-pub(crate) mod reasons;
-mod replacements;
+mod planted_bugs;
+pub(crate) mod reason_masking;
 pub(crate) mod requests;
 pub(crate) mod state;
-pub(crate) mod state_tree;
-#[cfg(test)]
-mod tests;
-pub(crate) mod trial;
-pub(crate) mod types;
+pub(crate) mod trace_masking;
+pub(crate) mod upgrade;
 mod xml_data;

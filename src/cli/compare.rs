@@ -4,7 +4,7 @@ use crate::daemon::models::folder::revision_at;
 use crate::kit::compare::{Finding, Findings};
 use clap::Args;
 use quorate_model::yang::libyang::diagnostics::examination::unusable_modules;
-use quorate_protocols::shell::words::printable;
+use quorate_protocols::shell::grammar::words::printable;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::PathBuf;

@@ -7,7 +7,7 @@ use crate::runtime::random;
 use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};
 use quorate_model::base::BASE_NAMESPACE;
-use quorate_protocols::shell::load::EXPORT_HEADING;
+use quorate_protocols::shell::grammar::load::EXPORT_HEADING;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::os::fd::AsFd;

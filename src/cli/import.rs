@@ -8,7 +8,7 @@ use crate::runtime::progress_line::{self, ProgressLine, SharedOutput, size_text}
 use clap::Args;
 use quorate_model::request::export_mark::ExportMarks;
 use quorate_protocols::shell::NOTHING_TO_COMMIT;
-use quorate_protocols::shell::words::printable;
+use quorate_protocols::shell::grammar::words::printable;
 use std::borrow::Cow;
 use std::io::{self, Write};
 use std::path::PathBuf;

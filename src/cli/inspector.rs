@@ -1,11 +1,11 @@
 //! `quorate applications --coverage` and `--trace`, which use the socket for applications.
 
 use crate::application::coverage::Gaps;
-use crate::application::masking::Sender;
 use crate::application::message;
+use crate::application::trace_masking::Sender;
 use anyhow::{Context, bail, ensure};
 use quorate_client::limits::CONNECT_TIMEOUT;
-use quorate_protocols::shell::words::printable;
+use quorate_protocols::shell::grammar::words::printable;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::io::{self, BufRead, BufReader, Write};

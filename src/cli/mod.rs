@@ -27,7 +27,7 @@ mod verify;
 
 use crate::daemon;
 use clap::{CommandFactory, Parser, Subcommand};
-use quorate_protocols::shell::words::printable;
+use quorate_protocols::shell::grammar::words::printable;
 use std::io::{self, Write};
 use std::process::ExitCode;
 

@@ -9,7 +9,7 @@ use crate::daemon::models::firmware_image::ImageModels;
 use crate::runtime::progress_line::ProgressLine;
 use anyhow::Context;
 use clap::{Args, Subcommand};
-use quorate_protocols::shell::words::printable;
+use quorate_protocols::shell::grammar::words::printable;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

@@ -1,9 +1,9 @@
 //! The request `state` with the parameter `adopt` (PROTOCOL E4).
 
 use super::{Device, Offered, UnconfirmedPush, lock};
-use crate::application::copy::{decode_copy, encode_copy, nodes_of_copy};
 use crate::application::message::invalid;
-use crate::application::state_tree::StateTree;
+use crate::application::state::replicated::{decode_copy, encode_copy, nodes_of_copy};
+use crate::application::state::tree::StateTree;
 use quorate_model::request::error::RequestError;
 use quorate_model::request::filter::demand::is_inside;
 use quorate_model::request::keyed_path::KeyedPath;

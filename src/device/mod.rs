@@ -2,34 +2,34 @@
 //! and the operations that they offer.
 
 mod adoption;
-mod awaited;
-mod copies;
+mod awaited_providers;
 pub(crate) mod delivery;
-mod gathering;
-mod growing_page;
+mod gather_state;
 pub(crate) mod handler;
 pub(crate) mod link;
 pub(crate) mod logins;
-mod offered;
+mod offers;
 pub(crate) mod output;
+mod page_builder;
 pub(crate) mod pages;
 pub(crate) mod progress;
 mod provider;
+mod publisher_sources;
+mod replicated_state;
 pub(crate) mod traces;
-mod watching;
 
-pub(crate) use self::copies::UnconfirmedPush;
-pub(crate) use self::gathering::GatheredState;
-pub(crate) use self::offered::Offered;
+pub(crate) use self::gather_state::GatheredState;
+pub(crate) use self::offers::Offered;
+pub(crate) use self::replicated_state::UnconfirmedPush;
 
-use self::awaited::AwaitedProvider;
-use self::copies::ReplicatedState;
+use self::awaited_providers::AwaitedProvider;
 use self::handler::Handler;
 use self::link::ApplicationLink;
 use self::logins::LoginChecker;
 use self::provider::Provider;
+use self::replicated_state::ReplicatedState;
 use crate::application::offers::Offers;
-use crate::application::state_tree::StateTree;
+use crate::application::state::tree::StateTree;
 use crate::limits::{OPERATION_CALLS_MAX, PUSH_QUEUE_MAX};
 use crate::runtime::computations::Computations;
 use crate::runtime::handle::AgentHandle;

@@ -2,11 +2,11 @@
 //!
 //! The order is that of the provider. The agent never compares keys, except for equality.
 
-use super::gathering::{all_of, keys_for};
-use super::growing_page::{PageBuilder, entries_at};
+use super::gather_state::{all_of, keys_for};
+use super::page_builder::{PageBuilder, entries_at};
 use super::provider::{ListPart, Provider, ProviderQuery, ReadError};
 use super::{Device, GatheredState, StateWorker, lock};
-use crate::application::pieces::{ChunkExtent, EntryCursor, ListChunk};
+use crate::application::state::paging::{ChunkExtent, EntryCursor, ListChunk};
 use crate::application::state::{FailedProvider, ProvidedState, schema_path};
 use crate::limits::{PROVIDER_CHUNK_ENTRIES_MAX, PROVIDER_CHUNKS_MAX};
 use quorate_model::nacm::rights::Rights;

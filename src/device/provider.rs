@@ -4,7 +4,7 @@ use super::link::ApplicationLink;
 use super::{StateWorker, lock};
 use crate::application::message::ResponseChunk;
 use crate::application::offers::ProviderOffer;
-use crate::application::pieces::ListChunk;
+use crate::application::state::paging::ListChunk;
 use crate::application::state::{FailedProvider, ProvidedState, ProviderAnswer, read_parameters};
 use crate::limits::{PROVIDER_CHUNKS_MAX, PROVIDER_FAILURES_LOGGED};
 use crate::runtime::clock;

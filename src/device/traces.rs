@@ -1,7 +1,7 @@
 //! Copies the messages of applications for `quorate applications --trace`. A slow trace loses
 //! messages, and delays nobody.
 
-use crate::application::masking::Sender;
+use crate::application::trace_masking::Sender;
 use crate::limits::{TRACE_BYTES_MAX, TRACE_MESSAGES_MAX, TRACES_MAX};
 use crate::runtime::{clock, lock};
 use portable_atomic::{AtomicBool, AtomicU64, Ordering};

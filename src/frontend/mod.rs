@@ -3,7 +3,7 @@
 
 pub(crate) mod application;
 pub(crate) mod attend;
-mod ending;
+mod end_reason;
 #[cfg(feature = "http")]
 mod http;
 pub(crate) mod monitor;

@@ -2,7 +2,7 @@
 
 use crate::runtime::tasks::boxed;
 use crate::service::relay::{ArrivedRequest, ReplySender};
-use crate::service::watched_relay::{Ticket, WatchedMessage, serve_watched};
+use crate::service::relay_progress::{Ticket, WatchedMessage, serve_watched};
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::limits::{RELAY_MS, RELAYS_MAX};
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 
 use crate::policy::incoming::Incoming;
 use crate::runtime::network::connection::AuthenticatedClient;
-use crate::service::subscription::{Notice, Subscription};
+use crate::service::events::subscription::{Notice, Subscription};
 use crate::service::write::requests::{Accepted, NotAccepted};
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::EndCause;

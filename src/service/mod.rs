@@ -3,58 +3,46 @@
 //! A front end decodes a message, calls its [`ClientSession`], and encodes the result. Only this
 //! module reaches the agent and the datastores, so a front end cannot leave out access control.
 
-mod access;
 mod alarms;
 pub(crate) mod applications;
 pub(crate) mod audit;
 pub(crate) mod auth;
-mod cluster_rights;
+pub(crate) mod authorization;
 pub(crate) mod events;
 mod exports;
-pub(crate) mod home_targets;
 mod operations;
-mod own_password;
-pub(crate) mod password_leaf;
-mod passwords;
-#[cfg(feature = "http")]
-pub(crate) mod permissions;
+pub(crate) mod passwords;
 mod process_metrics;
 pub(crate) mod product;
 pub(crate) mod publisher;
 pub(crate) mod read;
 pub(crate) mod relay;
+pub(crate) mod relay_progress;
 mod retention;
-pub(crate) mod revocation;
-pub(crate) mod secrets;
 mod session;
 mod status;
-pub(crate) mod subscribers;
-pub(crate) mod subscription;
 pub(crate) mod support;
-pub(crate) mod trusted;
-pub(crate) mod watched_relay;
-mod web_logins;
 pub(crate) mod write;
 
 pub(crate) use self::session::ClientSession;
 
-use self::access::SharedAccess;
 use self::alarms::AlarmState;
+use self::applications::call_home::HomeTargets;
 use self::applications::members::MemberOutcomes;
 use self::auth::accounts::Accounts;
 use self::auth::system_users::SystemUsers;
+use self::authorization::access::SharedAccess;
 use self::events::EventStream;
-use self::home_targets::HomeTargets;
 use self::product::Product;
 use self::publisher::Publisher;
 use self::retention::Retention;
 use self::write::startup::Startup;
-use crate::application::home_target::HomeTransport;
+use crate::application::call_home::HomeTransport;
 use crate::credentials::private_keys::KeyLeafs;
 use crate::device::Device;
+use crate::device::delivery::background;
 use crate::device::delivery::history::RunningHistory;
 use crate::device::delivery::registry::Registry;
-use crate::device::delivery::watch;
 use crate::limits::WRITE_STALL_TIMEOUT_S;
 use crate::runtime::computations::{Computations, ThreadHandles};
 use crate::runtime::files::plain_files::PlainFiles;
@@ -192,7 +180,7 @@ pub(crate) struct SessionService {
     device: Device,
     publisher: Arc<Publisher>,
     events: EventStream,
-    subscribers: subscribers::Subscribers,
+    subscribers: events::subscribers::Subscribers,
     home_targets: Arc<HomeTargets>,
     node_files: Arc<NodeFiles>,
     trusted_proxies: Arc<[IpNet]>,
@@ -229,7 +217,7 @@ impl SessionService {
             alarms: Arc::new(AlarmState::new(parts.clocks)),
             passwords: Arc::new(PasswordLeafs::new(&server.schema)),
             publisher: Publisher::new(device.clone()),
-            subscribers: subscribers::Subscribers::default(),
+            subscribers: events::subscribers::Subscribers::default(),
             read_copies: ReadCopies::new(),
             retention: Arc::default(),
             access: Arc::default(),
@@ -319,7 +307,7 @@ impl SessionService {
             runtime.spawn(boxed(retention::run(self.clone()))),
             runtime.spawn(boxed(report_hangs(self.agent.clone(), self.shutdown()))),
             runtime.spawn(boxed(alarms::report_alarms(self.clone(), self.shutdown()))),
-            runtime.spawn(boxed(watch::run(
+            runtime.spawn(boxed(background::run(
                 self.applications.clone(),
                 self.running_history(),
                 self.shutdown(),

@@ -7,9 +7,10 @@ use crate::application::calls::{
 use crate::device::handler::{WaitingClient, no_handler};
 use crate::device::progress::Progress;
 use crate::runtime::lock;
+use crate::service::passwords::change_own;
 use crate::service::read::device_state::check_providers;
 use crate::service::read::get_changes;
-use crate::service::{own_password, support};
+use crate::service::support;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::nacm::rights::Rights;
 use quorate_model::request::access::conceal;
@@ -91,7 +92,7 @@ impl ClientSession {
         if get_changes::is_called(self.schema(), &call) {
             return Box::pin(self.get_changes(call)).await;
         }
-        if own_password::is_called(self.schema(), &call) {
+        if change_own::is_called(self.schema(), &call) {
             Box::pin(self.call_change_password(&call)).await?;
             return Ok(Container::default());
         }

@@ -2,7 +2,7 @@
 
 use super::SessionService;
 use quorate_model::yang::schema::NodeId;
-use quorate_protocols::shell::own_commands::OwnCommands;
+use quorate_protocols::shell::grammar::own_commands::OwnCommands;
 
 /// The name, the logo and the commands of the product.
 #[derive(Debug)]

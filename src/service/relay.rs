@@ -1,7 +1,7 @@
 //! Requests for the state and the operations of another member (PROTOCOL E2). That member applies
 //! the access rules, in a session of the same client.
 
-use super::watched_relay::watch_on;
+use super::relay_progress::watch_on;
 use super::{ClientSession, SessionService};
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::network::connection::AuthenticatedClient;

@@ -1,7 +1,7 @@
 //! The session of one client, from its opening to its end.
 
 use super::SessionService;
-use super::revocation::AccessWatch;
+use super::authorization::revocation::AccessWatch;
 use crate::device::link::ApplicationLink;
 use crate::device::progress::Progress;
 use crate::limits::{DRAIN_TIMEOUT_S, SESSION_END_TIMEOUT_S, SHORT_UPDATE_STEPS};

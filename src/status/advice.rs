@@ -9,7 +9,7 @@ use super::state::{
 };
 use quorate_model::base::advice::{LISTEN_LINE, shell_operand};
 use quorate_model::state::alarms::duration;
-use quorate_protocols::shell::words::printable;
+use quorate_protocols::shell::grammar::words::printable;
 use std::collections::BTreeSet;
 use std::fmt;
 

@@ -2,7 +2,7 @@
 
 use super::element::XmlElement;
 use quorate_model::state::cluster::pair::{failover_line, role_line};
-use quorate_protocols::shell::applications::UNAPPLIED_LEAFS;
+use quorate_protocols::shell::output::applications::UNAPPLIED_LEAFS;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

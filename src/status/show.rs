@@ -10,7 +10,7 @@ use quorate_model::state::alarms::clocks::offset_text;
 use quorate_model::yang::print::print_all;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{Container, Tree};
-use quorate_protocols::shell::words::printable;
+use quorate_protocols::shell::grammar::words::printable;
 use std::sync::Arc;
 
 /// Returns the status in the part of `cluster-state` that a user may read, if there is such a part.

@@ -5,7 +5,7 @@ use super::element::XmlElement;
 use super::parts::{ApplicationStatus, NodeLocalStatus, PairStatus, UnappliedStatus, unapplied_of};
 use quorate_model::base::time::WallTime;
 use quorate_model::state::view::failed_changes::REASONS;
-use quorate_protocols::shell::alarms::DeviceAlarms;
+use quorate_protocols::shell::output::alarms::DeviceAlarms;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;

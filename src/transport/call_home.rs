@@ -1,11 +1,11 @@
 //! Call home (RFC 8071): this node opens the TCP connection, and then is the server of SSH or TLS as usual.
 
-use super::device::NetworkDevice;
 use super::listener::{Protocol, TransportContext};
+use super::network_device::NetworkDevice;
 use super::stream::{Keepalive, Stream};
 use crate::limits::{CALL_HOME_CONNECT_S, CALL_HOME_PAUSE_S_MAX};
 use crate::runtime::{clock, lock, random};
-use crate::service::home_targets::HomeTargets;
+use crate::service::applications::call_home::HomeTargets;
 use quorate_model::base::time::WallTime;
 use quorate_model::state::operational::applications::{CallProgress, CallStatus};
 use std::io;

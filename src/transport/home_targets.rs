@@ -3,7 +3,7 @@
 use super::call_home::{CallPlan, CallRules, HomeCall, HomeCaller};
 use super::listener::{Protocol, TransportContext};
 use super::stream::Keepalive;
-use crate::service::home_targets::{HomeTarget, HomeTransport, RequestedCall};
+use crate::service::applications::call_home::{HomeTarget, HomeTransport, RequestedCall};
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::sync::Arc;

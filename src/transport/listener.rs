@@ -1,6 +1,6 @@
 //! Listens for TCP connections, and gives them to SSH or TLS.
 
-use super::device::NetworkDevice;
+use super::network_device::NetworkDevice;
 use super::stream::Stream;
 use crate::runtime::network::admission::AdmissionControl;
 use crate::runtime::shutdown::Shutdown;

@@ -2,9 +2,9 @@
 
 pub(crate) mod call_home;
 pub(crate) mod configured;
-pub(crate) mod device;
 mod home_targets;
 pub(crate) mod listener;
+pub(crate) mod network_device;
 pub(crate) mod ssh;
 mod stream;
 pub(crate) mod syslog;

@@ -5,7 +5,7 @@ mod send_queue;
 
 use self::send_queue::SendQueue;
 use super::tls::known_time::LastKnownTime;
-use super::tls::receiver::ReceiverVerifier;
+use super::tls::syslog_receiver::ReceiverVerifier;
 use crate::credentials::certificates::{CredentialError, certificates, private_key};
 use crate::credentials::cryptography::tls_provider;
 use crate::credentials::x509::trust::ClientTrust;

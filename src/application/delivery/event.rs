@@ -6,11 +6,11 @@ use super::convergence::{
 };
 use super::sequence::Sequence;
 use crate::application::attach::ChangePhase;
-use crate::application::changed_paths::{ChangedPaths, PathQuery};
 use crate::application::changes::FullSyncExtras;
-use crate::application::losses::Losses;
+use crate::application::changes::losses::Losses;
+use crate::application::changes::paths::{ChangedPaths, PathQuery};
 use crate::application::message::NamedFailures;
-use crate::application::outline::Outline;
+use crate::application::upgrade::outline::Outline;
 use quorate_model::api::hook::{CallId, HookAnswer, ProposedChange, RoleCommand, RoleStep};
 use quorate_model::base::ids::Revision;
 use quorate_model::yang::tree::Tree;

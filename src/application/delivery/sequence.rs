@@ -7,9 +7,9 @@ use super::event::{
     Action, CommitAnswer, DeliveryWarning, Event, FullSyncRequest, HookRequest, Reservation,
 };
 use crate::application::attach::ChangePhase;
-use crate::application::changed_paths::ChangedPaths;
-use crate::application::losses::Losses;
-use crate::application::planted::{Bug, is_planted};
+use crate::application::changes::losses::Losses;
+use crate::application::changes::paths::ChangedPaths;
+use crate::application::planted_bugs::{Bug, is_planted};
 use crate::limits::{
     APPLICATION_PIPELINE_MAX, APPLICATION_PIPELINE_MS, REPAIR_DEFER_MS, REPAIR_HOLD_MS,
 };

@@ -8,7 +8,7 @@ use self::hardware::Driver;
 use self::world::World;
 use crate::application::attach::Leftovers;
 use crate::application::delivery::Event;
-use crate::application::planted::{Bug, PLANTED};
+use crate::application::planted_bugs::{Bug, PLANTED};
 use quorate_model::base::cluster::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
 use quorate_model::datastore::testing::Dice;
 use quorate_model::yang::schema::Schema;

@@ -1,13 +1,13 @@
 //! `quorate-linux adopt`: adds the addresses and routes that the kernel has to the configuration.
 //! The kernel must forward as before, so it leaves out whatever it cannot describe exactly.
 
-use crate::addresses::{self, Address};
 use crate::adoptable::{FoundAddress, FoundRoute, Subnets};
 use crate::configuration::Prefix;
-use crate::links::{Link, Links, name_of};
-use crate::netlink::{Netlink, Request};
-use crate::routes::{Hop, OWN, Route, default_metric};
-use crate::virtual_links::BOND_MODES;
+use crate::kernel::addresses::{self, Address};
+use crate::kernel::links::{Link, Links, name_of};
+use crate::kernel::netlink::{Netlink, Request};
+use crate::kernel::routes::{Hop, OWN, Route, default_metric};
+use crate::kernel::virtual_links::BOND_MODES;
 use anyhow::{Context, Result};
 use netlink_packet_core::NLM_F_REPLACE;
 use netlink_packet_route::RouteNetlinkMessage;

@@ -1,9 +1,9 @@
 //! Finds the properties of addresses and routes that the model cannot express, and that `adopt`
 //! would therefore lose. An attribute that we do not know counts as one of them.
 
-use crate::addresses::{Address, broadcast_of};
-use crate::netlink::Netlink;
-use crate::routes::{Hop, LOOPBACK, Route};
+use crate::kernel::addresses::{Address, broadcast_of};
+use crate::kernel::netlink::Netlink;
+use crate::kernel::routes::{Hop, LOOPBACK, Route};
 use netlink_packet_core::Parseable;
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::address::{AddressAttribute, AddressFlags, AddressMessage, AddressScope};

@@ -2,10 +2,10 @@
 //! program, which writes the lease to a file, and then one line to the pipe that wakes the applier.
 
 use crate::configuration::Interface;
+use crate::jobs::system::LeaseSignal;
+use crate::kernel::links::Link;
+use crate::kernel::settings::store;
 use crate::leases::{Lease, Leases};
-use crate::links::Link;
-use crate::settings::store;
-use crate::system::LeaseSignal;
 use crate::{clock, programs};
 use anyhow::{Context, Result};
 use rustix::process::{Signal, set_parent_process_death_signal};

@@ -2,9 +2,9 @@
 
 use crate::clock;
 use crate::configuration::{Interface, Prefix};
-use crate::links::{IPV6_MTU_MIN, Link};
-use crate::netlink::Netlink;
-use crate::routes::{Hop, Route};
+use crate::kernel::links::{IPV6_MTU_MIN, Link};
+use crate::kernel::netlink::Netlink;
+use crate::kernel::routes::{Hop, Route};
 use netlink_packet_core::NLM_F_APPEND;
 use netlink_packet_route::route::{RouteFlags, RouteProtocol};
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};

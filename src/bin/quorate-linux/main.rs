@@ -4,32 +4,17 @@
 //! It uses nothing of the agent but the client library. Its five jobs have a thread and a
 //! connection each, so that none waits for another.
 
-mod addresses;
 mod adopt;
 mod adoptable;
-mod apply;
 mod arguments;
-mod checks;
 mod clock;
 mod configuration;
 mod dhcp;
-mod dropped_routes;
-mod interface_state;
 mod job;
+mod jobs;
+mod kernel;
 mod leases;
-mod link_events;
-mod links;
-mod neighbours;
-mod netlink;
 mod programs;
-mod routes;
-mod settings;
-mod state;
-mod static_routes;
-mod system;
-mod system_settings;
-mod unusable;
-mod virtual_links;
 
 use arguments::{Arguments, Command};
 use clap::Parser;
@@ -45,11 +30,15 @@ fn main() -> anyhow::Result<()> {
     let Arguments { socket, state_dir, systemd, command } = Arguments::parse();
     match command {
         Some(Command::Adopt { dry_run }) => adopt::run(&socket, dry_run),
-        None => serve(&socket, &state_dir, system_settings::Daemons { are_managed: systemd }),
+        None => serve(&socket, &state_dir, jobs::system_settings::Daemons { are_managed: systemd }),
     }
 }
 
-fn serve(socket: &Path, state_dir: &Path, daemons: system_settings::Daemons) -> anyhow::Result<()> {
+fn serve(
+    socket: &Path,
+    state_dir: &Path,
+    daemons: jobs::system_settings::Daemons,
+) -> anyhow::Result<()> {
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
         .with_ansi(false)
@@ -57,14 +46,19 @@ fn serve(socket: &Path, state_dir: &Path, daemons: system_settings::Daemons) -> 
         .init();
 
     let intended = Arc::default();
-    let settings = settings::Settings::open(state_dir)?;
-    let (system, lease_signal) = system::SystemJob::new(daemons, state_dir)?;
+    let settings = kernel::settings::Settings::open(state_dir)?;
+    let (system, lease_signal) = jobs::system::SystemJob::new(daemons, state_dir)?;
     let jobs: [Box<dyn job::Job>; 5] = [
-        Box::new(apply::Applier::new(settings, state_dir, Arc::clone(&intended), lease_signal)?),
+        Box::new(jobs::apply::Applier::new(
+            settings,
+            state_dir,
+            Arc::clone(&intended),
+            lease_signal,
+        )?),
         Box::new(system),
-        Box::new(checks::Checker(daemons)),
-        Box::new(state::StateJob(intended)),
-        Box::new(link_events::LinkWatcher::default()),
+        Box::new(jobs::checks::Checker(daemons)),
+        Box::new(jobs::state::StateJob(intended)),
+        Box::new(jobs::link_events::LinkWatcher::default()),
     ];
     let (ended, end) = mpsc::sync_channel(jobs.len());
     for mut job in jobs {

@@ -9,7 +9,7 @@ use crate::status::parts::{ApplicationStatus, UnappliedStatus};
 use crate::status::state::ClusterStatus;
 use clap::Args;
 use quorate_model::base::text::table::Table;
-use quorate_protocols::shell::applications::{UNAPPLIED_LEAFS, unapplied_table};
+use quorate_protocols::shell::output::applications::{UNAPPLIED_LEAFS, unapplied_table};
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -4,7 +4,7 @@ use super::state;
 use crate::cli::client::NetconfClient;
 use crate::status::element::XmlElement;
 use quorate_model::base::text::table::Table;
-use quorate_protocols::shell::reports::marked_comment;
+use quorate_protocols::shell::output::reports::marked_comment;
 use serde::Serialize;
 
 /// An entry of `commit-history`.

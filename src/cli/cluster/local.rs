@@ -11,7 +11,7 @@ use quorate_model::base::advice::{shell_flag, shell_operand};
 use quorate_model::request::export_mark::{ExportMarks, marked_member};
 use quorate_model::state::operational::cluster::NAMESPACE;
 use quorate_model::xml::Writer;
-use quorate_protocols::shell::words::{printable, printable_xml};
+use quorate_protocols::shell::grammar::words::{printable, printable_xml};
 use std::path::{Path, PathBuf};
 
 /// Show or change which data are node-local.

@@ -4,7 +4,7 @@ use super::state;
 use crate::cli::client::NetconfClient;
 use crate::cli::shell::run_script;
 use crate::status::text::{exit_status, page};
-use quorate_protocols::shell::alarms::DeviceAlarms;
+use quorate_protocols::shell::output::alarms::DeviceAlarms;
 use std::path::Path;
 
 const MONITORING: &str = "urn:ietf:params:xml:ns:yang:ietf-netconf-monitoring";

@@ -4,11 +4,11 @@ use super::value::{
     Bounded, FeatureChoice, HashValue, HostPort, KeyValue, ListenChoice, ListenList, LogFormat,
     LogLevel, Mode, ModuleChoice, NodeName, PeerListen, RunningAccessChoice, UnixListen,
 };
-use crate::application::home_target::HomeTransport;
+use crate::application::call_home::HomeTransport;
 use crate::limits::MEMORY_MIB_MIN;
 use crate::runtime::disk::storage_keys::StorageKeys;
 use crate::service::MinorityReads;
-use crate::transport::device::NetworkDevice;
+use crate::transport::network_device::NetworkDevice;
 use quorate_model::base::limits::ROUND_TRIP_MS;
 use quorate_model::state::read::Consistency;
 use quorate_model::state::server::{Dialect, YangPush};

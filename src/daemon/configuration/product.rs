@@ -7,7 +7,7 @@ use anyhow::{Context, anyhow, bail, ensure};
 use quorate_model::yang::path_text::parse_schema_path;
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
 use quorate_model::yang::secrets::degrees::Secrecy;
-use quorate_protocols::shell::own_commands::OwnCommands;
+use quorate_protocols::shell::grammar::own_commands::OwnCommands;
 use serde::Deserialize;
 use std::fs::File;
 use std::io::Read;

@@ -3,7 +3,7 @@
 use super::value::ListenList;
 use crate::credentials::x509::names::{CertToName, MapType};
 use crate::runtime::disk::storage_keys::StorageKeys;
-use crate::transport::device::NetworkDevice;
+use crate::transport::network_device::NetworkDevice;
 use crate::transport::tls::files::TlsFileNames;
 use crate::transport::tls::{TlsUse, TlsVersion};
 use serde::Deserialize;

@@ -1,7 +1,7 @@
 //! The algorithms and network devices of the transports.
 
 use super::file::ConfigurationFile;
-use crate::transport::device::NetworkDevices;
+use crate::transport::network_device::NetworkDevices;
 use crate::transport::ssh::algorithms::SshAlgorithms;
 use crate::transport::tls::TlsVersion;
 

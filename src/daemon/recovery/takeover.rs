@@ -11,7 +11,7 @@ use crate::daemon::models::loading;
 use crate::daemon::models::previous::PreviousModels;
 use crate::daemon::startup::member::name_of;
 use crate::daemon::startup::replay::recovered_state;
-use crate::device::delivery::remembered::{Replacement, record_replacement};
+use crate::device::delivery::applications_file::{Replacement, record_replacement};
 use crate::peer::security::authority::MemberKey;
 use crate::peer::snapshot::files::{ensure_space, write_snapshot};
 use crate::peer::takeover::forks;

@@ -14,7 +14,7 @@ use crate::daemon::models::resource_estimate::{
     InsufficientMemory, UpdateEstimate, UpdateMeasurements,
 };
 use crate::daemon::recovery::verify::{VerificationReport, verify_disk};
-use crate::device::delivery::remembered::remembered_validators;
+use crate::device::delivery::applications_file::remembered_validators;
 use crate::limits::{CHECKED_FILES_MAX, IMPORT_BYTES_MAX};
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::disk::storage_keys::StorageKeys;

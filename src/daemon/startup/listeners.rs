@@ -1,7 +1,7 @@
 //! Opens the transports for clients: SSH, TLS and the local socket.
 
 use super::{stores, users};
-use crate::application::home_target::HomeTransport;
+use crate::application::call_home::HomeTransport;
 use crate::daemon::configuration::value::{ListenChoice, UnixListen};
 use crate::daemon::configuration::{SessionSettings, Settings, sibling_socket_path};
 use crate::frontend::NetconfOrShell;
@@ -21,7 +21,7 @@ use crate::service::{
 };
 use crate::transport::call_home::HomeCaller;
 use crate::transport::configured::ConfiguredEndpoints;
-use crate::transport::device::NetworkDevice;
+use crate::transport::network_device::NetworkDevice;
 use crate::transport::ssh::{ReservedSsh, SshServer, SshSettings};
 use crate::transport::tcp::TcpServer;
 use crate::transport::tls::ReservedTls;

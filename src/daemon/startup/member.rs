@@ -11,7 +11,7 @@ use crate::daemon::file_series::FileSeries;
 use crate::daemon::file_series::delete_oldest;
 use crate::daemon::readiness::Supervisor;
 use crate::daemon::recovery::{next_start, rejoin};
-use crate::device::delivery::remembered::{Replacement, record_replacement};
+use crate::device::delivery::applications_file::{Replacement, record_replacement};
 use crate::limits::{DISCARDED_FILES_MAX, FOLLOW_WAIT_S, JOIN_TIMEOUT_S};
 use crate::peer::join::{JoinSettings, Joined, join};
 use crate::peer::security::authority::{Credentials, MemberName, fingerprint};

@@ -171,7 +171,7 @@ pub(crate) fn start(
     let initial = stores::sealed(settings, schema, seed, initial)?;
     let member_count = members.members.len().max(state.members.len());
     if member_count > 1 {
-        crate::service::password_leaf::load(&settings.data_dir, schema);
+        crate::service::passwords::leaf_path::load(&settings.data_dir, schema);
     }
     let startup = match cannot_convert {
         true => None,

@@ -1,11 +1,11 @@
 //! Turns the calls of the agent into events for the records. This runs on the thread of the agent, so it
 //! only compares pointers, and never waits for a hook.
 
+use super::converted_copy::TrialRecord;
 use super::mailbox::Mailbox;
 use super::receipts::Receipt;
 use super::record::ApplicationRecord;
 use super::registry::{KnownApplication, Registry, RegistryState};
-use super::trial::TrialRecord;
 use crate::application::attach::{Attach, ChangePhase};
 use crate::application::delivery::{DeliveryWarning, Event, FullConfig, NewRevision, Version};
 use crate::runtime::lock;

@@ -1,11 +1,11 @@
 //! Finds the paths of a change, and the revisions that an application had before the start of the agent.
 
 use crate::application::attach::{Attach, ChangePhase};
-use crate::application::changed_paths::{ChangedPaths, PathQuery};
+use crate::application::changes::paths::{ChangedPaths, PathQuery};
 use crate::application::delivery::{
     BackgroundQuery, Event, HistoryQuery, LoadedVersions, RevisionSpan, Version,
 };
-use crate::application::outline::Outline;
+use crate::application::upgrade::outline::Outline;
 use crate::runtime::computations::Computations;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::memory;

@@ -9,7 +9,7 @@ use crate::application::delivery::{
     HookRequest, NewRevision, Reservation, Sequence,
 };
 use crate::application::message::printable;
-use crate::application::reasons::GivenData;
+use crate::application::reason_masking::GivenData;
 use crate::limits::PARTICIPANT_STOP_TIMEOUT_S;
 use crate::runtime::clock;
 use quorate_cluster::agent::input::Input;

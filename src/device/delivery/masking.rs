@@ -3,7 +3,7 @@
 use super::record::ApplicationRecord;
 use super::registry::Registry;
 use crate::application::message::ApplicationError;
-use crate::application::reasons::{GivenData, QuotedSecrets};
+use crate::application::reason_masking::{GivenData, QuotedSecrets};
 use crate::limits::SHORT_FILTER_STEPS;
 use crate::runtime::computations::Computations;
 use crate::runtime::lock;

@@ -3,7 +3,7 @@
 
 use crate::application::delivery::{Action, Convergence, Delivery, DeliveryWarning, Event};
 use crate::application::message::printable;
-use crate::application::reasons::QuotedSecrets;
+use crate::application::reason_masking::QuotedSecrets;
 use crate::runtime::clock;
 use crate::runtime::lock;
 use quorate_model::base::ids::Revision;

@@ -1,15 +1,15 @@
 //! The list of the applications and linked participants of this node.
 
+use super::applications_file::ApplicationsFile;
+use super::converted_copy::{ConvertedCopy, TrialRecord};
 use super::mailbox::Mailbox;
 use super::receipts::Receipt;
 use super::record::{ApplicationRecord, RecordSignals};
-use super::remembered::ApplicationsFile;
-use super::trial::{ConvertedCopy, TrialRecord};
 use crate::application::attach::Attach;
 use crate::application::delivery::{
     Delivery, DeliveryOptions, Event, FullConfig, StoredConvergence,
 };
-use crate::device::awaited::ProviderPaths;
+use crate::device::awaited_providers::ProviderPaths;
 use crate::limits::APPLICATION_RECORDS_MAX;
 use crate::runtime::lock;
 use quorate_cluster::agent::OwnValidators;

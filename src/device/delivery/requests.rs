@@ -1,14 +1,14 @@
 //! Prints the requests with changes for one application, and sends them.
 
-use super::enrolment::AppRegistration;
-use super::order::CommitOrder;
+use super::commit_order::CommitOrder;
+use super::registration::AppRegistration;
 use super::roles::{RoleNotifier, leader_fields};
 use crate::application::attach::ChangePhase;
 use crate::application::changes::{ChangeRequest, ChunkSink, FullSyncExtras, last_line};
 use crate::application::delivery::{
     FullConfig, FullSyncRequest, HookRequest, NewRevision, PrintedChange, Reservation,
 };
-use crate::application::reasons::GivenData;
+use crate::application::reason_masking::GivenData;
 use crate::device::link::{ApplicationLink, Disconnected, OpenChange, PendingRequest};
 use crate::device::output::{Printed, Printing};
 use crate::runtime::tasks::spawn_blocking;

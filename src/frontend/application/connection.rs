@@ -6,14 +6,14 @@ use super::listening::{NotificationListener, notification_nodes, report_subscrib
 use super::requests::{ApplicationUser, is_for_agent, report_of_device};
 use super::trace;
 use crate::application::attach::{Attach, has_subscriptions, name_in, welcome};
-use crate::application::later_paths::without_later_paths;
+use crate::application::generated_types::{Withheld, check_types};
 use crate::application::message::{self, ApplicationRequest, ReceivedMessage, invalid};
 use crate::application::offers::Offers;
-use crate::application::types::{Withheld, check_types};
-use crate::device::delivery::enrolment::AppRegistration;
-use crate::device::delivery::follower::ActionLoop;
+use crate::application::upgrade::offered_paths::without_later_paths;
+use crate::device::delivery::action_loop::ActionLoop;
 use crate::device::delivery::history::RunningHistory;
 use crate::device::delivery::record::ApplicationRecord;
+use crate::device::delivery::registration::AppRegistration;
 use crate::device::link::ApplicationLink;
 use crate::device::output::QueuedMessage;
 use crate::device::{Offered, UnconfirmedPush};

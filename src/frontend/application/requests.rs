@@ -2,14 +2,14 @@
 
 use crate::application::accounts::AccountRules;
 use crate::application::attach::has_node;
+use crate::application::call_home::HomeTarget;
 use crate::application::calls::{call_of, notification_of};
 use crate::application::changes::ChunkSink;
-use crate::application::home_target::HomeTarget;
 use crate::application::message::{self, ApplicationRequest, invalid, parameters, printable};
 use crate::application::requests;
 use crate::application::requests::{CallParameters, Get};
-use crate::device::delivery::enrolment::AppRegistration;
 use crate::device::delivery::mailbox::Mailbox;
+use crate::device::delivery::registration::AppRegistration;
 use crate::device::link::ApplicationLink;
 use crate::device::output::QueuedMessage;
 use crate::limits::APPLICATION_PART_BYTES;
@@ -17,8 +17,8 @@ use crate::policy::incoming::Incoming;
 use crate::policy::startup::Save;
 use crate::runtime::clock;
 use crate::service::ClientSession;
+use crate::service::applications::secrets::{record_discarded, update_outcome};
 use crate::service::read::reads::{Answered, ReadOptions};
-use crate::service::secrets::{record_discarded, update_outcome};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use portable_atomic::{AtomicU64, Ordering};
 use quorate_cluster::limits::OWN_VERDICT_WAIT_MS;

@@ -2,8 +2,8 @@
 
 use super::requests::ApplicationUser;
 use crate::application::attach::name_in;
-use crate::application::masking::Masking;
 use crate::application::message::{self, ApplicationRequest};
+use crate::application::trace_masking::Masking;
 use crate::device::link::Disconnected;
 use crate::device::traces::{Tap, TracedMessage, Traces};
 use crate::limits::TRACES_MAX;

@@ -12,7 +12,7 @@ use crate::service::auth::tickets::LoginTicket;
 use hyper::http::request::Parts;
 use quorate_model::request::error::ErrorTag;
 use quorate_model::state::view::Transport;
-use quorate_protocols::restconf::fault::HttpError;
+use quorate_protocols::restconf::error::HttpError;
 use ring::hmac;
 
 const COOKIE: &str = "__Host-quorate=";

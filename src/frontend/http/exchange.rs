@@ -1,6 +1,6 @@
 //! A request that has arrived whole.
 
-use super::subscriptions::WebSubscriptions;
+use super::restconf::subscriptions::WebSubscriptions;
 use crate::policy::startup::Save;
 use crate::runtime::clock;
 use crate::runtime::network::admission::MemoryReservation;
@@ -15,10 +15,10 @@ use quorate_model::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX}
 use quorate_model::base::text::decode_request;
 use quorate_model::request::operations::IdempotencyKey;
 use quorate_model::request::passwords::{CLEAR, with_prefixes};
-use quorate_protocols::restconf::body::{DataBody, with_advice};
-use quorate_protocols::restconf::fault::HttpError;
+use quorate_protocols::restconf::error::HttpError;
 use quorate_protocols::restconf::media::{BodyType, Encoding};
 use quorate_protocols::restconf::query::Query;
+use quorate_protocols::restconf::writing::body::{DataBody, with_advice};
 use sha2::{Digest, Sha256};
 use std::borrow::Cow;
 use std::sync::Arc;

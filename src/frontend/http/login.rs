@@ -18,7 +18,7 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::http::request::Parts;
 use quorate_model::request::error::{ErrorTag, RequestError};
 use quorate_model::state::view::Transport;
-use quorate_protocols::restconf::fault::HttpError;
+use quorate_protocols::restconf::error::HttpError;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use tokio::time::timeout;

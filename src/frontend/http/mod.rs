@@ -2,34 +2,23 @@
 
 mod body;
 mod cookies;
-mod countdown;
-mod describe;
-mod draft;
 mod exchange;
-mod excluded;
 mod field_text;
 #[cfg(feature = "gnmi")]
 mod grpc;
-mod load;
 mod login;
-mod operations;
 mod page;
-mod preconditions;
-mod progress;
+mod page_api;
 mod proxies;
-mod reads;
 pub(super) mod relayed;
 mod reply;
 mod restconf;
 mod routes;
 mod sessions;
-mod streams;
-mod subscriptions;
-mod writes;
 
 use self::login::Logins;
+use self::restconf::subscriptions::WebSubscriptions;
 use self::sessions::SessionPool;
-use self::subscriptions::WebSubscriptions;
 use crate::limits::{
     DRAIN_TIMEOUT_S, HTTP_CANCELLED_MAX, HTTP_HEAD_BYTES_MAX, HTTP_IDLE_S, HTTP_READ_TIMEOUT_S,
     HTTP_REQUESTS_MAX, HTTP_SEND_BUFFER_BYTES,
@@ -118,7 +107,9 @@ async fn serve(server: WebServer, connection: WebConnection) {
     let respond = service_fn(move |request| {
         let client = Arc::clone(&shared);
         *lock(&client.last_request_at) = Some(clock::now());
-        Box::pin(async move { Ok::<_, Infallible>(progress::respond(client, request).await) })
+        Box::pin(
+            async move { Ok::<_, Infallible>(page_api::progress::respond(client, request).await) },
+        )
     });
 
     if is_http2 {

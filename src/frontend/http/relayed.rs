@@ -2,14 +2,14 @@
 
 use super::exchange::{Exchange, header};
 use super::reply::HttpReply;
-use super::subscriptions::WebSubscriptions;
+use super::restconf::subscriptions::WebSubscriptions;
 use crate::service::ClientSession;
 use crate::service::relay::{RelayKind, RelayedMessage};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, Request};
 use quorate_model::request::error::ErrorTag;
 use quorate_protocols::limits::{RELAYED_REPLY_BYTES_MAX, RELAYED_REQUEST_BYTES_MAX};
-use quorate_protocols::restconf::fault::HttpError;
+use quorate_protocols::restconf::error::HttpError;
 use serde::{Deserialize, Serialize};
 
 /// The beginning of our messages. No message of NETCONF has it.

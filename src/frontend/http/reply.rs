@@ -2,16 +2,16 @@
 
 use super::exchange::reply_encoding;
 use super::field_text::{encoded, encoded_warning};
-use super::subscriptions::WebSubscription;
+use super::restconf::subscriptions::WebSubscription;
 use crate::service::write::requests::Accepted;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
 use quorate_model::request::events::notification::Subscribe;
 use quorate_model::yang::schema::Schema;
-use quorate_protocols::restconf::fault::HttpError;
+use quorate_protocols::restconf::error::HttpError;
 use quorate_protocols::restconf::media::{Encoding, PATCH_TYPES};
-use quorate_protocols::restconf::print::BodyChunks;
+use quorate_protocols::restconf::reading::print::BodyChunks;
 
 /// A reply that is not sent yet.
 pub(super) struct HttpReply {

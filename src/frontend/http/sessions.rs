@@ -8,7 +8,7 @@ use crate::runtime::network::connection::{AuthenticatedClient, SessionRefusal};
 use crate::runtime::tasks::boxed;
 use crate::service::{ClientSession, SessionService};
 use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
-use quorate_protocols::restconf::fault::HttpError;
+use quorate_protocols::restconf::error::HttpError;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};

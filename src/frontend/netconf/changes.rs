@@ -1,7 +1,7 @@
 //! Requests that change or lock data, with their transaction ids, and the operations that a session prepares itself.
 
 use super::NetconfConnection;
-use crate::frontend::ending::SessionEndReason;
+use crate::frontend::end_reason::SessionEndReason;
 use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
 use crate::policy::incoming::Incoming;
 use crate::service::read::compare::ComparedData;

@@ -9,15 +9,15 @@ pub(super) mod relayed;
 #[cfg(test)]
 mod tests;
 
-use super::ending::{SessionEndReason, write_all};
+use super::end_reason::{SessionEndReason, write_all};
 use crate::policy::startup::Save;
 use crate::runtime::clock;
 use crate::runtime::network::admission::MemoryAccount;
 use crate::runtime::network::connection::{AuthenticatedClient, Connection, SessionRefusal};
+use crate::service::events::subscription::Subscription;
 use crate::service::publisher::dynamic::{DynamicSubscriptions, own_operation};
 use crate::service::read::reads::ReadOptions;
 use crate::service::relay::RelayKind;
-use crate::service::subscription::Subscription;
 use crate::service::write::candidate::{Extent, PrivateCandidate};
 use crate::service::write::confirmation::Confirmation;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};

@@ -1,8 +1,8 @@
 //! The only subscription of a session of NETCONF (RFC 5277).
 
 use super::NetconfConnection;
-use crate::frontend::ending::SessionEndReason;
-use crate::service::subscription::Notice;
+use crate::frontend::end_reason::SessionEndReason;
+use crate::service::events::subscription::Notice;
 use quorate_cluster::notification::delivery::VisibleEvent;
 use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::request::events::notification::Subscribe;

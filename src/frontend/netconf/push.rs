@@ -1,7 +1,7 @@
 //! Dynamic subscriptions over NETCONF (RFC 8640).
 
 use super::NetconfConnection;
-use crate::frontend::ending::SessionEndReason;
+use crate::frontend::end_reason::SessionEndReason;
 use crate::service::publisher::dynamic::Operated;
 use quorate_model::request::call::Call;
 use quorate_model::request::error::RequestError;

@@ -10,13 +10,13 @@ use quorate_model::state::operational::ietf_alarms;
 use quorate_model::state::read::Read;
 use quorate_model::yang::xpath::RetrievalMode;
 use quorate_protocols::shell::ShellError;
-use quorate_protocols::shell::alarms::{
+use quorate_protocols::shell::grammar::words::printable;
+use quorate_protocols::shell::output::alarms::{
     AlarmTable, DEVICE_ALARMS, NO_PROVIDER, SHOW_DEVICE_ALARMS,
 };
-use quorate_protocols::shell::pipes::DataFormat;
-use quorate_protocols::shell::reports::CLUSTER_STATE;
-use quorate_protocols::shell::show::Lines;
-use quorate_protocols::shell::words::printable;
+use quorate_protocols::shell::output::pipes::DataFormat;
+use quorate_protocols::shell::output::reports::CLUSTER_STATE;
+use quorate_protocols::shell::output::show::Lines;
 use std::time::Duration;
 use tokio::time::timeout;
 

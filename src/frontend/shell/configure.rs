@@ -1,7 +1,7 @@
 //! The configuration mode. It edits the private candidate of the session.
 
 use super::{ShellResult, ShellSession, ShellStop};
-use crate::frontend::ending::SessionEndReason;
+use crate::frontend::end_reason::SessionEndReason;
 use crate::limits::SHELL_EDITS_BYTES_MAX;
 use crate::runtime::{clock, random};
 use crate::service::write::candidate::{PrivateCandidate, Removal};
@@ -17,8 +17,8 @@ use quorate_model::state::view::PendingCommit;
 use quorate_model::yang::error::Cause;
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::shell::NOTHING_TO_COMMIT;
-use quorate_protocols::shell::command::EntryCopy;
-use quorate_protocols::shell::words::quoted;
+use quorate_protocols::shell::grammar::command::EntryCopy;
+use quorate_protocols::shell::grammar::words::quoted;
 use quorate_protocols::shell::{ShellError, junos};
 
 /// The family of the persist-ids of the command line.

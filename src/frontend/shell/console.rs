@@ -1,7 +1,7 @@
 //! The input and the output of a command line, with or without a terminal.
 
 use super::script_decoder::ScriptDecoder;
-use crate::frontend::ending::{SessionEndReason, write_all};
+use crate::frontend::end_reason::{SessionEndReason, write_all};
 use crate::limits::{SHELL_LOAD_BYTES_MAX, SHELL_PASTE_PAUSE_MS};
 use crate::runtime::network::admission::MemoryAccount;
 use crate::service::ClientSession;
@@ -9,12 +9,12 @@ use quorate_model::base::text::screen::ScreenSize;
 use quorate_model::base::text::{LONE_RETURN, decode_request};
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::limits::{REPLY_CHUNK_BYTES, SHELL_LINE_BYTES_MAX};
-use quorate_protocols::shell::keys::{KeyDecoder, TerminalKey};
-use quorate_protocols::shell::line::{LineEditor, width};
-use quorate_protocols::shell::pipes::Pipes;
-use quorate_protocols::shell::secrets::secrets_in;
-use quorate_protocols::shell::show::Lines;
-use quorate_protocols::shell::words::printable;
+use quorate_protocols::shell::editor::keys::{KeyDecoder, TerminalKey};
+use quorate_protocols::shell::editor::line::{LineEditor, width};
+use quorate_protocols::shell::editor::secrets::secrets_in;
+use quorate_protocols::shell::grammar::words::printable;
+use quorate_protocols::shell::output::pipes::Pipes;
+use quorate_protocols::shell::output::show::Lines;
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;

@@ -8,8 +8,8 @@ use crate::runtime::{clock, memory};
 use crate::service::write::candidate::LoadedText;
 use quorate_model::base::text::decode;
 use quorate_protocols::shell::ShellError;
-use quorate_protocols::shell::command::{LoadMode, LoadedPart};
-use quorate_protocols::shell::words::{ends_in_quotes, printable};
+use quorate_protocols::shell::grammar::command::{LoadMode, LoadedPart};
+use quorate_protocols::shell::grammar::words::{ends_in_quotes, printable};
 
 impl ShellSession<'_> {
     pub(super) async fn load(

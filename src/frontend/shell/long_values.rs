@@ -4,7 +4,7 @@ use super::console::{HiddenInput, Typed, too_long};
 use super::{ShellResult, ShellSession};
 use quorate_protocols::limits::SHELL_LINE_BYTES_MAX;
 use quorate_protocols::shell::ShellError;
-use quorate_protocols::shell::words::{LINE_BREAK, ends_in_quotes};
+use quorate_protocols::shell::grammar::words::{LINE_BREAK, ends_in_quotes};
 
 const CONTINUATION_PROMPT: &str = "\"> ";
 

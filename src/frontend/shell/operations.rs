@@ -14,11 +14,13 @@ use quorate_model::state::input::decoded::Invocation;
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::limits::SHELL_LINE_BYTES_MAX;
 use quorate_protocols::shell::ShellError;
-use quorate_protocols::shell::command::{MemberCommand, OutputSource};
-use quorate_protocols::shell::pipes::Pipes;
-use quorate_protocols::shell::plain_text::{LongValues, PlainText, lines_of, with_long_values};
-use quorate_protocols::shell::request::{call_of, output_lines};
-use quorate_protocols::shell::show::Lines;
+use quorate_protocols::shell::grammar::command::{MemberCommand, OutputSource};
+use quorate_protocols::shell::grammar::request::{call_of, output_lines};
+use quorate_protocols::shell::output::pipes::Pipes;
+use quorate_protocols::shell::output::plain_text::{
+    LongValues, PlainText, lines_of, with_long_values,
+};
+use quorate_protocols::shell::output::show::Lines;
 use std::sync::Arc;
 use tokio::sync::Notify;
 

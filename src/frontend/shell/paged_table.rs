@@ -12,10 +12,10 @@ use quorate_model::yang::tree::Container;
 use quorate_model::yang::xpath::{Narrowing, Origins, RetrievalMode};
 use quorate_protocols::limits::RELAYED_REPLY_BYTES_MAX;
 use quorate_protocols::shell::ShellError;
-use quorate_protocols::shell::command::OutputSource;
-use quorate_protocols::shell::pipes::Pipes;
-use quorate_protocols::shell::show::Lines;
-use quorate_protocols::shell::table::{Table, listed_path, rows_of, table_bytes};
+use quorate_protocols::shell::grammar::command::OutputSource;
+use quorate_protocols::shell::output::pipes::Pipes;
+use quorate_protocols::shell::output::show::Lines;
+use quorate_protocols::shell::output::table::{Table, listed_path, rows_of, table_bytes};
 use std::sync::Arc;
 
 /// A page and the entry after it are one chunk of the provider.

@@ -14,14 +14,14 @@ use quorate_model::yang::path_text;
 use quorate_model::yang::tree::{Container, Tree};
 use quorate_model::yang::xpath::{Narrowing, Origins, RetrievalMode};
 use quorate_protocols::shell::ShellError;
-use quorate_protocols::shell::changes::change_lines;
-use quorate_protocols::shell::command::OutputSource;
-use quorate_protocols::shell::pipes::{DataFormat, Pipes};
-use quorate_protocols::shell::reports::schema_lines;
-use quorate_protocols::shell::show::{
+use quorate_protocols::shell::grammar::command::OutputSource;
+use quorate_protocols::shell::output::changes::change_lines;
+use quorate_protocols::shell::output::pipes::{DataFormat, Pipes};
+use quorate_protocols::shell::output::reports::schema_lines;
+use quorate_protocols::shell::output::show::{
     Lines, data_lines, lacks_entry_named_star, with_export_marks,
 };
-use quorate_protocols::shell::table::{table_bytes, table_lines};
+use quorate_protocols::shell::output::table::{table_bytes, table_lines};
 use std::sync::Arc;
 
 fn full_running_read() -> Read {

@@ -10,12 +10,12 @@ use quorate_model::base::text::screen::ScreenSize;
 use quorate_model::state::input::decoded::Invocation;
 use quorate_protocols::limits::RELAYED_REPLY_BYTES_MAX;
 use quorate_protocols::shell::ShellError;
-use quorate_protocols::shell::command::{self, MemberCommand, OutputSource, ShellCommand};
-use quorate_protocols::shell::own_commands::OwnCommands;
-use quorate_protocols::shell::pipes::Pipes;
-use quorate_protocols::shell::request::call_of;
-use quorate_protocols::shell::show::Lines;
-use quorate_protocols::shell::words::split;
+use quorate_protocols::shell::grammar::command::{self, MemberCommand, OutputSource, ShellCommand};
+use quorate_protocols::shell::grammar::own_commands::OwnCommands;
+use quorate_protocols::shell::grammar::request::call_of;
+use quorate_protocols::shell::grammar::words::split;
+use quorate_protocols::shell::output::pipes::Pipes;
+use quorate_protocols::shell::output::show::Lines;
 use serde::{Deserialize, Serialize};
 
 /// The beginning of our messages, which continue in JSON. No message of NETCONF has it.

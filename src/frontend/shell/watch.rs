@@ -1,16 +1,16 @@
 //! The output that goes on until Ctrl-C: repeated commands, and events.
 
 use super::{ShellResult, ShellSession};
-use crate::frontend::ending::SessionEndReason;
+use crate::frontend::end_reason::SessionEndReason;
 use crate::runtime::clock;
-use crate::service::subscription::{Notice, Subscription};
+use crate::service::events::subscription::{Notice, Subscription};
 use quorate_model::base::time::EventTime;
 use quorate_model::request::events::notification::Subscribe;
 use quorate_protocols::shell::ShellError;
-use quorate_protocols::shell::command::OutputSource;
-use quorate_protocols::shell::events::event_line;
-use quorate_protocols::shell::pipes::Pipes;
-use quorate_protocols::shell::show::Lines;
+use quorate_protocols::shell::grammar::command::OutputSource;
+use quorate_protocols::shell::output::events::event_line;
+use quorate_protocols::shell::output::pipes::Pipes;
+use quorate_protocols::shell::output::show::Lines;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;

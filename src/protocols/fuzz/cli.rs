@@ -3,17 +3,17 @@
 
 use super::device::Device;
 use crate::shell::ShellError;
-use crate::shell::command::{self, LoadMode, OutputSource, ShellCommand};
-use crate::shell::complete::Completing;
-use crate::shell::load::{self, Loaded};
-use crate::shell::own_commands::OwnCommands;
-use crate::shell::pipes::Pipes;
-use crate::shell::plain_text::{LongValues, PlainText, with_long_values};
-use crate::shell::request::call_of;
-use crate::shell::secrets::secrets_in;
-use crate::shell::show::data_lines;
-use crate::shell::table::table_lines;
-use crate::shell::words::split;
+use crate::shell::editor::secrets::secrets_in;
+use crate::shell::grammar::command::{self, LoadMode, OutputSource, ShellCommand};
+use crate::shell::grammar::complete::Completing;
+use crate::shell::grammar::load::{self, Loaded};
+use crate::shell::grammar::own_commands::OwnCommands;
+use crate::shell::grammar::request::call_of;
+use crate::shell::grammar::words::split;
+use crate::shell::output::pipes::Pipes;
+use crate::shell::output::plain_text::{LongValues, PlainText, with_long_values};
+use crate::shell::output::show::data_lines;
+use crate::shell::output::table::table_lines;
 use quorate_model::datastore::apply::{apply_edit, tree_of};
 use quorate_model::fuzz::{Chance, FuzzTarget, run};
 use quorate_model::request::edit::path_edit::{PathEdit, combined};

@@ -1,9 +1,9 @@
 //! A model with constraints and its data, and what must hold for each change of them.
 
-use crate::shell::command::LoadMode;
-use crate::shell::load::{self, Loaded};
-use crate::shell::pipes::DataFormat;
-use crate::shell::show::data_lines;
+use crate::shell::grammar::command::LoadMode;
+use crate::shell::grammar::load::{self, Loaded};
+use crate::shell::output::pipes::DataFormat;
+use crate::shell::output::show::data_lines;
 use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::apply::tree_of;

@@ -1,7 +1,7 @@
 //! Fuzzes the files of users. An error names a line, and the encoding of a file makes no difference.
 
-use crate::shell::command::LoadMode;
-use crate::shell::load;
+use crate::shell::grammar::command::LoadMode;
+use crate::shell::grammar::load;
 use quorate_model::base::text::encoding::decode_file;
 use quorate_model::datastore::testing::schema;
 use quorate_model::document::read_document;

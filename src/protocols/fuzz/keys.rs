@@ -2,8 +2,8 @@
 //! and has no control character.
 
 use crate::limits::SHELL_LINE_BYTES_MAX;
-use crate::shell::keys::{KeyDecoder, TerminalKey};
-use crate::shell::line::{LineEditor, width};
+use crate::shell::editor::keys::{KeyDecoder, TerminalKey};
+use crate::shell::editor::line::{LineEditor, width};
 use quorate_model::fuzz::{Chance, FuzzTarget, run};
 
 /// The row is drawn about so many times for one input.

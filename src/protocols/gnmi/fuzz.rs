@@ -9,7 +9,7 @@ use super::proto::{
 };
 use super::query::{Query, Subscriptions};
 use super::set::{BatchStart, SetPlan, SetStep};
-use crate::push::pieces::UpdatePrinter;
+use crate::push::chunks::UpdatePrinter;
 use crate::push::selection::DataUpdate;
 use prost::Message;
 use quorate_model::base::steps::Steps;

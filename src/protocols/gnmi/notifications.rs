@@ -15,7 +15,7 @@ use super::proto::{Encoding, SubscribeResponse, subscribe_response};
 use super::values::{ALL_LEVELS, Halt, ValueWriter};
 use super::wire::{self, begin_field, field_len, put_field};
 use crate::limits::UPDATE_CHUNK_BYTES;
-use crate::push::pieces::Chunks;
+use crate::push::chunks::Chunks;
 use bytes::Bytes;
 use prost::Message;
 use prost::encoding::{message, uint32};

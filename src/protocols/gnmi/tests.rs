@@ -13,7 +13,7 @@ use super::proto::{GetRequest, Path, PathElem, SetRequest, SubscribeResponse, Ty
 use super::query::Query;
 use super::set::{SetPlan, SetStep};
 use super::set_batch::BatchBuilder;
-use crate::push::pieces::UpdatePrinter;
+use crate::push::chunks::UpdatePrinter;
 use crate::push::selection::DataUpdate;
 use prost::Message;
 use quorate_model::base::steps::Steps;

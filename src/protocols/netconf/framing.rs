@@ -1,9 +1,9 @@
 //! Message framing (RFC 6242). The decoder converts bytes of a transport into messages, and the
 //! encoder does the reverse. Both are pure and do no I/O.
 
-mod pieces;
+mod block_buffer;
 
-pub(crate) use self::pieces::BlockBuffer;
+pub(crate) use self::block_buffer::BlockBuffer;
 use memchr::{memchr, memchr_iter};
 
 /// The framing of messages. Each direction changes its framing after its `<hello>`.

@@ -1,9 +1,9 @@
 //! Reads a configured subscription (RFC 8639, 2.5), and decides whether the agent can serve it.
 
 use super::messages::PushEncoding;
+use super::options::SubscriptionOptions;
 use super::parameters::Parameters;
 use super::refusal::{Reason, refusal};
-use super::terms::SubscriptionOptions;
 use super::udp_notif::{DATAGRAM_BYTES_MAX, SEGMENT_BYTES_MIN, SEGMENT_BYTES_USUAL, Segmentation};
 use core::net::IpAddr;
 use quorate_model::base::time::EventTime;

@@ -5,8 +5,8 @@ mod envelope;
 mod printer;
 
 use self::printer::TreePrinter;
+use super::chunks::Chunks;
 use super::parameters::Parameters;
-use super::pieces::Chunks;
 use super::selection::DataUpdate;
 use bytes::Bytes;
 use quorate_model::base::time::EventTime;

@@ -1,17 +1,17 @@
 //! Subscriptions to data: which data they select, which changes concern them, and the messages of
 //! YANG push.
 
+pub mod chunks;
 pub mod configured;
 pub mod index;
 pub mod messages;
 pub mod operation;
+pub mod options;
 pub mod parameters;
 pub mod patch;
-pub mod pieces;
 pub mod refusal;
 pub mod selection;
 pub mod state;
-pub mod terms;
 #[cfg(test)]
 mod tests;
 pub mod touched;

@@ -1,10 +1,10 @@
 //! Tests of the edits, messages, scopes and grafts of subscriptions. Trees are written in the
 //! notation of `datastore::testing`.
 
+use super::chunks::UpdatePrinter;
 use super::index::{ScopeIndex, ScopeKey, overlapping, scope_of};
 use super::messages::PushEncoding;
 use super::patch::edits;
-use super::pieces::UpdatePrinter;
 use super::selection::DataUpdate;
 use super::touched::{DefaultConditions, Pruning, Touched};
 use quorate_model::base::steps::Steps;

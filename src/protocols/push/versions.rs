@@ -1,8 +1,8 @@
 //! The modules that a subscription announces (draft-ietf-netconf-yang-notifications-versioning).
 
+use super::options::Target;
 use super::parameters::Parameters;
 use super::state::from_json;
-use super::terms::Target;
 use quorate_model::yang::schema::{ModuleId, NodeId, NodeKind, Schema, Type, TypeId};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

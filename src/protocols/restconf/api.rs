@@ -1,7 +1,7 @@
 //! The API resource, and its children that are not datastores (RFC 8040, 3.3).
 
 use super::NAMESPACE;
-use super::fault::HttpError;
+use super::error::HttpError;
 use super::media::Encoding;
 use super::operation::is_offered;
 use super::query::Query;

@@ -1,8 +1,8 @@
 //! The input of `compare` (RFC 9144), and its output.
 
-use super::body::DataBody;
-use super::fault::HttpError;
+use super::error::HttpError;
 use super::uri::ResourceStore;
+use super::writing::body::DataBody;
 use quorate_model::document::compare::{NAMESPACE, write_differences};
 use quorate_model::document::filter::{self, FilterTarget};
 use quorate_model::document::patch::{PatchEdit, compared_edits, resource_path};

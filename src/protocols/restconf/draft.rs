@@ -1,10 +1,10 @@
 //! The pending edits of the web page, and their preview. Its file `draft.js` has the same structures as
 //! types.
 
-use super::body::DataBody;
 use super::compare::json_instance;
-use super::fault::HttpError;
-use super::patch::YangPatch;
+use super::error::HttpError;
+use super::writing::body::DataBody;
+use super::writing::patch::YangPatch;
 use quorate_model::base::limits::LISTED_CHANGES_MAX;
 use quorate_model::document::patch::{PatchEdit, printed_edits, resource_path};
 use quorate_model::request::edit::changes::TreeChange;

@@ -1,12 +1,12 @@
 //! Fuzzes URIs and patches.
 
-use super::body::DataBody;
-use super::fault::HttpError;
+use super::error::HttpError;
 use super::media::Encoding;
-use super::patch::YangPatch;
 use super::query::Query;
-use super::selection::DataSelection;
+use super::reading::selection::DataSelection;
 use super::uri::{DataResource, ResourceStore, path_below};
+use super::writing::body::DataBody;
+use super::writing::patch::YangPatch;
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::document::patch::resource_path;
 use quorate_model::fuzz::{Chance, FuzzTarget, run};

@@ -1,6 +1,6 @@
 //! The media types of requests and replies (RFC 8040, 5.2).
 
-use super::fault::HttpError;
+use super::error::HttpError;
 
 /// The value of `Accept-Patch`.
 pub const PATCH_TYPES: &str = "application/yang-data+json, application/yang-data+xml, \

@@ -2,28 +2,21 @@
 //! their results into bytes.
 
 pub mod api;
-pub mod body;
-pub mod commit_options;
 pub mod compare;
 pub mod describe;
 pub mod draft;
-pub mod edit;
+pub mod error;
 pub mod event;
-pub mod fault;
-mod fields;
 #[cfg(test)]
 mod fuzz;
 pub mod media;
 pub mod operation;
-pub mod page;
-pub mod patch;
-pub mod print;
 pub mod query;
-pub mod search;
-pub mod selection;
+pub mod reading;
 #[cfg(test)]
 mod tests;
 pub mod uri;
+pub mod writing;
 
 /// The path of the API resource.
 pub const ROOT: &str = "/restconf";

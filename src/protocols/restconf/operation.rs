@@ -1,8 +1,8 @@
 //! Operations and actions (RFC 8040, 3.6).
 
-use super::body::DataBody;
-use super::fault::HttpError;
+use super::error::HttpError;
 use super::media::Encoding;
+use super::writing::body::DataBody;
 use quorate_model::base::limits::{OPERATION_INPUT_BYTES_MAX, SHORT_MESSAGE_BYTES};
 use quorate_model::request::access::{BASE_MODULE, operation_node};
 use quorate_model::request::call::Call;

@@ -1,6 +1,6 @@
 //! The query parameters of a request (RFC 8040, 4.8).
 
-use super::fault::HttpError;
+use super::error::HttpError;
 use super::uri::decoded;
 use quorate_model::base::time::EventTime;
 use quorate_model::request::events::notification::Subscribe;

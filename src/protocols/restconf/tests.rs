@@ -1,11 +1,11 @@
 //! Tests of URIs, query parameters, media types and errors. Each line is an input with its result.
 
-use super::commit_options::CommitOptions;
-use super::fault::HttpError;
+use super::error::HttpError;
 use super::media::{BodyType, Encoding};
 use super::query::Query;
-use super::selection::DataSelection;
+use super::reading::selection::DataSelection;
 use super::uri::{DataResource, Resource};
+use super::writing::commit_options::CommitOptions;
 use quorate_model::document::patch::resource_path;
 use quorate_model::request::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::state::test_server::{NO_FEATURES, schema, server};

@@ -1,7 +1,7 @@
 //! Finds the resource that the path of a URI names (RFC 8040, 3).
 
 use super::describe::described_node;
-use super::fault::HttpError;
+use super::error::HttpError;
 use super::media::Encoding;
 use super::operation::check_offered;
 use percent_encoding::percent_decode_str;

@@ -2,7 +2,7 @@
 //! gets these phrases after its first `set cli`.
 
 use super::ShellError;
-use super::parser::{Keyword, WordParser, WordResult};
+use super::grammar::parser::{Keyword, WordParser, WordResult};
 use quorate_model::base::text::screen::ScreenSize;
 use quorate_model::request::operations::TransactionKind;
 

@@ -3,30 +3,12 @@
 //! This module turns keys into lines, lines into commands, and data into lines. `frontend::shell`
 //! moves the bytes, and carries the commands out as the user of the session.
 
-pub mod alarms;
-pub mod applications;
-pub mod changes;
-pub mod command;
-pub mod complete;
-pub mod events;
+pub mod editor;
+pub mod grammar;
 pub mod junos;
-pub mod keys;
-pub mod line;
-pub mod load;
-pub mod names;
-pub mod own_commands;
-mod parser;
-mod pipe_grammar;
-pub mod pipes;
-pub mod plain_text;
-pub mod reports;
-pub mod request;
-pub mod secrets;
-pub mod show;
-pub mod table;
+pub mod output;
 #[cfg(test)]
 mod tests;
-pub mod words;
 
 /// The error of a `commit` without changes. For an import, it is not an error.
 pub const NOTHING_TO_COMMIT: &str = "there is nothing to commit or to confirm";

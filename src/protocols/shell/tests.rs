@@ -1,10 +1,10 @@
 //! Tests of the parts that need no agent. `netconf-tests/shell` has the others.
 
-use super::keys::{KeyDecoder, Motion, TerminalKey};
-use super::line::{LineEditor, width};
-use super::pipes::{LineFilter, Pipes};
-use super::show::Lines;
-use super::words::{is_dangerous, quoted, split};
+use super::editor::keys::{KeyDecoder, Motion, TerminalKey};
+use super::editor::line::{LineEditor, width};
+use super::grammar::words::{is_dangerous, quoted, split};
+use super::output::pipes::{LineFilter, Pipes};
+use super::output::show::Lines;
 use crate::limits::{
     SHELL_HISTORY_BYTES_MAX, SHELL_HISTORY_LINES_MAX, SHELL_LAST_BYTES_MAX, SHELL_LINE_BYTES_MAX,
     SHELL_SEARCHED_BYTES_MAX,
@@ -123,7 +123,7 @@ fn a_pattern_that_is_costly_to_parse_is_refused() {
 
 #[test]
 fn the_input_of_a_request_can_leave_a_container_but_not_contradict_itself() {
-    use super::command::{OutputSource, ShellCommand, parse};
+    use super::grammar::command::{OutputSource, ShellCommand, parse};
     let module =
         "module m { namespace urn:m; prefix m; rpc ping { input { leaf count { type uint8; }
         container opt { leaf ttl { type uint8; } } list hop { key n; leaf n { type uint8; } }
@@ -135,7 +135,7 @@ fn the_input_of_a_request_can_leave_a_container_but_not_contradict_itself() {
         else {
             panic!("{line}")
         };
-        let call = super::request::call_of(&schema, &path, edits).ok()?;
+        let call = super::grammar::request::call_of(&schema, &path, edits).ok()?;
         Some(quorate_model::yang::json::print::object_text(
             &schema,
             Some(call.operation),

@@ -1,13 +1,15 @@
 //! Tells clients and members how far the applications are.
 
-mod active;
+mod active_only;
+pub(crate) mod call_home;
 pub(crate) mod members;
 pub(crate) mod outcome;
+pub(crate) mod secrets;
 mod validators;
 
 use super::ClientSession;
 use crate::application::edits::amendment;
-use crate::device::delivery::follower::AmendmentReader;
+use crate::device::delivery::action_loop::AmendmentReader;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::request::error::RequestError;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! The applications of all members that lack the change of a client, and the commands for them.
 
-use super::active::AwaitedActiveOnly;
+use super::active_only::AwaitedActiveOnly;
 use super::members::{ApplicationsQuery, ApplicationsReply};
 use crate::application::message::{invalid, printable};
 use crate::device::delivery::receipts::{Laggard, Receipt, WaitLimit};

@@ -1,7 +1,7 @@
 //! Decides whether a remote client would still be admitted with the proof that it has shown.
 
 use super::accounts::{Accounts, DefinedIn, read_keys_file};
-use super::recent::RecentRead;
+use super::read_cache::RecentRead;
 use super::revoked_keys::RevokedKeys;
 use crate::credentials::account::Account;
 use crate::credentials::authorized_keys::AuthorizedKey;

@@ -4,7 +4,7 @@
 //! programs `getent` and `id` ask it. Unlike a call of the C library, they can be ended if it hangs,
 //! and they also work for an agent that is linked statically.
 
-use super::recent::RecentRead;
+use super::read_cache::RecentRead;
 use crate::limits::{
     ACCOUNT_LOOKUP_BYTES_MAX, ACCOUNT_LOOKUP_TIMEOUT_S, ACCOUNT_LOOKUPS_MAX,
     ACCOUNT_LOOKUPS_WAITING_MAX,

@@ -2,6 +2,8 @@
 //! events to the event log (`writer.rs`). A subscriber is a position in this log (`reader.rs`).
 
 pub(crate) mod reader;
+pub(crate) mod subscribers;
+pub(crate) mod subscription;
 mod writer;
 
 use crate::limits::{EVENT_BATCH_MS, EVENT_SYNC_MS, EVENT_WAIT_MS};

@@ -14,10 +14,10 @@ use quorate_protocols::push::messages::{PushEncoding, PushMessage};
 use quorate_protocols::push::operation::SubscriptionOperation::{
     self, Delete, Establish, Kill, Modify, Resync,
 };
+use quorate_protocols::push::options::SubscriptionOptions;
 use quorate_protocols::push::parameters::Parameters;
 use quorate_protocols::push::refusal::{Reason, for_operation, no_such_subscription, refusal};
 use quorate_protocols::push::state::ListedSubscription;
-use quorate_protocols::push::terms::SubscriptionOptions;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -171,7 +171,7 @@ impl<'a> DynamicSubscriptions<'a> {
         &mut self,
         receiver: &ClientSession,
     ) -> Result<Vec<PushMessage>, RequestError> {
-        use quorate_protocols::push::terms::{Target, Trigger};
+        use quorate_protocols::push::options::{Target, Trigger};
 
         let subscription = match self.by_id.values_mut().next() {
             Some(subscription) if !subscription.has_ended() => subscription,

@@ -13,16 +13,16 @@ mod group_task;
 mod inbox;
 mod memory;
 mod outbox;
-pub(crate) mod places;
 pub(crate) mod sample;
 mod served;
+pub(crate) mod slots;
 pub(crate) mod watch;
 
 use self::configured::ConfiguredTable;
 use self::dispatch::Dispatch;
 use self::group::Groups;
 use self::memory::ReaderMemory;
-use self::places::SubscriptionSlots;
+use self::slots::SubscriptionSlots;
 use super::SessionService;
 use super::events::EventStream;
 use crate::device::Device;
@@ -76,8 +76,8 @@ pub(super) async fn run(service: SessionService) {
     tokio::select! {
         () = configured::run(&service) => {}
         () = dispatch::run(&service) => {}
-        () = places::watch_contact(&service) => {}
-        () = places::watch_providers(&service) => {}
+        () = slots::watch_contact(&service) => {}
+        () = slots::watch_providers(&service) => {}
     }
 }
 

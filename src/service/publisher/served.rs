@@ -2,19 +2,19 @@
 
 use super::datastore::DatastoreSubscription;
 use super::outbox::Outbox;
-use super::places::{EndReason, SubscriptionSlot};
+use super::slots::{EndReason, SubscriptionSlot};
 use crate::runtime::clock;
 use crate::service::ClientSession;
-use crate::service::revocation::StreamPermit;
-use crate::service::subscription::{Notice, Subscription, SubscriptionFailed};
+use crate::service::authorization::revocation::StreamPermit;
+use crate::service::events::subscription::{Notice, Subscription, SubscriptionFailed};
 use bytes::Bytes;
 use quorate_model::request::error::RequestError;
 use quorate_model::request::events::notification::Subscribe;
 use quorate_model::state::input::invalid_value;
 use quorate_protocols::push::messages::{PushEncoding, PushMessage};
 use quorate_protocols::push::operation::SubscriptionOperation::{Establish, Modify, Resync};
+use quorate_protocols::push::options::{SubscriptionOptions, Target, Trigger};
 use quorate_protocols::push::refusal::{Reason, no_such_subscription};
-use quorate_protocols::push::terms::{SubscriptionOptions, Target, Trigger};
 use std::time::Duration;
 
 // The paths of notifications about a subscription.

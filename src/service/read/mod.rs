@@ -2,7 +2,6 @@
 
 pub(crate) mod compare;
 pub(super) mod consistency;
-pub(super) mod copies;
 #[cfg(feature = "http")]
 pub(crate) mod cursors;
 pub(super) mod device_state;
@@ -11,3 +10,4 @@ pub(super) mod get_changes;
 mod history;
 mod own_state;
 pub(crate) mod reads;
+pub(super) mod reply_memory;

@@ -6,7 +6,7 @@ use crate::runtime::clock;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
-use quorate_protocols::shell::show::Lines;
+use quorate_protocols::shell::output::show::Lines;
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 

@@ -14,10 +14,10 @@ use quorate_model::state::read::{Read, ReadOutput};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::tree::Container;
 use quorate_model::yang::xpath::RetrievalMode;
-use quorate_protocols::shell::alarms::{AlarmTable, DEVICE_ALARMS, NO_PROVIDER};
-use quorate_protocols::shell::pipes::DataFormat;
-use quorate_protocols::shell::reports::{CLUSTER_STATE, StateReport};
-use quorate_protocols::shell::show::data_lines;
+use quorate_protocols::shell::output::alarms::{AlarmTable, DEVICE_ALARMS, NO_PROVIDER};
+use quorate_protocols::shell::output::pipes::DataFormat;
+use quorate_protocols::shell::output::reports::{CLUSTER_STATE, StateReport};
+use quorate_protocols::shell::output::show::data_lines;
 use std::time::Duration;
 use tokio::time::timeout;
 

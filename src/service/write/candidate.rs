@@ -1,18 +1,18 @@
 //! A candidate that belongs to one session. The agent sees it only when it is checked or committed.
 
 mod copying;
-mod following;
 mod incoming;
 mod loading;
 mod parking;
+mod rebase;
 mod removals;
 mod requests;
 mod unconfirmed;
 
-pub(crate) use self::following::Extent;
-use self::following::{Lifetime, Overwritten};
 pub(crate) use self::loading::{LoadError, LoadedText};
 use self::parking::{BaseAge, Parking};
+pub(crate) use self::rebase::Extent;
+use self::rebase::{Lifetime, Overwritten};
 pub(crate) use self::removals::Removal;
 use self::unconfirmed::UnconfirmedChanges;
 use crate::limits::MEMORY_OF_CHANGE;
@@ -21,8 +21,8 @@ use crate::policy::incoming::Incoming;
 use crate::policy::startup::Save;
 use crate::runtime::memory;
 use crate::service::ClientSession;
-use crate::service::access::Authorized;
-use crate::service::write::hidden::{narrowed, replaces_hidden};
+use crate::service::authorization::access::Authorized;
+use crate::service::write::hidden_data::{narrowed, replaces_hidden};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_model::base::ids::{Digest, Revision};
 use quorate_model::base::limits::SHORT_EDIT_NODES;
@@ -52,7 +52,7 @@ use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{KeyPath, Tree};
 use quorate_model::yang::validate::preview;
 #[cfg(feature = "http")]
-pub(crate) use quorate_protocols::shell::command::{LoadMode, LoadedPart};
+pub(crate) use quorate_protocols::shell::grammar::command::{LoadMode, LoadedPart};
 use std::sync::Arc;
 
 /// The name of a private candidate in a trace.

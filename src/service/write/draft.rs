@@ -5,7 +5,7 @@ use super::candidate::{unedited, without_hidden_data};
 use super::conflict;
 use crate::limits::MEMORY_OF_CHANGE;
 use crate::service::ClientSession;
-use crate::service::access::Authorized;
+use crate::service::authorization::access::Authorized;
 use quorate_model::base::ids::Digest;
 use quorate_model::base::limits::{FOOTPRINT_ROOTS_MAX, VALIDATION_STEPS_MAX};
 use quorate_model::base::steps::Stopped;

@@ -5,7 +5,7 @@ use crate::policy::incoming::{Admitted, Incoming};
 use crate::runtime::files::plain_files::PlainFiles;
 use crate::runtime::random;
 use crate::service::ClientSession;
-use crate::service::access::Authorized;
+use crate::service::authorization::access::Authorized;
 use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::base::text::encoding::decode_file;
 use quorate_model::datastore::edit::Edit;

@@ -1,17 +1,17 @@
 //! The rules for changes that are the same in all front ends.
 
-pub(crate) mod attempts;
 pub(crate) mod candidate;
 pub(crate) mod commit;
 pub(crate) mod confirmation;
 pub(crate) mod draft;
 mod files;
-mod flip;
-mod hidden;
+mod hidden_data;
 mod partial_lock;
 pub(crate) mod requests;
 pub(crate) mod resources;
 mod restoring;
+pub(crate) mod retries;
+mod site_flip;
 pub(crate) mod startup;
 pub(super) mod transfers;
 

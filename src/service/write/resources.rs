@@ -4,7 +4,7 @@
 use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
 use crate::policy::incoming::Incoming;
 use crate::service::ClientSession;
-use crate::service::access::Authorized;
+use crate::service::authorization::access::Authorized;
 use crate::service::write::draft::ExpectedDifference;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::{conflict, is_conflict};

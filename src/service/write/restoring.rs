@@ -3,8 +3,8 @@
 use crate::policy::incoming::Admitted;
 use crate::policy::restore::{Restore, affected_tops, replaces};
 use crate::service::ClientSession;
-use crate::service::access::Authorized;
-use crate::service::write::hidden::{narrowed, replaces_hidden};
+use crate::service::authorization::access::Authorized;
+use crate::service::write::hidden_data::{narrowed, replaces_hidden};
 use crate::service::write::is_conflict;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_model::datastore::apply::tree_of;

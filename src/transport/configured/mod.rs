@@ -5,8 +5,8 @@ mod plan;
 
 use self::plan::{Plan, Planner, ProtocolKind};
 use super::call_home::{CallPlan, HomeCall, HomeCaller};
-use super::device::{NetworkDevice, NetworkDevices};
 use super::listener::{BACKLOG, Protocol, TransportContext, bind};
+use super::network_device::{NetworkDevice, NetworkDevices};
 use super::ssh::{Acceptor, SshServer};
 use super::tls::connection::TlsContext;
 use crate::credentials::private_keys::KeyLeafs;

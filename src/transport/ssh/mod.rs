@@ -7,7 +7,7 @@ mod connection;
 mod greeting;
 pub(crate) mod host_key;
 mod patch;
-pub(crate) mod presented;
+pub(crate) mod presented_keys;
 #[cfg(test)]
 mod tests;
 
@@ -15,11 +15,11 @@ use self::algorithms::SshAlgorithms;
 use self::connection::{METHODS, SshConnection};
 use self::greeting::SshGreeting;
 use self::host_key::HostKeyError;
-use self::presented::{PresentedKeys, SharedKeys};
+use self::presented_keys::{PresentedKeys, SharedKeys};
 use super::call_home::{HomeCall, HomeCaller};
-use super::device::NetworkDevice;
 use super::home_targets;
 use super::listener::{BACKLOG, Protocol, Served, TransportContext, bind};
+use super::network_device::NetworkDevice;
 use super::stream::{READ_AHEAD_BYTES, Stream};
 use crate::limits::VIP_DRAIN_MS;
 use crate::limits::{
@@ -34,8 +34,8 @@ use crate::runtime::network::vip_connections::{VipConnection, VipConnections};
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
 use crate::runtime::tasks::Tasks;
+use crate::service::applications::call_home::HomeTransport;
 use crate::service::auth::accounts::Accounts;
-use crate::service::home_targets::HomeTransport;
 use connection::ConnectionSignals;
 use quorate_model::admission::connections::Listener;
 use quorate_model::base::cluster::host_keys::HostKeys;

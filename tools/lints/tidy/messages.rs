@@ -24,7 +24,10 @@ pub(crate) const SEARCHERS: &[(&str, &str)] = &[
     ("src/model/document/json.rs", "the message is that of serde_json"),
     ("src/model/document/xml.rs", "the message is that of quick-xml"),
     ("src/model/state/alarms/members.rs", "released members send only these sentences"),
-    ("src/protocols/shell/names.rs", "a leader of any release words the advice for NETCONF"),
+    (
+        "src/protocols/shell/grammar/names.rs",
+        "a leader of any release words the advice for NETCONF",
+    ),
     ("src/protocols/gnmi/set.rs", "a status of tonic has the path only in its message"),
     ("src/cluster/sim/", "the simulator checks replies, as a test does"),
     ("src/cli/mock/device.rs", "the application protocol has the path only in the message"),

@@ -1,14 +1,14 @@
 //! The meaning of an answer to a commit or to a full sync.
 
-use super::schedule::RepairSchedule;
+use super::repair_schedule::RepairSchedule;
 use super::unapplied::{FoundDeletions, FullSyncOutcome};
 use super::versions::DeviceVersions;
 use super::{
     CommitError, CommitKind, CommitOutcome, Convergence, Failure, Link, OpenCommit, RepairTrigger,
     Version, has,
 };
-use crate::application::changed_paths::{ChangedPaths, PathQuery, TouchedPaths};
-use crate::application::planted::{Bug, is_planted};
+use crate::application::changes::paths::{ChangedPaths, PathQuery, TouchedPaths};
+use crate::application::planted_bugs::{Bug, is_planted};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
 use quorate_model::state::view::Repairs;

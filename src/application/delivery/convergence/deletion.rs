@@ -1,10 +1,10 @@
 //! A deletion that the device may lack, and the ways in which it ends.
 
-use super::terms::DeliveryOptions;
+use super::options::DeliveryOptions;
 use super::unapplied::{CommitError, FullSyncOutcome};
 use crate::application::attach::Leftovers;
-use crate::application::changed_paths::Deletion;
-use crate::application::planted::{Bug, is_planted};
+use crate::application::changes::paths::Deletion;
+use crate::application::planted_bugs::{Bug, is_planted};
 use quorate_model::base::ids::Revision;
 use serde::{Deserialize, Serialize};
 

@@ -5,35 +5,35 @@
 //! the list of unapplied paths with its alarm.
 
 mod answers;
-mod attempts;
 mod deletion;
 mod fitness;
+mod missed_deletions;
+mod options;
+mod repair_schedule;
 mod restarts;
-mod schedule;
-mod spared;
 mod status;
-mod terms;
+mod unaffected;
 mod unapplied;
 mod versions;
 
-pub(crate) use self::schedule::RepairTrigger;
+pub(crate) use self::options::DeliveryOptions;
+pub(crate) use self::repair_schedule::RepairTrigger;
 pub(crate) use self::status::StoredConvergence;
-pub(crate) use self::terms::DeliveryOptions;
 pub(super) use self::unapplied::CommitError;
 pub(crate) use self::versions::{RevisionSpan, Version};
 
 use self::fitness::FitnessWatch;
+use self::repair_schedule::RepairSchedule;
 use self::restarts::Restarts;
-use self::schedule::RepairSchedule;
-use self::spared::UnaffectedRevisions;
+use self::unaffected::UnaffectedRevisions;
 use self::unapplied::UnappliedList;
 use self::versions::DeviceVersions;
 use super::event::{HistoryQuery, LoadedVersions};
 use crate::application::attach::Leftovers;
-use crate::application::changed_paths::ChangedPaths;
 use crate::application::changes::FullSyncExtras;
-use crate::application::losses::{LossExtent, Losses};
-use crate::application::outline::Outline;
+use crate::application::changes::losses::{LossExtent, Losses};
+use crate::application::changes::paths::ChangedPaths;
+use crate::application::upgrade::outline::Outline;
 use crate::limits::REPAIR_DEFER_MS;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;

@@ -6,8 +6,8 @@ use super::versions::{DeviceVersions, StoredVersions};
 use super::{
     CommitKind, Convergence, Failure, Link, OpenCommit, PendingMark, RepairTrigger, SchemaMismatch,
 };
-use crate::application::changed_paths::{ChangedPaths, PathQuery};
-use crate::application::planted::{Bug, is_planted};
+use crate::application::changes::paths::{ChangedPaths, PathQuery};
+use crate::application::planted_bugs::{Bug, is_planted};
 use crate::limits::COMMIT_SUSPECT_MS;
 use quorate_model::base::cluster::unapplied::{
     Fitness, UnappliedCause, UnappliedChange, UnappliedPath,

@@ -1,10 +1,10 @@
 //! The list of the paths that an application has not applied.
 
 use super::deletion::{Attempt, OpenDeletion};
-use super::terms::DeliveryOptions;
+use super::options::DeliveryOptions;
 use crate::application::attach::Leftovers;
-use crate::application::changed_paths::{ChangedNodes, ChangedPaths, Deletion, TouchedPaths};
-use crate::application::losses::LossExtent;
+use crate::application::changes::losses::LossExtent;
+use crate::application::changes::paths::{ChangedNodes, ChangedPaths, Deletion, TouchedPaths};
 use crate::application::message::NamedFailures;
 use crate::limits::{CHANGED_NODES_MAX, RESENT_BYTES_MAX, UNAPPLIED_PATHS_MAX};
 use quorate_model::base::cluster::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};

@@ -1,7 +1,7 @@
 //! The versions of the configuration that a device may hold. They show which deletions its application
 //! has missed.
 
-use crate::application::outline::Outline;
+use crate::application::upgrade::outline::Outline;
 use crate::limits::DEVICE_VERSIONS_MAX;
 use quorate_model::base::ids::Revision;
 use quorate_model::yang::tree::Tree;

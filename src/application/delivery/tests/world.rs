@@ -2,13 +2,13 @@
 
 use super::hardware::{Driver, MODULE, entries};
 use crate::application::attach::{Attach, ChangePhase, Leftovers};
+use crate::application::changes::losses::Losses;
 use crate::application::changes::{ChangeRequest, FullSyncExtras, last_line};
 use crate::application::delivery::{
     Action, BackgroundQuery, CommitAnswer, Delivery, DeliveryOptions, Event, FullConfig,
     HistoryQuery, HookKind, HookRequest, LoadedVersions, NewRevision, Reservation, RevisionSpan,
     Sequence, Version,
 };
-use crate::application::losses::Losses;
 use quorate_model::api::hook::{CallId, HookAnswer, ProposedChange};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::steps::Steps;

@@ -24,7 +24,7 @@ use quorate_model::yang::schema::Schema;
 use quorate_protocols::gnmi::DESCRIPTORS;
 use quorate_protocols::gnmi::status::{shortened, status_of, too_wide};
 use quorate_protocols::limits::GNMI_PATH_STEPS_MAX;
-use quorate_protocols::restconf::fault::HttpError;
+use quorate_protocols::restconf::error::HttpError;
 use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;

@@ -2,18 +2,18 @@
 
 use super::GnmiCall;
 use crate::runtime::lock;
-use crate::service::publisher::places::{EndReason, SubscriptionSlot};
+use crate::service::authorization::revocation::StreamPermit;
 use crate::service::publisher::ready_ones;
 use crate::service::publisher::sample::PermittedSelection;
+use crate::service::publisher::slots::{EndReason, SubscriptionSlot};
 use crate::service::publisher::watch::{DataWatch, Pace, SharedUpdate};
-use crate::service::revocation::StreamPermit;
 use bytes::Bytes;
 use quorate_model::request::access::BASE_MODULE;
 use quorate_protocols::gnmi::notifications::{Extent, sync_response};
 use quorate_protocols::gnmi::proto::subscription_list::Mode;
 use quorate_protocols::gnmi::query::{Query, Streaming, Subscriptions};
 use quorate_protocols::gnmi::status::too_big;
-use quorate_protocols::push::pieces::Chunks;
+use quorate_protocols::push::chunks::Chunks;
 use quorate_protocols::push::selection::DataUpdate;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

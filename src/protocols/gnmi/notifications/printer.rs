@@ -8,7 +8,7 @@ use crate::gnmi::wire::{
     NOTIFICATION_PREFIX, SUBSCRIBE_RESPONSE_UPDATE, begin_field, field_len, put_field,
 };
 use crate::limits::UPDATE_CHUNK_BYTES;
-use crate::push::pieces::UpdatePrinter;
+use crate::push::chunks::UpdatePrinter;
 use crate::push::selection::DataUpdate;
 use prost::Message;
 use quorate_model::base::steps::{Steps, Stopped};

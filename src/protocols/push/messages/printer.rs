@@ -2,8 +2,8 @@
 
 use super::PushEncoding;
 use crate::limits::UPDATE_CHUNK_BYTES;
+use crate::push::chunks::{Chunks, UpdatePrinter};
 use crate::push::patch::{ChangeType, PushEdit, edits, value_at};
-use crate::push::pieces::{Chunks, UpdatePrinter};
 use crate::push::selection::DataUpdate;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::document::patch::resource_path;

@@ -5,7 +5,7 @@
 
 use super::delivery;
 use crate::limits::CONFIGURED_RECEIVERS_MAX;
-use crate::service::access::Authorized;
+use crate::service::authorization::access::Authorized;
 use crate::service::publisher::datastore::pace_of;
 use crate::service::{ClientSession, SessionService};
 use quorate_model::datastore::apply::apply_edit;
@@ -18,8 +18,8 @@ use quorate_model::request::operations::{ConfigSource, Datastore, Request, Trans
 use quorate_model::state::view::View;
 use quorate_model::yang::tree::Tree;
 use quorate_protocols::push::configured::{ConfiguredSubscription, Destination};
+use quorate_protocols::push::options::Target;
 use quorate_protocols::push::refusal::{Reason, refusal};
-use quorate_protocols::push::terms::Target;
 use std::sync::Arc;
 
 /// The content that a request gives running, or validates.

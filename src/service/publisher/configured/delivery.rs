@@ -12,8 +12,8 @@ use quorate_model::request::error::RequestError;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::CONFIGURED_SUBSCRIPTIONS;
 use quorate_model::yang::tree::{Container, Tree};
+use quorate_protocols::push::chunks::Chunks;
 use quorate_protocols::push::parameters::Parameters;
-use quorate_protocols::push::pieces::Chunks;
 use std::sync::Arc;
 use tokio::sync::watch;
 

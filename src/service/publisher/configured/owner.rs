@@ -3,8 +3,8 @@
 use crate::policy::logins::LoginState;
 use crate::runtime::network::connection::AuthenticatedClient;
 use crate::runtime::network::login::{Login, LoginCheck, LoginChecking};
-use crate::service::access::Authorized;
 use crate::service::auth::accounts::{Accounts, DefinedIn};
+use crate::service::authorization::access::Authorized;
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::replication::state::web_logins::WebLoginChange;
 use quorate_model::base::identity::{EXTERNAL_MARK, Identity};

@@ -9,7 +9,7 @@ use quorate_model::yang::build::{add_entry, order};
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{OrderedBy, Schema};
 use quorate_model::yang::tree::{Child, Container, Seed};
-use quorate_protocols::shell::command::EntryCopy;
+use quorate_protocols::shell::grammar::command::EntryCopy;
 
 impl PrivateCandidate<'_> {
     /// Makes the copy from what the user may read. Returns false if that may not be all of the entry.

@@ -3,7 +3,7 @@
 use super::PrivateCandidate;
 use crate::policy::incoming::{Admitted, Incoming};
 use crate::policy::restore::replaces;
-use crate::service::access::Authorized;
+use crate::service::authorization::access::Authorized;
 use crate::service::write::restoring::restore_context;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::request::error::RequestError;

@@ -9,8 +9,8 @@ use quorate_model::request::error::RequestError;
 use quorate_model::request::export_mark::ExportMarks;
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::shell::ShellError;
-use quorate_protocols::shell::command::{LoadMode, LoadedPart};
-use quorate_protocols::shell::load::{self, Loaded};
+use quorate_protocols::shell::grammar::command::{LoadMode, LoadedPart};
+use quorate_protocols::shell::grammar::load::{self, Loaded};
 use std::borrow::Cow;
 use std::sync::Arc;
 

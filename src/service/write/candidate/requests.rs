@@ -1,11 +1,11 @@
 //! The operations of NETCONF on a private candidate (draft-ietf-netconf-privcand).
 
-use super::following::Extent;
+use super::rebase::Extent;
 use super::{PrivateCandidate, SizedCandidate, unedited};
 use crate::limits::SHELL_PREVIEW_STEPS_MAX;
 use crate::policy::incoming::{Admitted, Destination, Incoming};
 use crate::policy::operations::{CandidateKind, names_file};
-use crate::service::access::Authorized;
+use crate::service::authorization::access::Authorized;
 use crate::service::write::is_conflict;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::restoring::send_admitted;

@@ -1,0 +1,11 @@
+//! Turns data, changes and events into lines and tables.
+
+pub mod alarms;
+pub mod applications;
+pub mod changes;
+pub mod events;
+pub mod pipes;
+pub mod plain_text;
+pub mod reports;
+pub mod show;
+pub mod table;

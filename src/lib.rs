@@ -4,11 +4,11 @@
     allow(dead_code, reason = "the lower modules have parts for RESTCONF")
 )]
 
-pub(crate) mod application;
+pub(crate) mod app_host;
+pub(crate) mod app_protocol;
 pub mod cli;
 pub(crate) mod credentials;
 pub(crate) mod daemon;
-pub(crate) mod device;
 pub(crate) mod frontend;
 #[cfg(feature = "kit")]
 pub(crate) mod kit;

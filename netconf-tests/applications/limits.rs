@@ -7,7 +7,7 @@
 //! | `APPLICATION_ATTACH_TIMEOUT_S` | `protocol::long::a_connection_without_attach_is_closed` |
 //! | `APPLICATION_NAME_BYTES_MAX`, `_PATHS_MAX`, `_DEADLINE_MS_MAX` | `protocol::a_wrong_attach_names_its_fault_and_can_be_repeated` |
 //! | `APPLICATION_LINE_BYTES_MAX` | `protocol::a_line_that_is_no_message_or_too_long_closes_its_connection` |
-//! | `APPLICATION_ID_BYTES_MAX`, `_TEXT_CHARS_MAX` | in `src/application/message.rs` |
+//! | `APPLICATION_ID_BYTES_MAX`, `_TEXT_CHARS_MAX` | in `src/app_protocol/message.rs` |
 //! | `APPLICATION_REQUESTS_MAX` | `protocol::the_agent_stops_reading_while_too_many_requests_have_no_response` |
 //! | `APPLICATION_PART_BYTES` | `following::a_long_change_comes_in_parts_and_waits_for_its_reader_alone` |
 //! | `APPLICATION_BACKLOG_REVISIONS_MAX`, `_BYTES_MAX` | in `src/application/backlog.rs` |

@@ -1,8 +1,8 @@
 //! `quorate applications --coverage` and `--trace`, which use the socket for applications.
 
-use crate::application::coverage::Gaps;
-use crate::application::message;
-use crate::application::trace_masking::Sender;
+use crate::app_protocol::coverage::Gaps;
+use crate::app_protocol::message;
+use crate::app_protocol::trace_masking::Sender;
 use anyhow::{Context, bail, ensure};
 use quorate_client::limits::CONNECT_TIMEOUT;
 use quorate_protocols::shell::grammar::words::printable;

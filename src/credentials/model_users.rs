@@ -1,7 +1,7 @@
 //! The setting `logins.users`, which names a list of users in any model.
 
 use super::authorized_keys::{AuthorizedKey, AuthorizedKeys};
-use crate::application::generated_types::Shape;
+use crate::app_protocol::generated_types::Shape;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_model::yang::path_text::parse_schema_path;

@@ -4,7 +4,7 @@ use super::configuration::{Overrides, Settings};
 use super::linked::Application;
 use super::node::RunningNode;
 use super::program::Program;
-use crate::device::delivery::linked::Registered;
+use crate::app_host::delivery::linked::Registered;
 use crate::runtime::lock;
 use crate::runtime::shutdown::{self, ShutdownSender};
 use quorate_model::api::participant::{Participant, Registration};

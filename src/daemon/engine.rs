@@ -29,7 +29,7 @@ use super::migration::stored_models;
 use super::recorder::RecordedAgent;
 use super::snapshots::Schedule;
 use super::spare_files::SpareSegments;
-use crate::device::delivery::linked::ParticipantThreads;
+use crate::app_host::delivery::linked::ParticipantThreads;
 use crate::limits::{AGENT_BATCH_MAX, AGENT_QUEUE_MAX, PEER_BULK_EVENTS_MAX};
 use crate::peer::{LargeEntryPermit, PeerEvent, PeerEvents, PeerHandle, ReceivedSnapshot};
 use crate::runtime::clock;

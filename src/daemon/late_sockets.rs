@@ -3,7 +3,7 @@
 use super::configuration::Settings;
 use super::linked::server::LinkedSocket;
 use super::startup::listeners;
-use crate::device::delivery::registry::Registry;
+use crate::app_host::delivery::registry::Registry;
 use crate::frontend::application::ApplicationService;
 use crate::runtime::network::admission::AdmissionControl;
 use crate::runtime::shutdown::{self, ShutdownSender};

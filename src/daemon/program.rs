@@ -9,7 +9,7 @@ use super::migration::conversion::{KeepsModels, WouldLose};
 use super::models::compiled::Compiler;
 use super::models::served::NodeModels;
 use super::node::RunningNode;
-use crate::device::delivery::linked::Registered;
+use crate::app_host::delivery::linked::Registered;
 use crate::limits::RESUME_WAIT_S;
 use crate::runtime::clock;
 use crate::runtime::disk::{OpenError, RealDisk};

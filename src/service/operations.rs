@@ -1,11 +1,11 @@
 //! The rpcs and actions of the device.
 
 use super::ClientSession;
-use crate::application::calls::{
+use crate::app_host::handler::{WaitingClient, no_handler};
+use crate::app_host::progress::Progress;
+use crate::app_protocol::calls::{
     Caller, call_parameters, is_stored, missing_instance, output_of, stored_part,
 };
-use crate::device::handler::{WaitingClient, no_handler};
-use crate::device::progress::Progress;
 use crate::runtime::lock;
 use crate::service::passwords::change_own;
 use crate::service::read::device_state::check_providers;

@@ -5,7 +5,7 @@
 
 use super::ClientSession;
 use super::relay::{RelayKind, RelayedMessage, ReplySender, outcome_unknown};
-use crate::device::progress::Progress;
+use crate::app_host::progress::Progress;
 use crate::limits::PROGRESS_POLL_MS;
 use crate::runtime::random;
 use crate::runtime::tasks::spawn;

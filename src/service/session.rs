@@ -2,8 +2,8 @@
 
 use super::SessionService;
 use super::authorization::revocation::AccessWatch;
-use crate::device::link::ApplicationLink;
-use crate::device::progress::Progress;
+use crate::app_host::link::ApplicationLink;
+use crate::app_host::progress::Progress;
 use crate::limits::{DRAIN_TIMEOUT_S, SESSION_END_TIMEOUT_S, SHORT_UPDATE_STEPS};
 use crate::runtime::clock;
 use crate::runtime::memory::read_copies::CountedCopies;

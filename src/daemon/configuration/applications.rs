@@ -2,8 +2,8 @@
 
 use super::file::{ApplicationsTable, RequiredTable};
 use super::value::UnixListen;
-use crate::application::accounts::{AccountRules, Requirement};
-use crate::application::attach::{check_name, configuration_path};
+use crate::app_protocol::accounts::{AccountRules, Requirement};
+use crate::app_protocol::attach::{check_name, configuration_path};
 use crate::limits::APPLICATION_CONNECTIONS_MAX;
 use quorate_model::api::hook::{RequiredApplication, registered_paths};
 use quorate_model::yang::schema::Schema;

@@ -4,7 +4,7 @@ use super::value::{
     Bounded, FeatureChoice, HashValue, HostPort, KeyValue, ListenChoice, ListenList, LogFormat,
     LogLevel, Mode, ModuleChoice, NodeName, PeerListen, RunningAccessChoice, UnixListen,
 };
-use crate::application::call_home::HomeTransport;
+use crate::app_protocol::call_home::HomeTransport;
 use crate::limits::MEMORY_MIB_MIN;
 use crate::runtime::disk::storage_keys::StorageKeys;
 use crate::service::MinorityReads;

@@ -1,7 +1,7 @@
 //! The settings of a member whose cluster does not serve its models yet.
 
 use super::Settings;
-use crate::application::attach::configuration_path;
+use crate::app_protocol::attach::configuration_path;
 use crate::daemon::models::served::NodeModels;
 use crate::daemon::models::server_models;
 use quorate_model::request::events::streams::EventPattern;

@@ -3,11 +3,11 @@
 use super::conversion::{ModelChange, switch_bytes};
 use super::handover::Handover;
 use super::stored_models::saving_bytes;
-use crate::application::delivery::Version;
+use crate::app_host::delivery::converted_copy::ConvertedCopy;
+use crate::app_host::delivery::registry::Registry;
+use crate::app_protocol::delivery::Version;
 use crate::daemon::configuration::Settings;
 use crate::daemon::startup::initial_config::read_initial;
-use crate::device::delivery::converted_copy::ConvertedCopy;
-use crate::device::delivery::registry::Registry;
 use crate::limits::MEMORY_AFTER_MODELS;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::memory;

@@ -1,7 +1,7 @@
 //! The data that stay in the process while its node starts again with other models.
 
 use super::conversion::prepared::PreparedConversion;
-use crate::application::state::replicated::refitted_copy;
+use crate::app_protocol::state::replicated::refitted_copy;
 use quorate_cluster::agent::KeptAcrossSwitch;
 use quorate_cluster::replication::state::State;
 use quorate_model::base::ids::LogIndex;

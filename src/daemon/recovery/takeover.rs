@@ -2,6 +2,7 @@
 //! after a restore in an empty one (PROTOCOL T5).
 
 use super::next_start;
+use crate::app_host::delivery::applications_file::{Replacement, record_replacement};
 use crate::daemon::configuration::Settings;
 use crate::daemon::engine::EngineError;
 use crate::daemon::migration::directory;
@@ -11,7 +12,6 @@ use crate::daemon::models::loading;
 use crate::daemon::models::previous::PreviousModels;
 use crate::daemon::startup::member::name_of;
 use crate::daemon::startup::replay::recovered_state;
-use crate::device::delivery::applications_file::{Replacement, record_replacement};
 use crate::peer::security::authority::MemberKey;
 use crate::peer::snapshot::files::{ensure_space, write_snapshot};
 use crate::peer::takeover::forks;

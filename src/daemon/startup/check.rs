@@ -2,6 +2,7 @@
 //! so an agent can run or start meanwhile.
 
 use super::{listeners, start};
+use crate::app_host::delivery::applications_file::remembered_validators;
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::LogLevel;
 use crate::daemon::logging;
@@ -14,7 +15,6 @@ use crate::daemon::models::resource_estimate::{
     InsufficientMemory, UpdateEstimate, UpdateMeasurements,
 };
 use crate::daemon::recovery::verify::{VerificationReport, verify_disk};
-use crate::device::delivery::applications_file::remembered_validators;
 use crate::limits::{CHECKED_FILES_MAX, IMPORT_BYTES_MAX};
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::disk::storage_keys::StorageKeys;

@@ -1,7 +1,7 @@
 //! Opens the transports for clients: SSH, TLS and the local socket.
 
 use super::{stores, users};
-use crate::application::call_home::HomeTransport;
+use crate::app_protocol::call_home::HomeTransport;
 use crate::daemon::configuration::value::{ListenChoice, UnixListen};
 use crate::daemon::configuration::{SessionSettings, Settings, sibling_socket_path};
 use crate::frontend::NetconfOrShell;

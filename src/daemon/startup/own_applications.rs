@@ -1,8 +1,8 @@
 //! The applications that a node knows before any of them has attached.
 
-use crate::application::attach::Attach;
+use crate::app_host::delivery::registry::Registry;
+use crate::app_protocol::attach::Attach;
 use crate::daemon::configuration::Settings;
-use crate::device::delivery::registry::Registry;
 use quorate_cluster::agent::input::Input;
 use quorate_cluster::storage::{Disk, MemberIdentity};
 use quorate_model::yang::schema::Schema;

@@ -5,18 +5,18 @@ use super::input::MessageReader;
 use super::listening::{NotificationListener, notification_nodes, report_subscribers};
 use super::requests::{ApplicationUser, is_for_agent, report_of_device};
 use super::trace;
-use crate::application::attach::{Attach, has_subscriptions, name_in, welcome};
-use crate::application::generated_types::{Withheld, check_types};
-use crate::application::message::{self, ApplicationRequest, ReceivedMessage, invalid};
-use crate::application::offers::Offers;
-use crate::application::upgrade::offered_paths::without_later_paths;
-use crate::device::delivery::action_loop::ActionLoop;
-use crate::device::delivery::history::RunningHistory;
-use crate::device::delivery::record::ApplicationRecord;
-use crate::device::delivery::registration::AppRegistration;
-use crate::device::link::ApplicationLink;
-use crate::device::output::QueuedMessage;
-use crate::device::{Offered, UnconfirmedPush};
+use crate::app_host::delivery::action_loop::ActionLoop;
+use crate::app_host::delivery::history::RunningHistory;
+use crate::app_host::delivery::record::ApplicationRecord;
+use crate::app_host::delivery::registration::AppRegistration;
+use crate::app_host::link::ApplicationLink;
+use crate::app_host::output::QueuedMessage;
+use crate::app_host::{Offered, UnconfirmedPush};
+use crate::app_protocol::attach::{Attach, has_subscriptions, name_in, welcome};
+use crate::app_protocol::generated_types::{Withheld, check_types};
+use crate::app_protocol::message::{self, ApplicationRequest, ReceivedMessage, invalid};
+use crate::app_protocol::offers::Offers;
+use crate::app_protocol::upgrade::offered_paths::without_later_paths;
 use crate::limits::{
     APPLICATION_ATTACH_TIMEOUT_S, APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX,
     APPLICATION_STOP_MS,

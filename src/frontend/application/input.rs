@@ -1,7 +1,7 @@
 //! Reads the messages of an application.
 
-use crate::application::message::{self, ConnectionError, ReceivedMessage};
-use crate::device::traces::Tap;
+use crate::app_host::traces::Tap;
+use crate::app_protocol::message::{self, ConnectionError, ReceivedMessage};
 use crate::limits::{APPLICATION_LINE_BYTES_MAX, APPLICATION_PART_BYTES};
 use crate::runtime::computations::Computations;
 use crate::runtime::network::admission::MemoryAccount;

@@ -1,9 +1,9 @@
 //! Sends an application the notifications that it has asked for in `attach`, and their subscribers.
 
 use super::connection::CloseReason;
-use crate::application::message::{self, invalid, printable};
-use crate::application::state::keys_text;
-use crate::device::link::ApplicationLink;
+use crate::app_host::link::ApplicationLink;
+use crate::app_protocol::message::{self, invalid, printable};
+use crate::app_protocol::state::keys_text;
 use crate::service::ClientSession;
 use crate::service::events::subscribers::SubscriberWatch;
 use crate::service::events::subscription::{Notice, SubscriptionFailed, SubscriptionStart};

@@ -8,10 +8,10 @@ mod trace;
 
 use self::connection::{ApplicationConnection, CloseReason};
 use self::input::MessageReader;
-use crate::application::accounts::AccountRules;
-use crate::application::message;
-use crate::device::output::{QueuedMessage, write_messages};
-use crate::device::traces::Traces;
+use crate::app_host::output::{QueuedMessage, write_messages};
+use crate::app_host::traces::Traces;
+use crate::app_protocol::accounts::AccountRules;
+use crate::app_protocol::message;
 use crate::limits::{
     APPLICATION_ACCOUNT_CONNECTIONS_MAX, APPLICATION_CONNECTIONS_MAX, APPLICATION_REQUESTS_MAX,
     APPLICATION_STOP_MS, APPLICATION_USER_CONNECTIONS_MAX,

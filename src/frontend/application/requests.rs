@@ -1,17 +1,17 @@
 //! Answers the requests with which an application reads, edits and calls as a user.
 
-use crate::application::accounts::AccountRules;
-use crate::application::attach::has_node;
-use crate::application::call_home::HomeTarget;
-use crate::application::calls::{call_of, notification_of};
-use crate::application::changes::ChunkSink;
-use crate::application::message::{self, ApplicationRequest, invalid, parameters, printable};
-use crate::application::requests;
-use crate::application::requests::{CallParameters, Get};
-use crate::device::delivery::mailbox::Mailbox;
-use crate::device::delivery::registration::AppRegistration;
-use crate::device::link::ApplicationLink;
-use crate::device::output::QueuedMessage;
+use crate::app_host::delivery::mailbox::Mailbox;
+use crate::app_host::delivery::registration::AppRegistration;
+use crate::app_host::link::ApplicationLink;
+use crate::app_host::output::QueuedMessage;
+use crate::app_protocol::accounts::AccountRules;
+use crate::app_protocol::attach::has_node;
+use crate::app_protocol::call_home::HomeTarget;
+use crate::app_protocol::calls::{call_of, notification_of};
+use crate::app_protocol::changes::ChunkSink;
+use crate::app_protocol::message::{self, ApplicationRequest, invalid, parameters, printable};
+use crate::app_protocol::requests;
+use crate::app_protocol::requests::{CallParameters, Get};
 use crate::limits::APPLICATION_PART_BYTES;
 use crate::policy::incoming::Incoming;
 use crate::policy::startup::Save;

@@ -1,11 +1,11 @@
 //! The request `trace`, which shows the messages of another application.
 
 use super::requests::ApplicationUser;
-use crate::application::attach::name_in;
-use crate::application::message::{self, ApplicationRequest};
-use crate::application::trace_masking::Masking;
-use crate::device::link::Disconnected;
-use crate::device::traces::{Tap, TracedMessage, Traces};
+use crate::app_host::link::Disconnected;
+use crate::app_host::traces::{Tap, TracedMessage, Traces};
+use crate::app_protocol::attach::name_in;
+use crate::app_protocol::message::{self, ApplicationRequest};
+use crate::app_protocol::trace_masking::Masking;
 use crate::limits::TRACES_MAX;
 use quorate_model::request::error::{ErrorTag, ErrorType, RequestError};
 use serde_json::json;

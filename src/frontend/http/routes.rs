@@ -6,7 +6,7 @@ use super::reply::{HttpReply, ReplyEvents};
 use super::restconf::streams;
 use super::sessions::SessionLease;
 use super::{WebClient, login, page};
-use crate::device::progress::Progress;
+use crate::app_host::progress::Progress;
 use crate::limits::HTTP_HEAD_BYTES_MAX;
 use crate::service::ClientSession;
 use crate::service::product::Product;

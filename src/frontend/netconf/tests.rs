@@ -1,6 +1,6 @@
 //! Tests sessions over an in-memory transport. Each test answers in place of the agent.
 
-use crate::device::delivery::registry::Registry;
+use crate::app_host::delivery::registry::Registry;
 use crate::limits::{READ_WAITS_FOR_ELECTION, READ_WAITS_FOR_LEADER};
 use crate::runtime::clock;
 use crate::runtime::handle::{AgentHandle, AgentRequest, ReadLease};

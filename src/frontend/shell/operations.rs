@@ -2,7 +2,7 @@
 
 use super::console::Console;
 use super::{ShellResult, ShellSession, ShellStop};
-use crate::device::progress::Progress;
+use crate::app_host::progress::Progress;
 use crate::policy::startup::Save;
 use crate::service::ClientSession;
 use crate::service::relay::RelayKind;

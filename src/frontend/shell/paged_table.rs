@@ -1,7 +1,7 @@
 //! The table of a list with an ordered provider. Its pages are read while the table is printed.
 
 use super::{ShellResult, ShellSession};
-use crate::device::pages::{PageRequest, PageStart, RequestedPages};
+use crate::app_host::pages::{PageRequest, PageStart, RequestedPages};
 use crate::limits::{PROVIDER_CHUNK_ENTRIES_MAX, PROVIDER_CHUNKS_MAX};
 use crate::service::read::reads::ReadOptions;
 use quorate_model::state::read::{DataSource, Read};

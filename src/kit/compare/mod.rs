@@ -8,7 +8,7 @@ mod tests;
 mod values;
 
 use self::nodes::NodeComparison;
-use crate::application::generated_types::identities;
+use crate::app_protocol::generated_types::identities;
 use anyhow::Context;
 use quorate_model::yang::libyang::{CompileOptions, compile, top_statements};
 use quorate_model::yang::schema::{IdentityId, Module, Schema};

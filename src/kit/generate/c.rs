@@ -6,7 +6,7 @@ use super::c_functions::PlaceFunctions;
 use super::names::{C_WORDS, Name, Namespace};
 use super::plan::{Content, Enumeration, Field, Occurrence, Plan, Record};
 use super::text::{emit, filled, quoted};
-use crate::application::generated_types::Shape;
+use crate::app_protocol::generated_types::Shape;
 
 const USAGE: &str = "A pointer is NULL if its node is absent. The arguments of a callback are valid until \
     it returns. quorate.h explains the phases of a change, the options, and the results.";

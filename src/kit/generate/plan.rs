@@ -1,7 +1,7 @@
 //! The declarations of generated code, apart from any language.
 
 use super::names::Name;
-use crate::application::generated_types::Shape;
+use crate::app_protocol::generated_types::Shape;
 
 /// All that is generated.
 #[derive(Default)]

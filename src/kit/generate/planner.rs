@@ -3,9 +3,9 @@
 use super::MARK;
 use super::names::{Name, Namespace, module_name};
 use super::plan::{Content, Enumeration, Field, Occurrence, Place, Plan, Record, Role};
-use crate::application::coverage::has_settings;
-use crate::application::generated_types::{Shape, is_always_there, keys_around};
-use crate::application::offers::is_of_device;
+use crate::app_protocol::coverage::has_settings;
+use crate::app_protocol::generated_types::{Shape, is_always_there, keys_around};
+use crate::app_protocol::offers::is_of_device;
 use quorate_model::request::keyed_path::KeyedPath;
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema, Type, TypeId};
 use std::collections::{BTreeMap, BTreeSet};

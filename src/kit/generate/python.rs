@@ -3,7 +3,7 @@
 use super::names::{Name, PYTHON_WORDS};
 use super::plan::{Content, Enumeration, Field, Occurrence, Place, Plan, Record, Role};
 use super::text::{emit, filled, quoted};
-use crate::application::generated_types::Shape;
+use crate::app_protocol::generated_types::Shape;
 
 pub(super) fn module(plan: &Plan) -> String {
     let mut body = String::new();

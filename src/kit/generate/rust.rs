@@ -3,7 +3,7 @@
 use super::names::RUST_WORDS;
 use super::plan::{Content, Enumeration, Field, Occurrence, Place, Plan, Record, Role};
 use super::text::{emit, filled};
-use crate::application::generated_types::Shape;
+use crate::app_protocol::generated_types::Shape;
 
 const PRELUDE: &str = r#"#![allow(dead_code, reason = "an application uses only a part of the models")]
 #![allow(clippy::enum_variant_names, clippy::upper_case_acronyms, reason = "the models have these names")]

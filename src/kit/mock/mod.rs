@@ -13,7 +13,7 @@ mod tests;
 
 use self::items::Items;
 use self::reader::FileReader;
-use crate::application::offers::is_of_device;
+use crate::app_protocol::offers::is_of_device;
 use crate::limits::MOCK_ERRORS_LISTED_MAX;
 use quorate_client::Failure;
 use quorate_model::datastore::apply::tree_of;

@@ -1,7 +1,7 @@
 //! Reads the parts of a file that fit the models. Each recursion is as deep as the schema.
 
 use super::items::{Item, Items, Origin};
-use crate::application::offers::{PROTOCOL_MODULES, is_of_device};
+use crate::app_protocol::offers::{PROTOCOL_MODULES, is_of_device};
 use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::document::{json, xml};
 use quorate_model::xml::{ElementContent, Event, Reader, XmlError};

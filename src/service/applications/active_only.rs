@@ -1,7 +1,7 @@
 //! Lets an ok wait for the active-only applications, on whichever member becomes active (PROTOCOL AO6).
 
 use super::members::{ApplicationsQuery, ApplicationsReply};
-use crate::device::delivery::receipts::{Laggard, WaitLimit};
+use crate::app_host::delivery::receipts::{Laggard, WaitLimit};
 use crate::limits::{ACTIVE_RETRY_MS, OUTCOME_REPORT_MS};
 use crate::service::SessionService;
 use quorate_model::state::operational::device::{DeviceMarks, DeviceReport};

@@ -1,6 +1,6 @@
 //! The managers that applications want this node to call. They are not configuration, and not stored.
 
-pub(crate) use crate::application::call_home::{HomeTarget, HomeTransport};
+pub(crate) use crate::app_protocol::call_home::{HomeTarget, HomeTransport};
 
 use crate::limits::CALL_HOME_TARGETS_MAX;
 use crate::runtime::lock;

@@ -1,6 +1,6 @@
 //! Asks another member about its applications, and answers such queries (PROTOCOL E5).
 
-use crate::device::delivery::receipts::{Laggard, WaitLimit};
+use crate::app_host::delivery::receipts::{Laggard, WaitLimit};
 use crate::limits::{OUTCOME_REQUESTS_MAX, OUTCOME_SHARED_WAIT_MS};
 use crate::runtime::lock;
 use crate::service::SessionService;

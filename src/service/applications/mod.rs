@@ -8,8 +8,8 @@ pub(crate) mod secrets;
 mod validators;
 
 use super::ClientSession;
-use crate::application::edits::amendment;
-use crate::device::delivery::action_loop::AmendmentReader;
+use crate::app_host::delivery::action_loop::AmendmentReader;
+use crate::app_protocol::edits::amendment;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::request::error::RequestError;
 use std::sync::Arc;

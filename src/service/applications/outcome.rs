@@ -2,8 +2,8 @@
 
 use super::active_only::AwaitedActiveOnly;
 use super::members::{ApplicationsQuery, ApplicationsReply};
-use crate::application::message::{invalid, printable};
-use crate::device::delivery::receipts::{Laggard, Receipt, WaitLimit};
+use crate::app_host::delivery::receipts::{Laggard, Receipt, WaitLimit};
+use crate::app_protocol::message::{invalid, printable};
 use crate::limits::{CONFIRMED_REVISIONS_MAX, OUTCOME_REPORT_MS, OUTCOME_WATCH_MS, RETRY_WAIT_MS};
 use crate::runtime::tasks::spawn;
 use crate::service::SessionService;

@@ -1,9 +1,9 @@
 //! Keeps secrets out of the texts of applications that pass through a session.
 
-use crate::application::message::printable;
-use crate::application::reason_masking::GivenData;
-use crate::device::delivery::masking::ReasonMask;
-use crate::device::delivery::record::ApplicationRecord;
+use crate::app_host::delivery::masking::ReasonMask;
+use crate::app_host::delivery::record::ApplicationRecord;
+use crate::app_protocol::message::printable;
+use crate::app_protocol::reason_masking::GivenData;
 use crate::limits::SHORT_FILTER_STEPS;
 use crate::runtime::lock;
 use crate::service::ClientSession;

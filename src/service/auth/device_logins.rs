@@ -1,8 +1,8 @@
 //! The logins of the users that an application of the device checks.
 
+use crate::app_host::Device;
+use crate::app_host::logins::{CheckError, Credential, is_name};
 use crate::credentials::backoff::Backoff;
-use crate::device::Device;
-use crate::device::logins::{CheckError, Credential, is_name};
 use crate::runtime::clock;
 use crate::runtime::log_output::rate_limit::LogRateLimit;
 use crate::service::auth::logins::PasswordRefusal;

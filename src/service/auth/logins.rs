@@ -3,8 +3,8 @@
 use super::account_login::LoginProof;
 use super::accounts::{Accounts, DefinedIn};
 use super::device_logins::DeviceLogins;
+use crate::app_host::logins::Credential;
 use crate::credentials::backoff::Backoff;
-use crate::device::logins::Credential;
 use crate::limits::{
     KNOWN_REFUSAL_MS, LOGGED_NAME_CHARS_MAX, REMEMBERED_APPLICATION_LOGIN_MS,
     REMEMBERED_LOCAL_LOGIN_MS, REMEMBERED_LOGINS_MAX,

@@ -1,7 +1,7 @@
 //! The part of access control (RFC 8341) that a session carries out: it checks protocol operations,
 //! finds the data that its user may read, and logs denials. The leader checks changes.
 
-use crate::device::link::ApplicationLink;
+use crate::app_host::link::ApplicationLink;
 use crate::limits::{DENIALS_LOGGED, SHORT_FILTER_STEPS};
 use crate::policy::operations::{
     CandidateKind, RuleAge, hinders_writers, implied_operation, may_use_persist_id, module_of,

@@ -1,9 +1,9 @@
 //! The requests that access control does not cover. Only the software of the device may make them.
 
-use crate::application::accounts::AccountRules;
-use crate::application::call_home::HomeTarget;
-use crate::application::calls::checked_event;
-use crate::application::coverage::{Gaps, served_by_agent};
+use crate::app_protocol::accounts::AccountRules;
+use crate::app_protocol::call_home::HomeTarget;
+use crate::app_protocol::calls::checked_event;
+use crate::app_protocol::coverage::{Gaps, served_by_agent};
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::events::reader::SharedRecord;

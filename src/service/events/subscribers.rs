@@ -1,7 +1,7 @@
 //! The subscriptions to events, as applications see them: who has one, and how to reach one session.
 
 use super::reader::SharedRecord;
-use crate::application::message::invalid;
+use crate::app_protocol::message::invalid;
 use crate::limits::DIRECT_EVENTS_MAX;
 use crate::runtime::network::connection::AuthenticatedClient;
 use crate::service::{ClientSession, SessionService};

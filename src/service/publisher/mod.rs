@@ -25,7 +25,7 @@ use self::memory::ReaderMemory;
 use self::slots::SubscriptionSlots;
 use super::SessionService;
 use super::events::EventStream;
-use crate::device::Device;
+use crate::app_host::Device;
 use quorate_model::state::view::View;
 use quorate_protocols::push::state::StateWriter;
 use std::future::poll_fn;

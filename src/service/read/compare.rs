@@ -1,6 +1,6 @@
 //! Reads the two datastores of a `<compare>` (RFC 9144), from the same revision.
 
-use crate::device::pages::RequestedPages;
+use crate::app_host::pages::RequestedPages;
 use crate::service::ClientSession;
 use crate::service::read::consistency::ReadView;
 use quorate_model::request::access::NMDA_MODULE;

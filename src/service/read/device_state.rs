@@ -1,7 +1,7 @@
 //! Adds the state of the device to a read, and decides what the failure of a provider means for it.
 
-use crate::application::state::FailedProvider;
-use crate::device::pages::{PageEnd, PageReader, RequestedPages};
+use crate::app_host::pages::{PageEnd, PageReader, RequestedPages};
+use crate::app_protocol::state::FailedProvider;
 use crate::service::ClientSession;
 use quorate_model::nacm::rights::Rights;
 use quorate_model::request::error::RequestError;

@@ -1,8 +1,8 @@
 //! Reads: of the newest data, as far as the user may read them, with the state of the device.
 
-use crate::application::requests::ChangeSide;
-use crate::device::link::ApplicationLink;
-use crate::device::pages::{PageEnd, RequestedPages};
+use crate::app_host::link::ApplicationLink;
+use crate::app_host::pages::{PageEnd, RequestedPages};
+use crate::app_protocol::requests::ChangeSide;
 use crate::runtime::computations::filter_failed;
 use crate::service::ClientSession;
 use crate::service::authorization::access::Authorized;

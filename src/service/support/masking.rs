@@ -2,7 +2,7 @@
 //! names suggest a secret, and the secrets in the reasons of earlier versions.
 
 use super::MemberFiles;
-use crate::application::reason_masking::{GivenData, QuotedSecrets};
+use crate::app_protocol::reason_masking::{GivenData, QuotedSecrets};
 use crate::service::ClientSession;
 use quorate_model::base::steps::Steps;
 use quorate_model::state::view::View;

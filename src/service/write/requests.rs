@@ -1,7 +1,7 @@
 //! Requests to the agent: each is authorized, has its passwords hashed, and is submitted.
 
-use crate::device::delivery::receipts::{AwaitedRequest, WaitLimit};
-use crate::device::link::ApplicationLink;
+use crate::app_host::delivery::receipts::{AwaitedRequest, WaitLimit};
+use crate::app_host::link::ApplicationLink;
 use crate::peer::security::authority::{self, AuthorityError};
 use crate::policy::incoming::{Admitted, Destination, Incoming};
 use crate::policy::operations::CandidateKind;

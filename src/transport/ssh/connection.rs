@@ -2,8 +2,8 @@
 
 use super::SshContext;
 use super::{certificate, channel, patch};
+use crate::app_host::logins::Credential;
 use crate::credentials::authorized_keys::{AuthorizedKey, KeyUse};
-use crate::device::logins::Credential;
 use crate::limits::{LOGGED_NAME_CHARS_MAX, SSH_CHANNELS_MAX, SSH_REFUSED_KEYS_MAX};
 use crate::policy::logins::LoginState;
 use crate::runtime::clock;

@@ -57,7 +57,7 @@ pub(crate) const MODULES: &[Module] = &[
     pure("storage", &["base", "raft"]),
     pure("api", &["base", "yang", "datastore"]),
     pure(
-        "application",
+        "app_protocol",
         &[
             "base",
             "xml",
@@ -73,7 +73,7 @@ pub(crate) const MODULES: &[Module] = &[
     ),
     pure(
         "credentials",
-        &["base", "admission", "yang", "datastore", "request", "state", "application"],
+        &["base", "admission", "yang", "datastore", "request", "state", "app_protocol"],
     ),
     pure(
         "policy",
@@ -82,7 +82,7 @@ pub(crate) const MODULES: &[Module] = &[
     pure("status", &["base", "xml", "yang", "request", "state", "shell"]),
     pure(
         "kit",
-        &["base", "xml", "yang", "datastore", "request", "state", "document", "application"],
+        &["base", "xml", "yang", "datastore", "request", "state", "document", "app_protocol"],
     ),
     pure("shell", &["base", "xml", "yang", "datastore", "request", "state", "document"]),
     pure(
@@ -148,7 +148,7 @@ pub(crate) const MODULES: &[Module] = &[
         ],
     ),
     shell(
-        "device",
+        "app_host",
         &[
             "base",
             "yang",
@@ -160,7 +160,7 @@ pub(crate) const MODULES: &[Module] = &[
             "replication",
             "storage",
             "api",
-            "application",
+            "app_protocol",
             "agent",
             "runtime",
             "push",
@@ -184,7 +184,7 @@ pub(crate) const MODULES: &[Module] = &[
             "notification",
             "storage",
             "api",
-            "application",
+            "app_protocol",
             "policy",
             "status",
             "shell",
@@ -192,7 +192,7 @@ pub(crate) const MODULES: &[Module] = &[
             "runtime",
             "peer",
             "credentials",
-            "device",
+            "app_host",
         ],
     ),
     shell(
@@ -207,7 +207,7 @@ pub(crate) const MODULES: &[Module] = &[
             "runtime",
             "service",
             "credentials",
-            "device",
+            "app_host",
             "policy",
         ],
     ),
@@ -226,7 +226,7 @@ pub(crate) const MODULES: &[Module] = &[
             "push",
             "gnmi",
             "notification",
-            "application",
+            "app_protocol",
             "status",
             "policy",
             "shell",
@@ -234,7 +234,7 @@ pub(crate) const MODULES: &[Module] = &[
             "runtime",
             "service",
             "credentials",
-            "device",
+            "app_host",
         ],
     ),
     shell(
@@ -255,7 +255,7 @@ pub(crate) const MODULES: &[Module] = &[
             "notification",
             "storage",
             "api",
-            "application",
+            "app_protocol",
             "agent",
             "document",
             "runtime",
@@ -265,7 +265,7 @@ pub(crate) const MODULES: &[Module] = &[
             "transport",
             "frontend",
             "credentials",
-            "device",
+            "app_host",
         ],
     ),
     shell(
@@ -276,7 +276,7 @@ pub(crate) const MODULES: &[Module] = &[
             "shell",
             "xml",
             "yang",
-            "application",
+            "app_protocol",
             "kit",
             "status",
             "request",

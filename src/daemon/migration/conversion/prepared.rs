@@ -3,9 +3,9 @@
 use super::files::length_of;
 use super::views::ConvertedViews;
 use super::{ConversionMethod, DATA_BYTES_MAX, LOG_SPACE_BYTES, ModelChange, data_to_convert};
-use crate::application::delivery::Version;
+use crate::app_host::delivery::converted_copy::ConvertedCopy;
+use crate::app_protocol::delivery::Version;
 use crate::daemon::migration::set_aside::write_parts;
-use crate::device::delivery::converted_copy::ConvertedCopy;
 use crate::limits::{LOSS_PART_CHARS_MAX, LOSS_PARTS_MAX};
 use quorate_cluster::agent::member::model_conversion::Conversion;
 use quorate_cluster::replication::state::State;

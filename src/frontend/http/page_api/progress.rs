@@ -3,7 +3,7 @@
 //! The reply is an ordinary one until the handler sends text. Then it has one JSON object in each
 //! line: `progress` for each chunk, and at last the `status` and the `body` of the ordinary reply.
 
-use crate::device::progress::Progress;
+use crate::app_host::progress::Progress;
 use crate::frontend::http::body::{BodySender, ClientGone, ReplyBody};
 use crate::frontend::http::exchange::header;
 use crate::frontend::http::reply::HttpReply;

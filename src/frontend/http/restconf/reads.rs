@@ -1,7 +1,7 @@
 //! GET and HEAD of data (RFC 8040, 4.3).
 
 use super::preconditions::Preconditions;
-use crate::device::pages::{PageEnd, PageRequest, PageStart, RequestedPages};
+use crate::app_host::pages::{PageEnd, PageRequest, PageStart, RequestedPages};
 use crate::frontend::http::exchange::{Exchange, reply_encoding};
 use crate::frontend::http::reply::HttpReply;
 use crate::service::ClientSession;

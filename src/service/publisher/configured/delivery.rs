@@ -2,8 +2,8 @@
 
 use super::link::LinkError;
 use super::receiver::Order;
-use crate::application::calls::{Caller, call_parameters};
-use crate::device::handler::{Handler, WaitingClient};
+use crate::app_host::handler::{Handler, WaitingClient};
+use crate::app_protocol::calls::{Caller, call_parameters};
 use crate::limits::SHORT_DELIVERY_BYTES;
 use crate::runtime::memory;
 use crate::service::{ClientSession, SessionService};

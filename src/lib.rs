@@ -4,6 +4,7 @@
     allow(dead_code, reason = "the lower modules have parts for RESTCONF")
 )]
 
+pub mod admission;
 pub(crate) mod app_host;
 pub(crate) mod app_protocol;
 pub mod cli;

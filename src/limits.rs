@@ -2,6 +2,7 @@
 //!
 //! If the configuration file has a setting for a limit, the value here is the default.
 
+mod admission;
 mod applications;
 mod http;
 mod logins;
@@ -9,7 +10,9 @@ mod operators;
 mod peers;
 mod telemetry;
 
-pub(crate) use {applications::*, http::*, logins::*, operators::*, peers::*, telemetry::*};
+pub(crate) use {
+    admission::*, applications::*, http::*, logins::*, operators::*, peers::*, telemetry::*,
+};
 
 use quorate_model::base::limits::NODE_NAME_BYTES_MAX;
 use quorate_model::base::limits::VALIDATION_STEPS_MAX;

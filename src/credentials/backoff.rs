@@ -3,10 +3,10 @@
 //! The users are divided into some groups, and each group has its own delay. So guesses for one user
 //! rarely delay others behind the same address, and many names help little to guess.
 
+use crate::admission::Source;
+use crate::admission::source_of;
 use crate::limits::{SSH_BACKOFF_MS_MAX, SSH_BACKOFF_SOURCES_MAX};
 use core::net::IpAddr;
-use quorate_model::admission::Source;
-use quorate_model::admission::source_of;
 use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
 

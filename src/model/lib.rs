@@ -15,9 +15,7 @@
 //! so that the compiler still reports dead code.
 #![allow(missing_docs, reason = "a field or variant of an internal type may speak for itself")]
 
-pub mod admission;
 pub mod api;
-pub mod attend;
 pub mod base;
 pub mod datastore;
 pub mod document;
@@ -28,5 +26,6 @@ pub mod measure;
 pub mod nacm;
 pub mod request;
 pub mod state;
+pub mod vip;
 pub mod xml;
 pub mod yang;

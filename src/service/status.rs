@@ -4,12 +4,12 @@ use super::{SessionService, process_metrics};
 use crate::runtime::log_output::audit::{LOST_BY_LIMIT, LOST_BY_STDERR, LOST_BY_SYSLOG};
 use crate::runtime::tasks::spawn_blocking;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
-use quorate_model::attend::HelperReport;
-use quorate_model::attend::fence::FenceCommand;
 use quorate_model::base::cluster::host_keys::HostKeys;
 use quorate_model::request::error::RequestError;
 use quorate_model::state::metrics::{MetricKind, MetricsPage, add_state};
 use quorate_model::state::view::{ClusterView, View};
+use quorate_model::vip::HelperReport;
+use quorate_model::vip::fence::FenceCommand;
 use std::sync::Arc;
 use std::time::Duration;
 

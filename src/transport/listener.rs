@@ -2,10 +2,10 @@
 
 use super::network_device::NetworkDevice;
 use super::stream::Stream;
+use crate::admission::connections::Listener;
 use crate::runtime::network::admission::AdmissionControl;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::Tasks;
-use quorate_model::admission::connections::Listener;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;

@@ -10,7 +10,7 @@ use crate::daemon::logging;
 use crate::daemon::readiness::{SignalMeaning, Signals};
 use crate::limits::{FENCE_TIMEOUT_S, FENCE_TIMEOUT_S_MAX, PARTNER_WAIT_S, PARTNER_WAIT_S_RANGE};
 use clap::Args;
-use quorate_model::attend::packets::VirtualAddress;
+use quorate_model::vip::packets::VirtualAddress;
 use std::path::PathBuf;
 use std::process::ExitCode;
 

@@ -1,6 +1,6 @@
 //! The process `quorate attend`. Each message to or from the agent is one line of JSON.
 
-use quorate_model::attend::{FINAL_REPORT_TIMEOUT, HelperAnswer, HelperProblem, HelperReport};
+use quorate_model::vip::{FINAL_REPORT_TIMEOUT, HelperAnswer, HelperProblem, HelperReport};
 mod fence;
 mod gate;
 mod network;
@@ -14,12 +14,12 @@ use self::network::AddressedNetwork;
 use crate::limits::{VIP_FOLLOWER_DELAY_MS, VIP_MESSAGE_BYTES_MAX, VIP_SILENCE_MS};
 use crate::runtime::clock;
 use quorate_cluster::limits::ATTEND_REPORT_MS;
-use quorate_model::attend::fence::{AbsenceReport, PartnerProgram};
-use quorate_model::attend::holder::{AddressHolder, AddressStep};
-use quorate_model::attend::hooks::HookQueue;
-use quorate_model::attend::packets::VirtualAddress;
-use quorate_model::attend::probation::Probation;
 use quorate_model::base::time::Timestamp;
+use quorate_model::vip::fence::{AbsenceReport, PartnerProgram};
+use quorate_model::vip::holder::{AddressHolder, AddressStep};
+use quorate_model::vip::hooks::HookQueue;
+use quorate_model::vip::packets::VirtualAddress;
+use quorate_model::vip::probation::Probation;
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::path::PathBuf;

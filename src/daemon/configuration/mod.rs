@@ -33,13 +33,14 @@ use crate::limits::{
     DATA_CONVERTER_TIMEOUT_S, FILTER_BUDGET_MS, HELLO_TIMEOUT_S, SSH_AUTH_ATTEMPTS_MAX,
     SSH_AUTH_TIMEOUT_S,
 };
+use crate::limits::{RECEIVED_BYTES_MAX, SSH_UNAUTHENTICATED_MAX};
 use crate::peer::security::authority::fingerprint;
 use crate::runtime::disk::storage_keys::StorageKeys;
 use crate::service::MinorityReads;
 use crate::service::write::startup::STARTUP_NEEDS_SINGLE;
 use quorate_cluster::replication::message::CommonSettings;
 use quorate_model::base::cluster::join_token::JoinToken;
-use quorate_model::base::limits::{RECEIVED_BYTES_MAX, SESSIONS_MAX, SSH_UNAUTHENTICATED_MAX};
+use quorate_model::base::limits::SESSIONS_MAX;
 use quorate_model::state::read::Consistency;
 use quorate_model::state::server::{Dialect, YangPush};
 use std::collections::BTreeSet;

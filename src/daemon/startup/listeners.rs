@@ -1,6 +1,8 @@
 //! Opens the transports for clients: SSH, TLS and the local socket.
 
 use super::{stores, users};
+use crate::admission::Limits;
+use crate::admission::connections::ConnectionLimits;
 use crate::app_protocol::call_home::HomeTransport;
 use crate::daemon::configuration::value::{ListenChoice, UnixListen};
 use crate::daemon::configuration::{SessionSettings, Settings, sibling_socket_path};
@@ -9,6 +11,7 @@ use crate::frontend::application::ApplicationService;
 use crate::frontend::attend::AttendService;
 use crate::frontend::netconf::probe::ProbeService;
 use crate::frontend::shell::local::LocalShell;
+use crate::limits::RECEIVED_BYTES_MAX;
 use crate::runtime::descriptors;
 use crate::runtime::memory;
 use crate::runtime::network::admission::{AdmissionControl, LimitedService};
@@ -30,10 +33,8 @@ use crate::transport::tls::files::TlsFiles;
 use crate::transport::tls::known_time::LastKnownTime;
 use crate::transport::unix::UnixServer;
 use anyhow::Context;
-use quorate_model::admission::Limits;
-use quorate_model::admission::connections::ConnectionLimits;
 use quorate_model::base::cluster::host_keys::HostKeys;
-use quorate_model::base::limits::{RECEIVED_BYTES_MAX, SESSIONS_MAX};
+use quorate_model::base::limits::SESSIONS_MAX;
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::AsFd;
 use std::path::PathBuf;

@@ -1,5 +1,7 @@
 //! Tests sessions over an in-memory transport. Each test answers in place of the agent.
 
+use crate::admission::Limits;
+use crate::admission::memory::Owner;
 use crate::app_host::delivery::registry::Registry;
 use crate::limits::{READ_WAITS_FOR_ELECTION, READ_WAITS_FOR_LEADER};
 use crate::runtime::clock;
@@ -14,8 +16,6 @@ use crate::service::{
 };
 use quorate_cluster::agent::effects::Lease;
 use quorate_cluster::agent::event::{Answer, EndCause, SessionClose, SessionEvent};
-use quorate_model::admission::Limits;
-use quorate_model::admission::memory::Owner;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{Incarnation, SessionId, SessionKey};
 use quorate_model::base::time::{Timestamp, WallTime};

@@ -79,33 +79,9 @@ pub(crate) const XPATH_TEXT_BYTES_MAX: usize = 16 << 20;
 pub const SHORT_MESSAGE_BYTES: usize = 32 << 10;
 /// Elements of a subtree filter that is evaluated on the thread that serves the session.
 pub const SHORT_FILTER_ELEMENTS: usize = 4 << 10;
-/// Bytes of memory for messages of all clients and members that were received and are not processed
-/// yet. An edit of 300 MB fits.
-pub const RECEIVED_BYTES_MAX: usize = 512 << 20;
 /// Bytes of a message that does not count against `RECEIVED_BYTES_MAX`. So short messages are
 /// always received, whatever others send.
 pub const RECEIVED_FREE_BYTES: usize = 64 << 10;
-/// The part of `RECEIVED_BYTES_MAX` that is reserved for administrators and members: 4 means a
-/// quarter.
-pub(crate) const RECEIVED_ADMINISTRATORS_PART: usize = 4;
-/// SSH connections that are not authenticated yet. Beyond this, an older one is closed.
-pub const SSH_UNAUTHENTICATED_MAX: usize = 64;
-/// Authenticated SSH connections without a session. Beyond this, the oldest one is closed. Clients
-/// that use one connection for several sessions leave it open between them.
-pub(crate) const SSH_IDLE_MAX: usize = 1024;
-/// Sessions that are reserved for administrators. The same number is reserved for administrators at
-/// the local socket. If the limit of sessions is low, fewer are reserved.
-pub(crate) const ADMISSION_RESERVED_SESSIONS: usize = 16;
-/// Sources with reserved connections, because a client from there has authenticated before. Beyond
-/// this, the oldest source is forgotten.
-pub(crate) const ADMISSION_KNOWN_SOURCES_MAX: usize = 1024;
-/// Unauthenticated connections of such a source that are never closed to make room for others.
-pub(crate) const ADMISSION_RESERVED_SLOTS: usize = 4;
-/// File descriptors that are reserved for the log, snapshots, YANG modules and connections to
-/// members.
-pub(crate) const RESERVED_FILES: usize = 128;
-/// Milliseconds without a refused or closed connection, after which the next one is logged again.
-pub(crate) const ADMISSION_EPISODE_MS: u64 = 60_000;
 /// Bytes of log after which a snapshot is taken: the maximum.
 pub const SNAPSHOT_LOG_BYTES_MAX: u64 = 64 << 20;
 /// The stack of the agent's thread in bytes. The recursion of a validation is as deep as the data,
@@ -223,11 +199,6 @@ pub(crate) const AUDIT_DIFF_STEPS_MAX: u64 = 2048;
 pub(crate) const TRACE_BYTES_MAX: usize = 16 << 10;
 
 // RESTCONF, the web page and the monitor
-
-/// Milliseconds without a login after which a new connection of SSH or TLS no longer waits for a place.
-pub(crate) const LOGIN_WAIT_MS: u64 = 3_000;
-/// Milliseconds after a displaced connection in which no new one waits.
-pub(crate) const LOGIN_FLOOD_MS: u64 = 10_000;
 
 // The memory budget
 

@@ -1,9 +1,9 @@
 //! Runs both ends of a link over pipes, with a simulated clock.
 
 use super::{Lane, Link, LinkIdentity, LinkStage, Links, MemberList, PeerEventSender, Roster};
+use crate::admission::memory::Owner;
 use crate::peer::{PeerEvent, frame};
 use crate::runtime::network::admission::AdmissionControl;
-use quorate_model::admission::memory::Owner;
 use quorate_model::base::ids::{Boot, Digest, Incarnation};
 use std::sync::Arc;
 use std::time::Duration;

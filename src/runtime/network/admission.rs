@@ -1,15 +1,15 @@
-//! Holds the connections of all listeners, and closes them when `quorate_model::admission` decides so.
+//! Holds the connections of all listeners, and closes them when `crate::admission` decides so.
 
 use super::connection::{AuthenticatedClient, Connection, Service, SessionRefusal};
+use crate::admission::connections::{Close, ConnectionId, Connections, Listener};
+use crate::admission::memory::{HolderId, MemoryBudget, Owner, Received, Refuse};
+use crate::admission::pool::HandshakeProgress;
+use crate::admission::sessions::{Priority, SessionLimiter};
+use crate::admission::source_of;
+use crate::admission::{Episode, Limits};
 use crate::runtime::clock;
 use crate::runtime::shutdown::{self, Shutdown, ShutdownSender};
 use quorate_cluster::agent::event::EndCause;
-use quorate_model::admission::connections::{Close, ConnectionId, Connections, Listener};
-use quorate_model::admission::memory::{HolderId, MemoryBudget, Owner, Received, Refuse};
-use quorate_model::admission::pool::HandshakeProgress;
-use quorate_model::admission::sessions::{Priority, SessionLimiter};
-use quorate_model::admission::source_of;
-use quorate_model::admission::{Episode, Limits};
 use quorate_model::base::limits::RECEIVED_FREE_BYTES;
 use quorate_model::state::view::Transport;
 use std::collections::BTreeMap;

@@ -1,9 +1,9 @@
 //! The interface between the transports and the sessions that they carry.
 
 use super::login::{CertifiedUser, Login};
+use crate::admission::memory::Owner;
 use quorate_cluster::agent::event::EndCause;
 use quorate_cluster::notification::event::EventSession;
-use quorate_model::admission::memory::Owner;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::SessionId;
 use quorate_model::base::text::screen::ScreenSize;

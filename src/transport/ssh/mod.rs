@@ -21,6 +21,7 @@ use super::home_targets;
 use super::listener::{BACKLOG, Protocol, Served, TransportContext, bind};
 use super::network_device::NetworkDevice;
 use super::stream::{READ_AHEAD_BYTES, Stream};
+use crate::admission::connections::Listener;
 use crate::limits::VIP_DRAIN_MS;
 use crate::limits::{
     FAILED_LOGINS_LOGGED, SESSION_END_TIMEOUT_S, SSH_LOGGED_CHARS_MAX, SSH_REFUSED_KEYS_MAX,
@@ -37,7 +38,6 @@ use crate::runtime::tasks::Tasks;
 use crate::service::applications::call_home::HomeTransport;
 use crate::service::auth::accounts::Accounts;
 use connection::ConnectionSignals;
-use quorate_model::admission::connections::Listener;
 use quorate_model::base::cluster::host_keys::HostKeys;
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg, PrivateKey};
 use russh::{Disconnect, MethodSet, Preferred, SshId, cipher, kex, mac, server};

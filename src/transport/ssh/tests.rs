@@ -1,6 +1,8 @@
 //! Tests the server with the client of the same library, over a loopback connection.
 
 use super::{ReservedSsh, SshError, SshServer, SshSettings};
+use crate::admission::Limits;
+use crate::admission::connections::ConnectionLimits;
 use crate::credentials::account::Account;
 use crate::runtime::network::admission::AdmissionControl;
 use crate::runtime::network::connection::{
@@ -11,8 +13,6 @@ use crate::runtime::shutdown::ShutdownSender;
 use crate::service::auth::accounts::Accounts;
 use crate::service::auth::hashing;
 use quorate_cluster::agent::event::EndCause;
-use quorate_model::admission::Limits;
-use quorate_model::admission::connections::ConnectionLimits;
 use quorate_model::base::identity::Identity;
 use quorate_model::state::view::Transport;
 use russh::client::{AuthResult, Handle, KeyboardInteractiveAuthResponse, Msg};

@@ -33,13 +33,13 @@ const fn shell(name: &'static str, dependencies: &'static [&'static str]) -> Mod
 pub(crate) const MODULES: &[Module] = &[
     pure("base", &[]),
     pure("admission", &["base"]),
-    pure("attend", &["base"]),
+    pure("vip", &["base"]),
     pure("xml", &["base"]),
     pure("yang", &["base", "xml"]),
     pure("datastore", &["base", "yang"]),
     pure("nacm", &["base", "yang", "datastore"]),
     pure("request", &["base", "yang", "datastore", "nacm"]),
-    pure("state", &["base", "attend", "yang", "datastore", "nacm", "request"]),
+    pure("state", &["base", "vip", "yang", "datastore", "nacm", "request"]),
     pure("document", &["base", "xml", "yang", "datastore", "request", "state"]),
     pure("netconf", &["base", "xml", "yang", "datastore", "nacm", "request", "state", "document"]),
     pure("restconf", &["base", "xml", "yang", "datastore", "request", "state", "document"]),
@@ -89,7 +89,7 @@ pub(crate) const MODULES: &[Module] = &[
         "agent",
         &[
             "base",
-            "attend",
+            "vip",
             "yang",
             "datastore",
             "nacm",
@@ -105,7 +105,7 @@ pub(crate) const MODULES: &[Module] = &[
         "sim",
         &[
             "base",
-            "attend",
+            "vip",
             "yang",
             "datastore",
             "request",
@@ -171,7 +171,7 @@ pub(crate) const MODULES: &[Module] = &[
         &[
             "base",
             "admission",
-            "attend",
+            "vip",
             "xml",
             "yang",
             "datastore",
@@ -215,7 +215,7 @@ pub(crate) const MODULES: &[Module] = &[
         "frontend",
         &[
             "base",
-            "attend",
+            "vip",
             "yang",
             "datastore",
             "request",
@@ -272,7 +272,7 @@ pub(crate) const MODULES: &[Module] = &[
         "cli",
         &[
             "base",
-            "attend",
+            "vip",
             "shell",
             "xml",
             "yang",

@@ -5,11 +5,11 @@
 use super::programs::{RunningProgram, check_owner, command_for};
 use crate::limits::{FENCE_STDERR_BYTES_MAX, VIP_SILENCE_MS};
 use crate::runtime::clock;
-use quorate_model::attend::HelperAnswer;
-use quorate_model::attend::fence::{
+use quorate_model::base::time::Timestamp;
+use quorate_model::vip::HelperAnswer;
+use quorate_model::vip::fence::{
     FenceCommand, FenceId, FenceReport, FenceResult, PartnerProgram, failure_line,
 };
-use quorate_model::base::time::Timestamp;
 use rustix::fs::{Access, access};
 use std::io::{self, PipeReader, Read};
 use std::path::{Path, PathBuf};

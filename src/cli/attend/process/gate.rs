@@ -3,10 +3,10 @@
 use crate::runtime::clock;
 use nix::ifaddrs::getifaddrs;
 use nix::sys::socket::{LinkAddr, MsgFlags, sendto, setsockopt, sockopt};
-use quorate_model::attend::gate::{Gate, GateSet, LOOPBACK, mark_for};
-use quorate_model::attend::packets::{VirtualAddress, error_number};
-use quorate_model::attend::probation::Probation;
 use quorate_model::base::time::Timestamp;
+use quorate_model::vip::gate::{Gate, GateSet, LOOPBACK, mark_for};
+use quorate_model::vip::packets::{VirtualAddress, error_number};
+use quorate_model::vip::probation::Probation;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink};
 use std::io;

@@ -4,10 +4,10 @@ use crate::agent::core::Core;
 use crate::agent::pair::Pairing;
 use crate::limits::FENCE_RESULT_MS;
 use crate::replication::message::pair::FenceHealth;
-use quorate_model::attend::HelperReport;
-use quorate_model::attend::fence::{FenceCommand, FenceId, FenceReport, PartnerProgram};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
+use quorate_model::vip::HelperReport;
+use quorate_model::vip::fence::{FenceCommand, FenceId, FenceReport, PartnerProgram};
 use smol_str::SmolStr;
 
 /// The fence of this card, or its absence check.

@@ -10,9 +10,9 @@ use crate::logging;
 use crate::raft::EntryKind;
 use crate::replication::entry::{Body, Entry};
 use crate::rules::Rule;
-use quorate_model::attend::fence::{AbsenceReport, FenceCommand, PartnerProgram};
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision};
 use quorate_model::base::time::Timestamp;
+use quorate_model::vip::fence::{AbsenceReport, FenceCommand, PartnerProgram};
 use smol_str::SmolStr;
 
 /// The wait of this card for its partner, and the checks after it.

@@ -11,9 +11,9 @@ use crate::replication::message::PeerMessage;
 use crate::replication::message::pair::{CardState, PairReport, YieldReason};
 use crate::replication::message::shared::Serial;
 use crate::rules::Rule;
-use quorate_model::attend::HelperProblem;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
+use quorate_model::vip::HelperProblem;
 
 /// The reports of both cards.
 #[derive(Debug, Default)]

@@ -11,11 +11,11 @@ use crate::agent::peers::Peers;
 use crate::limits::{ADDRESS_MISSED_MS, GATE_CLOSED_MS};
 use crate::replication::message::PeerMessage;
 use crate::rules::Rule;
-use quorate_model::attend::{HelperProblem, HelperReport};
 use quorate_model::base::ids::{Incarnation, Term};
 use quorate_model::base::limits::ADDRESS_PERMIT_MS;
 use quorate_model::base::time::Timestamp;
 use quorate_model::state::cluster::split::AddressClaim;
+use quorate_model::vip::{HelperProblem, HelperReport};
 
 /// The state of the virtual addresses, as far as this member knows it.
 #[derive(Debug, Default)]

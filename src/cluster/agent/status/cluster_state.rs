@@ -14,7 +14,6 @@ use crate::raft::{PeerState, RaftStatus, Role};
 use crate::replication::candidate::editors::Editors;
 use crate::replication::state::history_marks;
 use crate::replication::state::{HistoryRecord, Member, State};
-use quorate_model::attend::HelperProblem;
 use quorate_model::base::cluster::models::{ModelOffer, ServedModels};
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, Term};
 use quorate_model::base::limits::CLOCK_DIFFERENCE_MS_MAX;
@@ -28,6 +27,7 @@ use quorate_model::state::view::{
     ClusterState, ClusterView, HistoryLine, LockState, MemberProgress, MemberState, NodePhase,
     OwnDataState, PendingCommit,
 };
+use quorate_model::vip::HelperProblem;
 use quorate_model::yang::schema::Schema;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

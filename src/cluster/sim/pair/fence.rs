@@ -6,7 +6,7 @@ use crate::rules::Rule;
 use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::environment::node::Death;
 use crate::sim::world::{MS, World, WorldEvent, WorldPhase};
-use quorate_model::attend::fence::{FenceCommand, FenceId, FenceReport, FenceResult};
+use quorate_model::vip::fence::{FenceCommand, FenceId, FenceReport, FenceResult};
 
 pub(super) const TIMEOUT_MS: u64 = 3_000;
 /// The longest run of a fence that works.

@@ -10,7 +10,7 @@ use crate::sim::workload::plans::Action;
 use crate::sim::world::{MS, World};
 use crate::sim::{HEALED_US, QUIET_US};
 use crate::storage::simulated_disk::Unsynced;
-use quorate_model::attend::fence::{AbsenceReport, FenceCommand, FenceReport, FenceResult};
+use quorate_model::vip::fence::{AbsenceReport, FenceCommand, FenceReport, FenceResult};
 
 const WAIT_MS: u64 = TAKEOVER_WAIT_MS;
 /// The time from a start in which a card has waited, and has run its check twice.

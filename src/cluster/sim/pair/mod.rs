@@ -23,7 +23,7 @@ use crate::storage::simulated_disk::Unsynced;
 use checks::CardStanding;
 use drivers::SimDriver;
 use fence::{FenceReset, SimFence};
-use quorate_model::attend::fence::FenceResult;
+use quorate_model::vip::fence::FenceResult;
 
 pub(super) use drivers::DRIVER;
 

@@ -7,12 +7,12 @@ use crate::sim::checks::oracle::{Violation, ensure};
 use crate::sim::environment::node::NodeInput;
 use crate::sim::faults::Faults;
 use crate::sim::world::{MS, World, WorldEvent};
-use quorate_model::attend::fence::PartnerProgram;
-use quorate_model::attend::gate::opening_ms;
-use quorate_model::attend::holder::{AddressHolder, AddressStep};
-use quorate_model::attend::{HelperProblem, HelperReport};
 use quorate_model::base::limits::{ADDRESS_GONE_MS, ADDRESS_LIFETIME_S, GATE_STEP_MS};
 use quorate_model::base::time::Timestamp;
+use quorate_model::vip::fence::PartnerProgram;
+use quorate_model::vip::gate::opening_ms;
+use quorate_model::vip::holder::{AddressHolder, AddressStep};
+use quorate_model::vip::{HelperProblem, HelperReport};
 
 /// The disturbances of one run.
 const DISTURBANCES: usize = 100;

@@ -3,11 +3,11 @@
 use super::AlarmSeverity::{Critical, Major, Minor};
 use super::members::{is_this_node, names};
 use super::{CLUSTER, NodeAlarm, UNATTENDED};
-use crate::attend::HelperProblem;
 use crate::base::advice::shell_operand;
 use crate::base::limits::{SLOW_DISK_MS, SLOW_THREAD_MS};
 use crate::request::access::Enforcement;
 use crate::state::view::{ClusterState, NodePhase, OwnDataState};
+use crate::vip::HelperProblem;
 
 pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
     let single = [phase, fallen_back, read_only, memory, little_memory, access_control, unattended]

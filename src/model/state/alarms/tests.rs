@@ -3,7 +3,6 @@
 use super::samples::{active_card, full, member, own, progress, silent, state, three};
 use super::transports::{TransportSource, TransportState};
 use super::{ALARM_IDS, NodeAlarm, alarms};
-use crate::attend::HelperProblem;
 use crate::base::cluster::models::{ModelOffer, SwitchForecast};
 use crate::base::cluster::policy::Policy;
 use crate::base::cluster::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
@@ -18,6 +17,7 @@ use crate::state::view::member_info::MemberInfo;
 use crate::state::view::{
     ApplicationPresence, ApplicationState, ClusterState, MemberState, NodePhase, OwnDataState,
 };
+use crate::vip::HelperProblem;
 use std::collections::BTreeSet;
 
 type Situation = (&'static str, ClusterState);

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 /// The progress of a connection before it authenticates. Connections with less progress are closed
 /// first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum HandshakeProgress {
+pub(crate) enum HandshakeProgress {
     /// The client has sent nothing.
     Silent,
     /// The client has sent something.

@@ -9,8 +9,9 @@
 //! Messages of administrators are refused last, and a part of the memory is reserved for them.
 
 use super::Episode;
-use crate::base::limits::{RECEIVED_ADMINISTRATORS_PART, RECEIVED_FREE_BYTES};
-use crate::base::time::Timestamp;
+use crate::limits::RECEIVED_ADMINISTRATORS_PART;
+use quorate_model::base::limits::RECEIVED_FREE_BYTES;
+use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -18,11 +19,11 @@ use std::sync::Arc;
 /// The identifier of a holder of memory: a session, the queue of an SSH channel, or a connection to
 /// a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct HolderId(u64);
+pub(crate) struct HolderId(u64);
 
 /// The sender of the messages that a holder has received.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Owner {
+pub(crate) enum Owner {
     Member,
     Administrator(Arc<str>),
     User(Arc<str>),
@@ -39,25 +40,25 @@ impl fmt::Display for Owner {
 
 /// The messages that a holder has received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Received {
-    pub bytes: usize,
+pub(crate) struct Received {
+    pub(crate) bytes: usize,
     /// True if the message is complete. It is then being processed and cannot be refused.
-    pub is_complete: bool,
+    pub(crate) is_complete: bool,
 }
 
 /// A message that must be refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refuse {
-    pub id: HolderId,
-    pub owner: Owner,
-    pub bytes: usize,
+pub(crate) struct Refuse {
+    pub(crate) id: HolderId,
+    pub(crate) owner: Owner,
+    pub(crate) bytes: usize,
     /// True if none was refused in the last minute. Only then, a warning is logged.
-    pub is_first: bool,
+    pub(crate) is_first: bool,
 }
 
 /// The budget and its holders.
 #[derive(Debug)]
-pub struct MemoryBudget {
+pub(crate) struct MemoryBudget {
     limit: usize,
     /// Invariant: this is the sum of the counted bytes of all holders.
     used: Used,
@@ -114,13 +115,13 @@ impl Holder {
 
 impl MemoryBudget {
     /// Returns an unused budget of `limit` bytes.
-    pub fn new(limit: usize) -> Self {
+    pub(crate) fn new(limit: usize) -> Self {
         let (holders, episode) = (BTreeMap::new(), Episode::default());
         Self { limit, used: Used::default(), next: 0, holders, episode }
     }
 
     /// Adds a holder without any messages.
-    pub fn enter(&mut self, owner: Owner) -> HolderId {
+    pub(crate) fn enter(&mut self, owner: Owner) -> HolderId {
         let id = HolderId(self.next);
         self.next = self.next.saturating_add(1);
         let received = Received::default();
@@ -140,7 +141,12 @@ impl MemoryBudget {
 
     /// Records the received bytes of a holder. Returns a message to refuse if the budget is
     /// exceeded. Call `next_refusal` for more.
-    pub fn hold(&mut self, now: Timestamp, id: HolderId, received: Received) -> Option<Refuse> {
+    pub(crate) fn hold(
+        &mut self,
+        now: Timestamp,
+        id: HolderId,
+        received: Received,
+    ) -> Option<Refuse> {
         self.change(id, |holder| {
             let before = holder.received.bytes;
             if received.bytes < before || before <= RECEIVED_FREE_BYTES {
@@ -156,7 +162,7 @@ impl MemoryBudget {
 
     /// Chooses a message to refuse while the budget is exceeded. Complete messages are never
     /// refused.
-    pub fn next_refusal(&mut self, now: Timestamp) -> Option<Refuse> {
+    pub(crate) fn next_refusal(&mut self, now: Timestamp) -> Option<Refuse> {
         let is_full = self.used.all > self.limit;
         if !is_full && self.used.by_users <= self.limit_for_users() {
             return None;
@@ -183,7 +189,7 @@ impl MemoryBudget {
 
     /// Refuses the message of a holder because the process is short of memory, unless it is short,
     /// complete, or that of a member.
-    pub fn refuse(&mut self, now: Timestamp, id: HolderId) -> Option<Refuse> {
+    pub(crate) fn refuse(&mut self, now: Timestamp, id: HolderId) -> Option<Refuse> {
         let is_client = |holder: &&Holder| holder.owner != Owner::Member && !holder.is_queue;
         let holder = self.holders.get(&id).filter(is_client).filter(|it| it.can_be_refused())?;
         let owner = holder.owner.clone();
@@ -198,25 +204,25 @@ impl MemoryBudget {
     }
 
     /// Records that a holder is the queue of an SSH channel.
-    pub fn set_queue(&mut self, id: HolderId) {
+    pub(crate) fn set_queue(&mut self, id: HolderId) {
         self.change(id, |holder| holder.is_queue = true);
     }
 
     /// Returns the limit that the refused message of a holder has exceeded by itself, or `None` if
     /// it may fit at another time.
-    pub fn exceeded_limit(&self, id: HolderId) -> Option<usize> {
+    pub(crate) fn exceeded_limit(&self, id: HolderId) -> Option<usize> {
         let holder = self.holders.get(&id)?;
         let limit = if holder.is_of_user() { self.limit_for_users() } else { self.limit };
         (holder.was_alone || holder.received.bytes > limit).then_some(limit)
     }
 
     /// Returns whether a holder must drop its message.
-    pub fn is_refused(&self, id: HolderId) -> bool {
+    pub(crate) fn is_refused(&self, id: HolderId) -> bool {
         self.holders.get(&id).is_some_and(|holder| holder.is_refused)
     }
 
     /// Removes a holder and frees its part of the budget.
-    pub fn leave(&mut self, id: HolderId) {
+    pub(crate) fn leave(&mut self, id: HolderId) {
         self.change(id, |holder| holder.received = Received::default());
         self.holders.remove(&id);
     }
@@ -238,8 +244,9 @@ impl MemoryBudget {
 #[cfg(test)]
 mod tests {
     use super::{MemoryBudget, Owner, Received, Used};
-    use crate::base::limits::{RECEIVED_ADMINISTRATORS_PART, RECEIVED_FREE_BYTES};
-    use crate::base::time::Timestamp;
+    use crate::limits::RECEIVED_ADMINISTRATORS_PART;
+    use quorate_model::base::limits::RECEIVED_FREE_BYTES;
+    use quorate_model::base::time::Timestamp;
 
     const MIB: usize = 1 << 20;
 

@@ -2,20 +2,21 @@
 
 use super::pool::{HandshakeProgress, Pool};
 use super::{Episode, Source};
-use crate::base::limits::{
+use crate::limits::{
     ADMISSION_KNOWN_SOURCES_MAX, ADMISSION_RESERVED_SLOTS, LOGIN_FLOOD_MS, LOGIN_WAIT_MS,
-    PEER_UNAUTHENTICATED_MAX, SSH_IDLE_MAX, SSH_UNAUTHENTICATED_MAX,
+    SSH_IDLE_MAX, SSH_UNAUTHENTICATED_MAX,
 };
-use crate::base::time::Timestamp;
+use quorate_model::base::limits::PEER_UNAUTHENTICATED_MAX;
+use quorate_model::base::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The identifier of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ConnectionId(pub u64);
+pub(crate) struct ConnectionId(pub(crate) u64);
 
 /// A listener that any host on the network can reach.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Listener {
+pub(crate) enum Listener {
     Ssh,
     /// The listener for members, and for nodes that want to join.
     Members,
@@ -23,13 +24,13 @@ pub enum Listener {
 
 /// The maximum numbers of connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ConnectionLimits {
+pub(crate) struct ConnectionLimits {
     /// SSH connections that have not authenticated yet.
-    pub ssh: usize,
+    pub(crate) ssh: usize,
     /// Unauthenticated connections to the listener for members.
-    pub members: usize,
+    pub(crate) members: usize,
     /// SSH connections that have authenticated, but have no session.
-    pub idle: usize,
+    pub(crate) idle: usize,
 }
 
 impl Default for ConnectionLimits {
@@ -40,15 +41,15 @@ impl Default for ConnectionLimits {
 
 /// A connection that must be closed, because there are too many.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Close {
-    pub id: ConnectionId,
+pub(crate) struct Close {
+    pub(crate) id: ConnectionId,
     /// True if none was closed in the last minute. Only then, a warning is logged.
-    pub is_first: bool,
+    pub(crate) is_first: bool,
 }
 
 /// The connections that can be closed to make room for others.
 #[derive(Debug)]
-pub struct Connections {
+pub(crate) struct Connections {
     next: u64,
     ssh: Unauthenticated,
     members: Unauthenticated,
@@ -136,7 +137,7 @@ impl Unauthenticated {
 
 impl Connections {
     /// Returns an empty set of connections with these limits.
-    pub fn new(limits: ConnectionLimits) -> Self {
+    pub(crate) fn new(limits: ConnectionLimits) -> Self {
         Self {
             next: 0,
             ssh: Unauthenticated::new(limits.ssh),
@@ -151,7 +152,7 @@ impl Connections {
     /// Adds a connection that was just accepted. Returns its identifier, and the connection that
     /// must be closed to make room. This is the new connection itself if all places are reserved
     /// for other sources, or if too many connections are still closing.
-    pub fn enter(
+    pub(crate) fn enter(
         &mut self,
         now: Timestamp,
         listener: Listener,
@@ -168,7 +169,7 @@ impl Connections {
 
     /// Returns whether `enter` would refuse every new connection, because too many connections are
     /// still closing.
-    pub fn is_crowded(&self, listener: Listener) -> bool {
+    pub(crate) fn is_crowded(&self, listener: Listener) -> bool {
         match listener {
             Listener::Ssh => self.ssh.is_crowded(),
             Listener::Members => self.members.is_crowded(),
@@ -177,7 +178,7 @@ impl Connections {
 
     /// Returns whether a new connection of SSH or TLS should wait, because a login may soon free a
     /// place. Only logins prolong the wait, so that strangers cannot slow down the listener.
-    pub fn awaits_logins(&mut self, now: Timestamp) -> bool {
+    pub(crate) fn awaits_logins(&mut self, now: Timestamp) -> bool {
         let Unauthenticated { waiting, displaced_at, full_since, .. } = &mut self.ssh;
         let is_recent = |time: &Timestamp| now.ms_since(*time) < LOGIN_FLOOD_MS;
         if waiting.len() < waiting.limit() || displaced_at.as_ref().is_some_and(is_recent) {
@@ -189,27 +190,27 @@ impl Connections {
     }
 
     /// Records the progress of a connection that has not authenticated yet.
-    pub fn advance(&mut self, id: ConnectionId, to: HandshakeProgress) {
+    pub(crate) fn advance(&mut self, id: ConnectionId, to: HandshakeProgress) {
         self.ssh.waiting.advance(id, to);
         self.members.waiting.advance(id, to);
     }
 
     /// Records that a member has authenticated. From now on, its connection is never closed to make
     /// room for others.
-    pub fn member_authenticated(&mut self, id: ConnectionId) {
+    pub(crate) fn member_authenticated(&mut self, id: ConnectionId) {
         if let Some(source) = self.members.waiting.remove(id) {
             self.known.add(source);
         }
     }
 
     /// Reserves connections for a source, because a member has this address.
-    pub fn remember(&mut self, source: Source) {
+    pub(crate) fn remember(&mut self, source: Source) {
         self.known.add(source);
     }
 
     /// Records that the client of an SSH connection has authenticated. Returns a connection without
     /// a session that must be closed to make room.
-    pub fn user_authenticated(
+    pub(crate) fn user_authenticated(
         &mut self,
         now: Timestamp,
         id: ConnectionId,
@@ -223,7 +224,7 @@ impl Connections {
     }
 
     /// Records that a session of an SSH connection has started.
-    pub fn session_begins(&mut self, id: ConnectionId) {
+    pub(crate) fn session_begins(&mut self, id: ConnectionId) {
         if let Some((_, sessions)) = self.users.get_mut(&id) {
             *sessions = sessions.saturating_add(1);
             self.idle.remove(id);
@@ -232,7 +233,7 @@ impl Connections {
 
     /// Records that a session of an SSH connection has ended. Returns a connection without a
     /// session that must be closed to make room.
-    pub fn session_ends(&mut self, now: Timestamp, id: ConnectionId) -> Option<Close> {
+    pub(crate) fn session_ends(&mut self, now: Timestamp, id: ConnectionId) -> Option<Close> {
         let (user, sessions) = self.users.get_mut(&id)?;
         *sessions = sessions.saturating_sub(1);
         let user = (*sessions == 0).then(|| user.clone())?;
@@ -246,7 +247,7 @@ impl Connections {
     }
 
     /// Returns a connection to close after file descriptors have run out.
-    pub fn make_room(&mut self, now: Timestamp) -> Option<Close> {
+    pub(crate) fn make_room(&mut self, now: Timestamp) -> Option<Close> {
         let Self { ssh, members, known, .. } = self;
         let unauthenticated =
             if ssh.waiting.len() >= members.waiting.len() { ssh } else { members };
@@ -258,7 +259,7 @@ impl Connections {
     }
 
     /// Removes a connection after its file descriptor was closed.
-    pub fn leave(&mut self, id: ConnectionId) {
+    pub(crate) fn leave(&mut self, id: ConnectionId) {
         for unauthenticated in [&mut self.ssh, &mut self.members] {
             unauthenticated.waiting.remove(id);
             unauthenticated.closing.remove(&id);
@@ -272,10 +273,9 @@ impl Connections {
 mod tests {
     use super::{Close, ConnectionId, ConnectionLimits, Connections, Listener};
     use crate::admission::Source;
-    use crate::base::limits::{
-        ADMISSION_KNOWN_SOURCES_MAX, ADMISSION_RESERVED_SLOTS, PEER_UNAUTHENTICATED_MAX,
-    };
-    use crate::base::time::Timestamp;
+    use crate::limits::{ADMISSION_KNOWN_SOURCES_MAX, ADMISSION_RESERVED_SLOTS};
+    use quorate_model::base::limits::PEER_UNAUTHENTICATED_MAX;
+    use quorate_model::base::time::Timestamp;
 
     const NOW: Timestamp = Timestamp(1);
 

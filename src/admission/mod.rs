@@ -10,23 +10,24 @@
 //!
 //! This module only decides. `io::doors` holds the connections and closes them.
 
-pub mod connections;
-pub mod memory;
-pub mod pool;
-pub mod sessions;
+pub(crate) mod connections;
+pub(crate) mod memory;
+pub(crate) mod pool;
+pub(crate) mod sessions;
 
 use self::connections::ConnectionLimits;
-use crate::base::limits::{ADMISSION_EPISODE_MS, RECEIVED_BYTES_MAX, RESERVED_FILES, SESSIONS_MAX};
-use crate::base::time::Timestamp;
+use crate::limits::{ADMISSION_EPISODE_MS, RECEIVED_BYTES_MAX, RESERVED_FILES};
 use core::net::IpAddr;
+use quorate_model::base::limits::SESSIONS_MAX;
+use quorate_model::base::time::Timestamp;
 
 /// The limits of connections, sessions and received messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Limits {
-    pub connections: ConnectionLimits,
-    pub sessions: usize,
+pub(crate) struct Limits {
+    pub(crate) connections: ConnectionLimits,
+    pub(crate) sessions: usize,
     /// Bytes of all messages that were received and are not processed yet.
-    pub received_bytes: usize,
+    pub(crate) received_bytes: usize,
 }
 
 impl Default for Limits {
@@ -48,7 +49,7 @@ impl Limits {
     /// for a moment. Sessions count twice, because a session at the local socket has two
     /// descriptors.
     #[must_use]
-    pub fn within(self, open_files: Option<u64>) -> Self {
+    pub(crate) fn within(self, open_files: Option<u64>) -> Self {
         let Some(open_files) = open_files else { return self };
         let all = usize::try_from(open_files).unwrap_or(usize::MAX);
         let all = all.saturating_sub(RESERVED_FILES.min(all / 2));
@@ -62,12 +63,12 @@ impl Limits {
 /// The source of a connection: an IPv4 address, or the /64 network of an IPv6 address. One
 /// subscriber usually has all addresses of such a network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Source(u128);
+pub(crate) struct Source(u128);
 
 impl Source {
     /// Returns the source of an IPv6 address. An IPv4 address must be in its mapped form,
     /// `::ffff:192.0.2.1`.
-    pub fn from_address(address: u128) -> Self {
+    pub(crate) fn from_address(address: u128) -> Self {
         let is_ipv4 = address >> 32 == 0xffff;
         Self(if is_ipv4 { address } else { address >> 64 << 64 })
     }
@@ -75,21 +76,21 @@ impl Source {
 
 /// Groups events of one kind into episodes, so that only one line is logged for each episode.
 #[derive(Debug, Default)]
-pub struct Episode {
+pub(crate) struct Episode {
     last: Option<Timestamp>,
 }
 
 impl Episode {
     /// Records an event. Returns true if it begins an episode, because there was no event in the
     /// last minute.
-    pub fn begins(&mut self, now: Timestamp) -> bool {
+    pub(crate) fn begins(&mut self, now: Timestamp) -> bool {
         let last = self.last.replace(now);
         last.is_none_or(|last| now.ms_since(last) >= ADMISSION_EPISODE_MS)
     }
 }
 
 /// Returns the source of an address. Limits apply to sources, not to single addresses.
-pub fn source_of(address: IpAddr) -> Source {
+pub(crate) fn source_of(address: IpAddr) -> Source {
     Source::from_address(match address {
         IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
         IpAddr::V6(address) => address.to_bits(),
@@ -99,8 +100,8 @@ pub fn source_of(address: IpAddr) -> Source {
 #[cfg(test)]
 mod tests {
     use super::{Episode, Limits, Source};
-    use crate::base::limits::{ADMISSION_EPISODE_MS, RESERVED_FILES};
-    use crate::base::time::Timestamp;
+    use crate::limits::{ADMISSION_EPISODE_MS, RESERVED_FILES};
+    use quorate_model::base::time::Timestamp;
 
     #[test]
     fn an_episode_ends_after_a_minute_without_events() {

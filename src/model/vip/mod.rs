@@ -10,7 +10,7 @@ pub mod hooks;
 pub mod packets;
 pub mod probation;
 
-use crate::attend::fence::{AbsenceReport, FenceCommand, FenceReport};
+use crate::vip::fence::{AbsenceReport, FenceCommand, FenceReport};
 use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Limits the NETCONF sessions of this node over all transports.
 
 use super::Episode;
-use crate::base::limits::ADMISSION_RESERVED_SESSIONS;
-use crate::base::time::Timestamp;
+use crate::limits::ADMISSION_RESERVED_SESSIONS;
+use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// The maximum ratio of one user's sessions to the free sessions.
@@ -10,7 +10,7 @@ const SHARE: usize = 3;
 
 /// The priority of a client that wants a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Priority {
+pub(crate) enum Priority {
     User,
     /// A user that may use the operations of the cluster.
     Administrator,
@@ -20,7 +20,7 @@ pub enum Priority {
 
 /// The reason why a client gets no session.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NoSession {
+pub(crate) enum NoSession {
     #[error("too many sessions: {0} are open")]
     Full(usize),
     #[error("user {user} has {open} sessions already, and the free ones are reserved for others")]
@@ -29,7 +29,7 @@ pub enum NoSession {
 
 /// The open sessions.
 #[derive(Debug)]
-pub struct SessionLimiter {
+pub(crate) struct SessionLimiter {
     max: usize,
     open: usize,
     // Invariant: the counts are not 0, and their sum is `open`.
@@ -39,7 +39,7 @@ pub struct SessionLimiter {
 
 impl SessionLimiter {
     /// Returns a limiter for at most `max` sessions. No session is open.
-    pub fn new(max: usize) -> Self {
+    pub(crate) fn new(max: usize) -> Self {
         Self { max, open: 0, count_by_user: BTreeMap::new(), episode: Episode::default() }
     }
 
@@ -48,7 +48,7 @@ impl SessionLimiter {
     /// The last places are reserved for administrators, and half of these for administrators at the
     /// local socket. Of the places that others do not use, each user can take about three quarters,
     /// so that a user without a session still gets one.
-    pub fn begin(&mut self, user: &str, priority: Priority) -> Result<(), NoSession> {
+    pub(crate) fn begin(&mut self, user: &str, priority: Priority) -> Result<(), NoSession> {
         let reserved = (self.max / 16).clamp(1, ADMISSION_RESERVED_SESSIONS);
         let kept = match priority {
             Priority::User => reserved.saturating_mul(2),
@@ -69,7 +69,7 @@ impl SessionLimiter {
     }
 
     /// Frees a place that `begin` has reserved.
-    pub fn end(&mut self, user: &str) {
+    pub(crate) fn end(&mut self, user: &str) {
         let Some(open) = self.count_by_user.get_mut(user) else { return };
         *open = open.saturating_sub(1);
         if *open == 0 {
@@ -80,7 +80,7 @@ impl SessionLimiter {
 
     /// Records a refused session. Returns true if none was refused in the last minute. Only then, a
     /// warning is logged.
-    pub fn refused(&mut self, now: Timestamp) -> bool {
+    pub(crate) fn refused(&mut self, now: Timestamp) -> bool {
         self.episode.begins(now)
     }
 }

@@ -31,7 +31,7 @@ fn check(rfc: &str, table: &str) {
     let rows: Vec<&str> = table.lines().filter(is_row).collect();
     let heading = format!("# {} sentences", rows.len());
     assert!(table.starts_with(&heading), "{rfc}: the first line does not say {heading:?}");
-    let sources = files("netconf-tests", &format!("{rfc}_"));
+    let sources = files("netconf-tests/rfc", &format!("{rfc}_"));
     for row in rows {
         let columns: Vec<&str> = row.split('|').map(str::trim).collect();
         assert!(columns.len() == 3 && !columns.contains(&""), "{rfc}: malformed row: {row}");

@@ -1,7 +1,7 @@
 //! Listeners, call home, keys and trust anchors as configuration.
 
 use crate::interop::{program, without_keys};
-use crate::rfc8071_call_home::{MANAGER, tls_manager};
+use crate::rfc::rfc8071_call_home::{MANAGER, tls_manager};
 use crate::support::access::{NMDA, People, settings, xml};
 use crate::support::agent::{self, Agent, PASSWORD, Settings, Ssh, root};
 use crate::support::alarms::{await_alarm, await_no_alarm};

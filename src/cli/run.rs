@@ -293,11 +293,6 @@ impl Agent {
     ///
     /// # Errors
     /// If a flag or a setting is unknown or wrong, or if the file cannot be read.
-    #[cfg_attr(
-        unpatched,
-        deprecated = "russh lacks its patch, so ncclient will get only one attempt to log in. Clone \
-        Quorate, run `cargo clean -p russh`, and build with RUSTC_WRAPPER=CLONE/tools/rustc-wrapper"
-    )]
     pub fn from_arguments(arguments: impl IntoIterator<Item = OsString>) -> anyhow::Result<Self> {
         let command = RunArguments::augment_args(Command::new("run").no_binary_name(true));
         let matches = command.try_get_matches_from(arguments)?;

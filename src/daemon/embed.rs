@@ -52,11 +52,6 @@ impl Agent {
     ///
     /// # Errors
     /// If the file cannot be read or a setting is wrong.
-    #[cfg_attr(
-        unpatched,
-        deprecated = "russh lacks its patch, so ncclient will get only one attempt to log in. Clone \
-        Quorate, run `cargo clean -p russh`, and build with RUSTC_WRAPPER=CLONE/tools/rustc-wrapper"
-    )]
     pub fn from_file(file: impl AsRef<Path>) -> anyhow::Result<Self> {
         let overrides =
             Overrides { file: Some(PathBuf::from(file.as_ref())), ..Overrides::default() };

@@ -1,4 +1,4 @@
-//! The build script. It finds the text for `--version` and the digest for compiled models, and warns if russh lacks its patch.
+//! The build script. It finds the text for `--version` and the digest for compiled models.
 #![expect(
     deprecated,
     reason = "unlike its successor, SipHasher is the same in all versions of Rust"
@@ -14,9 +14,6 @@ const COMPILER_SOURCES: [&str; 5] =
     ["src/cli/mock", "src/daemon/models", "src/daemon/startup", "src/model", "yang"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let source = std::env::var("CARGO_MANIFEST_DIR")?;
-    check_patch(&source);
-
     let mut hasher = SipHasher::new();
     for path in COMPILER_SOURCES {
         println!("cargo::rerun-if-changed={path}");
@@ -88,28 +85,4 @@ fn rev_parse(option: &str, name: &str) -> Option<String> {
     let output = Command::new("git").args(["rev-parse", option, name]).output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     output.status.success().then(|| text.trim().to_owned())
-}
-
-/// Cargo shows no warning of a git dependency. There, `unpatched` marks the constructors of `Agent`.
-fn check_patch(source: &str) {
-    println!("cargo::rustc-check-cfg=cfg(unpatched)");
-    println!("cargo::rerun-if-env-changed=RUSTC_WRAPPER");
-
-    let wrapper = std::env::var_os("RUSTC_WRAPPER").unwrap_or_default();
-    let has_wrapper = Path::new(&wrapper).with_file_name("russh.patch").is_file();
-    let is_archive = Path::new(source).join("russh").is_dir();
-    if has_wrapper || is_archive {
-        return;
-    }
-
-    println!("cargo::rustc-cfg=unpatched");
-    println!(
-        "cargo::warning=russh lacks its patch, so ncclient will get only one attempt to log in."
-    );
-    println!(
-        "cargo::warning=To apply it, build from scratch with RUSTC_WRAPPER='{source}/tools/rustc-wrapper'"
-    );
-    println!(
-        "cargo::warning=To install the standard models, run '{source}/tools/yang-modules' --install ~/.cargo"
-    );
 }

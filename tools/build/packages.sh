@@ -18,7 +18,6 @@ declare -A known_packages=(
     ['nftables']='nftables|nftables|hash nft'
     ['openssh-client']='openssh-clients|openssh|hash ssh'
     ['openssl']='openssl|openssl|hash openssl'
-    ['patch']='patch|patch|hash patch'
     ['pkg-config']='pkgconf-pkg-config|pkgconf|hash pkg-config'
     ['procps']='procps-ng|procps-ng|hash pkill'
     ['protobuf-compiler']='protobuf-compiler|protobuf|hash protoc'
@@ -125,7 +124,7 @@ install_rust() {
 # Installs the packages that a build needs, and those in the arguments. Debian's Rust is too old, so it
 # adds rustup if the user has neither that nor a recent Rust.
 build_packages() {
-    local needed=(build-essential ca-certificates cmake patch pkg-config libpcre2-dev protobuf-compiler "$@") rustup
+    local needed=(build-essential ca-certificates cmake pkg-config libpcre2-dev protobuf-compiler "$@") rustup
     if find_cargo; then
         need_packages "${needed[@]}"
         return

@@ -38,17 +38,6 @@ cargo_version() {
     "$1/cargo" --version 2>/dev/null | cut -d ' ' -f 2
 }
 
-# Makes sure that builds get tools/russh.patch. Another wrapper would replace ours, and cargo would
-# keep a library that was compiled with it.
-need_patched_russh() {
-    local list target=${CARGO_TARGET_DIR:-$root/target}
-    unset RUSTC_WRAPPER CARGO_BUILD_RUSTC_WRAPPER
-    for list in "$target"/{*,*/*}/build/russh/*/out/russh-*.d; do
-        [[ ! -e $list ]] || grep --quiet 'russh\.patch' "$list" ||
-            rm -f "$list" "${list%/*}/lib$(basename "$list" .d)".{rlib,rmeta}
-    done
-}
-
 rust_version() {
     sed -n 's/^rust-version = "\(.*\)"$/\1/p' "$root/Cargo.toml"
 }
@@ -74,7 +63,6 @@ find_cargo() {
 need_cargo() {
     find_cargo || build_packages
     find_cargo || die "this needs Rust $(rust_version) or later: see https://rustup.rs"
-    need_patched_russh
     [[ $# -eq 0 ]] && return 0
     cargo fmt --version >/dev/null 2>&1 && cargo clippy --version >/dev/null 2>&1 && return 0
     command -v rustup >/dev/null || die 'this needs rustfmt and clippy: see https://rustup.rs'

@@ -1,9 +1,9 @@
 //! One SSH connection: authentication (RFC 4252), channels and their requests (RFC 4254, RFC 6242).
 
 use super::SshContext;
-use super::{certificate, channel, patch};
+use super::{certificate, channel};
 use crate::app_host::logins::Credential;
-use crate::credentials::authorized_keys::{AuthorizedKey, KeyUse};
+use crate::credentials::authorized_keys::AuthorizedKey;
 use crate::limits::{LOGGED_NAME_CHARS_MAX, SSH_CHANNELS_MAX, SSH_REFUSED_KEYS_MAX};
 use crate::policy::logins::LoginState;
 use crate::runtime::clock;
@@ -47,8 +47,6 @@ pub(super) struct SshConnection<S> {
     /// Wrong passwords.
     failures: usize,
     refused_keys: usize,
-    /// True if the client would wait in vain for the answer to a second attempt.
-    has_one_attempt: bool,
     link: Arc<ConnectionLink>,
     client: Option<AuthenticatedClient>,
     /// The last user and key that an application has admitted, so that it is not asked again after the signature.
@@ -114,7 +112,6 @@ impl<S: Service> SshConnection<S> {
             source,
             failures: 0,
             refused_keys: 0,
-            has_one_attempt: false,
             link: Arc::default(),
             client: None,
             admitted_key: None,
@@ -126,9 +123,8 @@ impl<S: Service> SshConnection<S> {
         }
     }
 
-    /// Records the identification string of the client.
-    pub(super) fn greeted(&mut self, software: &str) -> Arc<ConnectionLink> {
-        self.has_one_attempt = !patch::IS_APPLIED && software.starts_with("SSH-2.0-paramiko");
+    /// Returns the state that this handler shares with the task of the connection.
+    pub(super) fn link(&self) -> Arc<ConnectionLink> {
         Arc::clone(&self.link)
     }
 
@@ -172,8 +168,6 @@ impl<S: Service> SshConnection<S> {
     async fn reject(&self) -> Auth {
         if self.failures >= self.shared.attempts_max || self.refused_keys > SSH_REFUSED_KEYS_MAX {
             self.dismiss("too many authentication attempts").await;
-        } else if self.has_one_attempt {
-            self.dismiss(patch::REMEDY).await;
         }
         // By default, the library no longer offers the method that failed, so a user could not
         // correct a mistyped password.
@@ -355,10 +349,9 @@ impl<S: Service> Handler for SshConnection<S> {
         }
 
         let keys = self.keys_of(user).await;
-        // The library shows a certificate only after the client has signed.
-        let may_be_certificate = patch::is_certificate(&offer)
-            .unwrap_or_else(|| keys.iter().any(|key| key.usage != KeyUse::Login));
-        if may_be_certificate
+        // The library shows a certificate only after the client has signed. Until then,
+        // tools/russh.patch marks its key.
+        if offer.public_key.comment().as_bytes() == b"certificate"
             || keys.iter().any(|key| key.admits(offer.public_key))
             || self.device_admits(user, offer.public_key).await.is_some()
         {

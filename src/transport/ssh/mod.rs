@@ -6,7 +6,6 @@ mod channel;
 mod connection;
 mod greeting;
 pub(crate) mod host_key;
-mod patch;
 pub(crate) mod presented_keys;
 #[cfg(test)]
 mod tests;
@@ -375,7 +374,7 @@ impl<S: Service> SshContext<S> {
         &self,
         mut stream: Stream,
         source: SocketAddr,
-        mut handler: SshConnection<S>,
+        handler: SshConnection<S>,
     ) -> Result<(), russh::Error> {
         let mut input = BufReader::with_capacity(READ_AHEAD_BYTES, stream.clone());
         stream.send_ahead(format!("{SOFTWARE}\r\n").as_bytes()).await?;
@@ -385,7 +384,7 @@ impl<S: Service> SshContext<S> {
             if greeting.would_abandon_ed25519() { configs.with_stored } else { configs.with_all };
         let config = self.keys.with_keepalive(config, stream.keepalive);
         let SshGreeting { bytes, software } = greeting;
-        let link = handler.greeted(&software);
+        let link = handler.link();
         let stream = tokio::io::join(io::Cursor::new(bytes).chain(input), stream);
         let result = match server::run_stream(config, stream, handler).await {
             Ok(session) => {

@@ -13,6 +13,7 @@ import time
 import paramiko
 from ncclient import manager
 
+PASSWORD = "a long secret"
 INTERFACE = """<config xmlns="urn:ietf:params:xml:ns:netconf:base:1.0">
 <interfaces xmlns="urn:ietf:params:xml:ns:yang:ietf-interfaces"><interface><name>eth0</name>
 <type xmlns:t="urn:ietf:params:xml:ns:yang:iana-if-type">t:ethernetCsmacd</type>
@@ -38,19 +39,23 @@ def connect(place, port):
         host="127.0.0.1",
         port=port,
         username="admin",
-        password="a long secret",
+        password=PASSWORD,
         key_filename=str(place / "key"),
+        allow_agent=False,
+        look_for_keys=False,
         hostkey_verify=False,
     )
 
 
 def main(program, place):
-    hashed = subprocess.check_output([*program, "hash-password"], input="a long secret", text=True)
+    hashed = subprocess.check_output([*program, "hash-password"], input=PASSWORD, text=True)
     (place / "quorate.toml").write_text(
         'data-dir = "data"\nmodules = ["ietf-interfaces", "iana-if-type"]\nunix.path = "socket"\n'
         f'[[users]]\nname = "admin"\nadmin = true\npassword-hash = "{hashed.strip()}"\n'
     )
-    paramiko.ECDSAKey.generate().write_private_key_file(str(place / "key"))
+    # ncclient takes the password for the passphrase, and skips a key that it does not decrypt.
+    key = paramiko.ECDSAKey.generate()
+    key.write_private_key_file(str(place / "key"), password=PASSWORD)
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
 
@@ -60,6 +65,10 @@ def main(program, place):
             session.edit_config(INTERFACE, target="candidate")
             session.commit(confirmed=True)
             session.commit()
+
+        log = (place / "log").read_text()
+        refusals = [line for line in log.splitlines() if "refused a key" in line]
+        assert any(key.fingerprint in line for line in refusals), log
 
         agent.kill()
         agent.wait()

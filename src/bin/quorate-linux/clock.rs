@@ -3,6 +3,7 @@
 use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
 
 /// Returns the time since the machine has started.
 pub(crate) fn uptime() -> Duration {
@@ -22,5 +23,5 @@ pub(crate) fn boot() -> String {
 fn ago(age: Duration) -> String {
     let now: Duration = clock_gettime(ClockId::Realtime).try_into().unwrap_or_default();
     let time = OffsetDateTime::UNIX_EPOCH + now.saturating_sub(age);
-    format!("{}T{:02}:{:02}:{:02}Z", time.date(), time.hour(), time.minute(), time.second())
+    time.truncate_to_second().format(&Rfc3339).unwrap_or_default()
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use time::UtcDateTime;
+use time::format_description::well_known::Rfc3339;
 
 /// Milliseconds on a clock that never goes back and that also counts while the machine is suspended
 /// (CLOCK_BOOTTIME).
@@ -64,7 +65,7 @@ impl WallTime {
         // The type has no years beyond 9999.
         let seconds = i64::try_from(self.0 / 1000).unwrap_or(i64::MAX);
         let moment = UtcDateTime::from_unix_timestamp(seconds).unwrap_or(UtcDateTime::MAX);
-        to_the_second(moment) + "Z"
+        moment.truncate_to_second().format(&Rfc3339).unwrap_or_default()
     }
 }
 
@@ -97,13 +98,6 @@ impl EventTime {
     }
 }
 
-/// Returns a moment in the form of RFC 3339, without a fraction and a time zone.
-pub(crate) fn to_the_second(moment: UtcDateTime) -> String {
-    let (year, month, day) = (moment.year(), u8::from(moment.month()), moment.day());
-    let (hour, minute, second) = moment.as_hms();
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")
-}
-
 #[cfg(test)]
 mod tests {
     use super::WallTime;
@@ -115,6 +109,7 @@ mod tests {
             (951_782_400_000, "2000-02-29T00:00:00Z"),
             (1_795_269_599_000, "2026-11-21T13:59:59Z"),
             (4_107_542_400_000, "2100-03-01T00:00:00Z"),
+            (u64::MAX, "9999-12-31T23:59:59Z"),
         ] {
             assert_eq!(WallTime(ms).date_and_time(), text);
         }

@@ -4,7 +4,7 @@
 //! zero, whatever the time zone of the machine is: all members must agree on the values, and
 //! daylight saving time must not change data.
 
-use crate::base::time::to_the_second;
+use time::format_description::well_known::Rfc3339;
 use time::{Date, Month, UtcDateTime};
 
 /// Returns the canonical form: in UTC with `+00:00`, or with the original time and `-00:00` if the
@@ -14,12 +14,9 @@ use time::{Date, Month, UtcDateTime};
 /// or if the year in UTC is not in 0 to 9999.
 pub(super) fn canonical(text: &str) -> Option<String> {
     let (seconds, fraction, zone) = parts(text)?;
-    let moment = UtcDateTime::from_unix_timestamp(seconds).ok()?;
-    if !(0..=9999).contains(&moment.year()) {
-        return None;
-    }
+    let in_utc = UtcDateTime::from_unix_timestamp(seconds).ok()?.format(&Rfc3339).ok()?;
     let zone = if zone == "-00:00" { "-00:00" } else { "+00:00" };
-    Some(format!("{}{fraction}{zone}", to_the_second(moment)))
+    Some(format!("{}{fraction}{zone}", in_utc.trim_end_matches('Z')))
 }
 
 /// Returns the microseconds since 1970, or 0 for an earlier time.

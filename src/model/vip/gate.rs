@@ -15,6 +15,7 @@
 use super::packets::{attribute, checksum, gratuitous_arp, netlink_message};
 use crate::base::limits::{ADDRESS_GONE_MS, ADDRESS_PERMIT_MS, GATE_GUARD_MS, GATE_STEP_MS};
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use netlink_packet_core::{NLA_F_NESTED, NLM_F_APPEND, NLM_F_CREATE, NLM_F_REQUEST};
 
 const _: () = assert!(GATE_GUARD_MS > ADDRESS_PERMIT_MS + GATE_STEP_MS + ADDRESS_GONE_MS);
 const _: () = assert!(ADDRESS_PERMIT_MS.is_multiple_of(GATE_STEP_MS));
@@ -32,12 +33,8 @@ const MARK_PREFIX: u32 = 0x7175_0000;
 /// The chains run before connection tracking, and before the usual chains of a firewall.
 const PRIORITY: i32 = -500;
 
-// From linux/netlink.h, linux/netfilter.h and linux/netfilter/nf_tables.h. The numbers of the
+// From linux/netfilter.h and linux/netfilter/nf_tables.h. The numbers of the
 // attributes are in the last one, too: the comments name their enums.
-const NLM_F_REQUEST: u16 = 0x1;
-const NLM_F_CREATE: u16 = 0x400;
-const NLM_F_APPEND: u16 = 0x800;
-const NLA_F_NESTED: u16 = 0x8000;
 const NFNL_MSG_BATCH_BEGIN: u16 = 16;
 const NFNL_MSG_BATCH_END: u16 = 17;
 const NFNL_SUBSYS_NFTABLES: u8 = 10;

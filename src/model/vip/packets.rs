@@ -3,31 +3,25 @@
 
 use crate::base::limits::ADDRESS_LIFETIME_S;
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use netlink_packet_core::{
+    DefaultMessage, DefaultNla, Emitable, NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_REPLACE,
+    NLM_F_REQUEST, NetlinkHeader, NetlinkMessage,
+};
+use netlink_packet_route::AddressFamily;
+use netlink_packet_route::address::{
+    AddressAttribute, AddressCacheInfo, AddressHeaderFlags, AddressMessage,
+};
+use netlink_packet_route::route::{
+    RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteScope, RouteType,
+};
 use std::fmt;
 use std::str::FromStr;
 
 const NLMSG_ERROR: u16 = 2;
+// `RouteNetlinkMessage` knows these, but would link the code for all other kinds of message.
 const RTM_NEWADDR: u16 = 20;
 const RTM_DELADDR: u16 = 21;
 const RTM_NEWROUTE: u16 = 24;
-const NLM_F_REQUEST_AND_ACK: u16 = 0x5;
-const NLM_F_CREATE_OR_REPLACE: u16 = 0x500;
-const NLM_F_CREATE_OR_APPEND: u16 = 0xc00;
-const AF_INET: u8 = 2;
-const AF_INET6: u8 = 10;
-const IFA_F_NODAD: u8 = 2;
-const IFA_ADDRESS: u16 = 1;
-const IFA_LOCAL: u16 = 2;
-const IFA_CACHEINFO: u16 = 6;
-const RT_TABLE_MAIN: u8 = 254;
-const RTPROT_KERNEL: u8 = 2;
-const RT_SCOPE_LINK: u8 = 253;
-const RTN_UNICAST: u8 = 1;
-const RTA_DST: u16 = 1;
-const RTA_OIF: u16 = 4;
-const RTA_PRIORITY: u16 = 6;
-const RTA_PREFSRC: u16 = 7;
-const NETLINK_HEADER_BYTES: usize = 16;
 const ICMPV6: u8 = 58;
 
 /// An address with the length of its prefix, such as `192.0.2.100/24`.
@@ -86,14 +80,16 @@ impl VirtualAddress {
     /// Returns the request to set the address on an interface, or to renew it. The address is never
     /// preferred, so that with IPv6 the machine does not begin connections from it.
     pub fn set_request(self, interface: u32) -> Vec<u8> {
-        let lifetimes = [0, ADDRESS_LIFETIME_S, 0, 0].map(u32::to_ne_bytes).concat();
-        let body = [self.request_body(interface), attribute(IFA_CACHEINFO, &lifetimes)].concat();
-        netlink_message(RTM_NEWADDR, NLM_F_REQUEST_AND_ACK | NLM_F_CREATE_OR_REPLACE, &body)
+        let mut lifetimes = AddressCacheInfo::default();
+        lifetimes.ifa_valid = ADDRESS_LIFETIME_S;
+        let mut message = self.address_message(interface);
+        message.attributes.push(AddressAttribute::CacheInfo(lifetimes));
+        acknowledged_request(RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE, &message)
     }
 
     /// Returns the request to remove the address from an interface.
     pub fn remove_request(self, interface: u32) -> Vec<u8> {
-        netlink_message(RTM_DELADDR, NLM_F_REQUEST_AND_ACK, &self.request_body(interface))
+        acknowledged_request(RTM_DELADDR, 0, &self.address_message(interface))
     }
 
     /// Returns the request for a route to the neighbours, unless the address brings its own. Every
@@ -101,29 +97,38 @@ impl VirtualAddress {
     pub fn route_request(self, interface: u32) -> Option<Vec<u8>> {
         let IpAddr::V4(ip) = self.ip else { return None };
         let network = ip.to_bits() & !u32::MAX.checked_shr(self.prefix.into())?;
+
+        let mut message = RouteMessage::default();
+        message.header.address_family = AddressFamily::Inet;
+        message.header.destination_prefix_length = self.prefix;
+        message.header.table = RouteHeader::RT_TABLE_MAIN;
         // Network managers leave routes of this protocol alone.
-        let kind = [RT_TABLE_MAIN, RTPROT_KERNEL, RT_SCOPE_LINK, RTN_UNICAST];
-        let body = [
-            [[AF_INET, self.prefix, 0, 0], kind, [0; 4]].concat(),
-            attribute(RTA_DST, &network.to_be_bytes()),
-            attribute(RTA_OIF, &interface.to_ne_bytes()),
-            attribute(RTA_PRIORITY, &i32::MAX.to_ne_bytes()),
-            attribute(RTA_PREFSRC, &ip.octets()),
+        message.header.protocol = RouteProtocol::Kernel;
+        message.header.scope = RouteScope::Link;
+        message.header.kind = RouteType::Unicast;
+        message.attributes = vec![
+            RouteAttribute::Destination(Ipv4Addr::from_bits(network).into()),
+            RouteAttribute::Oif(interface),
+            RouteAttribute::Priority(i32::MAX.cast_unsigned()),
+            RouteAttribute::PrefSource(ip.into()),
         ];
-        let flags = NLM_F_REQUEST_AND_ACK | NLM_F_CREATE_OR_APPEND;
-        Some(netlink_message(RTM_NEWROUTE, flags, &body.concat()))
+        Some(acknowledged_request(RTM_NEWROUTE, NLM_F_CREATE | NLM_F_APPEND, &message))
     }
 
-    fn request_body(self, interface: u32) -> Vec<u8> {
-        let (family, prefix, flags, octets) = match self.ip {
+    fn address_message(self, interface: u32) -> AddressMessage {
+        let mut message = AddressMessage::default();
+        let header = &mut message.header;
+        (header.family, header.prefix_len, header.flags) = match self.ip {
             // With its prefix, it could become the primary address of the subnet. Linux deletes all
             // other addresses of a subnet together with that one.
-            IpAddr::V4(ip) => (AF_INET, 32, 0, ip.octets().to_vec()),
+            IpAddr::V4(_) => (AddressFamily::Inet, 32, AddressHeaderFlags::empty()),
             // Duplicate address detection would delay the address for longer than its lifetime.
-            IpAddr::V6(ip) => (AF_INET6, self.prefix, IFA_F_NODAD, ip.octets().to_vec()),
+            IpAddr::V6(_) => (AddressFamily::Inet6, self.prefix, AddressHeaderFlags::NoDad),
         };
-        let head = [[family, prefix, flags, 0], interface.to_ne_bytes()].concat();
-        [head, attribute(IFA_LOCAL, &octets), attribute(IFA_ADDRESS, &octets)].concat()
+        header.index = interface;
+        message.attributes =
+            vec![AddressAttribute::Local(self.ip), AddressAttribute::Address(self.ip)];
+        message
     }
 
     /// Returns the Ethernet frames that tell the neighbours that the address belongs to `mac`.
@@ -137,25 +142,34 @@ impl VirtualAddress {
 }
 
 /// Returns the error number in the answer of the kernel to a request. It is 0 for success.
-/// An answer with data has none.
+/// An answer with data has none. Unlike the parser of the crate, this accepts a truncated answer.
 pub fn error_number(answer: &[u8]) -> Option<i32> {
     if answer.get(4..6)? != NLMSG_ERROR.to_ne_bytes() {
         return None;
     }
 
-    i32::from_ne_bytes(*answer.get(NETLINK_HEADER_BYTES..)?.first_chunk()?).checked_neg()
+    i32::from_ne_bytes(*answer.get(NetlinkHeader::LEN..)?.first_chunk()?).checked_neg()
+}
+
+fn acknowledged_request(kind: u16, flags: u16, body: &impl Emitable) -> Vec<u8> {
+    netlink_message(kind, NLM_F_REQUEST | NLM_F_ACK | flags, &encode(body))
 }
 
 pub(super) fn netlink_message(kind: u16, flags: u16, body: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(NETLINK_HEADER_BYTES + body.len()).unwrap_or(u32::MAX);
-    [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), &flags.to_ne_bytes(), &[0; 8], body].concat()
+    let mut message = NetlinkMessage::from(DefaultMessage::new(kind, body.to_vec()));
+    message.header.flags = flags;
+    encode(&message)
 }
 
 /// Returns an attribute, padded to a multiple of 4 bytes.
 pub(super) fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
-    let length = u16::try_from(4 + value.len()).unwrap_or(u16::MAX);
-    let mut bytes = [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), value].concat();
-    bytes.resize(bytes.len().next_multiple_of(4), 0);
+    encode(&[DefaultNla::new(kind, value.to_vec())])
+}
+
+fn encode(value: &impl Emitable) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let result = value.emit(&mut bytes);
+    assert!(result.is_ok(), "our netlink messages are short and well-formed: {result:?}");
     bytes
 }
 

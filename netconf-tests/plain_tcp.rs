@@ -41,6 +41,7 @@ fn it_listens_only_on_loopback() {
 }
 
 #[test]
+#[ignore = "it needs ncclient 0.7: `tools/check console` installs it"]
 fn netconf_console2_works_with_tcp() {
     let console = program("netconf-console2");
     let (_agent, port) = start();

@@ -84,16 +84,32 @@ need_node() {
     micromamba create --quiet --yes --prefix "$place" --channel conda-forge "nodejs=$wanted" >&2
 }
 
+# Prints the command of a Python of version $1 or later. If python3 is older, installs one in the target directory.
+find_python() {
+    local place
+    if at_least "$(python3 --version | cut -d ' ' -f 2)" "$1"; then
+        echo python3
+        return 0
+    fi
+
+    place=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-$root/target}/python-$1")
+    if [[ ! -x $place/bin/python3 ]]; then
+        command -v micromamba >/dev/null || die "this needs Python $1 or later, or micromamba to install it"
+        micromamba create --quiet --yes --prefix "$place" --channel conda-forge "python=$1" >&2 || return 1
+    fi
+    echo "$place/bin/python3"
+}
+
 # Creates the virtual environment of the interoperability tests. Creates it again when their
 # requirements change.
-# An argument is a suffix for the names of the environment and of its list of packages.
+# $1 is a suffix for the names of the environment and of its list of packages. $2 is another Python.
 need_venv() {
     local venv=$root/.venv${1:-}
     local requirements=$root/netconf-tests/requirements${1:-}.txt stamp=$venv/requirements.txt
     [[ -e $stamp && $(<"$stamp") == "$(<"$requirements")" ]] && return 0
     need_packages python3-venv
     rm -rf "$venv"
-    python3 -m venv "$venv"
+    "${2:-python3}" -m venv "$venv"
     "$venv/bin/pip" install --quiet --disable-pip-version-check --requirement "$requirements"
     cp "$requirements" "$stamp"
 }

@@ -17,6 +17,6 @@ jobs:
     container:
       image: rust:1.100-bookworm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - run: git config --global --add safe.directory "$PWD"
       - run: tools/check advisories

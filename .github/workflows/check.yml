@@ -18,8 +18,8 @@ jobs:
       # The tests create network namespaces, and leave orphaned processes to init.
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       - run: git config --global --add safe.directory "$PWD"

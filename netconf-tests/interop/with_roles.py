@@ -70,7 +70,7 @@ def with_ansible(user, edits):
         tasks = [{"ansible.netcommon.netconf_config": {"target": target, "content": content,
                                                        "commit": target == "candidate", "save": True},
                   "register": "edit",
-                  "failed_when": "edit is not changed" if permitted else "'access' not in edit.msg"}
+                  "failed_when": "edit is not changed" if permitted else "edit.msg is not search('access|needs a rule')"}
                  for target, content, permitted in edits]
         tasks += [{"ansible.netcommon.netconf_get": {"source": "running"}, "register": "read"},
                   {"ansible.builtin.copy": {"content": "{{ read.stdout }}", "dest": str(read)}}]

@@ -3,9 +3,10 @@
 use super::candidate::step::CandidateStep;
 use super::candidate::{CandidateAtRaise, CandidateUpdate};
 use super::limits::LONG_UNDO_BYTES;
+use super::state::participants::RegisteredParticipant;
 use super::state::validators::ValidatorChange;
 use super::state::web_logins::WebLoginChange;
-use super::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
+use super::state::{ClusterIdentity, LockTarget, Token};
 use crate::level::{self, FeatureLevel};
 use crate::raft::EntryPayload;
 use crate::replication::confirmed_commit::ConfirmedStep;

@@ -1,5 +1,6 @@
 //! Decides whether a required application validates for its copy on a starting member (PROTOCOL M8).
 
+use super::state::participants::ParticipantKind;
 use super::state::{Member, State};
 use quorate_model::base::ids::Incarnation;
 use serde::{Deserialize, Serialize};
@@ -49,7 +50,8 @@ pub(crate) fn stand_ins<'a>(
 
 fn required_paths<'a>(member: &'a Member, application: &str) -> Option<&'a [String]> {
     let mut records = member.participants.iter();
-    let record = records.find(|record| record.is_requirement() && record.name == application)?;
+    let record = records
+        .find(|record| record.kind == ParticipantKind::Requirement && record.name == application)?;
     Some(&record.paths)
 }
 

@@ -13,7 +13,7 @@ use crate::agent::request::origin::NewRequest;
 use crate::level::OLDEST;
 use crate::replication::entry::{AgentTask, Body};
 use crate::replication::message::Control;
-use crate::replication::state::RegisteredParticipant;
+use crate::replication::state::participants::RegisteredParticipant;
 use crate::replication::state::validators::ValidatorChange;
 use quorate_model::base::ids::{Revision, TxId};
 use quorate_model::base::time::Now;
@@ -89,7 +89,7 @@ impl Agent {
             .member(self.ctx.parameters.incarnation)
             .map(|member| &*member.participants);
         // Requests do not wait for applications, which validate only when the log lists them.
-        let is_linked = |participant: &&RegisteredParticipant| participant.is_linked();
+        let is_linked = |participant: &&RegisteredParticipant| participant.kind.is_linked();
         let is_known = logged
             .is_some_and(|listed| listed.iter().filter(is_linked).eq(own.iter().filter(is_linked)));
         if is_up && !is_announced && logged != Some(&own) {

@@ -7,6 +7,7 @@ use crate::agent::errors;
 use crate::agent::role_event::RoleEvent;
 use crate::level::KNOWN_VALIDATORS;
 use crate::replication::message::{PeerMessage, ValidatorStatus};
+use crate::replication::state::participants::ParticipantKind;
 use crate::replication::state::{Member, State};
 use quorate_model::base::cluster::validators::{KnownValidators, ValidatorOptions, ValidatorState};
 use quorate_model::base::ids::Incarnation;
@@ -69,10 +70,9 @@ impl OwnValidators {
                 member: member.to_string(),
                 name: (*name).clone(),
                 is_known: known.contains(name),
-                is_required:
-                    participants.iter().any(|participant| {
-                        participant.is_requirement() && participant.name == **name
-                    }),
+                is_required: participants.iter().any(|participant| {
+                    participant.kind == ParticipantKind::Requirement && participant.name == **name
+                }),
                 is_released: released.contains(name),
             }));
         }
@@ -126,7 +126,7 @@ impl AgentContext {
     pub(in crate::agent) fn needs_release(&self, state: &State, name: &str) -> bool {
         let mut participants = state.members.iter().flat_map(|member| member.participants.iter());
         let is_needed = participants.any(|participant| {
-            participant.name == name && (participant.is_linked() || participant.is_requirement())
+            participant.name == name && participant.kind != ParticipantKind::Application
         });
         self.tracks_validators(state)
             && (is_needed || self.validator_instances(state).any(|instance| instance.name == name))
@@ -151,7 +151,8 @@ impl AgentContext {
             return Err(errors::nothing_to_release(name));
         }
 
-        if !may_release_required && matching.iter().any(|participant| participant.is_requirement())
+        if !may_release_required
+            && matching.iter().any(|participant| participant.kind == ParticipantKind::Requirement)
         {
             let rpc = self.schema.rpc(Some(NAMESPACE), "release-application").found();
             return Err(errors::release_of_required(rpc));

@@ -20,9 +20,10 @@ use crate::replication::entry::{LayoutChange, RequestHeader};
 use crate::replication::message::active_only::ActivityReport;
 use crate::replication::message::pair::PairReport;
 use crate::replication::message::shared::SharedMessage;
+use crate::replication::state::participants::RegisteredParticipant;
 use crate::replication::state::validators::ValidatorChange;
 use crate::replication::state::web_logins::WebLoginChange;
-use crate::replication::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
+use crate::replication::state::{ClusterIdentity, LockTarget, Token};
 use quorate_model::base::cluster::host_keys::HostKeys;
 use quorate_model::base::cluster::models::{
     DryRunRequest, ModelOffer, OnLoss, ServedModels, SwitchForecast,

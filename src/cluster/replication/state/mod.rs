@@ -3,6 +3,7 @@
 pub mod history_marks;
 pub(crate) mod idempotency;
 pub mod outcomes;
+pub mod participants;
 pub mod revisions;
 pub mod validators;
 pub mod voting_site;
@@ -11,6 +12,7 @@ pub(crate) mod window;
 
 use self::idempotency::IdempotencyKeys;
 use self::outcomes::Outcomes;
+use self::participants::RegisteredParticipant;
 use self::revisions::{EarlierRevisions, RevisionHandle};
 use self::validators::Validators;
 use self::voting_site::VotingSite;
@@ -137,42 +139,6 @@ pub struct ElectionRole {
     pub(crate) stays_learner: bool,
     /// True if it has the setting `leads = false`.
     pub(crate) is_witness: bool,
-}
-
-/// The lowest number of an application in the log. Linked participants without a pipeline have lower numbers.
-pub(crate) const FIRST_APPLICATION: u32 = 1 << 16;
-
-/// The lowest number of a linked participant with a pipeline. Its validations are stacked (PROTOCOL L13).
-pub(crate) const FIRST_PIPELINED: u32 = 0xFFFF_0000;
-
-/// A participant as all members know it (PROTOCOL F13).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RegisteredParticipant {
-    /// The number of the participant on its member.
-    pub(crate) number: u32,
-    pub(crate) name: String,
-    /// The schema paths of the data whose changes the participant can refuse. If the list is empty,
-    /// the participant is asked about every change.
-    pub(crate) paths: Vec<String>,
-    /// Participants with a lower priority are called first.
-    pub(crate) priority: i32,
-    pub(crate) deadline_ms: u64,
-    pub(crate) rewrites: bool,
-    /// True if the participant has processed the full configuration. From then on, it is asked
-    /// about changes.
-    pub(crate) has_started: bool,
-}
-
-impl RegisteredParticipant {
-    /// Returns whether it stands for the paths of a required application. Such a record has no deadline.
-    pub(crate) fn is_requirement(&self) -> bool {
-        !self.is_linked() && self.deadline_ms == 0
-    }
-
-    /// Returns whether it runs in the process of its member.
-    pub(crate) fn is_linked(&self) -> bool {
-        !(FIRST_APPLICATION..FIRST_PIPELINED).contains(&self.number)
-    }
 }
 
 /// The name and authority that `cluster-init` gave the cluster.

@@ -170,7 +170,7 @@ impl History {
         self.verdicts.revisions.insert(Revision(before.revision.0 + 1), (term, asked));
         let votes = |member: &&Member| {
             let mut all = member.participants.iter();
-            member.is_up && all.any(|it| it.has_started && it.is_linked())
+            member.is_up && all.any(|it| it.has_started && it.kind.is_linked())
         };
         let mut voters = before.members.iter().filter(votes).map(|member| member.incarnation);
         let skipped = voters.find(|it| {

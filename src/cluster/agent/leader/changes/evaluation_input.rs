@@ -8,7 +8,8 @@ use crate::agent::evaluation::subscription_owners::ChangeAuthor;
 use crate::agent::evaluation::{Evaluation, EvaluationKind};
 use crate::agent::leader::proposals::decision_state;
 use crate::agent::request::leader_request::{LeaderRequest, RequestContent, RequestedChange};
-use crate::replication::state::{FIRST_APPLICATION, State};
+use crate::replication::state::State;
+use crate::replication::state::participants::ParticipantKind;
 use crate::rules::Rule;
 use quorate_model::base::ids::Revision;
 use quorate_model::request::error::RequestError;
@@ -92,7 +93,7 @@ pub(in crate::agent::leader) fn evaluation_on_head(
         .members
         .iter()
         .flat_map(|member| member.participants.iter())
-        .any(|participant| participant.rewrites && participant.number >= FIRST_APPLICATION)
+        .any(|participant| participant.rewrites && participant.kind != ParticipantKind::Linked)
         || ctx.validator_instances(head).any(|instance| instance.options.amends);
     Some(Evaluation {
         requester,

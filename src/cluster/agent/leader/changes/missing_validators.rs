@@ -7,7 +7,8 @@ use crate::agent::leader::validation::Participation;
 use crate::agent::request::leader_request::{LeaderRequest, RequestedChange};
 use crate::agent::request::validation::paths_overlap;
 use crate::agent::tracking::validators::ValidatorInstance;
-use crate::replication::state::{Member, RegisteredParticipant, State};
+use crate::replication::state::participants::{ParticipantKind, RegisteredParticipant};
+use crate::replication::state::{Member, State};
 use crate::rules::Rule;
 use quorate_model::base::cluster::unapplied::ApplicationReport;
 use quorate_model::request::keyed_path::KeyedPath;
@@ -84,11 +85,11 @@ pub(in crate::agent::leader) fn unchecked_validators<'a>(
         }
 
         // A member that is down has no report, but the log has the validators that it had.
-        let counts = |participant: &&RegisteredParticipant| match participant.is_linked()
-            || participant.is_requirement()
-        {
-            true => ctx.is_released(head, *incarnation, &participant.name),
-            false => !is_reached,
+        let counts = |participant: &&RegisteredParticipant| match participant.kind {
+            ParticipantKind::Application => !is_reached,
+            ParticipantKind::Linked | ParticipantKind::Pipelined | ParticipantKind::Requirement => {
+                ctx.is_released(head, *incarnation, &participant.name)
+            }
         };
         let missed = participants
             .iter()

@@ -15,7 +15,8 @@ use crate::agent::tests::set;
 use crate::level::NEWEST;
 use crate::replication::entry::{AgentTask, Author};
 use crate::replication::message::{PeerMessage, PrepareKind, Verdict};
-use crate::replication::state::{FIRST_APPLICATION, Member, RegisteredParticipant};
+use crate::replication::state::Member;
+use crate::replication::state::participants::{ParticipantKind, RegisteredParticipant};
 use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::steps::Steps;
@@ -139,7 +140,8 @@ fn evaluate(ctx: &mut AgentContext, leaf: &str) -> (LeaderRequest, Arc<Evaluated
 
 fn member_with_validator(id: u64, leaf: &str) -> Member {
     let application = RegisteredParticipant {
-        number: FIRST_APPLICATION,
+        number: ParticipantKind::Application.first_number(),
+        kind: ParticipantKind::Application,
         name: "app".to_owned(),
         paths: vec!["/m:c/both".to_owned(), format!("/m:c/{leaf}")],
         priority: 0,

@@ -6,7 +6,8 @@ use crate::agent::evaluation::results::EvaluatedChange;
 use crate::agent::leader::validation::Validations;
 use crate::agent::request::validation::paths_overlap;
 use crate::limits::VALIDATOR_RECONNECT_MS;
-use crate::replication::state::{FIRST_APPLICATION, Member, RegisteredParticipant, State};
+use crate::replication::state::participants::{ParticipantKind, RegisteredParticipant};
+use crate::replication::state::{Member, State};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::yang::path_text::parse_schema_path;
@@ -22,7 +23,7 @@ pub(in crate::agent::leader) struct Validator {
     boot: u64,
     pub(in crate::agent::leader) participant: u32,
     pub(in crate::agent::leader) rewrites: bool,
-    pub(in crate::agent::leader) is_requirement: bool,
+    pub(in crate::agent::leader) kind: ParticipantKind,
 }
 
 /// The validators of a change, by priority.
@@ -36,7 +37,7 @@ impl Validator {
 
     /// Returns whether it is an application or acts like one: it can have prepared several changes at once.
     pub(in crate::agent::leader) fn is_application(&self) -> bool {
-        self.participant >= FIRST_APPLICATION
+        self.kind != ParticipantKind::Linked
     }
 }
 
@@ -84,17 +85,15 @@ impl AffectedParticipant<'_> {
     /// Returns the participant as a validator, if it has started.
     pub(in crate::agent::leader) fn validator(&self) -> Option<Validator> {
         let (member, boot) = (self.member.incarnation, self.member.boot.counter);
-        let RegisteredParticipant { number, priority, rewrites, has_started, .. } =
-            *self.participant;
-        let (participant, is_requirement) = (number, self.participant.is_requirement());
-        has_started.then_some(Validator {
+        let RegisteredParticipant {
+            number: participant,
+            kind,
             priority,
-            member,
-            boot,
-            participant,
             rewrites,
-            is_requirement,
-        })
+            has_started,
+            ..
+        } = *self.participant;
+        has_started.then_some(Validator { priority, member, boot, participant, rewrites, kind })
     }
 }
 
@@ -151,7 +150,7 @@ impl Validations {
         ctx: &AgentContext,
         member: Incarnation,
     ) {
-        let is_application = |participant: &RegisteredParticipant| !participant.is_linked();
+        let is_application = |participant: &RegisteredParticipant| !participant.kind.is_linked();
         if ctx
             .state
             .member(member)

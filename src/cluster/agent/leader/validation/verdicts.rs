@@ -26,6 +26,7 @@ use crate::replication::message::{
     DetailedRefusal, PeerMessage, Prepare, PrepareKind, ValidationScope, Verdict,
 };
 use crate::replication::required_validators::find_without_stand_in;
+use crate::replication::state::participants::ParticipantKind;
 use crate::rules::Rule;
 use quorate_model::base::cluster::policy::Policy;
 use quorate_model::base::ids::Incarnation;
@@ -413,7 +414,10 @@ impl Validations {
                     let last_seen = ctx.peers.last_seen_at(member);
                     last_seen.is_some_and(|at| ctx.now.monotonic.ms_since(at) < SUSPECT_SILENCE_MS)
                 };
-                let required = slot.validators.iter().filter(|validator| validator.is_requirement);
+                let required = slot
+                    .validators
+                    .iter()
+                    .filter(|validator| validator.kind == ParticipantKind::Requirement);
                 let mut needed = required
                     .map(|validator| validator.member)
                     .filter(|member| is_alive(*member))

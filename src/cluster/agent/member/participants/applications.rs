@@ -8,7 +8,7 @@ use crate::agent::member::MemberRole;
 use crate::agent::request::validation::RequiredData;
 use crate::agent::role_event::RoleEvent;
 use crate::limits::{APPLYING_GRACE_MS, PARTICIPANTS_MAX, VALIDATOR_AWAY_MS, VALIDATOR_QUICK_MS};
-use crate::replication::state::FIRST_APPLICATION;
+use crate::replication::state::participants::ParticipantKind;
 use crate::rules::Rule;
 use quorate_model::api::hook::{ApplicationRegistration, CallId, Hook, HookCall, ParticipantId};
 use quorate_model::base::time::{Now, Timestamp};
@@ -115,9 +115,10 @@ impl Application {
 impl Applications {
     pub(in crate::agent::member) fn new(required: Vec<(String, RequiredData)>) -> Self {
         let not_yet_attached = required.iter().map(|(name, _)| name.clone()).collect();
-        let required: BTreeMap<u32, _> = (FIRST_APPLICATION..).zip(required).collect();
+        let first_number = ParticipantKind::Requirement.first_number();
+        let required: BTreeMap<u32, _> = (first_number..).zip(required).collect();
         let last = required.keys().next_back();
-        let next_number = last.map_or(FIRST_APPLICATION, |last| last.saturating_add(1));
+        let next_number = last.map_or(first_number, |last| last.saturating_add(1));
         Self { required, attached: BTreeMap::new(), next_number, not_yet_attached }
     }
 

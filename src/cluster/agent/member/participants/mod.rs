@@ -21,7 +21,7 @@ use crate::agent::request::validation::{
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use crate::replication::message::{PrepareKind, Verdict};
 use crate::replication::required_validators::RequiredValidators;
-use crate::replication::state::{FIRST_PIPELINED, RegisteredParticipant};
+use crate::replication::state::participants::{ParticipantKind, RegisteredParticipant};
 use crate::rules::Rule;
 use quorate_model::api::hook::{CallId, Hook, HookCall, ParticipantId, ProposedChange};
 use quorate_model::base::ids::{Incarnation, Revision, Term, TxId};
@@ -74,7 +74,11 @@ pub struct LocalParticipant {
 impl LocalParticipant {
     /// Returns its number in the log and in validation requests.
     pub(super) fn number(&self) -> u32 {
-        if self.has_pipeline { FIRST_PIPELINED.saturating_add(self.id.0) } else { self.id.0 }
+        self.kind().first_number().saturating_add(self.id.0)
+    }
+
+    fn kind(&self) -> ParticipantKind {
+        if self.has_pipeline { ParticipantKind::Pipelined } else { ParticipantKind::Linked }
     }
 }
 
@@ -325,8 +329,9 @@ impl MemberRole {
                 nodes.iter().map(|node| InstanceStep { node: *node, selector: Selector::None });
             quorate_model::yang::path_text::print(&ctx.schema, &InstancePath(steps.collect()))
         };
-        let record = |number: u32, name: &str, paths: &[Vec<NodeId>]| RegisteredParticipant {
+        let record = |kind, number: u32, name: &str, paths: &[Vec<NodeId>]| RegisteredParticipant {
             number,
+            kind,
             name: name.to_owned(),
             paths: paths.iter().map(text).collect(),
             priority: 0,
@@ -339,11 +344,12 @@ impl MemberRole {
             deadline_ms: it.deadline_ms,
             rewrites: it.rewrites,
             has_started: participants.has_started(it.id),
-            ..record(it.number(), &it.name, &it.paths)
+            ..record(it.kind(), it.number(), &it.name, &it.paths)
         });
         let Applications { required, attached, .. } = &participants.applications;
-        let required =
-            required.iter().map(|(number, (name, data))| record(*number, name, &data.watched));
+        let required = required.iter().map(|(number, (name, data))| {
+            record(ParticipantKind::Requirement, *number, name, &data.watched)
+        });
         let validators = attached.iter().filter(|(_, it)| it.is_validator()).map(|(number, it)| {
             let it = &it.registration;
             let (priority, deadline_ms) = (it.priority, it.deadline_ms);
@@ -351,7 +357,7 @@ impl MemberRole {
                 priority,
                 deadline_ms,
                 rewrites: it.rewrites,
-                ..record(*number, &it.name, &it.paths)
+                ..record(ParticipantKind::Application, *number, &it.name, &it.paths)
             }
         });
         linked.chain(required).chain(validators).collect()

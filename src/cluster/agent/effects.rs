@@ -521,16 +521,7 @@ impl EffectRunner {
                 effects.idle_peers.take().into_iter().for_each(|peers| env.set_idle_peers(peers));
                 run_optional(&mut effects.peers, |peers| env.set_peers(peers))
             }
-            EffectKind::Snapshots => {
-                run_each(&mut effects.snapshots, |snapshot| env.send_snapshot(snapshot))?;
-                if effects.backup_wanted {
-                    env.request_snapshot(SnapshotPurpose::Backup)?;
-                }
-                if effects.snapshot_wanted {
-                    env.request_snapshot(SnapshotPurpose::Member)?;
-                }
-                Ok(())
-            }
+            EffectKind::Snapshots => run_snapshot_effects(effects, env),
             EffectKind::Answers => {
                 run_each(&mut effects.answers, |(reply, answer)| env.answer(reply, answer))
             }
@@ -546,6 +537,18 @@ impl EffectRunner {
             EffectKind::Ready => Ok(()),
         }
     }
+}
+
+/// Sends the snapshots that members need, and requests new ones.
+fn run_snapshot_effects<W: Environment>(effects: &mut Effects, env: &mut W) -> Result<(), W::End> {
+    run_each(&mut effects.snapshots, |snapshot| env.send_snapshot(snapshot))?;
+    if effects.backup_wanted {
+        env.request_snapshot(SnapshotPurpose::Backup)?;
+    }
+    if effects.snapshot_wanted {
+        env.request_snapshot(SnapshotPurpose::Member)?;
+    }
+    Ok(())
 }
 
 fn run_optional<T, E>(

@@ -228,10 +228,10 @@ impl World {
         let is_hostile = size > 1 && !outage && chance.below(4) == 0;
         let weather = weather(seed, &mut chance, is_hostile);
         let state = first_state(size, Seed(u128::from(chance.next())), stored_level(seed));
-        let node = |(n, id)| new_node(Incarnation(id), format!("node-{n}"), &mut chance);
-        let nodes: Vec<Node> = (0..size).zip(1..).map(node).collect();
+        let nodes = founding_nodes(size, &mut chance);
         let founders = nodes.iter().map(|node| node.incarnation).collect();
         let participants = participant_count(&mut chance, is_hostile);
+        let cast = ApplicationMix::from_seed(seed);
         let profile = RunProfile {
             is_simple: chance.below(3) == 0,
             is_growing: size > 1 && !outage && chance.below(4) == 0,
@@ -250,9 +250,8 @@ impl World {
             repeats: SplitMix64::new(!seed).below(16) / 4 == 1,
             is_wired: false,
             first_level: first_level(seed),
-            cast: ApplicationMix::from_seed(seed),
-            applications_edit: ApplicationMix::from_seed(seed) != ApplicationMix::Nobody
-                && seed / 20 % 2 == 1,
+            cast,
+            applications_edit: cast != ApplicationMix::Nobody && seed / 20 % 2 == 1,
             has_views: has_views(seed),
             has_roles: has_roles(seed) && size > 1,
         };
@@ -486,6 +485,12 @@ impl World {
             }
         }
     }
+}
+
+/// Returns the nodes with which a run begins.
+fn founding_nodes(size: usize, chance: &mut SplitMix64) -> Vec<Node> {
+    let node = |(n, id)| new_node(Incarnation(id), format!("node-{n}"), chance);
+    (0..size).zip(1..).map(node).collect()
 }
 
 pub(super) fn new_node(incarnation: Incarnation, name: String, chance: &mut SplitMix64) -> Node {

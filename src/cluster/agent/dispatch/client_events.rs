@@ -36,22 +36,15 @@ impl Agent {
                 logging::debug!(session = session.id.0, message_id, "request");
                 self.session.set_request_info(session, request.name(), message_id, transaction);
                 self.session.set_request_scope(session, scope, conditions);
-                self.session.accept_request(
-                    &mut self.ctx,
-                    RequestSender { reply, session },
-                    request,
-                );
+                let sender = RequestSender { reply, session };
+                self.session.accept_request(&mut self.ctx, sender, request);
             }
             SessionEvent::Cluster { session, message_id, request, transaction, scope, entropy } => {
                 logging::debug!(session = session.id.0, message_id, "request");
                 self.session.set_request_info(session, request.name(), message_id, transaction);
                 self.session.set_request_scope(session, scope, Default::default());
-                self.session.handle_cluster_request(
-                    &mut self.ctx,
-                    RequestSender { reply, session },
-                    request,
-                    entropy,
-                );
+                let sender = RequestSender { reply, session };
+                self.session.handle_cluster_request(&mut self.ctx, sender, request, entropy);
             }
             SessionEvent::Read { wait_ms } => self.linearizable_read(reply, wait_ms),
             SessionEvent::Join(join) => {

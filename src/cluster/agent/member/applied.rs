@@ -82,13 +82,13 @@ impl MemberRole {
                 };
                 self.forget_conversion_at(ctx, &entry);
                 let result = result.or_else(|| self.validated_result(ctx, &entry.body));
-                let knowledge = ApplyContext {
+                let apply_ctx = ApplyContext {
                     schema: &ctx.schema,
                     result: result.as_ref(),
                     majority_digest: self.majority_digest.take(),
                     rules: ctx.rules,
                 };
-                let (state, applied) = apply(&ctx.state, position, &entry, knowledge);
+                let (state, applied) = apply(&ctx.state, position, &entry, apply_ctx);
                 (entry, state, applied)
             }
         };
@@ -125,12 +125,8 @@ impl MemberRole {
                 match (&entry.body, ctx.peers.is_alone || has_majority_digest) {
                     // Digests are cached, so a damaged value can pass the check of the digest.
                     (Body::Decision(decision), false) => {
-                        self.diverge(
-                            ctx,
-                            position.index,
-                            decision.result_digest,
-                            decision.base_digest,
-                        );
+                        let (expected, found) = (decision.result_digest, decision.base_digest);
+                        self.diverge(ctx, position.index, expected, found);
                     }
                     _ => stop_at_entry(ctx, position.index, &reason),
                 }

@@ -103,11 +103,11 @@ mod tests {
     #[track_caller]
     fn check(number: u32, deadline_ms: u64, kind: ParticipantKind) {
         let fields = (number, "app", vec!["/m:c"], -3, deadline_ms, true, false);
-        let stored = postcard::to_stdvec(&fields).unwrap();
+        let stored = postcard::to_vec(&fields).unwrap();
 
         let participant: RegisteredParticipant = postcard::from_bytes(&stored).unwrap();
         assert_eq!(participant.kind, kind);
-        assert_eq!(postcard::to_stdvec(&participant).unwrap(), stored);
+        assert_eq!(postcard::to_vec(&participant).unwrap(), stored);
     }
 
     #[test]

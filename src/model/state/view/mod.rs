@@ -6,13 +6,13 @@ pub mod failed_changes;
 pub mod member_info;
 pub mod state_copies;
 
+pub use self::application_state::{ApplicationPresence, ApplicationState, Repairs};
+use self::candidate_editors::CandidateChanges;
+use self::failed_changes::FailedChanges;
+use self::member_info::MemberInfo;
+use self::state_copies::{CopySummary, StateCopies};
 use super::cluster::pair::PairState;
 use super::cluster::split::AddressClaim;
-pub use super::view::application_state::{ApplicationPresence, ApplicationState, Repairs};
-use super::view::candidate_editors::CandidateChanges;
-use super::view::failed_changes::FailedChanges;
-use super::view::member_info::MemberInfo;
-use super::view::state_copies::{CopySummary, StateCopies};
 use crate::base::cluster::host_keys::HostKeys;
 use crate::base::cluster::member_report::{CommitWait, ReportedAlarm};
 use crate::base::cluster::models::{ModelOffer, ServedModels};

@@ -258,12 +258,8 @@ pub(in crate::agent::leader) fn propose_decision(
     }
 
     // Applications are never asked about the first configuration.
-    let comment = comment_with_unchecked(
-        ctx,
-        (head, request),
-        &evaluated,
-        participation.filter(|_| !is_first),
-    );
+    let participation = participation.filter(|_| !is_first);
+    let comment = comment_with_unchecked(ctx, (head, request), &evaluated, participation);
     let origin = SmolStr::new(head.name_of(request.txid().incarnation));
     let has_layout = head.running.layout().is_some();
     // Avoid a copy if nothing else needs the result any more: it is large if the change is

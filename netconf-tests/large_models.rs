@@ -5,12 +5,12 @@ use std::process::Command;
 
 const MODULES: usize = 500;
 
-/// `tools/large-models` creates the modules with 50 000 schema nodes.
+/// `tools/dev/large-models` creates the modules with 50 000 schema nodes.
 #[test]
 #[ignore = "slow"]
 fn an_agent_with_many_models_starts_and_validates() {
     let directory = tempfile::tempdir().expect("a directory");
-    let mut script = Command::new(root().join("tools/large-models"));
+    let mut script = Command::new(root().join("tools/dev/large-models"));
     let count = MODULES.to_string();
     let nodes = (MODULES * 100).to_string();
     script.arg(directory.path()).args(["--modules", &count, "--nodes", &nodes]);

@@ -486,7 +486,7 @@ fn the_recording_of_a_real_agent_can_be_repeated() {
     let lines = "configure; set routes route 0000001 metric 7; commit; rollback 1; commit";
     crate::shell::script(&agent, lines).ok();
     assert!(agent.terminate().success());
-    let replay = std::process::Command::new(root().join("tools/simulate"))
+    let replay = std::process::Command::new(root().join("tools/dev/simulate"))
         .arg("--replay")
         .arg(&file)
         .output()

@@ -59,7 +59,7 @@ impl Drop for Device {
 
 /// Installs the packages for Node.js, and returns their folder.
 pub(crate) fn node_tools() -> String {
-    let tools = Command::new(root().join("tools/lints/node-tools"))
+    let tools = Command::new(root().join("tools/dev/lints/node-tools"))
         .stderr(Stdio::inherit())
         .output()
         .expect("a process");

@@ -8,7 +8,7 @@ use quorate_model::base::limits::TICK_MS;
 /// True if some limits are so low that unit tests and simulated clusters reach them.
 ///
 /// The feature `sim` alone must not lower them, because `--all-features` also gives it to the
-/// program. So `tools/simulate` sets a variable for its build. Unlike a flag for the compiler, that
+/// program. So `tools/dev/simulate` sets a variable for its build. Unlike a flag for the compiler, that
 /// does not make cargo compile the dependencies again.
 pub(crate) const LOW_LIMITS: bool =
     cfg!(test) || (cfg!(feature = "sim") && option_env!("QUORATE_SIMULATOR").is_some());

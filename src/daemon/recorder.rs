@@ -1,5 +1,5 @@
 //! Records everything that the agent gets (`quorate run --record FILE`), so that a bug in the
-//! field can be repeated with `tools/simulate --replay FILE`.
+//! field can be repeated with `tools/dev/simulate --replay FILE`.
 
 use crate::limits::RECORDING_BYTES_MAX;
 use anyhow::Context;

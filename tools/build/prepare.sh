@@ -69,10 +69,10 @@ need_cargo() {
     rustup component add rustfmt clippy
 }
 
-# Puts the Node.js that tools/lints/package.json requires on the PATH. Debian's is too old.
+# Puts the Node.js that tools/dev/lints/package.json requires on the PATH. Debian's is too old.
 need_node() {
     local wanted version place
-    wanted=$(sed -n 's/.*"node": ">=\(.*\)".*/\1/p' "$root/tools/lints/package.json")
+    wanted=$(sed -n 's/.*"node": ">=\(.*\)".*/\1/p' "$root/tools/dev/lints/package.json")
     version=$(node --version 2>/dev/null || echo v0)
     ! at_least "${version#v}" "$wanted" || return 0
 

@@ -79,7 +79,7 @@ def add_library(bill: dict[str, Any], library: Library) -> None:
 
 
 def vulnerabilities(library: Library) -> list[dict[str, Any]]:
-    """Says why those of libyang do not affect us. tools/lints/tidy.rs checks the reason."""
+    """Says why those of libyang do not affect us. tools/dev/lints/tidy.rs checks the reason."""
     reason = "Quorate reads data with its own parsers. Only its tests call those of libyang."
     return [
         {

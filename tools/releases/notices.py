@@ -1,4 +1,4 @@
-"""Prints the notices of all software in the programs. tools/notices gives it the crates, as the JSON of
+"""Prints the notices of all software in the programs. tools/releases/notices gives it the crates, as the JSON of
 cargo-about on standard input, and the folder of some unpacked Debian packages as its argument."""
 
 import json

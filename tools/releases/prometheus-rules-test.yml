@@ -1,4 +1,4 @@
-# Tests of conf/prometheus-rules.yml. `tools/alerts` runs them.
+# Tests of conf/prometheus-rules.yml. `tools/dev/alerts` runs them.
 rule_files: [prometheus-rules.yml]
 evaluation_interval: 15s
 tests:

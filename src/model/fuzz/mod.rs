@@ -2,7 +2,7 @@
 //!
 //! Each target has a corpus of valid inputs, and checks what must hold for any input. In addition,
 //! no input may cause a panic. The driver derives all inputs from a seed, so that a case can be
-//! repeated by its number. It also checks limits on time and memory. `tools/fuzz` runs each target
+//! repeated by its number. It also checks limits on time and memory. `tools/dev/fuzz` runs each target
 //! for longer than the tests do, in a process of its own.
 #![allow(
     clippy::unwrap_used,
@@ -11,7 +11,7 @@
     clippy::indexing_slicing,
     reason = "only tests call this code"
 )]
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "tools/fuzz shows these lines")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "tools/dev/fuzz shows these lines")]
 #![allow(clippy::disallowed_methods, reason = "the duration of a run is measured in real time")]
 
 #[cfg(test)]
@@ -90,13 +90,13 @@ impl Chance {
 /// The seed for checking the inputs of a corpus. With other choices, a target may reject them.
 pub const CORPUS_SEED: u64 = 2;
 
-/// Returns a number from an environment variable, which `tools/fuzz` sets.
+/// Returns a number from an environment variable, which `tools/dev/fuzz` sets.
 fn environment_number(name: &str) -> Option<u64> {
     let text = std::env::var(format!("QUORATE_FUZZ_{name}")).ok()?;
     Some(text.parse().unwrap_or_else(|error| panic!("QUORATE_FUZZ_{name}={text}: {error}")))
 }
 
-/// Runs a target for one second, or for the time that `tools/fuzz` sets.
+/// Runs a target for one second, or for the time that `tools/dev/fuzz` sets.
 pub fn run(target: &FuzzTarget<'_>) {
     let seed = environment_number("SEED").unwrap_or(1);
     let end = Instant::now() + Duration::from_secs(environment_number("SECONDS").unwrap_or(1));
@@ -128,7 +128,7 @@ fn run_case(target: &FuzzTarget<'_>, seed: u64, case: u64) -> bool {
     chance.next();
     let input = damaged_input(target, &mut chance);
     let name = target.name;
-    let command = format!("tools/fuzz --target {name} --seed {seed} --case {case}");
+    let command = format!("tools/dev/fuzz --target {name} --seed {seed} --case {case}");
     let repeat = || format!("{name}, case {case}: {command}\ninput: {}", input.escape_ascii());
 
     // A stack overflow aborts the process, which then prints only the name of the thread.
@@ -259,7 +259,7 @@ impl Watchdog {
                     (last, since) = (case, Instant::now());
                 } else if since.elapsed() > Duration::from_secs(HANG_S) {
                     eprintln!(
-                        "the case does not end: tools/fuzz --target {name} --seed {seed} --case {case}"
+                        "the case does not end: tools/dev/fuzz --target {name} --seed {seed} --case {case}"
                     );
                     std::process::abort();
                 }

@@ -33,7 +33,7 @@ fn notices_in(correct: Options, rules: &str, seed: u64, by: &[&str]) {
     assert!(
         found.as_ref().is_some_and(|found| by.contains(&found.property)),
         "seed {seed} gives {found:?} instead of {by:?}. To find another seed, run \
-         tools/simulate {kind} --seeds 2000 --planted {AS_AT_LEVEL_20}+{rules}"
+         tools/dev/simulate {kind} --seeds 2000 --planted {AS_AT_LEVEL_20}+{rules}"
     );
 
     let found = simulate(seed, correct, &model, None).violation;

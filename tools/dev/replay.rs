@@ -1,4 +1,4 @@
-//! Repeats a recording of a real agent (`src/cluster/replay.rs`). `tools/simulate --replay FILE` builds and
+//! Repeats a recording of a real agent (`src/cluster/replay.rs`). `tools/dev/simulate --replay FILE` builds and
 //! starts this program.
 #![allow(clippy::print_stdout, reason = "a tool may print")]
 
@@ -8,7 +8,7 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     let mut arguments = std::env::args().skip(1);
     let Some(file) = arguments.next() else {
-        println!("usage: tools/simulate --replay FILE [--trace]");
+        println!("usage: tools/dev/simulate --replay FILE [--trace]");
         return ExitCode::from(2);
     };
     let trace = arguments.next().is_some_and(|argument| argument == "--trace");

@@ -267,7 +267,7 @@ fn no_work_is_marked_as_unfinished() {
     let mut faults = Vec::new();
     for directory in ["src", "netconf-tests", "tools"] {
         for source in sources(directory) {
-            if source.path == "tools/lints/tidy.rs" {
+            if source.path == "tools/dev/lints/tidy.rs" {
                 continue;
             }
             for (number, line) in source.raw.iter().enumerate() {
@@ -606,7 +606,7 @@ fn test_lines(code: &[String]) -> Vec<bool> {
 
 /// Returns the root of the repository.
 fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("tools/lints")
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(3).expect("tools/dev/lints")
 }
 
 /// Returns all Rust files below a directory of the repository, in order.

@@ -1,4 +1,4 @@
-//! Simulates clusters from seeds (`src/cluster/sim`). `tools/simulate` builds and starts this program.
+//! Simulates clusters from seeds (`src/cluster/sim`). `tools/dev/simulate` builds and starts this program.
 #![allow(clippy::print_stdout, clippy::expect_used, reason = "a tool may print and panic")]
 
 use quorate_cluster::sim::{
@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 
 const USAGE: &str =
-    "usage: tools/simulate [--seeds N] [--from S] [--nodes N] [--address] [--trace] [--digests]
+    "usage: tools/dev/simulate [--seeds N] [--from S] [--nodes N] [--address] [--trace] [--digests]
                       [--pair] [--scenario NAME] [--planted NAME]
 
 Simulates N clusters with the seeds from S on, on all processors, and prints a summary. The first
@@ -51,7 +51,7 @@ fn main() -> ExitCode {
     // The library reads the same variable. With other limits, a seed gives another run, and no
     // cluster reaches the code for long entries.
     if option_env!("QUORATE_SIMULATOR").is_none() {
-        println!("this build lacks the low limits that the simulator needs: use tools/simulate");
+        println!("this build lacks the low limits that the simulator needs: use tools/dev/simulate");
         return ExitCode::from(2);
     }
 
@@ -222,6 +222,6 @@ fn report_violation(arguments: &Arguments, Found { seed, nodes, report }: &Found
         None if arguments.address => format!("--nodes {nodes} --address"),
         None => format!("--nodes {nodes}"),
     };
-    println!("tools/simulate --seeds 1 --from {seed} {kind}{name} --trace");
+    println!("tools/dev/simulate --seeds 1 --from {seed} {kind}{name} --trace");
     if planted.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

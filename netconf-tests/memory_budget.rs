@@ -47,7 +47,7 @@ fn check(agent: &Agent, number: usize) {
     assert!(agent.session().read("running").contains(&marker));
 }
 
-fn shelf_files(agent: &Agent) -> usize {
+fn spill_files(agent: &Agent) -> usize {
     let open = std::fs::read_dir(format!("/proc/{}/fd", agent.pid())).unwrap().flatten();
     let targets = open.filter_map(|file| std::fs::read_link(file.path()).ok());
     targets.filter(|target| target.to_string_lossy().contains("/history-")).count()
@@ -66,7 +66,7 @@ fn the_agent_uses_no_transparent_huge_pages() {
 fn old_revisions_go_to_the_disk_and_survive_a_crash() {
     let mut agent = small_agent();
     fill_history(&agent);
-    assert!(shelf_files(&agent) > 0);
+    assert!(spill_files(&agent) > 0);
     check(&agent, 2);
 
     agent.crash();
@@ -78,13 +78,13 @@ fn old_revisions_go_to_the_disk_and_survive_a_crash() {
 fn a_smaller_budget_keeps_the_revisions_of_a_larger_one() {
     let mut agent = Agent::start();
     fill_history(&agent);
-    assert_eq!(shelf_files(&agent), 0);
+    assert_eq!(spill_files(&agent), 0);
 
     agent.terminate();
     agent.settings().file = SMALL.to_owned();
     agent.run();
     check(&agent, 2);
-    assert!(shelf_files(&agent) > 0);
+    assert!(spill_files(&agent) > 0);
 }
 
 #[test]

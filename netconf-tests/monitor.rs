@@ -7,7 +7,7 @@ use crate::support::eventually;
 use crate::support::needs;
 use crate::support::routes::routes;
 use crate::support::session::edit_config;
-use crate::support::wire::PATIENCE;
+use crate::support::wire::TIMEOUT;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
@@ -21,7 +21,7 @@ fn connect(agent: &Agent) -> TcpStream {
     let line = log.lines().rfind(|line| line.contains("health checks")).expect("a log line");
     let address = line.split("address=").nth(1).expect("an address").trim();
     let stream = TcpStream::connect(address).expect("a connection");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     stream
 }
 

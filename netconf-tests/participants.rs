@@ -4,7 +4,7 @@ use crate::support::agent::{Settings, instead, root};
 use crate::support::cluster::{Cluster, free_address};
 use crate::support::session::{Session, Speaks, edit_config};
 use crate::support::timer::with_short_timer;
-use crate::support::wire::{PATIENCE, Wire};
+use crate::support::wire::{TIMEOUT, Wire};
 use quorate::{
     Agent, Alarm, Change, Configuration, ItemKind, Participant, Refusal, Registration, RunningAgent,
 };
@@ -103,7 +103,7 @@ struct Embedded {
 
 impl Embedded {
     fn start() -> Self {
-        Self::with_deadline(PATIENCE)
+        Self::with_deadline(TIMEOUT)
     }
 
     fn with_deadline(deadline: Duration) -> Self {
@@ -373,7 +373,7 @@ fn check_pipeline(flags: &[&str]) {
     let mut embedded = Embedded {
         directory: tempfile::tempdir().unwrap(),
         agent: None,
-        deadline: PATIENCE,
+        deadline: TIMEOUT,
         calls: Arc::clone(&calls),
     };
     let pipeline = Pipeline { calls, applied: String::new(), prepared: [].into() };
@@ -436,7 +436,7 @@ impl Participant for Mender {
 #[test]
 fn a_participant_that_can_repair_gets_the_configuration_until_it_has_applied_it() {
     let (directory, calls) = (tempfile::tempdir().unwrap(), Calls::default());
-    let mut embedded = Embedded { directory, agent: None, deadline: PATIENCE, calls };
+    let mut embedded = Embedded { directory, agent: None, deadline: TIMEOUT, calls };
     let mender = Mender(Arc::clone(&embedded.calls));
     let agent = embedded.configured().participant(Registration::new("mender").awaited(), mender);
     embedded.agent = Some(agent.start().unwrap());
@@ -501,7 +501,7 @@ fn has_alarm(embedded: &Embedded) -> bool {
 /// Returns a stopped agent whose participant has failed a commit.
 fn after_failed_commit(card: &Card) -> Embedded {
     let (directory, calls) = (tempfile::tempdir().unwrap(), Arc::clone(&card.calls));
-    let mut embedded = Embedded { directory, agent: None, deadline: PATIENCE, calls };
+    let mut embedded = Embedded { directory, agent: None, deadline: TIMEOUT, calls };
     assert!(!card.start_in(&mut embedded));
 
     card.is_broken.store(true, Ordering::Relaxed);

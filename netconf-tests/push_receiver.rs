@@ -9,7 +9,7 @@ use crate::support::eventually;
 use crate::support::push::{Subscriber, agent, brief, edit, set_state, settings, terms};
 use crate::support::session::Session;
 use crate::support::socket::Socket;
-use crate::support::wire::PATIENCE;
+use crate::support::wire::TIMEOUT;
 use crate::support::xml::Element;
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -115,7 +115,7 @@ impl Receiver {
 
     /// Waits until each copy equals a read.
     fn check(&mut self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         for (id, datastore, filter) in
             Vec::from_iter(self.copies.iter().map(|(id, it)| (*id, it.datastore, it.filter)))
         {

@@ -479,7 +479,7 @@ fn connections_without_ssh_are_closed() {
         for bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"SSH-1.0-old\r\n", &[0xff; 100], b""] {
             let mut stream =
                 std::net::TcpStream::connect(("127.0.0.1", agent.ssh_port())).expect("a port");
-            stream.set_read_timeout(Some(crate::support::wire::PATIENCE)).expect("a timeout");
+            stream.set_read_timeout(Some(crate::support::wire::TIMEOUT)).expect("a timeout");
             stream.write_all(bytes).expect("sent");
             let mut rest = Vec::new();
             // The connection can end with a close or with a reset.

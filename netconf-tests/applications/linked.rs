@@ -5,7 +5,7 @@ use crate::support::agent::root;
 use crate::support::eventually;
 use crate::support::session::Session;
 use crate::support::ssh;
-use crate::support::wire::PATIENCE;
+use crate::support::wire::TIMEOUT;
 use quorate::{Agent, Application, Failure, RunningAgent};
 use serde_json::{Value, json};
 use std::net::Ipv4Addr;
@@ -51,7 +51,7 @@ fn a_linked_application_does_what_another_one_does() {
     client.push("/box:health/event", &json!([{ "text": "on" }])).unwrap();
     has(&get(&mut session, "health{event}"), "health{event{text=on}}", None);
     let event = json!({ "box:opened": { "door": "rear" } });
-    assert_eq!((client.notify("/", &event), events.recv_timeout(PATIENCE)), (Ok(true), Ok(event)));
+    assert_eq!((client.notify("/", &event), events.recv_timeout(TIMEOUT)), (Ok(true), Ok(event)));
     let mut login = ssh::Client::connect(agent.ssh_address().unwrap().port(), Ipv4Addr::LOCALHOST);
     assert!(!login.password("olga", "wrong") && login.password("olga", "olga"));
 
@@ -74,16 +74,16 @@ fn a_linked_operation_learns_that_its_session_has_ended() {
         let call = quorate::client::current_call()?;
         call.progress("64 bytes\n");
         sender.send("running").unwrap();
-        sender.send(if call.wait(PATIENCE) { "cancelled" } else { "done" }).unwrap();
+        sender.send(if call.wait(TIMEOUT) { "cancelled" } else { "done" }).unwrap();
         Ok(Value::Null)
     });
     let agent = start(directory.path(), application).unwrap();
 
     let mut session = Session::try_unix(agent.unix_path().unwrap()).unwrap();
     session.send(&xml("ping{host=h}"));
-    assert_eq!(events.recv_timeout(PATIENCE), Ok("running"));
+    assert_eq!(events.recv_timeout(TIMEOUT), Ok("running"));
     drop(session);
-    assert_eq!(events.recv_timeout(PATIENCE), Ok("cancelled"));
+    assert_eq!(events.recv_timeout(TIMEOUT), Ok("cancelled"));
     agent.stop().unwrap();
 }
 

@@ -6,7 +6,7 @@ use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::eventually;
 use crate::support::needs;
 use crate::support::tls::Certificates;
-use crate::support::wire::PATIENCE;
+use crate::support::wire::TIMEOUT;
 use rustix::net::sockopt;
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -174,7 +174,7 @@ fn a_receiver_that_hangs_stops_nobody_and_learns_what_it_has_lost() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("socket");
     let receiver = UnixDatagram::bind(&path).unwrap();
-    receiver.set_read_timeout(Some(PATIENCE)).unwrap();
+    receiver.set_read_timeout(Some(TIMEOUT)).unwrap();
     let agent = start(&format!("syslog = [{path:?}]"));
 
     let mut session = agent.session();
@@ -200,7 +200,7 @@ fn a_receiver_that_hangs_stops_nobody_and_learns_what_it_has_lost() {
 fn start_with_small_receiver() -> (Agent, TcpListener) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     sockopt::set_socket_recv_buffer_size(&listener, 1).unwrap();
-    sockopt::set_socket_timeout(&listener, sockopt::Timeout::Recv, Some(PATIENCE)).unwrap();
+    sockopt::set_socket_timeout(&listener, sockopt::Timeout::Recv, Some(TIMEOUT)).unwrap();
     let agent = start(&format!("syslog = ['tcp://{}']", listener.local_addr().unwrap()));
     (agent, listener)
 }
@@ -257,7 +257,7 @@ fn unacknowledged_lines_of_a_broken_connection_are_sent_again() {
 #[ignore = "slow"]
 fn lines_that_a_receiver_has_left_unread_are_sent_again() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    sockopt::set_socket_timeout(&listener, sockopt::Timeout::Recv, Some(PATIENCE)).unwrap();
+    sockopt::set_socket_timeout(&listener, sockopt::Timeout::Recv, Some(TIMEOUT)).unwrap();
     let agent = start(&format!("syslog = ['tcp://{}']", listener.local_addr().unwrap()));
     drop(agent.session());
     let (stream, _) = listener.accept().unwrap();

@@ -6,7 +6,7 @@ use crate::support::agent::{Agent, PASSWORD, Settings, Ssh};
 use crate::support::cluster::{Cluster, free_address};
 use crate::support::eventually;
 use crate::support::tls::{AUTHORITY, Certificates, SERVER};
-use crate::support::wire::{PATIENCE, Wire};
+use crate::support::wire::{TIMEOUT, Wire};
 use std::io::Read;
 use std::net::{TcpListener, TcpStream};
 
@@ -146,7 +146,7 @@ fn a_manager_that_does_not_authenticate_loses_the_connection() {
     let agent = Agent::start_with(calling_with_tls(&files, &tls, &more));
     for listener in listeners {
         let (mut call, _) = listener.accept().unwrap();
-        call.set_read_timeout(Some(PATIENCE)).unwrap();
+        call.set_read_timeout(Some(TIMEOUT)).unwrap();
         call.read_to_end(&mut Vec::new()).unwrap();
     }
     eventually("the reason", || agent.log().find("has not completed the handshake in time"));

@@ -1,7 +1,7 @@
 //! The agent of a test, with its own process, data directory, YANG modules and sockets.
 
 use super::session::{Session, Speaks};
-use super::wire::{PATIENCE, Wire};
+use super::wire::{TIMEOUT, Wire};
 use crate::support::needs;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::ffi::OsStr;
@@ -91,7 +91,7 @@ impl Log {
     }
 
     fn wait_for_more_than(&self, length: usize) {
-        let waiting = self.grown.wait_timeout_while(self.text(), PATIENCE, |t| t.len() <= length);
+        let waiting = self.grown.wait_timeout_while(self.text(), TIMEOUT, |t| t.len() <= length);
         drop(waiting);
     }
 }
@@ -202,7 +202,7 @@ impl Agent {
 
     /// Waits until the process sends the expected notification to its supervisor.
     fn await_notification(&mut self, is_expected: impl Fn(&str) -> bool) -> Result<(), NotStarted> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             if let Some(text) = self.notification().filter(|text| is_expected(text)) {
                 self.log.wait_for(text.split("STATUS=").nth(1).unwrap_or_default().trim());
@@ -366,7 +366,7 @@ impl Agent {
     /// Returns the port on which the agent listens for SSH.
     #[track_caller]
     pub(crate) fn ssh_port(&self) -> u16 {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let text = self.log();
             if let Some(port) = ssh_port_in(&text) {

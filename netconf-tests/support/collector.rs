@@ -2,7 +2,7 @@
 
 use super::cluster::free_address;
 use super::push::{brief, request};
-use super::wire::PATIENCE;
+use super::wire::TIMEOUT;
 use super::xml::{Element, escape};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -136,7 +136,7 @@ impl Collector {
 
     pub(crate) fn at(address: String) -> Self {
         let socket = UdpSocket::bind(&address).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         rustix::net::sockopt::set_socket_recv_buffer_size(&socket, 4 << 20).unwrap();
         Self { address, source: Source::Socket(socket, BTreeMap::new()) }
     }
@@ -211,7 +211,7 @@ impl Collector {
     /// Skips messages up to one that is wanted.
     #[track_caller]
     pub(crate) fn awaits(&mut self, is_wanted: impl Fn(&Message) -> bool) -> Message {
-        let deadline = std::time::Instant::now() + PATIENCE;
+        let deadline = std::time::Instant::now() + TIMEOUT;
         loop {
             let next = self.next();
             if is_wanted(&next) {

@@ -2,7 +2,7 @@
 
 use super::agent::Agent;
 use super::session::{BASE_10, END_OF_MESSAGE, Session, hello};
-use super::wire::PATIENCE;
+use super::wire::TIMEOUT;
 use super::xml::{BASE, Element};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -114,7 +114,7 @@ impl SlowReader {
     #[track_caller]
     pub(crate) fn subscribe(agent: &Agent, parameters: &str) -> Self {
         let mut stream = UnixStream::connect(agent.socket()).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         let (hello, request) = (hello(&[BASE_10]), subscription(parameters));
         let request = format!("<rpc xmlns='{BASE}' message-id='1'>{request}</rpc>");
         write!(stream, "{hello}{END_OF_MESSAGE}{request}{END_OF_MESSAGE}").unwrap();

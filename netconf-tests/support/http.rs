@@ -1,7 +1,7 @@
 //! An HTTPS client, from the command `curl`, which users have too.
 
 use super::agent::{Agent, PASSWORD, Settings};
-use super::wire::PATIENCE;
+use super::wire::TIMEOUT;
 use crate::support::needs;
 use std::io::{Seek, Write};
 use std::path::PathBuf;
@@ -59,7 +59,7 @@ impl Client {
     pub(crate) fn command(&self, path: &str) -> Command {
         let mut command = needs::command("curl");
         command.args(["-q", "-sSigN", "--path-as-is", "--noproxy", "*", "-H", "Expect:"]);
-        command.args(["--max-time", &PATIENCE.as_secs().to_string()]);
+        command.args(["--max-time", &TIMEOUT.as_secs().to_string()]);
         command.arg("--cacert").arg(&self.authority).arg(format!("{}{path}", self.origin));
         if !self.user.is_empty() {
             command.args(["-u", &format!("{}:{PASSWORD}", self.user)]);

@@ -40,7 +40,7 @@ pub(crate) fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T
         if let Some(answer) = ask() {
             return answer;
         }
-        assert!(began.elapsed() < wire::PATIENCE, "timed out waiting for: {what}");
+        assert!(began.elapsed() < wire::TIMEOUT, "timed out waiting for: {what}");
 
         // A question often starts a process. Many of them would take the processors from other tests.
         let pause = began.elapsed() / 4;

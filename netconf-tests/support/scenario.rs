@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 use super::routes::{ids, no_routes, read_ids, read_routes, routes};
 use super::session::{Session, edit_config, get_config};
-use super::wire::PATIENCE;
+use super::wire::TIMEOUT;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -138,7 +138,7 @@ impl Run<'_> {
     /// from the start of the node.
     fn first_shown(&mut self, node: usize) -> usize {
         let socket = self.cluster().nodes[node].agent.socket();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let reply = Session::try_unix(&socket)
                 .and_then(|mut session| session.try_request(&read_routes()));

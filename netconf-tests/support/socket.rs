@@ -2,7 +2,7 @@
 
 use super::agent::{Agent, program};
 use super::eventually;
-use super::wire::PATIENCE;
+use super::wire::TIMEOUT;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Write};
@@ -27,7 +27,7 @@ impl Socket {
 
     /// Uses a connected stream.
     pub(crate) fn over(stream: UnixStream) -> Self {
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         Self { reader: BufReader::new(stream), last_id: 0, early: VecDeque::new() }
     }
 

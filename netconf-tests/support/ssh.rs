@@ -1,7 +1,7 @@
 //! An SSH client in the process of the test. It can use any loopback address as its source, and
 //! thousands of them need few resources.
 
-use super::wire::{PATIENCE, Wire};
+use super::wire::{TIMEOUT, Wire};
 use russh::client::{self, AuthResult, Handle, Msg};
 use russh::keys::{PrivateKeyWithHashAlg, PublicKeyOrCertificate, load_secret_key};
 use russh::{Channel, ChannelMsg};
@@ -118,7 +118,7 @@ impl Write for Out {
 /// Returns the result of the future. The test fails if this takes too long.
 #[track_caller]
 fn in_time<T>(future: impl Future<Output = T>) -> T {
-    let limited = RUNTIME.block_on(async { tokio::time::timeout(PATIENCE, future).await });
+    let limited = RUNTIME.block_on(async { tokio::time::timeout(TIMEOUT, future).await });
     limited.expect("an answer in time")
 }
 

@@ -3,7 +3,7 @@
 //! A long timer would make such a test slow, and a busy machine can miss a short one. So the test
 //! begins with a short timer, and gets a longer one only if it has missed the end.
 
-use super::wire::PATIENCE;
+use super::wire::TIMEOUT;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ pub(crate) struct ShortTimer {
 pub(crate) fn with_short_timer(mut seconds: u64, mut test: impl FnMut(ShortTimer) -> Option<()>) {
     while test(ShortTimer { seconds }).is_none() {
         // The test must still be able to wait for the end of the timer.
-        assert!(4 * seconds < PATIENCE.as_secs(), "the test has missed a timer of {seconds} s");
+        assert!(4 * seconds < TIMEOUT.as_secs(), "the test has missed a timer of {seconds} s");
         seconds *= 2;
     }
 }

@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError, channel};
 use std::time::Duration;
 
 /// The time that a test waits for anything before it fails.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A connection to a server.
 pub(crate) struct Wire {
@@ -158,13 +158,13 @@ impl Wire {
         if self.closed {
             return false;
         }
-        match self.incoming.recv_timeout(PATIENCE) {
+        match self.incoming.recv_timeout(TIMEOUT) {
             Ok(block) => self.buffer.extend(block),
             Err(RecvTimeoutError::Disconnected) => self.closed = true,
             Err(RecvTimeoutError::Timeout) => {
                 let seen = String::from_utf8_lossy(&self.buffer);
                 let seen: String = seen.chars().take(2000).collect();
-                panic!("nothing from the server for {PATIENCE:?}; unread so far: {seen:?}");
+                panic!("nothing from the server for {TIMEOUT:?}; unread so far: {seen:?}");
             }
         }
         !self.closed

@@ -3,7 +3,7 @@
 use crate::support::agent::root;
 use crate::support::eventually;
 use crate::support::needs;
-use crate::support::wire::PATIENCE;
+use crate::support::wire::TIMEOUT;
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -172,7 +172,7 @@ impl Program {
     #[track_caller]
     pub(super) fn prints(&self, expected: &[&str]) {
         for expected in expected {
-            let line = self.lines.recv_timeout(PATIENCE);
+            let line = self.lines.recv_timeout(TIMEOUT);
             assert_eq!(line.as_deref(), Ok(*expected), "{}", self.errors());
         }
     }
@@ -180,7 +180,7 @@ impl Program {
     /// Waits for a line, and skips those before it.
     #[track_caller]
     pub(crate) fn prints_sometime(&self, expected: &str) {
-        while self.lines.recv_timeout(PATIENCE).unwrap_or_else(|_| panic!("{}", self.errors()))
+        while self.lines.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("{}", self.errors()))
             != expected
         {}
     }

@@ -4,7 +4,7 @@ use crate::applications::device::{self, LOAD, PORT, SENSOR, get, has};
 use crate::support::agent::Agent;
 use crate::support::eventually;
 use crate::support::socket::Socket;
-use crate::support::wire::PATIENCE;
+use crate::support::wire::TIMEOUT;
 use quorate_client::limits::{LINE_BYTES_MAX, OPEN_REQUESTS_MAX, READ_AHEAD_BYTES, THREADS_MAX};
 use quorate_client::protocol::{Answer, Attach, Connection, Message, Phase};
 use quorate_client::{
@@ -101,7 +101,7 @@ fn typed_requests_report_what_has_happened() {
         Ok(())
     });
     let ports = ports.start().unwrap();
-    assert_eq!(commits.recv_timeout(PATIENCE), Ok(true));
+    assert_eq!(commits.recv_timeout(TIMEOUT), Ok(true));
     let user = application(&agent).start().unwrap();
 
     let port = Port { name: "c".to_owned(), speed: Some(1) };
@@ -153,7 +153,7 @@ fn a_function_reads_and_edits_while_a_long_change_arrives() {
         Ok(())
     });
     let client = application.start().unwrap();
-    assert_eq!(results.recv_timeout(PATIENCE).unwrap()["box:ports"]["port"][0]["speed"], 7);
+    assert_eq!(results.recv_timeout(TIMEOUT).unwrap()["box:ports"]["port"][0]["speed"], 7);
     client.stop();
 }
 

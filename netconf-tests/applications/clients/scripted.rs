@@ -2,7 +2,7 @@
 
 use super::program::{Language, Program};
 use crate::support::eventually;
-use crate::support::wire::PATIENCE;
+use crate::support::wire::TIMEOUT;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::net::Shutdown;
@@ -34,7 +34,7 @@ impl Script {
     fn accept(&mut self) -> Value {
         self.connection = None;
         let (socket, _) = eventually("a connection", || self.listener.accept().ok());
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         self.connection = Some(BufReader::new(socket));
         self.receive()
     }

@@ -3,7 +3,7 @@
 use super::{await_lines, await_process_end, write_script};
 use crate::support::agent::program;
 use crate::support::eventually;
-use crate::support::wire::PATIENCE;
+use crate::support::wire::TIMEOUT;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::fs;
@@ -111,7 +111,7 @@ fn attend_in(directory: &Path) -> Command {
 
 fn accept(listener: &UnixListener) -> BufReader<UnixStream> {
     let (stream, _) = eventually("a connection", || listener.accept().ok());
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     BufReader::new(stream)
 }
 

@@ -15,7 +15,7 @@ use crate::replication::message::FreeSpace;
 use crate::replication::state::State;
 use crate::rules::Rule;
 use crate::sim::checks::oracle::{Violation, ensure};
-use crate::sim::final_phase::upgrade::shelving_of;
+use crate::sim::final_phase::upgrade::spill_config_of;
 use crate::sim::workload::applications::SimApplications;
 use crate::sim::workload::participants::Scripted;
 use crate::sim::world::{MS, World, WorldEvent};
@@ -206,7 +206,7 @@ impl World {
     ) -> Result<State, Violation> {
         if base == LogIndex(0) {
             let mut state = self.oracle.history.initial().clone();
-            state.kept_revisions.set_spill(shelving_of(n));
+            state.kept_revisions.set_spill(spill_config_of(n));
             return Ok(state);
         }
         let bad = |what: String| Violation::new("S6", format!("snapshot {base}: {what}"));

@@ -102,7 +102,7 @@ impl World {
     pub(in crate::sim) fn state_of(&self, n: usize, bytes: &[u8]) -> Result<State, SnapshotError> {
         let earlier = self.schema_of(n).earlier_models();
         let mut decoder =
-            SnapshotDecoder::new(self.schema_of(n), &earlier).with_spill(shelving_of(n));
+            SnapshotDecoder::new(self.schema_of(n), &earlier).with_spill(spill_config_of(n));
         decoder.push(bytes)?;
         decoder.finish()
     }
@@ -286,6 +286,6 @@ impl World {
 }
 
 /// Gives every other node no memory for earlier revisions, so that members differ in that.
-pub(in crate::sim) fn shelving_of(n: usize) -> Option<Arc<SpillConfig>> {
+pub(in crate::sim) fn spill_config_of(n: usize) -> Option<Arc<SpillConfig>> {
     (n % 2 == 1).then(|| SpillConfig::simulated(0))
 }

@@ -51,7 +51,9 @@ fn main() -> ExitCode {
     // The library reads the same variable. With other limits, a seed gives another run, and no
     // cluster reaches the code for long entries.
     if option_env!("QUORATE_SIMULATOR").is_none() {
-        println!("this build lacks the low limits that the simulator needs: use tools/dev/simulate");
+        println!(
+            "this build lacks the low limits that the simulator needs: use tools/dev/simulate"
+        );
         return ExitCode::from(2);
     }
 

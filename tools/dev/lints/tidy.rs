@@ -19,12 +19,15 @@ mod citations;
 mod messages;
 #[path = "tidy/modules.rs"]
 mod modules;
+#[path = "tidy/retired.rs"]
+mod retired;
 #[path = "tidy/scanner.rs"]
 mod scanner;
 
 use citations::{cited_documents, cited_labels, defined_labels};
 use messages::{SEARCHERS, searches_message};
 use modules::{COMMON, CRATES, Kind, MODULES, Module, SESSION_FILES};
+use retired::retired_word;
 use scanner::{blank, code_and_comments};
 use std::collections::BTreeSet;
 use std::fs;
@@ -256,6 +259,19 @@ fn restricted_words_are_only_in_their_files() {
                     faults
                         .push(format!("{}:{number}: only {owners:?} may use {word}", source.path));
                 }
+            }
+        }
+    }
+    check_no_faults(&faults);
+}
+
+#[test]
+fn names_have_no_retired_word() {
+    let mut faults = Vec::new();
+    for source in sources("src") {
+        for (number, line) in source.lines() {
+            if let Some((word, ordinary)) = retired_word(line) {
+                faults.push(format!("{}:{number}: say {ordinary}, not {word}", source.path));
             }
         }
     }

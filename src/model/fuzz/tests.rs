@@ -68,7 +68,8 @@ fn a_stack_overflow_is_reported_with_the_command_that_repeats_it() {
         String::from_utf8(command.env(variable, value).output().unwrap().stderr).unwrap()
     };
     let case_in = |errors: &str| {
-        let (_, rest) = errors.split_once("tools/dev/fuzz --target planted --seed 7 --case ").unwrap();
+        let (_, rest) =
+            errors.split_once("tools/dev/fuzz --target planted --seed 7 --case ").unwrap();
         assert!(rest.contains("has overflowed its stack"), "{errors}");
         rest.split_once('\'').unwrap().0.to_owned()
     };

@@ -19,30 +19,32 @@ fn check<T: DeserializeOwned>(expected: &str) {
 fn a_new_message_or_entry_comes_last_and_none_is_removed() {
     check::<PeerMessage>(
         "Consensus Hello Keepalive KeepaliveOk Applied Request Abort Unchanged AckDone AwaitAck
-         Removed RetiredPrepare Vote SlotAbort SessionQuery SessionIs Working Diverged Rebuild
-         Restored Quarantined Reaches ScopedPrepare RequestFor PrepareFor Vacated Settings
-         RetiredOffer SwitchModels Prefers Follow Shared RequestIf TriedOffer DryRun Pair
-         GatedKeepaliveOk ExpiryQuery ExpiryIs Received Activity Stored ExemptRequest Validator",
+         Removed RetiredPrepare Verdict SlotAbort SessionQuery SessionReply Working Diverged
+         Resync StaleDisk Quarantined Reachable ScopedPrepare RequestForView PrepareForView
+         Vacated Settings RetiredOffer SwitchModels LeaderPreference FollowTakeover Shared
+         ConditionalRequest ModelOffer DryRun Pair GatedKeepaliveOk ExpiryQuery ExpiryReply
+         Receipt Activity Stored ExemptRequest Validator",
     );
     check::<RequestBody>(
         "Edit Initial Replace Validate Candidate Cancel Restore Lock Unlock SessionEnd Control
          Shared ValidateChange",
     );
     check::<Control>(
-        "NodeUp SessionIds Init Token Policy Join Remove Transfer FinishUpgrade Layout Switch
-         Role LearnerToken Invite HostKeys Partial SwitchModels Logins Site Validators",
+        "NodeUp SessionIds Init Token Policy Join Remove Transfer FinishUpgrade Layout Toggle
+         Role LearnerToken Invite HostKeys PartialLock SwitchModels Logins Site Validators",
     );
-    check::<Verdict>("Yes Amend Stale No Refuses RefusesWithTag YesWith");
+    check::<Verdict>("Accepted Amend Stale Refused RefusedWithDetails RefusedWithTag AcceptedWith");
     check::<SharedMessage>(
-        "RetiredReport Request Reply Holds Wants Copy RetiredDeviceReport HealthReport",
+        "RetiredReport Request Reply CopyVersions CopyRequest Copy RetiredDeviceReport
+         HealthReport",
     );
     check::<CandidateRequest>("Edit Discard Lock Unlock Validate Commit CopyToRunning");
     check::<Body>(
         "NodeUp NodeDown SessionIds Schema Decision Lock Unlock SessionEnd Init Token Policy
-         Level Seat Layout Switch LearnerToken Candidate HostKeys Partial Logins Site
+         Level Membership Layout Toggle LearnerToken Candidate HostKeys PartialLock Logins Site
          CandidateUpdate Validators",
     );
-    check::<MemberChange>("Joined Promoted Settled Removed Role Yielded Paired Fenced");
+    check::<MemberChange>("Joined Promoted LeftJoint Removed Role Yielded Paired Fenced");
 }
 
 #[test]

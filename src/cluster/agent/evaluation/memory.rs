@@ -1,7 +1,8 @@
 //! Says which evaluations a shortage of memory may end.
 
 use super::{Evaluation, EvaluationKind, Outcome};
-use crate::agent::request::leader_request::{RequestedChange, WireRequest};
+use crate::agent::request::leader_request::RequestedChange;
+use crate::agent::request::wire::WireRequest;
 use crate::agent::tracking::memory_capacity::forwarded_bytes;
 use crate::replication::message::RequestBody;
 use quorate_model::base::memory::growth::NoMemory;

@@ -19,10 +19,8 @@ use crate::agent::evaluation::results::{
 };
 use crate::agent::evaluation::subscription_owners::ChangeAuthor;
 use crate::agent::request::access_control::{Requester, check_change_operation};
-use crate::agent::request::leader_request::{
-    Forwarding, LeaderRequest, LocalRunning, RequestContent, RequestedChange, WireRequest,
-    decode_body,
-};
+use crate::agent::request::leader_request::{LeaderRequest, RequestContent, RequestedChange};
+use crate::agent::request::wire::{Forwarding, LocalRunning, WireRequest, decode_body};
 use crate::limits::NACM_RULES_MAX;
 use crate::replication::message::RequestBody;
 use crate::replication::state::revisions::RevisionHandle;

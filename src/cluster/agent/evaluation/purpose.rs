@@ -2,7 +2,8 @@
 
 use crate::agent::evaluation::results::EvaluatedChange;
 use crate::agent::event::{ReplyTo, RequestSender};
-use crate::agent::request::leader_request::{ForwardedRequest, Forwarding, LeaderRequest};
+use crate::agent::request::leader_request::LeaderRequest;
+use crate::agent::request::wire::{ForwardedRequest, Forwarding};
 use crate::limits::BACKGROUND_ATTEMPTS_MAX;
 use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
 use quorate_model::base::time::Timestamp;

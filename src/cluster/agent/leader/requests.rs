@@ -13,9 +13,10 @@ use crate::agent::leader::changes::evaluation_input::view_at;
 use crate::agent::leader::changes::validator_waits::ValidatorWaits;
 use crate::agent::leader::queue::QueuedRequest;
 use crate::agent::request::leader_request::{
-    Conclusion, ForwardedRequest, LeaderRequest, PendingAck, RequestContent, decode_body,
+    Conclusion, LeaderRequest, PendingAck, RequestContent,
 };
 use crate::agent::request::read_index::{ReadIndex, ReadIndexPurpose};
+use crate::agent::request::wire::{ForwardedRequest, decode_body};
 use crate::agent::role_event::RoleEvent;
 use crate::agent::tracking::head::Head;
 use crate::limits::{ACK_TIMEOUT_MS, LEASE_MS, RAFT_LARGE_BYTES, TX_QUEUE_MAX};

@@ -10,10 +10,9 @@ use crate::agent::evaluation::results::EvaluatedChange;
 use crate::agent::evaluation::{EvaluationKind, Outcome};
 use crate::agent::event::{Answer, RequestSender};
 use crate::agent::member::MemberRole;
-use crate::agent::request::leader_request::{
-    RequestContent, RequestedChange, ValidatedContent, decode_tree,
-};
+use crate::agent::request::leader_request::{RequestContent, RequestedChange, ValidatedContent};
 use crate::agent::request::origin::NewRequest;
+use crate::agent::request::wire::decode_tree;
 use crate::agent::role_event::RoleEvent;
 use crate::limits::OWN_DATA_RETRY_MS;
 use crate::logging;

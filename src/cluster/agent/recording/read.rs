@@ -4,7 +4,7 @@ use super::{CandidateRecord, ConversionRecord, LENGTH_BYTES, MAGIC, Record, Star
 use crate::agent::event::SessionEvent;
 use crate::agent::input::{AgentStart, Input};
 use crate::agent::member::model_conversion::Conversion;
-use crate::agent::request::leader_request::decode_tree;
+use crate::agent::request::wire::decode_tree;
 use crate::replication::message::PeerMessage;
 use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
 use crate::replication::state::State;

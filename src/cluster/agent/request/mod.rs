@@ -5,3 +5,4 @@ pub(super) mod leader_request;
 pub(super) mod origin;
 pub(super) mod read_index;
 pub(super) mod validation;
+pub(super) mod wire;

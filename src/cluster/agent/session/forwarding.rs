@@ -8,9 +8,8 @@ use crate::agent::evaluation::member_views::ChangeView;
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::{EvaluationKind, Outcome};
 use crate::agent::recovery::takeover::with_takeover_advice;
-use crate::agent::request::leader_request::{
-    Forwarding, LeaderRequest, LocalRunning, PendingAck, RequestContent, WireRequest, is_too_big,
-};
+use crate::agent::request::leader_request::{LeaderRequest, PendingAck, RequestContent};
+use crate::agent::request::wire::{Forwarding, LocalRunning, WireRequest, is_too_big};
 use crate::agent::role_event::RoleEvent;
 use crate::agent::session::SessionRole;
 use crate::agent::session::acknowledgement::await_ack;

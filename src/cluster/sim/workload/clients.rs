@@ -1,9 +1,8 @@
 //! Simulated clients. Each carries out a short plan of requests in one session, and remembers the
 //! replies.
 
-use super::plans::Action;
+use super::plans::{Action, effective};
 use crate::agent::event::{Answer, Client as Opening, Entropy, ReplyTo, SessionEvent};
-use crate::sim::checks::history::Effective;
 use crate::sim::checks::oracle::OkReply;
 use crate::sim::checks::oracle::{Fate, Violation, ensure};
 use crate::sim::environment::node::NodeInput;
@@ -580,16 +579,6 @@ pub(in crate::sim) fn operation(
         Some(Arc::new(HostKeys { private: vec![message_id.clone()], public: Vec::new() }));
     let fresh = Entropy { random: [0; 16], authority: None, host_keys };
     SessionEvent::Cluster { session, message_id, request, transaction: None, scope, entropy: fresh }
-}
-
-fn effective(action: &Option<Action>) -> Option<Effective> {
-    match action {
-        Some(Action::Lock(Datastore::Running)) => Some(Effective::Lock),
-        Some(Action::Unlock(Datastore::Running)) => Some(Effective::Unlock),
-        Some(Action::Cancel { .. }) => Some(Effective::Cancel),
-        Some(Action::Confirm { persist_id: Some(_) }) => Some(Effective::Confirm),
-        _ => None,
-    }
 }
 
 fn brief(answer: &Answer) -> String {

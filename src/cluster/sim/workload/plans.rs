@@ -1,6 +1,7 @@
 //! The plans of simulated clients.
 
 use super::node_local_data::ViewAction;
+use crate::sim::checks::history::Effective;
 use crate::sim::model::{SPOTS, Spot};
 use crate::sim::world::{MS, Sent, World, WorldPhase};
 use quorate_model::base::cluster::policy::Policy;
@@ -170,5 +171,16 @@ impl World {
             6 => Action::FinishUpgrade,
             _ => Action::Policy(Policy::ALL[self.chance.index_below(Policy::ALL.len())]),
         }
+    }
+}
+
+/// Returns what the history must show if the action succeeds.
+pub(super) fn effective(action: &Option<Action>) -> Option<Effective> {
+    match action {
+        Some(Action::Lock(Datastore::Running)) => Some(Effective::Lock),
+        Some(Action::Unlock(Datastore::Running)) => Some(Effective::Unlock),
+        Some(Action::Cancel { .. }) => Some(Effective::Cancel),
+        Some(Action::Confirm { persist_id: Some(_) }) => Some(Effective::Confirm),
+        _ => None,
     }
 }

@@ -334,7 +334,8 @@ fn the_fields_of_a_role_are_private() {
             .expect("a role");
         let (_, rest) = text.split_once("Role {\n").expect("the struct of the role");
         let mut fields = rest.lines().take_while(|line| *line != "}");
-        assert_eq!(fields.find(|line| line.starts_with("    pub")), None, "in the role {role}");
+        let public = fields.find(|line| contains_word(line, "pub"));
+        assert_eq!(public, None, "in the role {role}");
     }
 }
 

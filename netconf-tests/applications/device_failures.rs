@@ -1,4 +1,4 @@
-//! Providers and handlers whose process is killed, is paused, or stops reading (APPLICATIONS P15 to P17).
+//! Providers and handlers whose process is killed, is paused, or stops reading.
 
 use super::device::{
     LOAD, SENSOR, agent, check_failed, get, has, provide, provider, push, send_get, send_part, xml,

@@ -1,4 +1,4 @@
-//! State and operations in a cluster. They belong to the member of the client (APPLICATIONS P17).
+//! State and operations in a cluster. They belong to the member of the client.
 
 use super::device::{LOAD, PORT, SENSOR, get, has, provide, push, send_get, settings, xml};
 use super::device_failures;

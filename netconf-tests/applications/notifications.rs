@@ -1,4 +1,4 @@
-//! The notifications of applications (APPLICATIONS P17; RFC 7950, 7.16).
+//! The notifications of applications (RFC 7950, 7.16).
 
 use super::device::{SENSOR, agent, provide, provider, settings};
 use super::support::Relay;

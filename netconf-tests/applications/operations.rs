@@ -1,4 +1,4 @@
-//! The rpcs and actions of the device (APPLICATIONS P17; RFC 7950, 7.14 and 7.15).
+//! The rpcs and actions of the device (RFC 7950, 7.14 and 7.15).
 
 use super::device::{PORT, SENSOR, agent, set_rules, xml};
 use crate::support::access::People;

@@ -1,4 +1,4 @@
-//! State of the device: providers, and state that is pushed (APPLICATIONS P13 to P16).
+//! State of the device: providers, and state that is pushed.
 
 use super::device::{
     COUNTERS, LOAD, PORT, SENSOR, agent, check_failed, get, has, provide, provider, push, send_get,

@@ -98,7 +98,7 @@ fn warn(text: &str) {
 
 impl MockArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
-        ensure!(self.folder.is_dir(), "{} is no folder", self.folder.display());
+        ensure!(self.folder.is_dir(), "{} is not a directory", self.folder.display());
 
         // With the usual limit, it still serves some hundred devices.
         drop(descriptors::raise_limit());
